@@ -11,6 +11,7 @@ import { MessageView } from "../jetstream/store/message-view.ts";
 import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
 import type { FoundStream, Stores } from "../jetstream/store/stores.ts";
 import { SubjectFilter } from "../jetstream/store/subject-filter.ts";
+import { attemptRead } from "../jetstream/store/unreadable.ts";
 import type { StreamConfig } from "../jetstream/stream/config/stream-config.ts";
 import { decodeStreamDescription } from "../jetstream/stream/config/stream-config-json.ts";
 import type { Host } from "../ports/host.ts";
@@ -145,8 +146,9 @@ async function* examineMessages(
     yield unreadable(subject, failure?.message ?? "");
     return;
   }
-  const unread = isThorough ? readAll(store) : [];
-  const gone = [...new Set([...(store.lost?.sequences ?? []), ...unread])].sort((a, b) => a - b);
+  const unread = isThorough ? attemptRead(() => readAll(store)) : [];
+  const damaged = unread === "unavailable" ? [] : unread;
+  const gone = [...new Set([...(store.lost?.sequences ?? []), ...damaged])].sort((a, b) => a - b);
   if (gone.length > 0) {
     yield {
       severity: "error",
@@ -155,7 +157,7 @@ async function* examineMessages(
       advice: restoreAdvice,
     };
   }
-  if (store.failure !== null || store.failedReads > 0) {
+  if (store.failure !== null || unread === "unavailable") {
     yield unreadable(subject, store.failure ?? "the disk returned read errors");
   }
   await store.close();

@@ -15,15 +15,10 @@ import {
   subjectText,
   timeNanos,
 } from "../json/json-kinds.ts";
-import {
-  attemptRead,
-  type ReadResult,
-  readLast,
-  readMessage,
-  readNext,
-} from "../store/message-reads.ts";
+import { type ReadResult, readLast, readMessage, readNext } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { attemptRead } from "../store/unreadable.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 
@@ -117,7 +112,7 @@ function find(access: StreamAccess, wanted: GetRequest, view: MessageView): Read
   const from =
     time === null
       ? wanted.seq
-      : attemptRead(store, () => store.sequenceAt(Number(time / bigNanosPerMicro)));
+      : attemptRead(() => store.sequenceAt(Number(time / bigNanosPerMicro)));
   if (from === "unavailable") {
     return from;
   }

@@ -1,11 +1,9 @@
 // Tracks a consumer's position in its stream: the next message to deliver for the first time, and how many remain. The count is
 // computed once and then kept exact by adjusting it as messages are stored, removed and delivered.
 
-import { ServerError } from "../../base/server-error.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { unreadableNow } from "../api-error.ts";
 import {
-  attemptRead,
   firstExisting,
   isAwaited,
   type ReadResult,
@@ -13,6 +11,7 @@ import {
   readNext,
 } from "../store/message-reads.ts";
 import type { MessageView } from "../store/message-view.ts";
+import { attemptRead, UnreadableError } from "../store/unreadable.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
@@ -55,13 +54,13 @@ export class Cursor {
 
   /**
    * Moves to the configured start position and returns the first sequence that may be delivered. The listener must be registered
-   * with the stream. Throws ServerError if the stream cannot be read now. With `asOfNanos`, "new" and "last" refer to the stream
+   * with the stream. Throws UnreadableError if the stream cannot be read now. With `asOfNanos`, "new" and "last" refer to the stream
    * as it was at that time.
    */
   begin(config: ConsumerConfig, view: MessageView, asOfNanos: bigint | null): number {
     const move = (): void => this.#moveToStart(config, view, asOfNanos);
-    if (attemptRead(this.#stream.store, move) === "unavailable") {
-      throw new ServerError("read", unreadableNow);
+    if (attemptRead(move) === "unavailable" || this.#isUncounted) {
+      throw new UnreadableError(unreadableNow);
     }
     return this.#next;
   }
@@ -96,15 +95,17 @@ export class Cursor {
 
   /** Recounts the remaining messages, for example after a purge. */
   recount(): void {
-    this.#isUncounted = attemptRead(this.#stream.store, () => this.#count()) === "unavailable";
+    const { store } = this.#stream;
+    const awaitsFirst = isAwaited(store, this.#next, store.state.firstSequence);
+    if (!awaitsFirst) {
+      this.#next = Math.max(this.#next, store.state.firstSequence);
+    }
+    this.#isUncounted = attemptRead(() => this.#count()) === "unavailable" || awaitsFirst;
   }
 
   #count(): void {
     const stream = this.#stream;
     const { store } = stream;
-    if (!isAwaited(store, this.#next, store.state.firstSequence)) {
-      this.#next = Math.max(this.#next, store.state.firstSequence);
-    }
     this.#lasts = null;
     this.#lastsLeft = 0;
     if (this.#resume >= this.#next) {

@@ -8,6 +8,7 @@ import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { RetryTimer } from "../retry-timer.ts";
+import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import type { RemovalGuard } from "../stream/held-messages.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
@@ -237,9 +238,12 @@ export class DeadLetters implements RemovalGuard {
     const isWaiting = this.#undelivered.has(sequence) && sequence >= cursor.next;
     const deliveries = ledger.exceeded.get(sequence) ?? (isWaiting ? 0 : undefined);
     const view = this.#view;
-    if (deliveries === undefined || !stream.store.read(sequence, view)) {
-      const isThere = deliveries !== undefined && stream.store.isPresent(sequence);
-      if (isThere) {
+    const result = deliveries === undefined ? "absent" : readMessage(stream.store, sequence, view);
+    if (deliveries === undefined || result !== "found") {
+      if (
+        result === "unavailable" ||
+        (deliveries !== undefined && stream.store.isPresent(sequence))
+      ) {
         this.#fail(sequence, "the message cannot be read");
       } else {
         // The message has since been acknowledged or removed from the stream.
@@ -278,8 +282,8 @@ export class DeadLetters implements RemovalGuard {
 
   /** Whether the message is in a dead letter loop. It then gets no dead letter and may expire. */
   #isLooping(sequence: number): boolean {
-    const isRead = this.#core.deps.stream.store.read(sequence, this.#passing);
-    const isEnded = isRead && isLooping(this.#passing.headers);
+    const result = readMessage(this.#core.deps.stream.store, sequence, this.#passing);
+    const isEnded = result === "found" && isLooping(this.#passing.headers);
     if (isEnded) {
       this.#warnLoop(sequence);
     }

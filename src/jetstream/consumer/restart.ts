@@ -2,8 +2,10 @@
 // longer needs.
 
 import { bigNanosPerMicro } from "../../base/time-units.ts";
+import { unreadableNow } from "../api-error.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { attemptRead } from "../store/unreadable.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 import { startSequenceOf } from "./cursor.ts";
@@ -25,7 +27,11 @@ export function startOfReset(core: ConsumerCore, sequence: bigint): number | str
     case "by_start_sequence":
       return sequence < config.optStartSequence ? "below start seq" : wanted;
     case "by_start_time": {
-      const first = store.sequenceAt(Number((config.optStartTimeNanos ?? 0n) / bigNanosPerMicro));
+      const micros = Number((config.optStartTimeNanos ?? 0n) / bigNanosPerMicro);
+      const first = attemptRead(() => store.sequenceAt(micros));
+      if (first === "unavailable") {
+        return unreadableNow;
+      }
       return wanted < first ? "below start time" : wanted;
     }
     default:
@@ -49,10 +55,15 @@ export function releaseUnwanted(
   const view = new MessageView();
   const { lastSequence } = stream.store.state;
   let next = from;
+  const readNext = (): boolean => stream.store.next(SubjectFilter.all, next, view);
   const step = (): boolean => {
     for (let looked = 0; looked < releaseBatchSize; looked++) {
-      const isThere = !core.hasEnded && stream.store.next(SubjectFilter.all, next, view);
-      if (!isThere || view.sequence > lastSequence) {
+      const isThere = !core.hasEnded && attemptRead(readNext);
+      if (isThere === "unavailable") {
+        // The stream retries until it can read the remaining messages.
+        stream.reconcile(next);
+      }
+      if (isThere !== true || view.sequence > lastSequence) {
         return false;
       }
       next = view.sequence + 1;

@@ -2,8 +2,9 @@
 // the stream's rules see it through `inFlight`.
 
 import type { CopyBytes } from "../../base/bytes.ts";
+import { unavailableOrRethrow } from "../store/unreadable.ts";
 import type { CommitRefusal, CommitTarget, Committer, OnCommitted } from "../stream/committer.ts";
-import type { StreamEntry } from "../stream/stream-entry.ts";
+import type { Removed, StreamEntry } from "../stream/stream-entry.ts";
 import type { RetentionView } from "../stream/stream-view.ts";
 import { ConsumerRecorder } from "./consumer-recorder.ts";
 import { readEntry } from "./entry-reader.ts";
@@ -72,7 +73,7 @@ export class LogCommitter implements Committer {
     return this.#view;
   }
 
-  propose(entry: StreamEntry, onCommitted?: OnCommitted): number {
+  propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed {
     this.consumers.before(entry);
     const bytes = this.#writer.write(entry).slice();
     const kept = readEntry(bytes);
@@ -100,9 +101,7 @@ export class LogCommitter implements Committer {
   endEvictions(): void {
     if (this.#view !== null && !this.#evictions.isEmpty) {
       const cause = this.proposed;
-      // Other replicas may have older messages that this one has lost, and a purge of the head would remove those too.
-      const head = this.#target.store.lost === null ? this.#view.firstSequence : 0;
-      for (const entry of this.#evictions.take(head)) {
+      for (const entry of this.#evictions.take(this.#firstSequence(this.#view))) {
         this.propose(entry);
       }
       if (cause > this.settled) {
@@ -161,6 +160,16 @@ export class LogCommitter implements Committer {
   /** Appends the changes that consumers made in this turn. */
   flush(): void {
     this.consumers.flush();
+  }
+
+  /** Returns 0 if it is unknown. Other replicas may have older messages that this one has lost, which a purge would also remove. */
+  #firstSequence(view: ProposedView): number {
+    try {
+      return this.#target.store.lost === null ? view.firstSequence : 0;
+    } catch (failure) {
+      unavailableOrRethrow(failure);
+      return 0;
+    }
   }
 
   #append(entry: Uint8Array): number {

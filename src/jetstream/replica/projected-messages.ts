@@ -1,6 +1,6 @@
 // Tracks the messages that a stream will hold once its proposed entries are applied, as a copy-on-write overlay on the store. The
 // overlay stays valid while those entries are applied, because the store then only gains messages that the overlay lists as
-// proposed and loses messages that it lists as removed.
+// proposed and loses messages that it lists as removed. Methods that read from the store throw UnreadableError.
 
 import { matches } from "../../subjects/overlap.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -8,6 +8,7 @@ import { type CostKind, messageCost } from "../store/message-cost.ts";
 import type { MessageStore, NewMessage } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import type { DraftRun } from "../stream/publish/draft-run.ts";
 import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
 
@@ -67,18 +68,13 @@ export class ProjectedMessages {
     return this.#storedBytes + this.#proposedBytes;
   }
 
-  /** 0 if no message remains. After a failed read, a sequence below which none remains. */
+  /** 0 if no message remains. */
   get firstSequence(): number {
     const floor = this.#floor;
     if (floor <= this.#lastStored && this.isPresent(floor)) {
       return floor;
     }
-    const { failedReads } = this.#store;
-    const stored = this.#nextStored(SubjectFilter.all, floor);
-    if (this.#store.failedReads !== failedReads) {
-      return floor;
-    }
-    const first = stored || this.#nextProposed(floor);
+    const first = this.#nextStored(SubjectFilter.all, floor) || this.#nextProposed(floor);
     this.#floor = Math.max(floor, first);
     return first;
   }
@@ -97,7 +93,7 @@ export class ProjectedMessages {
     return this.#isRemoved(sequence) ? null : (this.#drafts.get(sequence) ?? null);
   }
 
-  /** The cost of a message that is present; 0 if it cannot be read. */
+  /** The cost of a message that is present; 0 if it turns out to be damaged. */
   costOf(sequence: number): number {
     if (sequence > this.#lastStored) {
       return this.#costs[this.#rowFrom(sequence)] ?? 0;
@@ -156,13 +152,7 @@ export class ProjectedMessages {
         }
         break;
       case "run":
-        entry.rewind();
-        while (entry.next()) {
-          for (let index = 0; index < entry.count; index++) {
-            this.#addMessage(entry.select(index));
-          }
-        }
-        entry.rewind();
+        this.#addRun(entry);
         break;
       case "remove":
         this.remove(entry.sequence);
@@ -177,7 +167,7 @@ export class ProjectedMessages {
     }
   }
 
-  /** Returns false if the message is not present or cannot be read. */
+  /** Returns false if the message is not present or is damaged. */
   remove(sequence: number): boolean {
     const cost = this.isPresent(sequence) ? this.costOf(sequence) : 0;
     if (cost === 0) {
@@ -232,6 +222,20 @@ export class ProjectedMessages {
     }
     if (purgesSchedule !== "") {
       this.#purge(purgesSchedule, 0, sequence + 1);
+    }
+  }
+
+  #addRun(run: DraftRun): void {
+    run.rewind();
+    try {
+      while (run.next()) {
+        for (let index = 0; index < run.count; index++) {
+          this.#addMessage(run.select(index));
+        }
+      }
+    } finally {
+      // The same run is applied later, from its current position.
+      run.rewind();
     }
   }
 

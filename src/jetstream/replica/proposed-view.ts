@@ -3,6 +3,7 @@
 
 import { type CostKind, messageCost, runCost } from "../store/message-cost.ts";
 import type { MessageStore } from "../store/message-store.ts";
+import { unavailableOrRethrow } from "../store/unreadable.ts";
 import type { StagedView } from "../stream/batch/batch-view.ts";
 import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
@@ -90,7 +91,7 @@ export class ProposedView implements StagedView, RetentionView {
 
   /**
    * Takes a message out of the view before its entry is proposed. Returns its subject, "" if that was not needed so far,
-   * or null if the message cannot be read.
+   * or null if the message does not exist. Throws UnreadableError.
    */
   evict(sequence: number): string | null {
     const projection = this.#project();
@@ -104,7 +105,13 @@ export class ProposedView implements StagedView, RetentionView {
   }
 
   get bytesInLine(): number {
-    return this.#hasEvicted ? Math.max(this.bytes - this.#stored.bytes, 0) : this.#proposedBytes;
+    try {
+      return this.#hasEvicted ? Math.max(this.bytes - this.#stored.bytes, 0) : this.#proposedBytes;
+    } catch (failure) {
+      unavailableOrRethrow(failure);
+      // This upper bound ignores the evictions.
+      return this.#proposedBytes;
+    }
   }
 
   get messages(): number {
@@ -191,20 +198,19 @@ export class ProposedView implements StagedView, RetentionView {
     if (this.#projection !== null && this.#projected === this.#entries.length) {
       return this.#projection;
     }
-    const store = this.#store;
-    const { failedReads } = store;
     const projection =
-      this.#projection ?? new ProjectedMessages(store, this.#costKind, this.#countsSubjects);
-    for (const { entry } of this.#entries.slice(this.#projected)) {
-      projection.add(entry);
+      this.#projection ?? new ProjectedMessages(this.#store, this.#costKind, this.#countsSubjects);
+    try {
+      for (const { entry } of this.#entries.slice(this.#projected)) {
+        projection.add(entry);
+      }
+    } catch (failure) {
+      // An entry is only partly projected, so the next call starts again.
+      this.#dropProjection();
+      throw failure;
     }
     this.#projection = projection;
     this.#projected = this.#entries.length;
-    if (store.failedReads !== failedReads) {
-      // The projection still counts messages that will be removed. The caller sees the failed read and must not rely on the
-      // result.
-      this.#dropProjection();
-    }
     return projection;
   }
 

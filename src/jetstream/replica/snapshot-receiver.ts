@@ -3,8 +3,6 @@
 // has it, and is marked as lost otherwise.
 
 import { VarintReader } from "../../base/varint-reader.ts";
-import { MessageView } from "../store/message-view.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
 import { IdHash } from "../stream/publish/id-hash.ts";
 import { readIds } from "../stream/publish/removed-ids.ts";
 import type { Stream } from "../stream/stream.ts";
@@ -104,12 +102,10 @@ export class SnapshotReceiver {
   }
 
   #remove(from: number, below: number): void {
-    const view = new MessageView();
     const { store } = this.#stream;
-    for (let next = from; store.next(SubjectFilter.all, next, view) && view.sequence < below; ) {
-      const { sequence } = view;
+    let sequence = store.nextPresent(from);
+    for (; sequence < below; sequence = store.nextPresent(sequence + 1)) {
       this.#stream.replay({ kind: "remove", sequence, erases: false, isAcknowledged: false });
-      next = sequence + 1;
     }
     store.integrity?.removeLost(from, below - 1);
   }

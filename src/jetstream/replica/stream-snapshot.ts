@@ -5,10 +5,10 @@
 import { VarintReader } from "../../base/varint-reader.ts";
 import { VarintWriter } from "../../base/varint-writer.ts";
 import type { SnapshotSource } from "../../replication/replicated-state.ts";
-import { attemptRead } from "../store/message-reads.ts";
 import { messageTag } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { attemptRead } from "../store/unreadable.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
 import { type NatsHeaders, natsHeader } from "../stream/publish/nats-headers.ts";
 import { idsBetween, readIds } from "../stream/publish/removed-ids.ts";
@@ -93,7 +93,7 @@ export class StreamSnapshot implements SnapshotSource {
     const { store } = this.#stream;
     const view = this.#view;
     // Lost messages do not hold the snapshot up: it lists them.
-    const isFound = attemptRead(store, this.#readNext);
+    const isFound = attemptRead(this.#readNext);
     if (isFound === "unavailable" || store.failure !== null) {
       this.isBroken = true;
       this.close();

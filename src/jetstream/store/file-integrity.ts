@@ -14,7 +14,6 @@ import {
 } from "../../storage/log/record.ts";
 import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import type { Segment } from "../../storage/segment/segment.ts";
-import type { FailedReads } from "./failed-reads.ts";
 import type { FileCheckpoints } from "./file-checkpoints.ts";
 import type { FileStoreContext, RecoveredFileStore } from "./file-store-recovery.ts";
 import { recountStep } from "./index-recount.ts";
@@ -26,6 +25,7 @@ import { MessageView } from "./message-view.ts";
 import { fillView } from "./record-view.ts";
 import type { ScrubTarget } from "./scrubber.ts";
 import type { IntegrityCounts, SequenceView, StoreIntegrity } from "./store-integrity.ts";
+import { attemptRead, type ReadErrorLog } from "./unreadable.ts";
 
 /** Readers wait this long for an awaited message, unless `keepWaiting` is called. */
 const awaitedMillis = 30_000;
@@ -42,7 +42,7 @@ export interface FileIntegrityDeps {
   readonly recovered: RecoveredFileStore;
   readonly log: SegmentedLog;
   readonly checkpoints: FileCheckpoints;
-  readonly failed: FailedReads;
+  readonly readErrors: ReadErrorLog;
   readonly store: IndexedStore & Pick<MessageStore, "remove">;
   /** Called when the first message was lost, so that the store reads the timestamp of the new first message. */
   readonly onFirstMoved: () => void;
@@ -158,12 +158,11 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       return false;
     }
     const next = this.awaited.nextPresent(from);
-    const isAwaited =
+    return (
       next >= 0 &&
       next < below &&
-      this.#context.deps.clock.monotonicMillis() < this.#waitUntilMillis;
-    this.#deps.failed.count += isAwaited ? 1 : 0;
-    return isAwaited;
+      this.#context.deps.clock.monotonicMillis() < this.#waitUntilMillis
+    );
   }
 
   whenRepaired(onRepaired: () => void): void {
@@ -182,7 +181,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
         block = this.log.list.uncachedBlockOf(sequence);
       }
     } catch (failure) {
-      this.#deps.failed.add(failure);
+      this.#deps.readErrors.report(failure);
       return false;
     }
     const at = messageAt(block, sequence);
@@ -233,7 +232,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   }
 
   discard(sequence: number): void {
-    if (this.#deps.store.remove(sequence, false)) {
+    if (attemptRead(() => this.#deps.store.remove(sequence, false)) === true) {
       this.#peeked = null;
       this.markLost(sequence, sequence);
     }

@@ -5,7 +5,6 @@ import type { Block } from "../../storage/block/block.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { fieldOffset, recordKind } from "../../storage/log/record.ts";
 import { SegmentedLog } from "../../storage/log/segmented-log.ts";
-import { FailedReads } from "./failed-reads.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
 import { FileIntegrity } from "./file-integrity.ts";
 import { attemptRecovery, type FileStoreContext } from "./file-store-recovery.ts";
@@ -25,6 +24,7 @@ import { MessageView } from "./message-view.ts";
 import { backPointer, fillView } from "./record-view.ts";
 import { SubjectChains } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
+import { attemptRead, ReadErrorLog, unavailableOrRethrow } from "./unreadable.ts";
 import { WaitingSyncs } from "./waiting-syncs.ts";
 
 /** Limits the back links that are followed to find a subject's first message. With more messages, the log is scanned instead. */
@@ -42,7 +42,7 @@ export class FileStore implements MessageStore {
   readonly #log: SegmentedLog;
   readonly #deps: LogDeps;
   readonly #cost: CostKind;
-  readonly #failed: FailedReads;
+  readonly #readErrors: ReadErrorLog;
   readonly #lost: LostList;
   readonly #checkpoints: FileCheckpoints;
   readonly #syncs: WaitingSyncs;
@@ -60,7 +60,7 @@ export class FileStore implements MessageStore {
     this.#deps = deps;
     this.#syncs = new WaitingSyncs(deps.timers);
     this.#cost = context.cost ?? "file";
-    this.#failed = new FailedReads(deps, context.name);
+    this.#readErrors = new ReadErrorLog(deps, context.name);
     const { firstSequence, lastTimeMicros, lastRestNanos } = index.state;
     this.#log = new SegmentedLog(
       {
@@ -81,7 +81,7 @@ export class FileStore implements MessageStore {
           this.#syncs.goOn(this.#log);
         },
         nextPresent: (from) => this.integrity.nextPresent(from),
-        onMissing: (sequence) => this.#attempt(undefined, () => this.#lose(sequence)),
+        onMissing: (sequence) => this.#lose(sequence),
         beforeWrite: () => this.integrity.beforeWrite(),
         onSynced: () => {
           this.#checkpoints.onSynced();
@@ -102,21 +102,23 @@ export class FileStore implements MessageStore {
       recovered,
       log: this.#log,
       checkpoints: this.#checkpoints,
-      failed: this.#failed,
+      readErrors: this.#readErrors,
       store: this,
-      onFirstMoved: () => this.#attempt(undefined, () => this.#readFirstTime()),
+      onFirstMoved: () => this.#readFirstTime(),
     });
     if (failure !== null) {
       this.#log.fail(failure);
       return;
     }
     if (!recovered.isFirstTimeKnown) {
-      this.#attempt(undefined, () => this.#readFirstTime());
+      this.#readFirstTime();
     }
-    for (const sequence of recovered.risen) {
-      this.remove(sequence, false);
-    }
-    if (this.failedReads > 0) {
+    const replayed = attemptRead(() => {
+      for (const sequence of recovered.risen) {
+        this.remove(sequence, false);
+      }
+    });
+    if (replayed === "unavailable" || this.#owesFirstTime) {
       this.#log.fail(`read ${directory}: some message removals could not be replayed`);
       return;
     }
@@ -129,10 +131,6 @@ export class FileStore implements MessageStore {
 
   get lost(): LostMessages | null {
     return this.#lost.isEmpty ? null : this.#lost;
-  }
-
-  get failedReads(): number {
-    return this.#failed.count;
   }
 
   get written(): number {
@@ -214,28 +212,13 @@ export class FileStore implements MessageStore {
     if (this.#log.failure !== null || !this.#index.isPresent(sequence)) {
       this.integrity.removeLost(sequence, sequence);
       if (erases && this.#log.failure === null) {
-        this.#eraseRemoved(sequence);
+        // A crash can occur between removal and overwriting, and a replica then applies the erasure again.
+        this.#erase(sequence, true);
       }
       return false;
     }
-    try {
-      return this.#removePresent(sequence, erases);
-    } catch (failure) {
-      this.#failed.add(failure);
-      return !this.#index.isPresent(sequence);
-    }
-  }
-
-  /**
-   * Erases an already removed message. A crash can occur between removal and overwriting, and a replica then applies the erasure
-   * again.
-   */
-  #eraseRemoved(sequence: number): void {
-    try {
-      this.#log.eraseRemoved(sequence);
-    } catch (failure) {
-      this.#failed.add(failure);
-    }
+    this.#removePresent(sequence, erases);
+    return true;
   }
 
   removeBelow(first: number): number {
@@ -249,10 +232,8 @@ export class FileStore implements MessageStore {
       this.#removeAllBelow(first);
       return before;
     }
-    // Stop if the first message could not be removed because it is currently unreadable.
-    for (let at = 0; state.firstSequence < first && at !== state.firstSequence; ) {
-      at = state.firstSequence;
-      this.remove(at, false);
+    while (state.firstSequence < first && this.#log.failure === null) {
+      this.remove(state.firstSequence, false);
     }
     this.#log.removeBelow(state.firstSequence);
     return before - state.messages;
@@ -270,58 +251,43 @@ export class FileStore implements MessageStore {
 
   // --- reading
 
+  nextPresent(from: number): number {
+    return this.integrity.nextPresent(from);
+  }
+
+  messagesOf(subject: string): number {
+    return this.#index.messagesOf(subject);
+  }
+
   read(sequence: number, into: MessageView): boolean {
-    try {
-      if (this.#index.isPresent(sequence) && this.readPresent(sequence, into)) {
-        return true;
-      }
-    } catch (failure) {
-      this.#failed.add(failure);
+    if (this.#index.isPresent(sequence) && this.readPresent(sequence, into)) {
+      return true;
     }
     into.sequence = 0;
     return false;
   }
 
   next(filter: SubjectFilter, from: number, into: MessageView): boolean {
-    try {
-      if (this.#owesFirstTime) {
-        this.#readFirstTime();
-      }
-      return this.#search.next(filter, from, into);
-    } catch (failure) {
-      this.#failed.add(failure);
-      into.sequence = 0;
-      return false;
+    if (this.#owesFirstTime) {
+      this.#readFirstTime();
     }
+    return this.#search.next(filter, from, into);
   }
 
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean {
-    try {
-      return this.#search.previous(filter, upTo, into);
-    } catch (failure) {
-      this.#failed.add(failure);
-      into.sequence = 0;
-      return false;
-    }
+    return this.#search.previous(filter, upTo, into);
   }
 
   sequenceAt(timeMicros: number): number {
-    return this.#attempt(this.#index.state.firstSequence, () =>
-      this.#search.sequenceAt(timeMicros, this.#own),
-    );
+    return this.#search.sequenceAt(timeMicros, this.#own);
   }
 
   subjectTotals(subject: string): SubjectTotals | null {
-    return this.#attempt(null, () => this.#index.totals(subject));
+    return this.#index.totals(subject);
   }
 
   firstAbove(subject: string, max: number): number {
-    try {
-      return this.#index.firstAbove(subject, max);
-    } catch (failure) {
-      this.#failed.add(failure);
-      return 0;
-    }
+    return this.#index.firstAbove(subject, max);
   }
 
   eachSubject(
@@ -329,28 +295,19 @@ export class FileStore implements MessageStore {
     visit: (subject: string, totals: SubjectTotals) => boolean | undefined,
     after?: string,
   ): void {
-    this.#attempt(undefined, () => this.#index.eachSubject(filter, visit, after));
+    this.#index.eachSubject(filter, visit, after);
   }
 
   count(filter: SubjectFilter, from: number, lastOnly: boolean): number {
-    return this.#attempt(0, () => this.#index.count(filter, from, lastOnly));
+    return this.#index.count(filter, from, lastOnly);
   }
 
   eachGap(visit: (first: number, last: number) => boolean | undefined): void {
     this.#index.eachGap(visit);
   }
 
-  eachTagged(
-    tag: number,
-    from: number,
-    visit: (message: MessageView) => boolean | undefined,
-  ): void {
-    const view = new MessageView();
-    this.#attempt(undefined, () =>
-      this.#index.eachTagged(tag, from, (sequence) =>
-        this.readPresent(sequence, view) ? visit(view) : true,
-      ),
-    );
+  eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void {
+    this.#index.eachTagged(tag, from, visit);
   }
 
   get nextExpiryMicros(): number {
@@ -372,7 +329,7 @@ export class FileStore implements MessageStore {
     this.#log.release();
   }
 
-  // --- used by the index and the search. These methods throw DiskError if a read fails.
+  // --- used by the index and the search. These methods throw UnreadableError if a read fails.
 
   /** Reads a message that is in the index. Returns false if it is damaged, and marks it as lost. */
   readPresent(sequence: number, into: MessageView): boolean {
@@ -419,7 +376,11 @@ export class FileStore implements MessageStore {
   }
 
   blockOf(sequence: number): Block | null {
-    return this.#log.list.blockOf(sequence);
+    try {
+      return this.#log.list.blockOf(sequence);
+    } catch (failure) {
+      throw this.#readErrors.report(failure);
+    }
   }
 
   // --- internals
@@ -434,25 +395,27 @@ export class FileStore implements MessageStore {
     return true;
   }
 
-  #attempt<T>(otherwise: T, work: () => T): T {
+  #erase(sequence: number, wasRemovedEarlier: boolean): void {
     try {
-      return work();
+      if (wasRemovedEarlier) {
+        this.#log.eraseRemoved(sequence);
+      } else {
+        this.#log.erase(sequence);
+      }
     } catch (failure) {
-      this.#failed.add(failure);
-      return otherwise;
+      throw this.#readErrors.report(failure);
     }
   }
 
-  /** Throws DiskError. */
-  #removePresent(sequence: number, erases: boolean): boolean {
+  #removePresent(sequence: number, erases: boolean): void {
     const view = this.#own;
     const index = this.#index;
-    const block = this.#log.list.blockOf(sequence);
+    const block = this.blockOf(sequence);
     const at = block?.find(sequence) ?? -1;
     if (block === null || at < 0) {
       this.#lose(sequence);
       this.integrity.removeLost(sequence, sequence);
-      return true;
+      return;
     }
     this.#lost.release(sequence);
     fillView(view, block.bytes, block.view, at);
@@ -468,13 +431,13 @@ export class FileStore implements MessageStore {
     } else {
       this.#log.remove(sequence, length);
     }
+    this.#owesFirstTime ||= isHeadMoved;
     if (erases) {
-      this.#log.erase(sequence);
+      this.#erase(sequence, false);
     }
     if (isHeadMoved) {
       this.#readFirstTime();
     }
-    return true;
   }
 
   #removeAllBelow(first: number): void {
@@ -490,13 +453,19 @@ export class FileStore implements MessageStore {
     this.#log.firstSequence = this.#index.state.firstSequence;
   }
 
+  /** Never throws: after a disk error the timestamp stays outdated until `next` reads it again. */
   #readFirstTime(): void {
     const { state } = this.#index;
     const view = this.#own;
     this.#owesFirstTime = true;
-    // A damaged first message is lost, and the next one becomes the first.
-    while (state.messages > 0 && !this.#fill(state.firstSequence, view)) {
-      this.integrity.noteLost(state.firstSequence);
+    try {
+      // A damaged first message is lost, and the next one becomes the first.
+      while (state.messages > 0 && !this.#fill(state.firstSequence, view)) {
+        this.integrity.noteLost(state.firstSequence);
+      }
+    } catch (failure) {
+      unavailableOrRethrow(failure);
+      return;
     }
     this.#owesFirstTime = false;
     if (state.messages > 0) {

@@ -40,7 +40,6 @@ export class MemoryStore implements MessageStore {
   readonly failure: string | null = null;
   onDurable: () => void = ignore;
   onFailed: (reason: string) => void = ignore;
-  readonly failedReads: number = 0;
   readonly #index: MessageIndex;
   readonly #blocks: MemoryBlocks;
   readonly #options: MemoryStoreOptions;
@@ -164,6 +163,15 @@ export class MemoryStore implements MessageStore {
     return this.#index.isPresent(sequence);
   }
 
+  nextPresent(from: number): number {
+    const next = this.#index.nextPresent(from);
+    return next > this.state.lastSequence ? Number.POSITIVE_INFINITY : next;
+  }
+
+  messagesOf(subject: string): number {
+    return this.#index.messagesOf(subject);
+  }
+
   read(sequence: number, into: MessageView): boolean {
     if (!this.#index.isPresent(sequence)) {
       into.sequence = 0;
@@ -272,16 +280,8 @@ export class MemoryStore implements MessageStore {
     this.#index.eachGap(visit);
   }
 
-  eachTagged(
-    tag: number,
-    from: number,
-    visit: (message: MessageView) => boolean | undefined,
-  ): void {
-    const view = new MessageView();
-    this.#index.eachTagged(tag, from, (sequence) => {
-      this.#readPresent(sequence, view);
-      return visit(view);
-    });
+  eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void {
+    this.#index.eachTagged(tag, from, visit);
   }
 
   get nextExpiryMicros(): number {

@@ -1,9 +1,10 @@
 // Reads messages for clients and other replicas, which must never mistake a temporarily unreadable message for one that does not
-// exist. Only `attemptRead` allocates.
+// exist. These functions do not throw, and also take lost messages into account.
 
 import type { MessageStore } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
+import { UnreadableError, unavailableOrRethrow } from "./unreadable.ts";
 
 /**
  * "unavailable" means that the disk returned an error, or that the result depends on a lost message which another replica may still
@@ -14,10 +15,11 @@ export type ReadResult = "found" | "absent" | "unavailable";
 const end: number = Number.MAX_SAFE_INTEGER;
 
 export function readMessage(store: MessageStore, sequence: number, into: MessageView): ReadResult {
-  const { failedReads } = store;
-  return store.read(sequence, into)
-    ? "found"
-    : resultOf(store, failedReads, false, sequence, sequence + 1);
+  try {
+    return store.read(sequence, into) ? "found" : resultOf(store, false, sequence, sequence + 1);
+  } catch (failure) {
+    return unavailableOrRethrow(failure);
+  }
 }
 
 /**
@@ -32,10 +34,13 @@ export function readNext(
   upTo: number = end,
   searchFrom: number = from,
 ): ReadResult {
-  const { failedReads } = store;
-  const isFound =
-    searchFrom <= upTo && store.next(filter, searchFrom, into) && into.sequence <= upTo;
-  return resultOf(store, failedReads, isFound, from, isFound ? into.sequence : upTo + 1);
+  try {
+    const isFound =
+      searchFrom <= upTo && store.next(filter, searchFrom, into) && into.sequence <= upTo;
+    return resultOf(store, isFound, from, isFound ? into.sequence : upTo + 1);
+  } catch (failure) {
+    return unavailableOrRethrow(failure);
+  }
 }
 
 /** The last matching message up to `upTo`. */
@@ -45,29 +50,35 @@ export function readLast(
   upTo: number,
   into: MessageView,
 ): ReadResult {
-  const { failedReads } = store;
-  const isFound = store.previous(filter, upTo, into);
-  return resultOf(store, failedReads, isFound, isFound ? into.sequence : 0, upTo + 1);
+  try {
+    const isFound = store.previous(filter, upTo, into);
+    return resultOf(store, isFound, isFound ? into.sequence : 0, upTo + 1);
+  } catch (failure) {
+    return unavailableOrRethrow(failure);
+  }
 }
 
 /** The last message of a literal subject. */
 export function readLastOf(store: MessageStore, subject: string, into: MessageView): ReadResult {
-  const { failedReads } = store;
-  const last = store.subjectTotals(subject)?.last ?? 0;
-  const isFound = last > 0 && store.read(last, into);
-  return resultOf(store, failedReads, isFound, isFound ? last : 0, end);
-}
-
-/** Runs a query that may read many messages, such as a count or a search by time. */
-export function attemptRead<T>(store: MessageStore, query: () => T): T | "unavailable" {
-  const { failedReads } = store;
-  const result = query();
-  return store.failedReads === failedReads ? result : "unavailable";
+  try {
+    const last = store.subjectTotals(subject)?.last ?? 0;
+    const isFound = last > 0 && store.read(last, into);
+    return resultOf(store, isFound, isFound ? last : 0, end);
+  } catch (failure) {
+    return unavailableOrRethrow(failure);
+  }
 }
 
 /** Whether a lost message from `from` up to `below` may still be restored. */
 export function isAwaited(store: MessageStore, from: number, below: number = end): boolean {
   return store.integrity?.awaits(from, below) === true;
+}
+
+/** Throws UnreadableError if a lost message at or after `from` may still be restored. */
+export function throwIfAwaited(store: MessageStore, from: number): void {
+  if (isAwaited(store, from)) {
+    throw new UnreadableError("a lost message is being restored");
+  }
 }
 
 /** The store's first sequence, or an earlier one if a lost message there may still be restored. */
@@ -78,12 +89,11 @@ export function firstExisting({ state, integrity }: MessageStore): number {
 
 function resultOf(
   store: MessageStore,
-  failedReadsBefore: number,
   isFound: boolean,
   passedFrom: number,
   passedBelow: number,
 ): ReadResult {
-  if (store.failedReads !== failedReadsBefore || isAwaited(store, passedFrom, passedBelow)) {
+  if (isAwaited(store, passedFrom, passedBelow)) {
     return "unavailable";
   }
   return isFound ? "found" : "absent";

@@ -121,11 +121,14 @@ export interface MessageStore {
   appendRun(run: MessageRun): void;
   /** Ensures that the next message has a sequence of at least `next`. The skipped sequences count as deleted. */
   skipTo(next: number): void;
-  /** Returns false if there is no such message. If `erases` is set, its bytes are overwritten. */
+  /**
+   * Returns false if there is no such message. If `erases` is set, its bytes are overwritten. Throws UnreadableError if the message
+   * cannot be read: it then stays, or is removed but not erased, and the call must be repeated.
+   */
   remove(sequence: number, erases: boolean): boolean;
   /** Restores a lost message. Returns false if it is not lost, or cannot be accepted now. */
   restore?(message: NewMessage): boolean;
-  /** Removes all messages below `first`, and returns their number. */
+  /** Removes all messages below `first`, and returns their number. Throws UnreadableError at the first one it cannot read. */
   removeBelow(first: number): number;
   /** Removes all messages and returns their number. The next sequence is unchanged. */
   removeAll(): number;
@@ -142,15 +145,23 @@ export interface MessageStore {
   onFailed: (reason: string) => void;
   readonly failure: string | null;
 
-  // --- reading. A read fills the view and returns true, or returns false and leaves the view's contents undefined.
-  /**
-   * Counts the calls that could not read existing data because the disk failed. Such a call returns the same as when nothing is there,
-   * and a removal removes nothing. Readers use message-reads.ts, which tells the two apart. Code that changes the stream compares the
-   * count before and after its work, and retries.
-   */
-  readonly failedReads: number;
-  /** Whether the message exists according to the index. Does not read from disk. */
+  // --- queries of the index, which never fail
   isPresent(sequence: number): boolean;
+  /** Returns the first present message at or after `from`, or Infinity if there is none. */
+  nextPresent(from: number): number;
+  /** Returns the number of messages on a literal subject. */
+  messagesOf(subject: string): number;
+  /** Visits the ranges of deleted sequences between the first and the last, in order. */
+  eachGap(visit: (first: number, last: number) => boolean | undefined): void;
+  /** Visits the messages with the tag in order, from `from` on. Used during recovery. */
+  eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void;
+  /** The earliest expiry time from a per-message TTL; 0 if there is none. */
+  readonly nextExpiryMicros: number;
+  /** Returns at most `max` sequences whose TTL has expired, earliest first. They stay in the store until they are removed. */
+  expired(nowMicros: number, max: number): readonly number[];
+
+  // --- reading. A read fills the view and returns true, or returns false if there is no such message. Every method of this group
+  // throws UnreadableError (unreadable.ts) if the disk fails. message-reads.ts has variants that return "unavailable" instead.
   read(sequence: number, into: MessageView): boolean;
   /** Reads the first matching message at or after `from`. */
   next(filter: SubjectFilter, from: number, into: MessageView): boolean;
@@ -164,7 +175,7 @@ export interface MessageStore {
   firstAbove(subject: string, max: number): number;
   /**
    * Visits the matching subjects in byte order, starting after `after` if it is given, until `visit` returns false. The totals
-   * are valid only during that call.
+   * are valid only during that call. Only their `first` and `last` may read from disk.
    */
   eachSubject(
     filter: SubjectFilter,
@@ -173,14 +184,6 @@ export interface MessageStore {
   ): void;
   /** Counts the matching messages from `from` on. With `lastOnly`, only the last message of each subject counts. */
   count(filter: SubjectFilter, from: number, lastOnly: boolean): number;
-  /** Visits the ranges of deleted sequences between the first and the last, in order. */
-  eachGap(visit: (first: number, last: number) => boolean | undefined): void;
-  /** Visits the messages with the tag in order, from `from` on. Used during recovery. */
-  eachTagged(tag: number, from: number, visit: (message: MessageView) => boolean | undefined): void;
-  /** The earliest expiry time from a per-message TTL; 0 if there is none. */
-  readonly nextExpiryMicros: number;
-  /** Returns at most `max` sequences whose TTL has expired, earliest first. They stay in the store until they are removed. */
-  expired(nowMicros: number, max: number): readonly number[];
 
   // --- lifecycle
   /** Releases the store's resources; durable data stays. Resolves when all changes are durable or the store has failed. */

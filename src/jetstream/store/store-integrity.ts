@@ -28,7 +28,7 @@ export interface StoreIntegrity {
   /** True if damage was found since the store was opened, so that tombstones may be missing too. */
   readonly hasSeenDamage: boolean;
 
-  /** Whether readers have to wait for a lost message in this range. If so, the store counts it as a failed read. */
+  /** Whether readers have to wait for a lost message in this range. */
   awaits(from: number, below: number): boolean;
   /** Calls back once, when awaited messages may have been restored, removed or given up. Does nothing if none are awaited. */
   whenRepaired(onRepaired: () => void): void;
@@ -45,7 +45,7 @@ export interface StoreIntegrity {
 
   /** Marks absent sequences, none above the last one, as lost and awaited. */
   markLost(first: number, last: number): void;
-  /** Drops a present message whose content differs from that of the other replicas, and marks it as lost. */
+  /** Drops a present message whose content differs from that of the other replicas, and marks it as lost. Does nothing if the disk fails. */
   discard(sequence: number): void;
   /** Records that any lost messages in this range were removed. Present messages are not affected. */
   removeLost(first: number, last: number): void;

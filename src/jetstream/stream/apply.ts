@@ -11,7 +11,7 @@ import type { MessageDraft } from "./publish/message-draft.ts";
 import type { Removal } from "./removal.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { StorageBudget } from "./stream-deps.ts";
-import type { StreamEntry } from "./stream-entry.ts";
+import type { Removed, StreamEntry } from "./stream-entry.ts";
 import type { OriginFeature, ScheduleFeature } from "./stream-features.ts";
 import type { Visibility } from "./visibility.ts";
 
@@ -57,15 +57,14 @@ export class Apply {
     return this.#deps.removal.wasPurged;
   }
 
-  /** Returns the number of messages that a removal or purge deleted. */
-  apply(entry: StreamEntry): number {
+  apply(entry: StreamEntry): Removed {
     const removed = this.#do(entry);
     this.#account();
     this.origins?.followed(entry);
     return removed;
   }
 
-  #do(entry: StreamEntry): number {
+  #do(entry: StreamEntry): Removed {
     const { removal, view } = this.#deps;
     switch (entry.kind) {
       case "append":
@@ -83,7 +82,7 @@ export class Apply {
         this.#skipTo(entry.next);
         return 0;
       case "remove":
-        return removal.one(entry) ? 1 : 0;
+        return removal.one(entry);
       case "purge":
         return removal.purge(entry.filter, entry.below, entry.isFew, entry.isEviction);
       case "clear":

@@ -3,12 +3,13 @@
 
 import { assert } from "../../base/assert.ts";
 import type { MessageStore } from "../store/message-store.ts";
+import { UnreadableError } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
-import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
+import type { Removed, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 
-/** Called once the entry is applied. `removed` is the number of messages it deleted. */
-export type OnCommitted = (removed: number) => void;
+/** Called once the entry is applied. */
+export type OnCommitted = (removed: Removed) => void;
 
 /** "full": too many entries are uncommitted. "leaving": leadership is being transferred to another server. */
 export type CommitRefusal = "full" | "leaving";
@@ -17,10 +18,10 @@ export interface Committer {
   /** The reason why no new work should be proposed now. Entries that result from a committed entry are proposed regardless. */
   readonly refusal: CommitRefusal | null;
   /** Returns the number of messages that a removal deleted, or 0 if the entry is not applied yet. */
-  propose(entry: StreamEntry, onCommitted?: OnCommitted): number;
+  propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed;
   /**
-   * Removes the oldest message of the stream or of a subject from the view at once. Returns false if it cannot be read.
-   * `endEvictions` must follow before anything else is proposed.
+   * Removes the oldest message of the stream or of a subject from the view at once. Returns false if it does not exist, and throws
+   * UnreadableError if it cannot be read. `endEvictions` must follow before anything else is proposed.
    */
   evict(sequence: number): boolean;
   /** The evictions since the last call commit together with the entry that was proposed before them. */
@@ -45,7 +46,7 @@ export interface CommitTarget {
   readonly store: MessageStore;
   /** A view of the applied state, without the entries in flight. */
   readonly stored: RetentionView;
-  apply(entry: StreamEntry): number;
+  apply(entry: StreamEntry): Removed;
   /** Lets the leader act on an entry that was applied. It may propose further entries. */
   follow(entry: StreamEntry): void;
   /** Called when `settled` has advanced. */
@@ -89,7 +90,7 @@ export class LocalCommitter implements Committer {
     return this.#store.durable;
   }
 
-  propose(entry: StreamEntry, onCommitted?: OnCommitted): number {
+  propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed {
     assert(!this.#isApplying, "an entry was proposed while another was being applied");
     this.#log?.add(entry);
     this.#isApplying = true;
@@ -102,7 +103,11 @@ export class LocalCommitter implements Committer {
 
   evict(sequence: number): boolean {
     this.#eviction.sequence = sequence;
-    return this.#store.failure === null && this.propose(this.#eviction) > 0;
+    const removed = this.#store.failure === null ? this.propose(this.#eviction) : 0;
+    if (removed === "unavailable") {
+      throw new UnreadableError("the message to evict cannot be read");
+    }
+    return removed > 0;
   }
 
   endEvictions(): void {

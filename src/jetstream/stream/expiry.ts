@@ -11,7 +11,8 @@ import { RetryTimer } from "../retry-timer.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import type { Committer } from "./committer.ts";
+import { attemptRead } from "../store/unreadable.ts";
+import type { Committer, OnCommitted } from "./committer.ts";
 import type { HeldMessages } from "./held-messages.ts";
 import type { MessageClock } from "./publish/message-clock.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
@@ -41,7 +42,7 @@ export interface ExpiryDeps {
   readonly clock: MessageClock;
   readonly timers: Timers;
   readonly longWork: TurnWork;
-  readonly commit: (entry: StreamEntry) => void;
+  readonly commit: (entry: StreamEntry, onCommitted: OnCommitted) => void;
   readonly committer: Committer;
   /** Admits and stores a subject delete marker. Returns false if it cannot be stored. */
   readonly mark: (draft: MessageDraft) => boolean;
@@ -65,13 +66,19 @@ export class Expiry {
   #lastSeen = 0;
   /** When the held messages were last checked. */
   #askedMicros = 0;
+  /** A removal of the current run could not read its message. */
+  #isUnreadable = false;
+  readonly #onRemoved: OnCommitted = (removed) => {
+    this.#isUnreadable ||= removed === "unavailable";
+  };
 
   constructor(deps: ExpiryDeps) {
     this.#deps = deps;
     this.#retry = new RetryTimer(deps.timers);
     deps.held.onReleased = (sequence): void => {
       if (this.#isRunning) {
-        this.#expireHeld([sequence]);
+        // After a failed read, the run that is scheduled here tries again.
+        attemptRead(() => this.#expireHeld([sequence]));
         this.#arm(deps.clock.nowMicros());
       }
     };
@@ -150,32 +157,15 @@ export class Expiry {
 
   #run(): void {
     this.#disarm();
-    const { store, view, clock, held, committer } = this.#deps;
+    const { store, view, clock, committer } = this.#deps;
     if (store.failure !== null) {
       return;
     }
-    const now = clock.nowMicros();
-    const { failedReads } = store;
     const { proposed } = committer;
-    if (held.size > 0 && now - this.#askedMicros >= askAgainMicros) {
-      this.#askedMicros = now;
-      this.#expireHeld(held.sequences);
-    }
-    if (this.#maxAgeMicros > 0) {
-      this.#expireAges(now);
-    }
-    if (view.config.allowMessageTtl && store.nextExpiryMicros > 0) {
-      for (const sequence of store.expired(now, maxPerTurn + held.size)) {
-        if (held.isFull || store.failedReads !== failedReads) {
-          break;
-        }
-        if (!held.has(sequence)) {
-          this.#expire(sequence);
-        }
-      }
-    }
+    this.#isUnreadable = false;
+    const result = attemptRead(() => this.#expireDue(clock.nowMicros()));
     view.duplicates.forgetBefore(view.windowStartMicros);
-    if (store.failedReads !== failedReads) {
+    if (result === "unavailable") {
       this.#retryLater();
     } else if (committer.proposed === proposed) {
       this.#armNext(false);
@@ -185,11 +175,31 @@ export class Expiry {
     }
   }
 
+  /** Throws UnreadableError. */
+  #expireDue(now: number): void {
+    const { store, view, held } = this.#deps;
+    if (held.size > 0 && now - this.#askedMicros >= askAgainMicros) {
+      this.#askedMicros = now;
+      this.#expireHeld(held.sequences);
+    }
+    if (this.#maxAgeMicros > 0) {
+      this.#expireAges(now);
+    }
+    if (view.config.allowMessageTtl && store.nextExpiryMicros > 0) {
+      for (const sequence of store.expired(now, maxPerTurn + held.size)) {
+        if (held.isFull || this.#isUnreadable) {
+          break;
+        }
+        if (!held.has(sequence)) {
+          this.#expire(sequence);
+        }
+      }
+    }
+  }
+
   #armNext(isAdvancing: boolean): void {
-    const { store } = this.#deps;
-    const { failedReads } = store;
-    const due = this.#nextDue();
-    if (store.failedReads === failedReads) {
+    const due = this.#isUnreadable ? "unavailable" : attemptRead(() => this.#nextDue());
+    if (due !== "unavailable") {
       this.#retry.succeeded();
       this.#isAdvancing = isAdvancing;
       this.#arm(due);
@@ -251,11 +261,10 @@ export class Expiry {
       this.#clearBelow(store.sequenceAt(before));
       return;
     }
-    const { failedReads } = store;
     // A removed message stays in the store until its removal is committed, so the scan keeps its own position.
     let from = 0;
     for (let done = 0; done < maxPerTurn && !held.isFull && this.#nextAged(from); done++) {
-      if (this.#message.timeMicros >= before || store.failedReads !== failedReads) {
+      if (this.#message.timeMicros >= before || this.#isUnreadable) {
         return;
       }
       from = this.#message.sequence + 1;
@@ -272,10 +281,10 @@ export class Expiry {
       return;
     }
     if (below > lastSequence) {
-      commit({ kind: "purge", filter: "", below, isFew: false });
+      commit({ kind: "purge", filter: "", below, isFew: false }, this.#onRemoved);
     } else if (below > firstSequence) {
       const some = Math.min(below, firstSequence + max);
-      commit({ kind: "purge", filter: "", below: some, isFew: false });
+      commit({ kind: "purge", filter: "", below: some, isFew: false }, this.#onRemoved);
     }
   }
 
@@ -314,7 +323,7 @@ export class Expiry {
       mark(this.#markerFor(this.#message.subject));
     }
     if (this.#proposedView.isPresent(sequence)) {
-      commit({ kind: "remove", sequence, erases: false, isAcknowledged: false });
+      commit({ kind: "remove", sequence, erases: false, isAcknowledged: false }, this.#onRemoved);
     }
   }
 
@@ -329,7 +338,6 @@ export class Expiry {
     }
   }
 
-  /** A message that cannot be read now counts as held and is checked again later. */
   #isHeld(sequence: number): boolean {
     const { store, held } = this.#deps;
     if (!held.hasGuards) {
@@ -347,7 +355,7 @@ export class Expiry {
     const message = this.#message;
     if (
       !store.read(sequence, message) ||
-      (store.subjectTotals(message.subject)?.messages ?? 0) !== 1 ||
+      store.messagesOf(message.subject) !== 1 ||
       this.#proposedView.lastSequenceOf(message.subject) !== sequence
     ) {
       return false;

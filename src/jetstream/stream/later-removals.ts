@@ -5,16 +5,15 @@
 import type { Timers } from "../../ports/timers.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import type { MessageDraft } from "./publish/message-draft.ts";
 import type { PurgeEntry, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 
-/** The most purges, and separately the most single removals, that are queued for a retry. Further ones are not retried. */
+/** The most purges, and separately the most single removals, that are queued for a retry. Further ones are dropped, unless retention finds them again. */
 const maxUnfinished = 10_000;
 
 export interface LaterRemovalsDeps {
   readonly store: MessageStore;
   readonly timers: Timers;
-  readonly apply: (entry: StreamEntry) => number;
+  readonly apply: (entry: StreamEntry) => void;
   /** Enforces the limits, if this server leads the stream. */
   readonly enforce: () => void;
   /** Removes the messages from this sequence on that no consumer needs, if this server leads the stream. */
@@ -23,7 +22,6 @@ export interface LaterRemovalsDeps {
 
 export class LaterRemovals implements Disposable {
   readonly #deps: LaterRemovalsDeps;
-  readonly #store: MessageStore;
   readonly #retry: RetryTimer;
   readonly #purges: PurgeEntry[] = [];
   readonly #removals: Map<number, RemoveEntry> = new Map();
@@ -32,19 +30,21 @@ export class LaterRemovals implements Disposable {
 
   constructor(deps: LaterRemovalsDeps) {
     this.#deps = deps;
-    this.#store = deps.store;
     this.#retry = new RetryTimer(deps.timers);
   }
 
-  /** Applies a committed entry, and remembers it if a read failed meanwhile. Returns how many messages it removed. */
-  apply(entry: StreamEntry): number {
-    const { failedReads } = this.#store;
-    const removed = this.#deps.apply(entry);
-    if (this.#store.failedReads !== failedReads) {
-      this.#remember(entry);
-      this.retry();
+  /** Queues a removal that was interrupted by a read error. */
+  add(entry: PurgeEntry | RemoveEntry): void {
+    if (entry.kind === "purge") {
+      if (this.#purges.length < maxUnfinished) {
+        this.#purges.push(entry);
+      }
+    } else if (this.#removals.size < maxUnfinished) {
+      this.#removals.set(entry.sequence, entry);
+    } else {
+      this.retryUnneeded(entry.sequence);
     }
-    return removed;
+    this.retry();
   }
 
   /** A read failed while unneeded messages from this sequence on were being removed. */
@@ -62,45 +62,14 @@ export class LaterRemovals implements Disposable {
     this.#retry[Symbol.dispose]();
   }
 
-  #remember(entry: StreamEntry): void {
-    if (entry.kind === "append") {
-      this.#addRollup(entry);
-    } else if (entry.kind === "batch") {
-      for (const draft of entry.drafts) {
-        this.#addRollup(draft);
-      }
-    } else if (entry.kind === "purge" || entry.kind === "clear") {
-      this.#addPurge(entry.filter, entry.below);
-    } else if (entry.kind === "remove" && this.#removals.size < maxUnfinished) {
-      this.#removals.set(entry.sequence, { ...entry });
-    }
-  }
-
-  #addRollup({ rollup, subject, purgesSchedule, sequence }: MessageDraft): void {
-    if (rollup !== "") {
-      this.#addPurge(rollup === "sub" ? subject : "", sequence);
-    }
-    if (purgesSchedule !== "") {
-      this.#addPurge(purgesSchedule, sequence);
-    }
-  }
-
-  #addPurge(filter: string, below: number): void {
-    if (below > 1 && this.#purges.length < maxUnfinished) {
-      this.#purges.push({ kind: "purge", filter, below, isFew: false });
-    }
-  }
-
   #run(): void {
-    const store = this.#store;
-    const { failedReads } = store;
-    if (store.failure !== null) {
+    if (this.#deps.store.failure !== null) {
       return;
     }
     const unfinished = [...this.#purges.splice(0), ...this.#removals.values()];
     this.#removals.clear();
     for (const entry of unfinished) {
-      this.apply(entry);
+      this.#deps.apply(entry);
     }
     this.#deps.enforce();
     const from = this.#unneededFrom;
@@ -108,7 +77,7 @@ export class LaterRemovals implements Disposable {
       this.#unneededFrom = 0;
       this.#deps.removeUnneeded(from);
     }
-    if (store.failedReads === failedReads) {
+    if (!this.#retry.isWaiting) {
       this.#retry.succeeded();
     }
   }

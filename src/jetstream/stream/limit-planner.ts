@@ -4,6 +4,7 @@
 
 import type { MessageStore } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { Committer } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
@@ -34,8 +35,10 @@ export class LimitPlanner {
   /** True while a gradual change removes a backlog that is too large for one step. */
   #isBehind = false;
   readonly #waiting: (() => void)[] = [];
-  /** The store's count of failed reads when the current round of evictions began. */
-  #failedReads = 0;
+  /** A read failed in the current round of evictions. The view may then overstate the stream's size, so the round evicts no more. */
+  #isUnreadable = false;
+  /** `#subjectsOver` is incomplete, because a read failed while it was being filled. */
+  #mustFindSubjects = false;
 
   constructor(deps: LimitPlannerDeps) {
     this.#deps = deps;
@@ -57,13 +60,13 @@ export class LimitPlanner {
     if (added === 0) {
       return;
     }
-    this.#failedReads = this.#store.failedReads;
+    this.#isUnreadable = false;
     // While a backlog is being removed in steps, a publish evicts at most one message more than it adds.
     const extra = this.#isBehind ? 1 : Number.POSITIVE_INFINITY;
     if (this.#config.maxMessagesPerSubject > 0) {
       this.#enforceSubjectsOf(entry, extra);
     }
-    this.#makeRoom(added + extra);
+    this.#evictOldest(null, added + extra);
     this.#endRound();
   }
 
@@ -112,20 +115,19 @@ export class LimitPlanner {
     return this.#committer.inFlight ?? this.#deps.stored;
   }
 
-  get #isUnreadable(): boolean {
-    return this.#store.failedReads !== this.#failedReads;
-  }
-
   /** Evicts one step's worth of messages. Returns whether more must be evicted. */
   #step(): boolean {
-    this.#failedReads = this.#store.failedReads;
-    let left = maxRemovalsPerStep - this.#makeRoom(maxRemovalsPerStep);
+    if (this.#mustFindSubjects) {
+      this.#findSubjectsOver();
+    }
+    this.#isUnreadable = false;
+    let left = maxRemovalsPerStep - this.#evictOldest(null, maxRemovalsPerStep);
     while (left > 0 && !this.#isUnreadable) {
       const subject = this.#subjectsOver.at(-1);
       if (subject === undefined) {
         break;
       }
-      left -= Math.max(this.#trimSubject(subject, left), 1);
+      left -= Math.max(this.#evictOldest(subject, left), 1);
       if (left > 0 && !this.#isUnreadable) {
         this.#subjectsOver.pop();
       }
@@ -136,7 +138,7 @@ export class LimitPlanner {
 
   #endRound(): void {
     this.#committer.endEvictions();
-    if (this.#isUnreadable) {
+    if (this.#isUnreadable || this.#mustFindSubjects) {
       this.#deps.onUnreadable();
     }
   }
@@ -157,34 +159,35 @@ export class LimitPlanner {
   }
 
   #enforceSubject(subject: string, maxEvictions: number): void {
-    this.#trimSubject(subject, maxEvictions);
+    this.#evictOldest(subject, maxEvictions);
     if (this.#isUnreadable && this.#subjectsOver.at(-1) !== subject) {
       this.#subjectsOver.push(subject);
     }
   }
 
-  /** Evicts the oldest messages of a subject that has too many. Returns how many. */
-  #trimSubject(subject: string, maxEvictions: number): number {
-    const max = this.#config.maxMessagesPerSubject;
+  /** Evicts the oldest messages while the subject has too many or, without a subject, the stream is too large. Returns how many. */
+  #evictOldest(subject: string | null, maxEvictions: number): number {
     let evicted = 0;
-    while (evicted < maxEvictions && this.#evict(this.#view.firstAbove(subject, max))) {
-      evicted++;
+    try {
+      for (; evicted < maxEvictions && !this.#isUnreadable; evicted++) {
+        const sequence = this.#nextToEvict(subject);
+        if (sequence === 0 || !this.#committer.evict(sequence)) {
+          break;
+        }
+      }
+    } catch (failure) {
+      unavailableOrRethrow(failure);
+      this.#isUnreadable = true;
     }
     return evicted;
   }
 
-  /** Evicts the oldest messages while the stream is too large. Returns how many. */
-  #makeRoom(maxEvictions: number): number {
-    let evicted = 0;
-    while (evicted < maxEvictions && this.#isFull && this.#evict(this.#view.firstSequence)) {
-      evicted++;
+  /** Returns 0 if the limit is kept. */
+  #nextToEvict(subject: string | null): number {
+    if (subject !== null) {
+      return this.#view.firstAbove(subject, this.#config.maxMessagesPerSubject);
     }
-    return evicted;
-  }
-
-  /** After a failed read the view may overstate the stream's size, so nothing more is evicted in this round. */
-  #evict(sequence: number): boolean {
-    return sequence > 0 && !this.#isUnreadable && this.#committer.evict(sequence);
+    return this.#isFull ? this.#view.firstSequence : 0;
   }
 
   get #isFull(): boolean {
@@ -201,8 +204,11 @@ export class LimitPlanner {
   #findSubjectsOver(): void {
     const max = this.#config.maxMessagesPerSubject;
     this.#subjectsOver = [];
+    this.#mustFindSubjects = false;
     if (max > 0) {
-      this.#subjectsOver = [...this.#view.proposedSubjects];
+      const proposed = attemptRead(() => this.#view.proposedSubjects);
+      this.#mustFindSubjects = proposed === "unavailable";
+      this.#subjectsOver = proposed === "unavailable" ? [] : [...proposed];
       this.#store.eachSubject(SubjectFilter.all, (subject, { messages }) => {
         if (messages > max) {
           this.#subjectsOver.push(subject);

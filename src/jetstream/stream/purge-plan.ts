@@ -10,7 +10,10 @@ import { maxIndividualNotifications } from "./removal.ts";
 import type { PurgeRequest } from "./stream-access.ts";
 import type { PurgeEntry } from "./stream-entry.ts";
 
-/** Returns null if nothing would be removed. `lastSequence` includes messages that are still in flight. */
+/**
+ * Returns null if nothing would be removed. `lastSequence` includes messages that are still in flight. A request with a filter
+ * or a number to keep may throw UnreadableError.
+ */
 export function purgeEntryOf(
   request: PurgeRequest,
   store: MessageStore,

@@ -2,7 +2,8 @@
 
 import type { Log } from "../../ports/log.ts";
 import { type MessageStore, messageTag } from "../store/message-store.ts";
-import type { MessageView } from "../store/message-view.ts";
+import { MessageView } from "../store/message-view.ts";
+import { attemptRead } from "../store/unreadable.ts";
 import { IdHash } from "./publish/id-hash.ts";
 import { NatsHeaders, natsHeader } from "./publish/nats-headers.ts";
 import type { RemovedId } from "./publish/removed-ids.ts";
@@ -17,23 +18,25 @@ export function recoverInto(
 ): void {
   const { name } = view.config;
   const gone = view.gone?.takeRecovered() ?? [];
-  if (view.config.duplicateWindowNanos > 0n) {
-    recoverIds(store, view, gone);
-  }
-  if (store.failedReads > 0) {
+  if (view.config.duplicateWindowNanos > 0n && !recoverIds(store, view, gone)) {
     log.error(
       `JetStream stream '${name}': some message IDs cannot be read: duplicates may be stored`,
     );
   }
   if (schedules !== null) {
-    store.eachTagged(messageTag.schedule, 1, (message) => {
-      schedules.recovered(message);
+    store.eachTagged(messageTag.schedule, 1, (sequence) => {
+      schedules.recovered(sequence);
       return true;
     });
   }
 }
 
-function recoverIds(store: MessageStore, view: StoredView, journaled: readonly RemovedId[]): void {
+/** Returns false if a disk read failed. */
+function recoverIds(
+  store: MessageStore,
+  view: StoredView,
+  journaled: readonly RemovedId[],
+): boolean {
   const headers = new NatsHeaders();
   const since = view.windowStartMicros;
   const { lastSequence } = store.state;
@@ -48,9 +51,11 @@ function recoverIds(store: MessageStore, view: StoredView, journaled: readonly R
       next++;
     }
   };
-  // The last message is read regardless of its age, because publishers may name its ID in Nats-Expected-Last-Msg-Id.
-  const from = Math.min(store.sequenceAt(since), lastSequence);
-  store.eachTagged(messageTag.messageId, from, (message) => {
+  const message = new MessageView();
+  const addStored = (sequence: number): boolean => {
+    if (!store.read(sequence, message)) {
+      return true;
+    }
     addGoneBelow(message.sequence);
     if (gone[next]?.sequence === message.sequence) {
       next++;
@@ -63,12 +68,17 @@ function recoverIds(store: MessageStore, view: StoredView, journaled: readonly R
       view.lastMessageId = id;
     }
     return true;
-  });
+  };
+  const start = attemptRead(() => store.sequenceAt(since));
+  // The last message is read regardless of its age, because publishers may name its ID in Nats-Expected-Last-Msg-Id.
+  const from = start === "unavailable" ? 1 : Math.min(start, lastSequence);
+  const result = attemptRead(() => store.eachTagged(messageTag.messageId, from, addStored));
   addGoneBelow(lastSequence + 1);
   if (next < gone.length) {
     // These IDs belong to messages lost in a crash. Their sequences will be reused, so the journal is rewritten without them.
     view.gone?.removedMany();
   }
+  return result !== "unavailable";
 }
 
 function idOf(message: MessageView, headers: NatsHeaders): string {

@@ -1,12 +1,14 @@
 // Removes messages from a stream and notifies the schedules and the consumers whose filter matches. Only apply.ts calls it.
+// A removal that fails to read a message does not throw. It is handed to `onUnfinished`, to be applied again later.
 
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { attemptRead, UnreadableError, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { FilterGroups } from "./filter-groups.ts";
 import type { RemovedIds } from "./publish/removed-ids.ts";
-import type { ClearEntry, RemoveEntry } from "./stream-entry.ts";
+import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "./stream-entry.ts";
 import type { ScheduleFeature } from "./stream-features.ts";
 
 /** Up to this many removals are reported to listeners individually. More are reported as one purge. */
@@ -19,33 +21,53 @@ export class Removal {
   readonly #store: MessageStore;
   readonly #groups: FilterGroups;
   readonly #gone: RemovedIds | null;
+  readonly #onUnfinished: (entry: PurgeEntry | RemoveEntry) => void;
   readonly #message: MessageView = new MessageView();
   /** True while messages are being removed by a purge. */
   #isPurging = false;
 
-  constructor(store: MessageStore, groups: FilterGroups, gone: RemovedIds | null) {
+  constructor(
+    store: MessageStore,
+    groups: FilterGroups,
+    gone: RemovedIds | null,
+    onUnfinished: (entry: PurgeEntry | RemoveEntry) => void,
+  ) {
+    this.#onUnfinished = onUnfinished;
     this.#store = store;
     this.#groups = groups;
     this.#gone = gone;
   }
 
-  /** Removes one message. Returns false if it does not exist. */
-  one({ sequence, erases, isAcknowledged }: RemoveEntry): boolean {
+  one(entry: RemoveEntry): Removed {
+    const { sequence, erases, isAcknowledged } = entry;
+    const { messages } = this.#store.state;
     const hasNoInterest = isAcknowledged && this.schedules === null;
-    return hasNoInterest ? this.#take(sequence, erases) : this.#remove(sequence, erases);
+    try {
+      const isRemoved = hasNoInterest
+        ? this.#take(sequence, erases)
+        : this.#remove(sequence, erases);
+      return isRemoved ? 1 : 0;
+    } catch (failure) {
+      return this.#interrupted(failure, { ...entry }, messages);
+    }
   }
 
   /**
    * Removes all matching messages with a sequence less than `below` and returns their number. An empty filter means all subjects.
    */
-  purge(filter: string, below: number, isFew: boolean, isEviction = false): number {
+  purge(filter: string, below: number, isFew: boolean, isEviction = false): Removed {
+    const { messages } = this.#store.state;
     this.#isPurging = !isEviction;
     this.wasPurged ||= isAll(filter);
-    const removed = isAll(filter)
-      ? this.#purgeAll(below, isFew)
-      : this.#purgeFiltered(filter, below, isFew);
-    this.#isPurging = false;
-    return removed;
+    try {
+      return isAll(filter)
+        ? this.#purgeAll(below, isFew)
+        : this.#purgeFiltered(filter, below, isFew);
+    } catch (failure) {
+      return this.#interrupted(failure, { kind: "purge", filter, below, isFew: false }, messages);
+    } finally {
+      this.#isPurging = false;
+    }
   }
 
   /**
@@ -61,18 +83,23 @@ export class Removal {
   /** Removes the earlier messages that a rollup message replaces. */
   rollUp(filter: string, below: number): void {
     const { messages } = this.#store.state;
-    const found = isAll(filter) ? messages - 1 : (this.#store.subjectTotals(filter)?.messages ?? 0);
+    const found = isAll(filter) ? messages - 1 : this.#store.messagesOf(filter);
     this.purge(filter, below, found <= maxIndividualNotifications);
   }
 
   /** Applies one step of a wide purge. Consumers are notified once, after the last step. */
-  clear({ filter, from, below }: ClearEntry): number {
-    if (isAll(filter)) {
-      return this.#takeBelow(below);
+  clear({ filter, from, below }: ClearEntry): Removed {
+    const { messages } = this.#store.state;
+    try {
+      if (isAll(filter)) {
+        return this.#takeBelow(below);
+      }
+      return hasWildcard(filter)
+        ? this.#clearMatching(new SubjectFilter([filter]), from, below)
+        : this.#removeSubject(filter, below, false);
+    } catch (failure) {
+      return this.#interrupted(failure, { kind: "purge", filter, below, isFew: false }, messages);
     }
-    return hasWildcard(filter)
-      ? this.#clearMatching(new SubjectFilter([filter]), from, below)
-      : this.#removeSubject(filter, below, false);
   }
 
   /** Notifies the schedules and the affected listeners of a bulk removal. */
@@ -83,6 +110,17 @@ export class Removal {
         listener.onPurged();
       }
     }
+  }
+
+  /** Reports the messages that were removed before a read failed, and hands on the entry that finishes the removal. */
+  #interrupted(failure: unknown, retry: PurgeEntry | RemoveEntry, messagesBefore: number): Removed {
+    const result = unavailableOrRethrow(failure);
+    if (this.#store.state.messages < messagesBefore) {
+      this.#gone?.removedMany();
+      this.notifyPurged(retry.kind === "purge" ? retry.filter : "");
+    }
+    this.#onUnfinished(retry);
+    return result;
   }
 
   get #hasListeners(): boolean {
@@ -129,23 +167,33 @@ export class Removal {
   }
 
   #purgeFiltered(filter: string, below: number, isFew: boolean): number {
-    let removed = 0;
-    if (hasWildcard(filter)) {
-      const subjects: string[] = [];
-      this.#store.eachSubject(new SubjectFilter([filter]), (subject, { first }) => {
-        if (first < below) {
-          subjects.push(subject);
-        }
-        return true;
-      });
-      for (const subject of subjects) {
-        removed += this.#removeSubject(subject, below, isFew);
-      }
-    } else {
-      removed = this.#removeSubject(filter, below, isFew);
-    }
+    const removed = hasWildcard(filter)
+      ? this.#removeSubjects(new SubjectFilter([filter]), below, isFew)
+      : this.#removeSubject(filter, below, isFew);
     if (removed > 0 && !isFew) {
       this.notifyPurged(filter);
+    }
+    return removed;
+  }
+
+  /** An unreadable message of one subject does not keep the other subjects from being purged. */
+  #removeSubjects(wanted: SubjectFilter, below: number, notifiesEach: boolean): number {
+    const subjects: string[] = [];
+    this.#store.eachSubject(wanted, (subject, { first }) => {
+      if (first < below) {
+        subjects.push(subject);
+      }
+      return true;
+    });
+    let removed = 0;
+    let isComplete = true;
+    for (const subject of subjects) {
+      const result = attemptRead(() => this.#removeSubject(subject, below, notifiesEach));
+      isComplete &&= result !== "unavailable";
+      removed += result === "unavailable" ? 0 : result;
+    }
+    if (!isComplete) {
+      throw new UnreadableError("some subjects could not be purged");
     }
     return removed;
   }

@@ -6,18 +6,19 @@ import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { readMessage } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
+import { attemptRead } from "../store/unreadable.ts";
 import type { OnCommitted } from "./committer.ts";
 import type { GradualChanges } from "./gradual-changes.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
-import type { StreamEntry } from "./stream-entry.ts";
+import type { Removed, StreamEntry } from "./stream-entry.ts";
 import { WidePurge } from "./wide-purge.ts";
 
 export interface RemovalTarget {
   readonly store: MessageStore;
   readonly timers: Timers;
   readonly isAlive: boolean;
-  propose(entry: StreamEntry, onCommitted?: OnCommitted): number;
-  purgeNow(request: PurgeRequest, onCommitted?: OnCommitted): number;
+  propose(entry: StreamEntry, onCommitted?: OnCommitted): void;
+  purgeNow(request: PurgeRequest, onCommitted?: OnCommitted): void;
   whenDurable(onDone: OnStreamDone): void;
 }
 
@@ -53,25 +54,31 @@ export function purgeRequested(
   request: PurgeRequest,
   onDone: OnPurged,
 ): void {
-  const { store } = target;
-  const { failedReads } = store;
-  const unread = (): ApiError | null =>
-    store.failedReads === failedReads ? null : apiErrors.streamPurgeFailed(unreadableNow);
-  const wide = WidePurge.of(request, store);
+  const finish = (removed: Removed, failure: ApiError | null): void =>
+    removed === "unavailable"
+      ? onDone(failure ?? apiErrors.streamPurgeFailed(unreadableNow), 0)
+      : onDone(failure, removed);
+  const wide = attemptRead(() => WidePurge.of(request, target.store));
+  if (wide === "unavailable") {
+    target.whenDurable((failure) => finish(wide, failure));
+    return;
+  }
   if (wide === null) {
-    let removed = 0;
-    target.purgeNow(request, (messages) => {
-      removed = messages;
-    });
-    target.whenDurable((failure) => onDone(failure ?? unread(), removed));
+    let removed: Removed = 0;
+    const planned = attemptRead(() =>
+      target.purgeNow(request, (messages) => {
+        removed = messages;
+      }),
+    );
+    target.whenDurable((failure) => finish(planned === "unavailable" ? planned : removed, failure));
     return;
   }
   changes.add(() => {
     const goesOn =
       target.isAlive && wide.step((entry, onCommitted) => target.propose(entry, onCommitted));
     if (!goesOn) {
-      const refusal = wide.isDone ? unread() : apiErrors.streamPurgeFailed("stream closed");
-      target.whenDurable((failure) => onDone(failure ?? refusal, wide.removed));
+      const refusal = wide.isDone ? null : apiErrors.streamPurgeFailed("stream closed");
+      target.whenDurable((failure) => finish(wide.removed, failure ?? refusal));
     }
     return goesOn;
   });

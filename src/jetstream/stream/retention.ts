@@ -5,6 +5,7 @@ import { unreachable } from "../../base/assert.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
@@ -87,14 +88,14 @@ export class Retention {
   /** Returns the sequence to continue from, or 0 when finished. */
   #removeSome(from: number, leaving: StreamListener | null): number {
     const found: number[] = [];
-    const { failedReads } = this.#store;
-    const next = this.#unneeded(from, leaving, found);
+    const next = attemptRead(() => this.#unneeded(from, leaving, found));
     for (const sequence of found) {
       this.#removed.sequence = sequence;
       this.#deps.propose(this.#removed);
     }
-    if (this.#store.failedReads !== failedReads) {
+    if (next === "unavailable") {
       this.#deps.onUnreadable(from);
+      return 0;
     }
     return next;
   }
@@ -125,11 +126,17 @@ export class Retention {
     if (!this.#groups.isFiltering) {
       return isNeededBy(this.#groups.matching(""), sequence, leaving);
     }
-    // A message that cannot be read counts as needed, so that no removal is proposed for it.
-    return (
-      !this.#store.read(sequence, this.#message) ||
-      isNeededBy(this.#groups.matching(this.#message.subject), sequence, leaving)
-    );
+    try {
+      // An absent message counts as needed, so that no removal is proposed for it.
+      return (
+        !this.#store.read(sequence, this.#message) ||
+        isNeededBy(this.#groups.matching(this.#message.subject), sequence, leaving)
+      );
+    } catch (failure) {
+      unavailableOrRethrow(failure);
+      this.#deps.onUnreadable(sequence);
+      return true;
+    }
   }
 }
 

@@ -3,7 +3,7 @@
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { messageCost } from "../store/message-cost.ts";
-import { isAwaited } from "../store/message-reads.ts";
+import { throwIfAwaited } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -95,10 +95,10 @@ export class StoredView implements RetentionView {
     return this.#inWindow(this.duplicates.findHashed(hash)) > 0;
   }
 
-  /** If a later message is lost and awaiting repair, the result is uncertain, and the store counts a failed read. */
+  /** If a later message is lost and awaiting repair, the result is unknown, so this throws UnreadableError. */
   lastSequenceOf(subject: string): number {
     const last = this.#lastFoundOf(subject);
-    isAwaited(this.#store, last + 1);
+    throwIfAwaited(this.#store, last + 1);
     return last;
   }
 
@@ -115,7 +115,7 @@ export class StoredView implements RetentionView {
   }
 
   messagesOf(subject: string): number {
-    return this.#store.subjectTotals(subject)?.messages ?? 0;
+    return this.#store.messagesOf(subject);
   }
 
   oldestCostOf(subject: string): number {

@@ -81,3 +81,9 @@ export interface OriginsEntry {
   /** In the format of source/origin-journal.ts. */
   readonly state: readonly unknown[];
 }
+
+/**
+ * The number of messages that an entry removed. "unavailable" means that the disk could not read some of them; later-removals.ts
+ * then finishes the removal.
+ */
+export type Removed = number | "unavailable";

@@ -6,7 +6,6 @@ import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
-import type { MessageView } from "../store/message-view.ts";
 import type { Committer, OnCommitted } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
@@ -47,9 +46,9 @@ export interface StreamCore extends StreamAccess {
   /** All sequences below `next` count as deleted. */
   skipTo(next: number): void;
   /** Proposes an entry with feature state that the next leader will need. */
-  propose(entry: StreamEntry, onCommitted: OnCommitted): number;
+  propose(entry: StreamEntry, onCommitted: OnCommitted): void;
   /** Purges on the server's own behalf, even if the configuration denies purges. */
-  purgeNow(request: PurgeRequest): number;
+  purgeNow(request: PurgeRequest): void;
   /** Queues a reply after all earlier acknowledgements. It is sent once everything stored so far is durable. */
   reply(draft: MessageDraft, body: Uint8Array): void;
   replyError(draft: MessageDraft, error: ApiError): void;
@@ -139,7 +138,7 @@ export interface ScheduleFeature {
   /** Called after a message is stored. It may define, end or renew a schedule. */
   stored(draft: MessageDraft): void;
   /** Called during recovery for every message tagged as a schedule. */
-  recovered(message: MessageView): void;
+  recovered(sequence: number): void;
   removed(sequence: number, subject: string): void;
   /** Called after a bulk removal. */
   purged(): void;

@@ -1,4 +1,5 @@
 // Defines the read-only view of a stream that the admission rules use. It covers stored messages and those still in flight.
+// All members except `lastSequence`, `lastMessageId`, `sequenceOfMessageId` and `bytesInLine` may throw UnreadableError.
 
 export interface StreamView {
   readonly lastSequence: number;

@@ -38,7 +38,7 @@ import { Retention } from "./retention.ts";
 import { StoredView } from "./stored-view.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
 import type { StorageBudget, StreamDeps, StreamEvents, StreamSettings } from "./stream-deps.ts";
-import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
+import type { Removed, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import {
   type Admission,
   noFeatures,
@@ -93,7 +93,7 @@ export class Stream implements StreamCore, PublishedStream {
     this.#view = new StoredView(deps, this.#clock);
     this.#visibility = new Visibility(store.state.lastSequence);
     this.#followed = config;
-    const commit = (entry: StreamEntry, onCommitted?: OnCommitted): number =>
+    const commit = (entry: StreamEntry, onCommitted?: OnCommitted): Removed =>
       this.propose(entry, onCommitted);
     this.#changes = new GradualChanges(deps.longWork, (onDone) =>
       this.committer.whenApplied(onDone),
@@ -115,7 +115,7 @@ export class Stream implements StreamCore, PublishedStream {
       view: this.#view,
       groups: this.#groups,
       visibility: this.#visibility,
-      removal: new Removal(store, this.#groups, this.#view.gone),
+      removal: new Removal(store, this.#groups, this.#view.gone, (entry) => this.#later.add(entry)),
       budget,
     });
     this.#later = this.#makeLaterRemovals();
@@ -174,7 +174,7 @@ export class Stream implements StreamCore, PublishedStream {
       timers: this.timers,
       longWork: this.#deps.longWork,
       committer: this.committer,
-      commit: (entry) => this.propose(entry),
+      commit: (entry, onCommitted) => this.propose(entry, onCommitted),
       mark: (draft) => this.storeFromOrigin(draft) === null,
     });
   }
@@ -309,7 +309,7 @@ export class Stream implements StreamCore, PublishedStream {
   /** Applies an entry that another leader committed, while the stream is not running here. No follow-up entries are proposed. */
   replay(entry: StreamEntry): void {
     assert(!this.#isRunning, "entries cannot be replayed into a running stream");
-    this.#later.apply(entry);
+    this.#apply.apply(entry);
     this.#view.forgetBefore(this.store.state.lastTimeMicros);
     this.features.batches?.followed(entry);
     if (entry.kind === "configure") {
@@ -365,13 +365,9 @@ export class Stream implements StreamCore, PublishedStream {
   }
 
   acknowledged(listener: StreamListener, sequence: number): void {
-    const { failedReads } = this.store;
     if (this.config.retention !== "limits" && this.#retention.isDone(sequence, listener)) {
       this.#acknowledged.sequence = sequence;
       this.propose(this.#acknowledged);
-    }
-    if (this.store.failedReads !== failedReads) {
-      this.#later.retryUnneeded(sequence);
     }
   }
 
@@ -419,7 +415,7 @@ export class Stream implements StreamCore, PublishedStream {
     }
   }
 
-  purgeNow(request: PurgeRequest, onCommitted?: OnCommitted): number {
+  purgeNow(request: PurgeRequest, onCommitted?: OnCommitted): Removed {
     const entry = purgeEntryOf(request, this.store, this.view.lastSequence);
     return entry === null ? 0 : this.propose(entry, onCommitted);
   }
@@ -454,7 +450,7 @@ export class Stream implements StreamCore, PublishedStream {
     return this.failure === null && !this.#isClosed && !this.#isAbandoning;
   }
 
-  propose(entry: StreamEntry, onCommitted?: OnCommitted): number {
+  propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed {
     if (this.failure !== null) {
       return 0;
     }
@@ -468,7 +464,7 @@ export class Stream implements StreamCore, PublishedStream {
       config: this.#view.config,
       store: this.store,
       stored: this.#view,
-      apply: (entry) => this.#later.apply(entry),
+      apply: (entry) => this.#apply.apply(entry),
       follow: (entry) => this.#follow(entry),
       onSettled: () => this.#onDurable(),
       onAbandoned: () => {

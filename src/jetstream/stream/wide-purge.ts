@@ -1,13 +1,13 @@
 // Splits a purge that is too large for one turn into a series of entries. Messages stored after the purge began are kept.
 
 import type { MessageStore } from "../store/message-store.ts";
-import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { attemptRead } from "../store/unreadable.ts";
 import type { OnCommitted } from "./committer.ts";
 import { maxRemovalsPerStep } from "./gradual-changes.ts";
 import { cutBehind } from "./purge-plan.ts";
 import type { PurgeRequest } from "./stream-access.ts";
-import type { ClearEntry, PurgedEntry } from "./stream-entry.ts";
+import type { ClearEntry, PurgedEntry, Removed } from "./stream-entry.ts";
 
 /** The most sequences that one step scans when few of them match. That takes a few milliseconds. */
 const maxScanned = 10_000;
@@ -15,7 +15,8 @@ const maxScanned = 10_000;
 type Propose = (entry: ClearEntry | PurgedEntry, onCommitted?: OnCommitted) => void;
 
 export class WidePurge {
-  removed = 0;
+  /** "unavailable" once a step has failed to read a message. */
+  removed: Removed = 0;
   isDone = false;
   readonly #store: MessageStore;
   readonly #filter: string;
@@ -33,7 +34,7 @@ export class WidePurge {
     this.#left = max;
   }
 
-  /** Returns null if the purge is fast enough as a single entry. */
+  /** Returns null if the purge is fast enough as a single entry. Throws UnreadableError. */
   static of({ filter, sequence, keep }: PurgeRequest, store: MessageStore): WidePurge | null {
     const { messages, lastSequence } = store.state;
     const isAll = filter === "" || filter === ">";
@@ -58,29 +59,31 @@ export class WidePurge {
   /** Proposes the next step. Returns whether there is more to do. */
   step(propose: Propose): boolean {
     const filter = this.#filter;
-    const from = this.#nextPresent(this.#from);
+    const from = Math.min(this.#store.nextPresent(this.#from), this.#below);
     const end = Math.min(this.#below, from + maxScanned);
     const max = Math.min(this.#left, maxRemovalsPerStep);
-    const { below, messages } = cutBehind(this.#store, this.#wanted, from, max, end);
+    const cut = attemptRead(() => cutBehind(this.#store, this.#wanted, from, max, end));
+    if (cut === "unavailable") {
+      this.removed = cut;
+      return this.#finish(propose);
+    }
+    const { below, messages } = cut;
     if (messages > 0) {
       propose({ kind: "clear", filter, from, below }, (removed) => {
-        this.removed += removed;
+        const sum = this.removed;
+        this.removed =
+          sum === "unavailable" || removed === "unavailable" ? "unavailable" : sum + removed;
       });
       this.#left -= messages;
     }
     this.#from = messages === max ? below : end;
-    if (this.#left > 0 && this.#from < this.#below) {
-      return true;
-    }
-    propose({ kind: "purged", filter });
-    this.isDone = true;
-    return false;
+    return (this.#left > 0 && this.#from < this.#below) || this.#finish(propose);
   }
 
-  /** Skips deleted sequences, however many there are. */
-  #nextPresent(from: number): number {
-    const message = new MessageView();
-    return this.#store.next(SubjectFilter.all, from, message) ? message.sequence : this.#below;
+  #finish(propose: Propose): false {
+    propose({ kind: "purged", filter: this.#filter });
+    this.isDone = true;
+    return false;
   }
 }
 

@@ -186,8 +186,8 @@ class Pair {
     for (const tag of Object.values(messageTag)) {
       const from = this.#nearSequence();
       const tagged: number[] = [];
-      store.eachTagged(tag, from, (view) => {
-        tagged.push(view.sequence);
+      store.eachTagged(tag, from, (sequence) => {
+        tagged.push(sequence);
         return true;
       });
       expect(tagged).toEqual([...plain.tagged(tag, from)]);

@@ -4,6 +4,7 @@
 import { describe, expect, test } from "bun:test";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
+import { UnreadableError } from "../../../src/jetstream/store/unreadable.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
@@ -153,18 +154,18 @@ describe("a failing disk", () => {
     const view = new MessageView();
     const first = store.state.firstSequence;
     disk.fault = (action) => (action === "read" ? "EIO" : null);
-    expect(store.read(first, view)).toBe(false);
-    expect(store.next(SubjectFilter.all, first, view)).toBe(false);
-    expect(store.remove(first, false)).toBe(false);
-    expect(store.removeBelow(first + 10)).toBe(0);
-    expect(store.failedReads).toBe(4);
+    expect(() => store.read(first, view)).toThrow(UnreadableError);
+    expect(() => store.next(SubjectFilter.all, first, view)).toThrow(UnreadableError);
+    expect(() => store.sequenceAt(0)).toThrow(UnreadableError);
+    expect(() => store.remove(first, false)).toThrow(UnreadableError);
+    expect(() => store.removeBelow(first + 10)).toThrow(UnreadableError);
+    expect(store.state.firstSequence).toBe(first);
     stage.append();
     await stage.settle();
     expect([store.failure, store.lost, store.durable]).toEqual([null, null, store.written]);
     disk.fault = () => null;
     expect(store.next(SubjectFilter.all, first, view)).toBe(true);
     expect(view.sequence).toBe(first);
-    expect(store.failedReads).toBe(4);
     expect(store.remove(first, false)).toBe(true);
   });
 

@@ -16,6 +16,7 @@ import {
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
+import { attemptRead } from "../../../src/jetstream/store/unreadable.ts";
 import type { Log } from "../../../src/ports/log.ts";
 import type { SealerSource } from "../../../src/storage/crypto/sealing.ts";
 import type { SegmentLimits } from "../../../src/storage/segment/segment-size.ts";
@@ -214,7 +215,10 @@ export class StoreStage {
   }
 
   removeOne(sequence: number, erases: boolean): boolean {
-    const isRemoved = this.store.remove(sequence, erases);
+    const wasPresent = this.store.isPresent(sequence);
+    const result = attemptRead(() => this.store.remove(sequence, erases));
+    const isRemoved =
+      result === "unavailable" ? wasPresent && !this.store.isPresent(sequence) : result;
     if (isRemoved) {
       this.#noteRemoved((at) => at === sequence);
     }
@@ -228,8 +232,8 @@ export class StoreStage {
     }
     const span = state.lastSequence - state.firstSequence + 3;
     const first = state.firstSequence + this.random.below(Math.max(1, Math.ceil(span / 3)));
-    this.store.removeBelow(first);
-    // Not all, when the disk does not give them.
+    attemptRead(() => this.store.removeBelow(first));
+    // After a read error, some of the messages remain.
     const { firstSequence } = state;
     this.#noteRemoved((at) => at < first && at < firstSequence);
   }
@@ -378,8 +382,8 @@ export class StoreStage {
   /** The store does not end in the middle of a batch. */
   #checkNoOpenBatch(): void {
     const { lastSequence } = this.store.state;
-    this.store.eachTagged(messageTag.batchGoesOn, lastSequence, (view) => {
-      throw new Error(`message ${view.sequence} promises another one that is not there`);
+    this.store.eachTagged(messageTag.batchGoesOn, lastSequence, (sequence) => {
+      throw new Error(`message ${sequence} promises another one that is not there`);
     });
   }
 

@@ -112,6 +112,8 @@ export class FakeStream implements StreamAccess {
     this.acknowledgements.push(sequence);
   }
 
+  reconcile(): void {}
+
   retire(): void {
     // This stream retains all messages.
   }

@@ -4,6 +4,7 @@
 import type { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../../api-error.ts";
 import { messageTag } from "../../store/message-store.ts";
+import { UnreadableError } from "../../store/unreadable.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { StorageBudget } from "../stream-deps.ts";
 import type { Admission, CounterFeature, ScheduleFeature } from "../stream-features.ts";
@@ -35,8 +36,6 @@ export interface AdmissionDeps {
   readonly transform: SubjectTransform | null;
   readonly counter: CounterFeature | null;
   readonly schedules: ScheduleFeature | null;
-  /** The store's count of failed reads. */
-  readonly failedReads: number;
   /** Whether any consumer's filter matches this subject. */
   isWanted(subject: string): boolean;
   /** Logs an unexpected exception from a rule, and returns the error for the publisher. */
@@ -58,17 +57,14 @@ export class AdmissionRules implements Admission {
     this.duplicateOf = 0;
     this.isUnwanted = false;
     draft.isUnwanted = false;
-    const { failedReads } = this.#deps;
     try {
       this.error = this.#refusal(draft, view);
     } catch (error) {
       this.duplicateOf = 0;
-      this.error = this.#deps.contain(error);
-    }
-    if (this.#deps.failedReads !== failedReads) {
-      // A read failed, so the rules may have decided on incomplete data.
-      this.duplicateOf = 0;
-      this.error = apiErrors.streamStoreFailed(unreadableNow);
+      this.error =
+        error instanceof UnreadableError
+          ? apiErrors.streamStoreFailed(unreadableNow)
+          : this.#deps.contain(error);
     }
     return this;
   }

@@ -8,6 +8,7 @@ import { Fields, isJsonObject, parseJson, parseJsonObject } from "../../../base/
 import { goJson } from "../../../base/go-json.ts";
 import { withOnlyHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
+import { throwIfAwaited } from "../../store/message-reads.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { isStagedView } from "../batch/batch-view.ts";
 import type { CounterFeature, StreamCore } from "../stream-features.ts";
@@ -129,6 +130,8 @@ export class Counter implements CounterFeature {
     const message = this.#view;
     const headers = this.#headers;
     if (!this.#core.store.read(sequence, message)) {
+      // The read found the message damaged.
+      throwIfAwaited(this.#core.store, sequence);
       return { total: 0n, sources: new Map() };
     }
     headers.read(message.bytes, message.headerStart, message.headerLength);

@@ -7,6 +7,7 @@ import type { Log } from "../../../ports/log.ts";
 import { type RandomNumbers, SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { MessageStore } from "../../store/message-store.ts";
+import { unavailableOrRethrow } from "../../store/unreadable.ts";
 import { isFastBatchReplyAt } from "../batch/fast-batch-reply.ts";
 import type { Committer } from "../committer.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
@@ -44,24 +45,22 @@ export interface PublishingDeps {
   readonly visibility: Visibility;
   readonly queue: AckQueue;
   readonly expiry: Expiry;
-  readonly commit: (entry: StreamEntry) => number;
+  readonly commit: (entry: StreamEntry) => void;
 }
 
 export class Publishing {
   transform: SubjectTransform | null = null;
   republisher: Republisher | null = null;
   readonly #stream: PublishedStream;
-  readonly #store: MessageStore;
   readonly #clock: MessageClock;
   readonly #visibility: Visibility;
   readonly #queue: AckQueue;
   readonly #expiry: Expiry;
-  readonly #commit: (entry: StreamEntry) => number;
+  readonly #commit: (entry: StreamEntry) => void;
   readonly #rules: AdmissionRules;
 
   constructor({ stream, clock, visibility, queue, expiry, commit }: PublishingDeps) {
     this.#stream = stream;
-    this.#store = stream.store;
     this.#clock = clock;
     this.#visibility = visibility;
     this.#queue = queue;
@@ -96,10 +95,6 @@ export class Publishing {
 
   get schedules(): StreamFeatures["schedules"] {
     return this.#stream.features.schedules;
-  }
-
-  get failedReads(): number {
-    return this.#store.failedReads;
   }
 
   isWanted(subject: string): boolean {
@@ -277,7 +272,7 @@ export class Publishing {
       .map((draft) => {
         const { subject, sequence } = draft;
         const destination = republisher.destinationOf(subject);
-        const before = lasts.get(subject) ?? this.#stream.view.lastSequenceOf(subject);
+        const before = lasts.get(subject) ?? this.#lastSequenceOf(subject);
         lasts.set(subject, sequence);
         return { draft, destination, before };
       });
@@ -287,6 +282,14 @@ export class Publishing {
         republisher.send(this.#queue, this.#stream.committer.proposed, draft, destination, before);
         this.#releaseIdle();
       }
+    }
+  }
+
+  #lastSequenceOf(subject: string): number | "unavailable" {
+    try {
+      return this.#stream.view.lastSequenceOf(subject);
+    } catch (failure) {
+      return unavailableOrRethrow(failure);
     }
   }
 

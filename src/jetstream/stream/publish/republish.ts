@@ -63,13 +63,13 @@ export class Republisher {
     }
   }
 
-  /** `lastOfSubject` is the previous sequence on this subject, or 0 if there is none. */
+  /** `lastOfSubject` is the previous sequence on this subject, or 0 if there is none. If it is unknown, its header is omitted. */
   send(
     queue: AckQueue,
     ticket: number,
     draft: MessageDraft,
     destination: string,
-    lastOfSubject: number,
+    lastOfSubject: number | "unavailable",
   ): void {
     const metadata = this.#metadata;
     const purpose = this.#isHeadersOnly ? "bare" : "republish";
@@ -77,7 +77,9 @@ export class Republisher {
     metadata.subjectText(draft.subject);
     metadata.sequence(draft.sequence);
     metadata.time(draft.timeMicros, draft.restNanos);
-    metadata.line("Nats-Last-Sequence: ", lastOfSubject);
+    if (lastOfSubject !== "unavailable") {
+      metadata.line("Nats-Last-Sequence: ", lastOfSubject);
+    }
     if (this.#isHeadersOnly) {
       metadata.line("Nats-Msg-Size: ", draft.bodyLength);
     }

@@ -1,10 +1,11 @@
 // Serves direct gets for multiple messages: a batch from a start position, or the last messages of several subjects. A response
 // pauses while the client's connection has too much buffered output.
 
-import { attemptRead, isAwaited, readMessage, readNext } from "../../store/message-reads.ts";
+import { isAwaited, readMessage, readNext } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
+import { attemptRead } from "../../store/unreadable.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
 import {
   type DirectResponder,
@@ -24,7 +25,7 @@ type Steps = Generator<void, void, void>;
 /** Returns the sequence at which a request starts, or 0 if it gives none. */
 export function startOf(store: MessageStore, request: DirectGetRequest): number | "unavailable" {
   const { start_time: time, seq } = request;
-  return time === null ? seq : attemptRead(store, () => sequenceAtNanos(store, time));
+  return time === null ? seq : attemptRead(() => sequenceAtNanos(store, time));
 }
 
 /** Serves a request that has `batch` or `multi_last`. */
@@ -103,7 +104,7 @@ function* sendBatch(sender: BatchSender, store: MessageStore, request: DirectGet
   const { next_by_subj: subject, batch } = request;
   const filter = subject === "" ? SubjectFilter.all : new SubjectFilter([subject]);
   const countFrom = (from: number): number | "unavailable" =>
-    attemptRead(store, () => store.count(filter, from, false));
+    attemptRead(() => store.count(filter, from, false));
   const start = startOf(store, request);
   let next = start === "unavailable" ? 1 : Math.max(1, start);
   const matching = countFrom(next);
@@ -137,7 +138,7 @@ function* sendLastOfEach(
   request: DirectGetRequest,
 ): Steps {
   let upTo = 0;
-  const found = attemptRead(store, () => {
+  const found = attemptRead(() => {
     upTo = ceilingOf(store, request);
     return upTo > 0 ? lastSequences(store, request, upTo) : [];
   });

@@ -9,6 +9,7 @@ import { withHeader, withoutHeaders } from "../../../protocol/headers.ts";
 import { RetryTimer } from "../../retry-timer.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
+import { attemptRead } from "../../store/unreadable.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-features.ts";
@@ -85,9 +86,9 @@ export class ScheduleTable {
     this.#arm();
   }
 
-  /** Only notes the sequence until `start`, because no other message may be read while the store iterates. */
-  recovered(message: MessageView): void {
-    this.#recovered.push(message.sequence);
+  /** The message is read in `start`. */
+  recovered(sequence: number): void {
+    this.#recovered.push(sequence);
   }
 
   removed(sequence: number, subject: string): void {
@@ -106,7 +107,6 @@ export class ScheduleTable {
 
   #seekGone(sought: MapIterator<[string, number]>): void {
     const { store, timers } = this.#core;
-    const { failedReads } = store;
     for (let left = seekBatchSize; this.#waiting.size > store.state.messages; left--) {
       if (left === 0) {
         timers.endOfTurn(() => this.#seekGone(sought));
@@ -117,8 +117,7 @@ export class ScheduleTable {
         break;
       }
       const [subject, sequence] = next.value;
-      const isLast = store.subjectTotals(subject)?.last === sequence;
-      if (!isLast && store.failedReads === failedReads) {
+      if (attemptRead(() => store.subjectTotals(subject)?.last === sequence) === false) {
         this.#forgetSubject(subject);
       }
     }
@@ -129,13 +128,10 @@ export class ScheduleTable {
 
   start(): void {
     this.#isStarted = true;
-    const { store } = this.#core;
     const recovered = this.#recovered;
     this.#recovered = [];
     for (const sequence of recovered) {
-      const { failedReads } = store;
-      this.#recover(sequence);
-      if (store.failedReads !== failedReads) {
+      if (attemptRead(() => this.#recover(sequence)) === "unavailable") {
         this.#recovered.push(sequence);
       }
     }
@@ -250,10 +246,8 @@ export class ScheduleTable {
     if (waiting === undefined) {
       return;
     }
-    const { store } = this.#core;
-    const { failedReads } = store;
-    const draft = this.#read(sequence) ? this.#drafted(waiting, now) : null;
-    if (store.failedReads !== failedReads) {
+    const draft = attemptRead(() => (this.#read(sequence) ? this.#drafted(waiting, now) : null));
+    if (draft === "unavailable") {
       this.#await(sequence, waiting.subject, waiting.nanos, microsFrom(now) + retryMicros);
       return;
     }
@@ -306,7 +300,7 @@ export class ScheduleTable {
     return draft;
   }
 
-  /** Reads a message into #view and #headers. */
+  /** Reads a message into #view and #headers. Throws UnreadableError. */
   #read(sequence: number): boolean {
     const view = this.#view;
     if (!this.#core.store.read(sequence, view)) {

@@ -102,8 +102,8 @@ export class Schedules implements ScheduleFeature, FeatureLifecycle {
     }
   }
 
-  recovered(message: MessageView): void {
-    this.#opened().recovered(message);
+  recovered(sequence: number): void {
+    this.#opened().recovered(sequence);
   }
 
   removed(sequence: number, subject: string): void {

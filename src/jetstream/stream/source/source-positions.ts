@@ -4,6 +4,7 @@
 
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
+import { attemptRead } from "../../store/unreadable.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-features.ts";
 import type { OriginJournal } from "./origin-journal.ts";
@@ -58,11 +59,10 @@ export class SourcePositions {
    * disk read failed.
    */
   recover(indexNames: readonly string[], streamOf: (indexName: string) => string): boolean {
-    const { store } = this.#core;
-    const { failedReads } = store;
     this.#behind ??= this.#take(this.#journal.state);
+    const behind = this.#behind;
     const missing = new Set(this.#isFollowed ? [] : indexNames);
-    this.#scan(this.#behind, (place) => {
+    const visit = (place: SourcePosition): boolean => {
       for (const name of missing) {
         if (
           place.indexName === name ||
@@ -75,8 +75,8 @@ export class SourcePositions {
         }
       }
       return missing.size > 0;
-    });
-    const isWhole = store.failedReads === failedReads;
+    };
+    const isWhole = attemptRead(() => this.#scan(behind, visit)) !== "unavailable";
     if (isWhole) {
       this.#isFollowed = true;
       this.#ahead = new Map(

@@ -15,7 +15,7 @@ test("a consumer waits for an unreadable next message and skips none", () => {
   rig.time.advance(30_000);
   expect(inbox.brief()).toEqual([]);
   // Later and later, whatever is published and asked meanwhile.
-  expect(rig.rig.store.failedReads).toBeLessThan(15);
+  expect(rig.rig.store.readErrors).toBeLessThan(15);
   rig.rig.store.isUnreadable = false;
   rig.time.advance(retryMillis);
   expect(inbox.brief()).toEqual([1, 2, 3, 4]);
@@ -53,4 +53,16 @@ test("a consumer with deliver policy last is not created while the last message 
   const rig = new ConsumerRig({ deliverPolicy: "last" }).store(3);
   rig.rig.store.isUnreadable = true;
   expect(() => rig.consumer.start()).toThrow("can not be read now");
+  rig.rig.store.isUnreadable = false;
+});
+
+test("a reset that depends on the start time is rejected while the stream cannot be read", () => {
+  const rig = new ConsumerRig({ deliverPolicy: "by_start_time", optStartTimeNanos: 1n })
+    .start()
+    .store(3);
+  rig.rig.store.isUnreadable = true;
+  const failures: (string | null)[] = [];
+  rig.consumer.reset(2n, (failure) => failures.push(failure));
+  rig.rig.store.isUnreadable = false;
+  expect(failures).toEqual([expect.stringContaining("can not be read now")]);
 });

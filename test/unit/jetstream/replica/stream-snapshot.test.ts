@@ -58,11 +58,7 @@ test("a snapshot chunk holds few enough messages to be built quickly", () => {
 test("a temporarily unreadable message is not reported as removed: no chunk is produced", () => {
   const source = rigWith(5);
   endFollowing(source.stream);
-  const { store } = source;
-  store.next = (): boolean => {
-    Object.defineProperty(store, "failedReads", { value: store.failedReads + 1 });
-    return false;
-  };
+  source.store.isUnreadable = true;
   const marker = { index: 1, term: 1, members: noMembers };
   const out = new OutgoingSnapshot(1, marker, new StreamSnapshot(source.stream, []));
   const ask = {
@@ -74,4 +70,22 @@ test("a temporarily unreadable message is not reported as removed: no chunk is p
   } as const;
   expect(out.answer({ ...ask, piece: 0 })).toBeNull();
   expect(out.answer({ ...ask, piece: 1 })).toBeNull();
+});
+
+test("a receiver that cannot read the messages in a gap removes them later", () => {
+  const source = rigWith(5);
+  const target = rigWith(5);
+  source.store.remove(3, false);
+  endFollowing(source.stream);
+  endFollowing(target.stream);
+  target.stream.stop();
+  target.store.isUnreadable = true;
+  const receiver = new SnapshotReceiver(target.stream, () => undefined);
+  const snapshot = new StreamSnapshot(source.stream, []);
+  for (let piece = snapshot.next(); piece !== null; piece = snapshot.next()) {
+    eachEntry(piece, (entry) => receiver.take(entry));
+  }
+  target.store.isUnreadable = false;
+  target.time.advance(1000);
+  expect(target.sequences).toEqual([1, 2, 4, 5]);
 });

@@ -9,8 +9,10 @@ import type { KeptMessage } from "../../../../src/broker/message.ts";
 import { Router } from "../../../../src/broker/router.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
+import type { SubjectTotals } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
+import { UnreadableError } from "../../../../src/jetstream/store/unreadable.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import {
@@ -98,29 +100,61 @@ export interface TogetherPublished {
 /** A store in memory that can break, or be as one on a disk that gives nothing for a while. */
 export class BreakableStore extends MemoryStore {
   override failure: string | null = null;
-  override failedReads = 0;
   isUnreadable = false;
+  /** Also fails the queries that a file store usually, but not always, answers from its index. */
+  failsQueries = false;
+  readErrors = 0;
 
   override read(sequence: number, into: MessageView): boolean {
-    return this.#gives(this.isPresent(sequence)) && super.read(sequence, into);
+    this.#failIf(this.isPresent(sequence));
+    return super.read(sequence, into);
   }
 
   override next(filter: SubjectFilter, from: number, into: MessageView): boolean {
-    return this.#gives(from <= this.state.lastSequence) && super.next(filter, from, into);
+    this.#failIf(from <= this.state.lastSequence);
+    return super.next(filter, from, into);
   }
 
   override previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean {
-    return this.#gives(this.state.messages > 0) && super.previous(filter, upTo, into);
+    this.#failIf(this.state.messages > 0);
+    return super.previous(filter, upTo, into);
   }
 
   override remove(sequence: number, erases: boolean): boolean {
-    return this.#gives(this.isPresent(sequence)) && super.remove(sequence, erases);
+    this.#failIf(this.isPresent(sequence));
+    return super.remove(sequence, erases);
   }
 
-  #gives(isThere: boolean): boolean {
-    const isMissed = this.isUnreadable && isThere;
-    this.failedReads += isMissed ? 1 : 0;
-    return !isMissed;
+  override removeBelow(first: number): number {
+    this.#failIf(first > this.state.firstSequence && first <= this.state.lastSequence);
+    return super.removeBelow(first);
+  }
+
+  override sequenceAt(timeMicros: number): number {
+    this.#failIf(this.state.messages > 0);
+    return super.sequenceAt(timeMicros);
+  }
+
+  override subjectTotals(subject: string): SubjectTotals | null {
+    this.#failIf(this.failsQueries);
+    return super.subjectTotals(subject);
+  }
+
+  override firstAbove(subject: string, max: number): number {
+    this.#failIf(this.failsQueries);
+    return super.firstAbove(subject, max);
+  }
+
+  override count(filter: SubjectFilter, from: number, lastOnly: boolean): number {
+    this.#failIf(this.failsQueries);
+    return super.count(filter, from, lastOnly);
+  }
+
+  #failIf(needsDisk: boolean): void {
+    if (this.isUnreadable && needsDisk) {
+      this.readErrors++;
+      throw new UnreadableError("input/output error");
+    }
   }
 
   break(reason: string): void {

@@ -87,7 +87,7 @@ test("old messages expire when they can be read again", () => {
   rig.time.advance(5000);
   expect(rig.store.state.messages).toBe(1);
   // Not every few milliseconds.
-  expect(rig.store.failedReads).toBeLessThan(40);
+  expect(rig.store.readErrors).toBeLessThan(40);
   rig.store.isUnreadable = false;
   rig.time.advance(retryMillis);
   expect(rig.store.state.messages).toBe(0);
@@ -103,4 +103,5 @@ test("a publish that depends on an unreadable message is rejected", () => {
   };
   expect(rig.publish("s.b", "", expected)).toContain('"err_code":10077');
   expect(rig.publish("s.b")).toContain('"seq":2');
+  rig.store.isUnreadable = false;
 });

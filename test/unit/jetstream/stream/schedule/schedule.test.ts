@@ -1,5 +1,7 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { goTime } from "../../../../../src/base/go-time.ts";
+import { MemoryStore } from "../../../../../src/jetstream/store/memory-store.ts";
+import { UnreadableError } from "../../../../../src/jetstream/store/unreadable.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import { Schedules } from "../../../../../src/jetstream/stream/schedule/schedule.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
@@ -262,4 +264,19 @@ test("very many schedules that were purged are forgotten over several turns", ()
   expect(left()).toBe(1500);
   rig.time.turn();
   expect(left()).toBe(0);
+});
+
+test("a schedule that cannot be read at startup fires once the disk has recovered", () => {
+  const rig = new ScheduleRig();
+  rig.schedule("@every 10s");
+  const failing = spyOn(MemoryStore.prototype, "read").mockImplementation(() => {
+    throw new UnreadableError("input/output error");
+  });
+  try {
+    rig.restart();
+  } finally {
+    failing.mockRestore();
+  }
+  rig.time.advance(13_000);
+  expect(rig.fired).toHaveLength(1);
 });

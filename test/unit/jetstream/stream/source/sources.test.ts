@@ -1,5 +1,6 @@
 import { expect, spyOn, test } from "bun:test";
 import { MemoryStore } from "../../../../../src/jetstream/store/memory-store.ts";
+import { UnreadableError } from "../../../../../src/jetstream/store/unreadable.ts";
 import type { StreamSourceConfig } from "../../../../../src/jetstream/stream/config/source-config.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import { SourceDelivery } from "../../../../../src/jetstream/stream/source/source-delivery.ts";
@@ -93,11 +94,8 @@ test("a source sends no request while its position cannot be read", () => {
   const rig = new SourceRig();
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
   const first = rig.origin.last;
-  const failing = spyOn(MemoryStore.prototype, "previous").mockImplementation(function (
-    this: MemoryStore,
-  ) {
-    Object.assign(this, { failedReads: this.failedReads + 1 });
-    return false;
+  const failing = spyOn(MemoryStore.prototype, "previous").mockImplementation(() => {
+    throw new UnreadableError("input/output error");
   });
   // Not stopped before: nothing was written down.
   rig.open({ subjects: [], sources: [origin] });
