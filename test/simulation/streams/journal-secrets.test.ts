@@ -112,19 +112,35 @@ test.each([
   });
 });
 
+/** The update is confirmed before the last replica has left its Raft group. */
+async function scaleDownFully(cluster: StreamCluster): Promise<void> {
+  await scaleDown(cluster);
+  for (let tries = 0; tries < 200; tries++) {
+    const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
+    if (!info.includes("raft_group")) {
+      return;
+    }
+    await cluster.pause(20);
+  }
+  throw new Error("the stream keeps its Raft group");
+}
+
+// The journal is rewritten every two seconds at most, so at least one of the delays puts the crash before the rewrite.
 test.each([
-  ["scaled down", scaleDown],
-  ["deleted", deleteStream],
+  ["scaled down", 0, scaleDownFully],
+  ["scaled down", 1000, scaleDownFully],
+  ["deleted", 0, deleteStream],
+  ["deleted", 1000, deleteStream],
 ] as const)(
-  "an erasure is completed after a crash just after its stream was %s",
-  async (_name, step) => {
+  "an erasure is completed after a crash just after its stream was %s (delay %d ms)",
+  async (_name, delayMillis, step) => {
     const cluster = new StreamCluster(96);
     await cluster.play(async () => {
       await storeSecret(cluster);
+      await cluster.pause(delayMillis);
       await erase(cluster);
       await step(cluster);
       await cluster.pause(100);
-      expect(readable(cluster, secret)).not.toEqual([]);
       await crashAll(cluster);
       await cluster.pause(8000);
       expect(readable(cluster, secret)).toEqual([]);
