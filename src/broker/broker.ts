@@ -338,6 +338,10 @@ export class Broker implements AccountIndexes {
     this.#clients.applyServerInfo(info, forWebsockets);
   }
 
+  get alternates(): readonly string[] {
+    return this.#names.alternates;
+  }
+
   /** Sets the other clusters, nearest first. Services receive this list in the Nats-Request-Info header. */
   applyAlternates(clusters: readonly string[]): void {
     this.#names.alternates = clusters;

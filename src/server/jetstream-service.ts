@@ -483,7 +483,7 @@ export class JetStreamService implements Service {
   #requester(message: Pick<PassingMessage, "origin">, account: string): ClientInfo {
     const { broker, serverName, clusterName } = this.#deps;
     const requester = broker.requesters.requesterOf(message.origin);
-    const names = { server: serverName, cluster: clusterName.text };
+    const names = { server: serverName, cluster: clusterName.text, alternates: broker.alternates };
     const inside: Requester = { ...internalRequester, account, startNanos: this.#startNanos };
     return clientInfo(requester ?? inside, fullDisclosure, names);
   }

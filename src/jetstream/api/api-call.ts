@@ -164,10 +164,9 @@ export class ApiCall {
     return client && { ...client, alts: undefined };
   }
 
-  /** For a request relayed through the system account: the client's own cluster, then the others, the nearest first. */
+  /** The client's own cluster, then the others, the nearest first. A leaf node's clients belong to the cluster of its hub. */
   get nearClusters(): readonly string[] {
-    const { client, isRelayed } = this.#operation;
-    const { cluster = "", alts = [] } = (isRelayed ? client : null) ?? {};
+    const { cluster = "", alts = [] } = this.#operation.client ?? {};
     return [cluster, ...alts].filter((name) => name !== "");
   }
 
