@@ -75,7 +75,7 @@ export class AccountAssets implements ApiAccount {
   }
 
   streamOn(subject: string): AccountStream | null {
-    return this.host.subjects.ownerOf(subject);
+    return this.stream(this.host.claims.ownerOf(subject));
   }
 
   // --- usage
@@ -97,14 +97,7 @@ export class AccountAssets implements ApiAccount {
   }
 
   #reserved(storage: Storage): number {
-    let bytes = 0;
-    for (const { access } of this.host.streams.values()) {
-      const { config } = access;
-      if (config.storage === storage) {
-        bytes += Math.max(config.maxBytes, 0);
-      }
-    }
-    return bytes;
+    return this.host.claims.totals.values().reduce((sum, totals) => sum + totals[storage], 0);
   }
 
   // --- stream requests
@@ -253,8 +246,8 @@ export class AccountAssets implements ApiAccount {
       isClustered: false,
       duplicateWindowLimitNanos: this.#deps.settings.duplicateWindowNanos,
       configOf: (stream) => this.stream(stream)?.access.config ?? null,
-      configs: () => this.host.configs,
-      overlaps: ({ name, subjects }) => this.host.subjects.collides(subjects, this.stream(name)),
+      existing: this.host.claims,
+      pending: [],
     };
   }
 }

@@ -3,6 +3,7 @@
 
 import { goJson } from "../../base/go-json.ts";
 import { type Result, refused } from "../../base/result.ts";
+import { collide } from "../../subjects/overlap.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { type AccountResources, resourcesExceeded } from "../resources.ts";
@@ -11,6 +12,7 @@ import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { checkNewStream, checkStreamConfig } from "../stream/config/stream-config-check.ts";
 import { streamConfigJson } from "../stream/config/stream-config-json.ts";
 import { checkStreamUpdate } from "../stream/config/stream-update-check.ts";
+import type { ConfigIndex } from "./config-index.ts";
 
 type ConsumerLimits = StreamConfig["consumerLimits"];
 
@@ -21,10 +23,9 @@ export interface ValidationScope {
   /** `jetstream{limits{duplicate_window}}`; 0 is none. */
   readonly duplicateWindowLimitNanos: bigint;
   configOf(stream: string): StreamConfig | null;
-  /** A stream that is being updated appears twice, with its old and its new configuration. */
-  configs(): Iterable<StreamConfig>;
-  /** Whether a stream with another name has one of these subjects. */
-  overlaps(config: StreamConfig): boolean;
+  readonly existing: ConfigIndex;
+  /** The configurations of new streams, and the new configurations of existing ones, that are not applied yet. */
+  readonly pending: readonly StreamConfig[];
 }
 
 /** Returns the configuration with its defaults filled in. An existing stream passes if its configuration is the same. */
@@ -124,7 +125,11 @@ function contextOf(
 }
 
 function overlapError(scope: ValidationScope, config: StreamConfig): ApiError | null {
-  return scope.overlaps(config) ? apiErrors.streamSubjectOverlap : null;
+  const collides = ({ name, subjects }: StreamConfig): boolean =>
+    name !== config.name &&
+    subjects.some((taken) => config.subjects.some((subject) => collide(subject, taken)));
+  const overlaps = scope.existing.overlaps(config) || scope.pending.some(collides);
+  return overlaps ? apiErrors.streamSubjectOverlap : null;
 }
 
 /** `former` is null for a new stream. */
@@ -143,31 +148,21 @@ function limitError(
     // The configuration check refuses the replicas, which is the more useful error.
     return null;
   }
-  const isInTier = ({ replicas }: StreamConfig): boolean =>
-    !isTiered || replicas === Math.max(config.replicas, 1);
-  const others = (): readonly StreamConfig[] =>
-    [...scope.configs()].filter((other) => other.name !== config.name && isInTier(other));
-  const isCounted = limits.maxStreams > 0 && (former === null || !isInTier(former));
-  const counted = isCounted ? others() : [];
-  const isOverCount =
-    isCounted &&
-    counted.length >= limits.maxStreams &&
-    new Set(counted.map(({ name }) => name)).size >= limits.maxStreams;
+  const { storage, maxBytes } = config;
+  const max = resources.maxOf(storage, config.replicas);
+  const isCounted =
+    limits.maxStreams > 0 && (former === null || !isInTier(scope, former.replicas, config));
+  const others = isCounted || max >= 0 ? othersInTier(scope, config) : { streams: 0, bytes: 0 };
+  const isOverCount = isCounted && others.streams >= limits.maxStreams;
   if (isOverCount && former === null) {
     return apiErrors.maximumStreamsLimit;
   }
   if (limits.maxConsumers > 0 && config.maxConsumers > limits.maxConsumers) {
     return apiErrors.maximumConsumersLimit;
   }
-  // A tier's limit applies to one replica of each stream; an account's limit applies to all replicas.
-  const copiesOf = ({ replicas }: StreamConfig): number =>
-    isClustered && !isTiered ? Math.max(replicas, 1) : 1;
-  const { storage, maxBytes } = config;
   // A new stream without a size limit needs room for at least one byte.
   const bytes = maxBytes < 0 && former === null ? 1 : Math.max(maxBytes, 0);
-  const max = resources.maxOf(storage, config.replicas);
-  const isOverAccount =
-    max >= 0 && reservedBy(others(), storage, copiesOf) + bytes * copiesOf(config) > max;
+  const isOverAccount = max >= 0 && others.bytes + bytes * copiesOf(scope, config.replicas) > max;
   // In a cluster, placement checks the servers that get the replicas.
   const growth = Math.max(bytes - Math.max(former?.maxBytes ?? 0, 0), 0);
   const isOverServer = !isClustered && server.reserved[storage] + growth > server.max[storage];
@@ -178,16 +173,47 @@ function limitError(
   return isOverCount ? apiErrors.maximumStreamsLimit : null;
 }
 
-/** A stream that is being updated reserves the larger of its two sizes. */
-function reservedBy(
-  configs: readonly StreamConfig[],
-  storage: StreamConfig["storage"],
-  copiesOf: (config: StreamConfig) => number,
-): number {
-  const byName = new Map<string, number>();
-  for (const config of configs.filter((one) => one.maxBytes > 0 && one.storage === storage)) {
-    const bytes = config.maxBytes * copiesOf(config);
-    byName.set(config.name, Math.max(byName.get(config.name) ?? 0, bytes));
+/** Whether streams with this replica count share their limits with `config`. */
+function isInTier({ resources }: ValidationScope, replicas: number, config: StreamConfig): boolean {
+  return !resources.isTiered || replicas === Math.max(config.replicas, 1);
+}
+
+/** A tier's limit applies to one replica of each stream; an account's limit applies to all replicas. */
+function copiesOf({ isClustered, resources }: ValidationScope, replicas: number): number {
+  return isClustered && !resources.isTiered ? Math.max(replicas, 1) : 1;
+}
+
+/**
+ * Counts the other streams that share their limits with `config`, and the bytes of its storage type that they reserve. A stream
+ * that is being updated counts once, with the larger of its reservations.
+ */
+function othersInTier(
+  scope: ValidationScope,
+  config: StreamConfig,
+): { streams: number; bytes: number } {
+  const { existing, pending } = scope;
+  const others = { streams: 0, bytes: 0 };
+  for (const [replicas, totals] of existing.totals) {
+    if (isInTier(scope, replicas, config)) {
+      others.streams += totals.streams;
+      others.bytes += totals[config.storage] * copiesOf(scope, replicas);
+    }
   }
-  return byName.values().reduce((sum, bytes) => sum + bytes, 0);
+  const count = (versions: readonly (StreamConfig | undefined)[], change: 1 | -1): void => {
+    const reservations = versions
+      .flatMap((one) => (one && isInTier(scope, one.replicas, config) ? one : []))
+      .map((one) =>
+        one.storage === config.storage ? one.maxBytes * copiesOf(scope, one.replicas) : 0,
+      );
+    others.streams += reservations.length > 0 ? change : 0;
+    others.bytes += change * Math.max(0, ...reservations);
+  };
+  count([existing.configs.get(config.name)], -1);
+  for (const [name, versions] of Map.groupBy(pending, (one) => one.name)) {
+    if (name !== config.name) {
+      count([existing.configs.get(name)], -1);
+      count([existing.configs.get(name), ...versions], 1);
+    }
+  }
+  return others;
 }

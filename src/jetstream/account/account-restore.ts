@@ -95,7 +95,7 @@ export class AccountRestore implements StreamRestore {
     if (this.#abandoned !== null) {
       return apiErrors.streamNotFound;
     }
-    if (host.subjects.collides(this.config.subjects)) {
+    if (host.claims.overlaps(this.config)) {
       return apiErrors.streamSubjectOverlap;
     }
     const createdNanos = this.createdNanos ?? this.#startNanos;

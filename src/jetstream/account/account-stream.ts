@@ -16,8 +16,6 @@ export class AccountStream implements ApiStream {
   /** Null if the stream could not be opened and is offline. */
   readonly stream: Stream | null;
   readonly budget: StreamBudget;
-  /** The subjects that the stream holds in the account's subject index. */
-  takenSubjects: readonly string[] = [];
   #offlineReason = "";
   /** The update in progress, and the callbacks that wait for it. */
   #update: { readonly config: StreamConfig; readonly waiting: (() => void)[] } | null = null;

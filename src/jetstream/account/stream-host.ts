@@ -23,8 +23,8 @@ import type { AccountDeps } from "./account-deps.ts";
 import { OfflineStream } from "./account-offline.ts";
 import { openStore } from "./account-stores.ts";
 import { AccountStream } from "./account-stream.ts";
+import { ConfigIndex } from "./config-index.ts";
 import type { LeaderConsumers } from "./leader-consumers.ts";
-import { TakenSubjects } from "./taken-subjects.ts";
 
 export interface HostAccount {
   readonly name: string;
@@ -41,12 +41,11 @@ export interface ReplicaDeps {
 }
 
 export class StreamHost {
-  readonly subjects: TakenSubjects = new TakenSubjects();
+  /** The subjects and reservations that the streams hold. A stream that is being updated holds those of both configurations. */
+  readonly claims: ConfigIndex = new ConfigIndex();
   readonly #account: HostAccount;
   readonly #deps: AccountDeps;
   readonly #streams: Map<string, AccountStream> = new Map();
-  /** New configurations that are being written to disk. */
-  readonly #updates: Set<StreamConfig> = new Set();
 
   constructor(account: HostAccount, deps: AccountDeps) {
     this.#account = account;
@@ -55,11 +54,6 @@ export class StreamHost {
 
   get streams(): ReadonlyMap<string, AccountStream> {
     return this.#streams;
-  }
-
-  /** A stream that is being updated appears with both configurations. */
-  get configs(): readonly StreamConfig[] {
-    return [...this.#streams.values().map(({ access }) => access.config), ...this.#updates];
   }
 
   /** Creates and starts a stream without a Raft group. After a failure nothing is left of it. */
@@ -149,6 +143,7 @@ export class StreamHost {
     const access = new OfflineStream(name, accountClient, config, createdNanos, empty);
     const local = this.#list(access, null, resources.budgetFor("memory"));
     local.takeOffline(reason);
+    this.claims.set(config.name, { ...config, subjects: [] });
     return local;
   }
 
@@ -204,9 +199,7 @@ export class StreamHost {
       subjects,
       maxBytes: Math.max(former.maxBytes, config.maxBytes),
     });
-    this.#updates.add(config);
     this.persist({ config, createdNanos }, (failure) => {
-      this.#updates.delete(config);
       if (failure === null) {
         apply();
       } else {
@@ -220,7 +213,7 @@ export class StreamHost {
   unlist(local: AccountStream): void {
     if (this.#streams.get(local.name) === local) {
       this.#streams.delete(local.name);
-      this.subjects.take(local, []);
+      this.claims.set(local.name, null);
     }
   }
 
@@ -253,7 +246,7 @@ export class StreamHost {
   /** Gives the stream the subjects and the reservation of this configuration. */
   #claim(local: AccountStream, config: StreamConfig): void {
     if (this.#streams.get(config.name) === local) {
-      this.subjects.take(local, config.subjects);
+      this.claims.set(config.name, config);
       local.budget.reserve(config.maxBytes);
       local.budget.replicas = local.isReplicated ? config.replicas : 1;
     }

@@ -6,7 +6,6 @@ import { readableText } from "../../base/byte-text.ts";
 import { goJson, omitEmpty } from "../../base/go-json.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { type Result, refused } from "../../base/result.ts";
-import { collide } from "../../subjects/overlap.ts";
 import type { AccountAssets } from "../account/account-assets.ts";
 import {
   changesConsumerLimits,
@@ -17,6 +16,7 @@ import {
   validateCreate,
   validateUpdate,
 } from "../account/account-checks.ts";
+import type { ConfigIndex } from "../account/config-index.ts";
 import { KeyedQueue } from "../account/keyed-queue.ts";
 import { errorJson } from "../api/api-call.ts";
 import type { AccountUsage, ApiAccount, ApiContext, ApiStream } from "../api/api-context.ts";
@@ -45,12 +45,7 @@ import { type ApiError, apiErrors } from "../api-error.ts";
 import { withoutReplyKeys } from "../asset-level.ts";
 import type { ClusterAdvisories } from "../cluster/cluster-advisories.ts";
 import type { ClusterRestores } from "../cluster/cluster-restores.ts";
-import {
-  type AccountStreams,
-  alternatesOf,
-  type KnownStream,
-  knownStream,
-} from "../cluster/cluster-streams.ts";
+import { alternatesOf, type KnownStream, knownStream } from "../cluster/cluster-streams.ts";
 import type { ClusterUsage } from "../cluster/cluster-usage.ts";
 import type { LocalReplicas } from "../cluster/local-replicas.ts";
 import type { RequestRouting } from "../cluster/request-routing.ts";
@@ -74,7 +69,7 @@ export interface MetaCatalogDeps {
   readonly meta: MetaGroup;
   /** Keyed by account and stream name, separated by a space. */
   readonly streams: () => ReadonlyMap<string, KnownStream>;
-  readonly streamsOf: (account: string) => AccountStreams;
+  readonly streamsOf: (account: string) => ConfigIndex;
   readonly local: LocalReplicas;
   readonly placement: StreamPlacement;
   readonly restores: ClusterRestores;
@@ -302,14 +297,8 @@ export class MetaCatalog implements StreamCatalog {
       isClustered: true,
       configOf: (stream) =>
         pending.find((one) => one.name === stream) ?? applied.configs.get(stream) ?? null,
-      configs: () => [...pending, ...applied.configs.values()],
-      overlaps: (config) =>
-        applied.overlaps(config) ||
-        pending.some(
-          ({ name: other, subjects }) =>
-            other !== config.name &&
-            subjects.some((taken) => config.subjects.some((subject) => collide(subject, taken))),
-        ),
+      existing: applied,
+      pending,
     };
   }
 

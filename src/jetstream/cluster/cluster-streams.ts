@@ -1,7 +1,7 @@
 // Decodes and indexes the streams in the meta group's state, wherever their replicas are.
 
 import { peerOf } from "../../replication/replica-id.ts";
-import { PatternTree } from "../../subjects/pattern-tree.ts";
+import { ConfigIndex } from "../account/config-index.ts";
 import type { StreamAlternate } from "../api/stream-catalog.ts";
 import type { MetaStream } from "../meta/meta-entry.ts";
 import type { MetaState, PlacedStream } from "../meta/meta-state.ts";
@@ -46,32 +46,6 @@ export function knownStream(placed: PlacedStream): KnownStream | null {
   return made;
 }
 
-/** The streams of one account, by name, and their subjects. */
-export class AccountStreams {
-  readonly configs: Map<string, StreamConfig> = new Map();
-  readonly #subjects: PatternTree = new PatternTree();
-
-  /** Null removes the stream. */
-  set(name: string, config: StreamConfig | null): void {
-    this.#subjects.remove(this.configs.get(name)?.subjects ?? []);
-    if (config === null) {
-      this.configs.delete(name);
-    } else {
-      this.configs.set(name, config);
-      this.#subjects.add(config.subjects);
-    }
-  }
-
-  /** Whether a stream with another name has one of these subjects. */
-  overlaps({ name, subjects }: StreamConfig): boolean {
-    const own = this.configs.get(name)?.subjects ?? [];
-    this.#subjects.remove(own);
-    const collides = this.#subjects.collides(subjects);
-    this.#subjects.add(own);
-    return collides;
-  }
-}
-
 /**
  * Indexes all streams by account and name, separated by a space. The cost of one change does not grow with the number of streams.
  */
@@ -79,7 +53,7 @@ export class StreamIndex {
   readonly #all: Map<string, KnownStream> = new Map();
   /** Maps each group name to its stream's key in `#all`. */
   readonly #keys: Map<string, string> = new Map();
-  readonly #byAccount: Map<string, AccountStreams> = new Map();
+  readonly #byAccount: Map<string, ConfigIndex> = new Map();
   readonly #stale: Set<string> = new Set();
   #state: MetaState | null = null;
   /** The state object that `changed` was last called with. */
@@ -112,13 +86,13 @@ export class StreamIndex {
     return this.#all;
   }
 
-  ofAccount(state: MetaState | null, account: string): AccountStreams {
+  ofAccount(state: MetaState | null, account: string): ConfigIndex {
     this.in(state);
-    return this.#byAccount.get(account) ?? new AccountStreams();
+    return this.#byAccount.get(account) ?? new ConfigIndex();
   }
 
   #index({ account, name }: MetaStream, config: StreamConfig | null): void {
-    const streams = this.#byAccount.get(account) ?? new AccountStreams();
+    const streams = this.#byAccount.get(account) ?? new ConfigIndex();
     streams.set(name, config);
     if (streams.configs.size === 0) {
       this.#byAccount.delete(account);

@@ -10,6 +10,7 @@ import type { MetaServer, MetaStream } from "../meta/meta-entry.ts";
 import type { MetaGroup } from "../meta/meta-group.ts";
 import type { MetaState, PlacedStream } from "../meta/meta-state.ts";
 import { choosePeers, hasTag } from "../meta/placement.ts";
+import { ServerLoads } from "../meta/server-loads.ts";
 import { resourcesExceeded } from "../resources.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
@@ -157,11 +158,10 @@ export class StreamPlacement {
     if (growth <= 0 || state === null) {
       return true;
     }
-    const loads = loadsIn(state, this.proposed, isInMemory);
+    const loads = loadsIn(state, this.proposed);
     return peers.every((peer) => {
       const server = state.servers.get(peer);
-      const capacity = (isInMemory ? server?.memoryBytes : server?.fileBytes) ?? Infinity;
-      return (loads.get(peer)?.reservedBytes ?? 0) + growth <= capacity;
+      return server === undefined || growth <= availableOn(server, loads, isInMemory);
     });
   }
 
@@ -236,11 +236,11 @@ export class StreamPlacement {
     if (state === null) {
       return refused("no servers are known");
     }
-    const loads = loadsIn(state, this.proposed, kind === "memory");
+    const loads = loadsIn(state, this.proposed);
     const candidates = [...state.servers.values()].map((server) => {
-      const { peer, cluster, tags: ownTags, fileBytes, memoryBytes } = server;
-      const { reservedBytes, streams, replicated } = loads.get(peer) ?? noLoad;
-      const availableBytes = (kind === "memory" ? memoryBytes : fileBytes) - reservedBytes;
+      const { peer, cluster, tags: ownTags } = server;
+      const { streams, replicated } = loads.of(peer);
+      const availableBytes = availableOn(server, loads, kind === "memory");
       const isOnline = !replicator.silenceOf(peer).isSilent;
       return { peer, cluster, tags: ownTags, isOnline, availableBytes, streams, replicated };
     });
@@ -261,40 +261,23 @@ export class StreamPlacement {
   }
 }
 
-interface ServerLoad {
-  streams: number;
-  /** How many of `streams` are replicated. */
-  replicated: number;
-  reservedBytes: number;
+/** The load of each server once the proposals, which are listed newest first, are applied. */
+function loadsIn(state: MetaState, proposed: readonly ProposedStream[]): ServerLoads {
+  const loads = new ServerLoads(state.loads);
+  for (const [group, newest] of new Map(
+    proposed.toReversed().map((one) => [one.stream.group, one]),
+  )) {
+    loads.replace(state.streams.get(group), newest);
+  }
+  return loads;
 }
 
-const noLoad: ServerLoad = { streams: 0, replicated: 0, reservedBytes: 0 };
-
-/** The current load of each server. Reserved bytes count only streams of the given storage type. */
-function loadsIn(
-  { streams }: MetaState,
-  proposed: readonly ProposedStream[],
-  isInMemory: boolean,
-): ReadonlyMap<PeerId, ServerLoad> {
-  const loads = new Map<PeerId, ServerLoad>();
-  const newest = new Map(proposed.toReversed().map((one) => [one.stream.group, one]));
-  const count = ({ stream, replicas }: Pick<PlacedStream, "stream" | "replicas">): void => {
-    for (const replica of replicas) {
-      const peer = peerOf(replica);
-      const load = loads.get(peer) ?? { ...noLoad };
-      loads.set(peer, load);
-      load.streams++;
-      load.replicated += replicas.length > 1 ? 1 : 0;
-      load.reservedBytes += stream.isInMemory === isInMemory ? stream.maxBytes : 0;
-    }
-  };
-  for (const placed of streams.values()) {
-    if (!newest.has(placed.stream.group)) {
-      count(placed);
-    }
-  }
-  newest.forEach(count);
-  return loads;
+/** The bytes of one storage type that streams have not reserved on the server. */
+function availableOn(server: MetaServer, loads: ServerLoads, isInMemory: boolean): number {
+  const { reservedMemoryBytes, reservedFileBytes } = loads.of(server.peer);
+  return isInMemory
+    ? server.memoryBytes - reservedMemoryBytes
+    : server.fileBytes - reservedFileBytes;
 }
 
 /** Whether the server satisfies the stream's placement. An unknown server is down, and keeps its replica. */

@@ -12,6 +12,7 @@ import {
   serverCodec,
   streamCodec,
 } from "./meta-entry.ts";
+import { ServerLoads } from "./server-loads.ts";
 
 export interface PlacedStream {
   readonly stream: MetaStream;
@@ -56,10 +57,12 @@ export class MetaState {
   readonly left: Set<PeerId> = new Set();
   /** The groups of streams that have changed. PlacedReplicas clears the set when it has seen them. */
   readonly changed: Set<string> = new Set();
+  readonly loads: ServerLoads = new ServerLoads();
   /** Group names, keyed by account and stream name. */
   readonly #named: Map<string, string> = new Map();
 
   #put(group: string, placed: PlacedStream): void {
+    this.loads.replace(this.streams.get(group), placed);
     this.streams.set(group, placed);
     this.changed.add(group);
   }
@@ -153,6 +156,7 @@ export class MetaState {
       state.servers.set(server.peer, server);
     }
     for (const placed of snapshot.streams) {
+      state.loads.replace(state.streams.get(placed.stream.group), placed);
       state.streams.set(placed.stream.group, placed);
       state.#named.set(nameOf(placed.stream), placed.stream.group);
     }
@@ -217,6 +221,7 @@ export class MetaState {
     for (const replica of [...(known?.replicas ?? []), ...(known?.leaving ?? [])]) {
       this.#erase(group, replica);
     }
+    this.loads.replace(known, undefined);
     this.streams.delete(group);
     this.changed.add(group);
     if (known !== undefined) {

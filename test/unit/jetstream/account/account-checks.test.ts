@@ -3,6 +3,7 @@ import {
   validateCreate,
   validateUpdate,
 } from "../../../../src/jetstream/account/account-checks.ts";
+import { ConfigIndex } from "../../../../src/jetstream/account/config-index.ts";
 import type { AccountUsageLimits } from "../../../../src/jetstream/api/api-context.ts";
 import {
   AccountResources,
@@ -29,13 +30,19 @@ function refusal(
     }),
   );
   const wanted = all.pop() ?? plainConfig;
+  // A second configuration under one name is an update that is proposed and not yet applied.
+  const existing = new ConfigIndex();
+  const pending: StreamConfig[] = [];
+  for (const config of all) {
+    existing.configs.has(config.name) ? pending.push(config) : existing.set(config.name, config);
+  }
   const scope = {
     resources: new AccountResources(server, { ...noAccountLimits, ...limits }),
     isClustered: true,
     duplicateWindowLimitNanos: 0n,
     configOf: (name: string) => all.find((one) => one.name === name) ?? null,
-    configs: () => all,
-    overlaps: () => false,
+    existing,
+    pending,
   };
   const former = scope.configOf(wanted.name);
   const checked =
@@ -93,4 +100,17 @@ test("each tier has its own limits, which apply per replica", () => {
   expect(refusal(limits, [{ replicas: 3, maxBytes: 101 }])).toBe(10047);
   expect(refusal(limits, [{}, {}])).toBe(10027);
   expect(refusal(limits, [{ replicas: 5 }])).toBe(10120);
+});
+
+test("the totals of an account follow updates and deletions", () => {
+  const index = new ConfigIndex();
+  index.set("A", { ...plainConfig, name: "A", subjects: ["a"], maxBytes: 10 });
+  index.set("B", { ...plainConfig, name: "B", subjects: ["b"], maxBytes: 5, storage: "memory" });
+  index.set("C", { ...plainConfig, name: "C", subjects: ["c"], maxBytes: -1 });
+  index.set("A", { ...plainConfig, name: "A", subjects: ["a"], maxBytes: 20, replicas: 3 });
+  index.set("C", null);
+  expect([...index.totals]).toEqual([
+    [1, { streams: 1, memory: 5, file: 0 }],
+    [3, { streams: 1, memory: 0, file: 20 }],
+  ]);
 });

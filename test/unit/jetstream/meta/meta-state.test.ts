@@ -135,3 +135,20 @@ test("a change in progress keeps its decision time, even after a restart", () =>
 function wantedAt({ streams }: MetaState, peer: string) {
   return [...streams.values()].flatMap((placed) => assignmentsIn(placed, peer as PeerId));
 }
+
+test("the load of each server follows assignments, updates and deletions, and survives a snapshot", () => {
+  const state = new MetaState();
+  const loadsOf = (from: MetaState | null): readonly unknown[] =>
+    ["a", "b", "c"].map((peer) => from?.loads.of(peer as PeerId));
+  const none = { streams: 0, replicated: 0, reservedMemoryBytes: 0, reservedFileBytes: 0 };
+  const one = { ...none, streams: 1, replicated: 1, reservedMemoryBytes: 9 };
+  state.apply(stream);
+  expect(loadsOf(state)).toEqual([one, one, none]);
+  state.apply(moved);
+  state.apply({ ...stream, stream: { ...stream.stream, maxBytes: 20 } });
+  const grown = { ...one, reservedMemoryBytes: 20 };
+  expect(loadsOf(state)).toEqual([none, grown, grown]);
+  expect(loadsOf(MetaState.decode(state.encode()))).toEqual([none, grown, grown]);
+  state.apply({ kind: "streamGone", group: "S-1" });
+  expect(loadsOf(state)).toEqual([none, none, none]);
+});
