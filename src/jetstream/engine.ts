@@ -22,7 +22,6 @@ import type { EngineDeps } from "./engine-deps.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
 import { Reservations, ServerResources } from "./resources.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
-import { FeatureFactory } from "./stream/feature-factory.ts";
 import type { Tenant } from "./tenant.ts";
 
 /** Recovery yields to other work after this long, so that monitoring requests are still served. */
@@ -344,7 +343,7 @@ export class Engine {
   /** Called when a link of the account to another server is connected again. */
   linked(account: string): void {
     for (const { stream } of this.#accounts.get(account)?.streams() ?? []) {
-      stream?.features.origins?.linked();
+      stream?.origins.linked();
     }
   }
 
@@ -356,7 +355,7 @@ export class Engine {
   // --- dependencies of the engine's components
 
   #makeAccountDeps(): AccountDeps {
-    const { clock, timers, hashOf } = this.#deps;
+    const { clock, timers } = this.#deps;
     const settings = (): EngineSettings => this.#settings;
     return {
       ...this.#deps,
@@ -364,11 +363,7 @@ export class Engine {
       turns: this.#turns,
       longWork: new TurnWork(clock, (run) => timers.endOfTurn(run)),
       interests: this.#interests,
-      features: new FeatureFactory({
-        hashOf,
-        openOrigins: ({ account, name, config }) =>
-          this.stores.openOrigins({ account, stream: name }, config.storage),
-      }),
+      batchTotals: { atomic: 0, fast: 0 },
       resources: this.resources,
       get settings(): EngineSettings {
         return settings();

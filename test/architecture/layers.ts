@@ -302,7 +302,6 @@ export const knownCycles: readonly (readonly string[])[] = [
     "jetstream/api/backup/stream-restore.ts",
     "jetstream/api/stream-catalog.ts",
   ],
-  ["jetstream/stream/stream-deps.ts", "jetstream/stream/stream-features.ts"],
   ["links/leafnode/leafnode-session.ts", "links/leafnode/leafnodes.ts"],
   ["ports/network.ts", "ports/tls.ts"],
   ["replication/read-index.ts", "replication/replica-group.ts"],

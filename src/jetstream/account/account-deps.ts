@@ -10,8 +10,7 @@ import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { ServerResources } from "../resources.ts";
 import type { Stores } from "../store/stores.ts";
-import type { FeatureFactory } from "../stream/feature-factory.ts";
-import type { RecorderOf } from "../stream/stream-deps.ts";
+import type { BatchTotals, RecorderOf } from "../stream/stream-deps.ts";
 
 export interface AssetFailure {
   readonly account: string;
@@ -33,7 +32,7 @@ export interface AccountDeps {
   /** Runs stream operations that take many turns. */
   readonly longWork: TurnWork;
   readonly interests: InterestWatch;
-  readonly features: FeatureFactory;
+  readonly batchTotals: BatchTotals;
   readonly resources: ServerResources;
   /** The current settings. A reload may change some of them. */
   readonly settings: EngineSettings;

@@ -80,11 +80,11 @@ export class AccountStream implements ApiStream {
   }
 
   mirrorStatus(): SourceStatus | null {
-    return this.stream?.features?.origins?.mirrorStatus() ?? null;
+    return this.stream?.origins.mirrorStatus() ?? null;
   }
 
   sourceStatus(): readonly SourceStatus[] {
-    return this.stream?.features?.origins?.sourceStatus() ?? [];
+    return this.stream?.origins.sourceStatus() ?? [];
   }
 
   whenDurable(onDone: () => void): void {

@@ -95,6 +95,8 @@ export class StreamHost {
     const budget = resources.budgetFor(config.storage);
     // The stream reports changes relative to this.
     budget.changed(store.state.messages, store.state.bytes);
+    const files = replica?.files ?? place;
+    const journalStorage = replica === null ? config.storage : "file";
     const stream = new Stream({
       place,
       config,
@@ -114,16 +116,10 @@ export class StreamHost {
       },
       settings: settings.stream,
       entries: deps.recorderOf({ ...place, name: config.name, config, createdNanos, store }),
-      openIds: (isWanted) =>
-        stores.openIds(
-          replica?.files ?? place,
-          replica === null ? config.storage : "file",
-          isWanted,
-        ),
-      makeFeatures: (core) =>
-        replica === null
-          ? deps.features.make(core)
-          : deps.features.make(core, () => stores.openOrigins(replica.files, "file")),
+      openIds: (isWanted) => stores.openIds(files, journalStorage, isWanted),
+      openOrigins: () => stores.openOrigins(files, journalStorage),
+      hashOf: deps.hashOf,
+      batchTotals: deps.batchTotals,
       ...(replica === null ? {} : { makeCommitter: replica.makeCommitter }),
     });
     const local: AccountStream = this.#list(stream, stream, budget, replica?.consumers);

@@ -14,8 +14,8 @@ import { entryKind, entryVersion, messageMark, purgeMark, removeMark } from "./e
 import { writeRun } from "./run-entry.ts";
 
 /** Encodes the stream's positions in its mirror and sources. Returns no entry if it has neither. */
-export function originEntries({ features, createdNanos }: Stream): readonly Uint8Array[] {
-  const state = features.origins?.state() ?? null;
+export function originEntries({ origins, createdNanos }: Stream): readonly Uint8Array[] {
+  const state = origins.state();
   return state === null ? [] : [new EntryWriter(createdNanos).write({ kind: "origins", state })];
 }
 

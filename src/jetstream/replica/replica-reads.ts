@@ -149,9 +149,9 @@ export class ReplicaReads implements ReadGate {
   }
 
   #subscribe(isServing: boolean): void {
-    const { direct, config, features } = this.#stream;
+    const { direct, config, origins } = this.#stream;
     direct.serveOwn(isServing && config.allowDirect);
-    direct.serveOrigin(isServing ? (features.origins?.answersFor() ?? "") : "");
+    direct.serveOrigin(isServing ? origins.answersFor() : "");
   }
 
   /** One request is open at a time. It covers the reads that wait now; later ones share the next. */

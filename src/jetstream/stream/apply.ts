@@ -9,10 +9,10 @@ import type { DraftRun } from "./publish/draft-run.ts";
 import { IdHash } from "./publish/id-hash.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 import type { Removal } from "./removal.ts";
+import type { Origins } from "./source/source-origins.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { StorageBudget } from "./stream-deps.ts";
 import type { Removed, StreamEntry } from "./stream-entry.ts";
-import type { OriginFeature, ScheduleFeature } from "./stream-features.ts";
 import type { Visibility } from "./visibility.ts";
 
 export interface ApplyDeps {
@@ -22,14 +22,12 @@ export interface ApplyDeps {
   readonly visibility: Visibility;
   readonly removal: Removal;
   readonly budget: StorageBudget;
+  readonly origins: Origins;
+  /** Called while a `configure` entry is applied, after the view has the new configuration. */
+  readonly onConfigure: () => void;
 }
 
 export class Apply {
-  /** Set by the stream if it has the mirror and source feature. */
-  origins: OriginFeature | null = null;
-  /** The feature to notify of stored messages. Null unless the configuration allows schedules. */
-  #schedules: ScheduleFeature | null = null;
-  #mayHaveSchedules: ScheduleFeature | null = null;
   readonly #deps: ApplyDeps;
   readonly #store: MessageStore;
   readonly #message: NewMessage = emptyMessage();
@@ -44,23 +42,10 @@ export class Apply {
     this.#bytes = deps.store.state.bytes;
   }
 
-  get schedules(): ScheduleFeature | null {
-    return this.#schedules;
-  }
-
-  takeSchedules(feature: ScheduleFeature | null): void {
-    this.#mayHaveSchedules = feature;
-    this.#chooseSchedules();
-  }
-
-  get wasPurged(): boolean {
-    return this.#deps.removal.wasPurged;
-  }
-
   apply(entry: StreamEntry): Removed {
     const removed = this.#do(entry);
     this.#account();
-    this.origins?.followed(entry);
+    this.#deps.origins.followed(entry);
     return removed;
   }
 
@@ -91,11 +76,11 @@ export class Apply {
         removal.notifyPurged(entry.filter);
         return 0;
       case "origins":
-        this.origins?.applied(entry.state);
+        this.#deps.origins.applied(entry.state);
         return 0;
       case "configure":
         view.config = entry.config;
-        this.#chooseSchedules();
+        this.#deps.onConfigure();
         return 0;
       default:
         return unreachable(entry);
@@ -123,7 +108,7 @@ export class Apply {
       this.#rollUp(draft);
     }
     if (!draft.isUnwanted) {
-      this.#schedules?.stored(draft);
+      this.#deps.removal.schedules?.stored(draft);
     }
     view.lastMessageId = draft.messageId;
   }
@@ -239,12 +224,6 @@ export class Apply {
     if (purgesSchedule !== "") {
       removal.rollUp(purgesSchedule, sequence + 1);
     }
-  }
-
-  #chooseSchedules(): void {
-    const { view, removal } = this.#deps;
-    this.#schedules = view.config.allowSchedules ? this.#mayHaveSchedules : null;
-    removal.schedules = this.#schedules;
   }
 
   #account(): void {

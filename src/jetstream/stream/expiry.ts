@@ -32,7 +32,7 @@ const maxPerTurn = 500;
  */
 const maxUncheckedRemovals = 5000;
 /** The interval at which consumers that hold expired messages are checked again. */
-const askAgainMicros = 1_000_000;
+const recheckMicros = 1_000_000;
 const purged = "PURGE";
 
 export interface ExpiryDeps {
@@ -44,8 +44,8 @@ export interface ExpiryDeps {
   readonly longWork: TurnWork;
   readonly commit: (entry: StreamEntry, onCommitted: OnCommitted) => void;
   readonly committer: Committer;
-  /** Admits and stores a subject delete marker. Returns false if it cannot be stored. */
-  readonly mark: (draft: MessageDraft) => boolean;
+  /** Admits and stores a subject delete marker. */
+  readonly storeMarker: (draft: MessageDraft) => void;
 }
 
 export class Expiry {
@@ -65,7 +65,7 @@ export class Expiry {
   /** The stream's last sequence at the previous max_age check. */
   #lastSeen = 0;
   /** When the held messages were last checked. */
-  #askedMicros = 0;
+  #checkedMicros = 0;
   /** A removal of the current run could not read its message. */
   #isUnreadable = false;
   readonly #onRemoved: OnCommitted = (removed) => {
@@ -125,7 +125,7 @@ export class Expiry {
     this.#dueMicros = dueMicros;
     const wait = (dueMicros - this.#deps.clock.nowMicros()) / microsPerMilli;
     if (wait <= 0 && this.#isAdvancing) {
-      this.#timer = this.#goOnSoon();
+      this.#timer = this.#continueSoon();
       return;
     }
     this.#timer = this.#deps.timers.after(Math.max(minWaitMillis, Math.ceil(wait)), () =>
@@ -134,7 +134,7 @@ export class Expiry {
   }
 
   /** Continues expiry in the next turn that has time for background work. */
-  #goOnSoon(): Disposable {
+  #continueSoon(): Disposable {
     let isWanted = true;
     this.#deps.longWork.add(() => {
       if (isWanted) {
@@ -178,8 +178,8 @@ export class Expiry {
   /** Throws UnreadableError. */
   #expireDue(now: number): void {
     const { store, view, held } = this.#deps;
-    if (held.size > 0 && now - this.#askedMicros >= askAgainMicros) {
-      this.#askedMicros = now;
+    if (held.size > 0 && now - this.#checkedMicros >= recheckMicros) {
+      this.#checkedMicros = now;
       this.#expireHeld(held.sequences);
     }
     if (this.#maxAgeMicros > 0) {
@@ -230,7 +230,7 @@ export class Expiry {
       due = Math.min(due, this.#nextExpiry());
     }
     if (held.size > 0) {
-      const again = this.#askedMicros + askAgainMicros;
+      const again = this.#checkedMicros + recheckMicros;
       due = held.isFull ? again : Math.min(due, again);
     }
     if (view.duplicates.size > 0) {
@@ -256,8 +256,8 @@ export class Expiry {
     const before = now - this.#maxAgeMicros + 1;
     const { config } = view;
     const mayStay = config.allowMessageTtl || config.mirror !== null || config.sources.length > 0;
-    const isAsked = held.hasGuards || held.size > 0;
-    if (!mayStay && !isAsked && config.subjectDeleteMarkerTtlNanos === 0n) {
+    const isGuarded = held.hasGuards || held.size > 0;
+    if (!mayStay && !isGuarded && config.subjectDeleteMarkerTtlNanos === 0n) {
       this.#clearBelow(store.sequenceAt(before));
       return;
     }
@@ -295,7 +295,7 @@ export class Expiry {
     let next = Math.max(from, this.#agesFrom);
     while (this.#deps.store.next(SubjectFilter.all, next, message)) {
       const isHeld = this.#deps.held.has(message.sequence);
-      if (!isHeld && (message.headerLength === 0 || !this.#isForEver(message))) {
+      if (!isHeld && (message.headerLength === 0 || !this.#neverExpires(message))) {
         return true;
       }
       next = message.sequence + 1;
@@ -305,7 +305,7 @@ export class Expiry {
     return false;
   }
 
-  #isForEver(message: MessageView): boolean {
+  #neverExpires(message: MessageView): boolean {
     this.#headers.read(message.bytes, message.headerStart, message.headerLength);
     return (
       this.#headers.has(natsHeader.ttl) &&
@@ -314,13 +314,13 @@ export class Expiry {
   }
 
   #expire(sequence: number): void {
-    const { view, commit, mark } = this.#deps;
+    const { view, commit, storeMarker } = this.#deps;
     if (this.#isHeld(sequence)) {
       return;
     }
     if (view.config.subjectDeleteMarkerTtlNanos > 0n && this.#leavesMarker(sequence)) {
       // The marker rolls up its subject, which removes the message.
-      mark(this.#markerFor(this.#message.subject));
+      storeMarker(this.#markerFor(this.#message.subject));
     }
     if (this.#proposedView.isPresent(sequence)) {
       commit({ kind: "remove", sequence, erases: false, isAcknowledged: false }, this.#onRemoved);
@@ -368,7 +368,6 @@ export class Expiry {
     const nanos = this.#deps.view.config.subjectDeleteMarkerTtlNanos;
     const draft = new MessageDraft();
     draft.subject = subject;
-    draft.isFromOrigin = true;
     draft.setHeaders(
       headerBlock([
         ["Nats-Marker-Reason", "MaxAge"],

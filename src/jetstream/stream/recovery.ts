@@ -7,13 +7,13 @@ import { attemptRead } from "../store/unreadable.ts";
 import { IdHash } from "./publish/id-hash.ts";
 import { NatsHeaders, natsHeader } from "./publish/nats-headers.ts";
 import type { RemovedId } from "./publish/removed-ids.ts";
+import type { ScheduleTable } from "./schedule/schedule-table.ts";
 import type { StoredView } from "./stored-view.ts";
-import type { ScheduleFeature } from "./stream-features.ts";
 
 export function recoverInto(
   store: MessageStore,
   view: StoredView,
-  schedules: ScheduleFeature | null,
+  schedules: ScheduleTable | null,
   log: Log,
 ): void {
   const { name } = view.config;

@@ -8,8 +8,8 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, UnreadableError, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { FilterGroups } from "./filter-groups.ts";
 import type { RemovedIds } from "./publish/removed-ids.ts";
+import type { ScheduleTable } from "./schedule/schedule-table.ts";
 import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "./stream-entry.ts";
-import type { ScheduleFeature } from "./stream-features.ts";
 
 /** Up to this many removals are reported to listeners individually. More are reported as one purge. */
 export const maxIndividualNotifications = 16;
@@ -17,7 +17,8 @@ export const maxIndividualNotifications = 16;
 export class Removal {
   /** Whether an unfiltered purge has been applied since the stream was opened. */
   wasPurged = false;
-  schedules: ScheduleFeature | null = null;
+  /** Null unless the configuration allows schedules. */
+  schedules: ScheduleTable | null = null;
   readonly #store: MessageStore;
   readonly #groups: FilterGroups;
   readonly #gone: RemovedIds | null;

@@ -8,11 +8,13 @@ import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore } from "../store/message-store.ts";
+import type { StateJournal } from "../store/state-journal.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import type { CommitTarget, Committer, EntryLog } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { OpenIds } from "./publish/removed-ids.ts";
-import type { StreamCore, StreamFeatures } from "./stream-features.ts";
+import type { HashOf } from "./source/source-header.ts";
+import type { StreamAccess } from "./stream-access.ts";
 
 /** The storage limits of the account and the server, as they apply to one stream. */
 export interface StorageBudget {
@@ -34,6 +36,12 @@ export interface StreamEvents {
   onFailed(reason: string): void;
   /** Called when a batch is abandoned. The reason is "timeout", "large", "incomplete" or "unsupported". */
   onBatchAbandoned(batchId: string, reason: string): void;
+}
+
+/** The numbers of open batches across all streams of the server. */
+export interface BatchTotals {
+  atomic: number;
+  fast: number;
 }
 
 /** The server settings that affect a stream. A configuration reload can replace them. */
@@ -77,7 +85,7 @@ export const defaultStreamSettings: StreamSettings = {
 
 /** Returns the observer of a stream's entries, if it has one. */
 export type RecorderOf = (
-  stream: Pick<StreamCore, "account" | "name" | "config" | "createdNanos" | "store">,
+  stream: Pick<StreamAccess, "account" | "name" | "config" | "createdNanos" | "store">,
 ) => EntryLog | null;
 
 export interface StreamDeps {
@@ -102,6 +110,8 @@ export interface StreamDeps {
   readonly entries?: EntryLog | null;
   /** Opens the journal for the IDs of removed messages. If omitted, they are not persisted. */
   readonly openIds?: OpenIds;
-  /** If omitted, the stream has no batches, counters, schedules, mirror or sources. */
-  readonly makeFeatures?: (core: StreamCore) => StreamFeatures;
+  /** Opens the journal for the stream's positions in its mirror or sources. Called at most once. */
+  readonly openOrigins: () => StateJournal;
+  readonly hashOf: HashOf;
+  readonly batchTotals: BatchTotals;
 }

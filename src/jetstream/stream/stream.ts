@@ -6,10 +6,11 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { type ApiError, apiErrors } from "../api-error.ts";
+import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { Apply } from "./apply.ts";
+import { Batches } from "./batch/batch.ts";
 import {
   type CommitTarget,
   type Committer,
@@ -25,36 +26,44 @@ import { LaterRemovals } from "./later-removals.ts";
 import { LimitPlanner } from "./limit-planner.ts";
 import { Ingest } from "./publish/ingest.ts";
 import { MessageClock } from "./publish/message-clock.ts";
-import { MessageDraft } from "./publish/message-draft.ts";
+import type { MessageDraft } from "./publish/message-draft.ts";
 import { AckQueue } from "./publish/publish-ack.ts";
 import { PublishRuns } from "./publish/publish-runs.ts";
-import { type PublishedStream, Publishing, type PublishingDeps } from "./publish/publishing.ts";
+import { Publishing } from "./publish/publishing.ts";
 import { purgeEntryOf } from "./purge-plan.ts";
 import { DirectGet } from "./read/direct-get.ts";
 import { recoverInto } from "./recovery.ts";
 import { Removal } from "./removal.ts";
 import { purgeRequested, removeRequested } from "./requested-removals.ts";
 import { Retention } from "./retention.ts";
+import { ScheduleTable } from "./schedule/schedule-table.ts";
+import { Origins } from "./source/source-origins.ts";
 import { StoredView } from "./stored-view.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
+import type { StreamCore } from "./stream-core.ts";
 import type { StorageBudget, StreamDeps, StreamEvents, StreamSettings } from "./stream-deps.ts";
 import type { Removed, RemoveEntry, StreamEntry } from "./stream-entry.ts";
-import {
-  type Admission,
-  noFeatures,
-  type StreamCore,
-  type StreamFeatures,
-} from "./stream-features.ts";
 import type { StreamListener } from "./stream-listener.ts";
 import type { StreamView } from "./stream-view.ts";
 import { Visibility } from "./visibility.ts";
 
-export class Stream implements StreamCore, PublishedStream {
-  readonly features: StreamFeatures;
+export class Stream implements StreamCore {
+  readonly account: string;
+  readonly name: string;
+  readonly createdNanos: bigint;
   readonly store: MessageStore;
-  readonly #deps: StreamDeps;
-  #settings: StreamSettings;
-  readonly #clock: MessageClock;
+  readonly accountClient: AccountClient;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly log: Log;
+  readonly events: StreamEvents;
+  readonly budget: StorageBudget;
+  readonly isReplicated: boolean;
+  readonly batches: Batches;
+  readonly origins: Origins;
+  /** Only `reconfigure` replaces them. */
+  settings: StreamSettings;
   readonly #view: StoredView;
   readonly #groups: FilterGroups = new FilterGroups();
   readonly held: HeldMessages = new HeldMessages(this.#groups);
@@ -62,9 +71,10 @@ export class Stream implements StreamCore, PublishedStream {
   readonly #retention: Retention;
   readonly #limits: LimitPlanner;
   readonly committer: Committer;
+  readonly #removal: Removal;
   readonly #apply: Apply;
   readonly #later: LaterRemovals;
-  readonly #publishing: Publishing;
+  readonly publishing: Publishing;
   readonly #queue: AckQueue;
   readonly #expiry: Expiry;
   readonly ingest: Ingest;
@@ -85,74 +95,93 @@ export class Stream implements StreamCore, PublishedStream {
 
   /** Recovers the stored state. The stream accepts no messages until `start` is called. */
   constructor(deps: StreamDeps) {
-    const { config, store, accountClient, budget, settings } = deps;
-    this.#deps = deps;
-    this.#settings = settings;
+    const { config, store, timers, longWork } = deps;
+    this.account = deps.place.account;
+    this.name = deps.place.stream;
+    this.createdNanos = deps.createdNanos;
     this.store = store;
-    this.#clock = new MessageClock(deps.clock);
-    this.#view = new StoredView(deps, this.#clock);
-    this.#visibility = new Visibility(store.state.lastSequence);
+    this.accountClient = deps.accountClient;
+    this.clock = deps.clock;
+    this.timers = timers;
+    this.random = deps.random;
+    this.log = deps.log;
+    this.events = deps.events;
+    this.budget = deps.budget;
+    this.settings = deps.settings;
+    this.isReplicated = deps.makeCommitter !== undefined;
     this.#followed = config;
+    const clock = new MessageClock(deps.clock);
+    const view = new StoredView(deps, clock);
+    const visibility = new Visibility(store.state.lastSequence);
+    const groups = this.#groups;
+    this.#view = view;
+    this.#visibility = visibility;
+    this.batches = new Batches(this, deps.batchTotals);
+    this.origins = new Origins(this, deps);
+    this.#removal = new Removal(store, groups, view.gone, (entry) => this.#later.add(entry));
+    this.#apply = this.#makeApply();
+    this.#later = this.#makeLaterRemovals();
+    const target = this.#commitTarget();
+    const committer =
+      deps.makeCommitter?.(target) ?? new LocalCommitter(target, deps.entries ?? null);
+    this.committer = committer;
+    this.#changes = new GradualChanges(longWork, (onDone) => committer.whenApplied(onDone));
     const commit = (entry: StreamEntry, onCommitted?: OnCommitted): Removed =>
       this.propose(entry, onCommitted);
-    this.#changes = new GradualChanges(deps.longWork, (onDone) =>
-      this.committer.whenApplied(onDone),
-    );
-    const removing = {
-      store,
-      stored: this.#view,
-      changes: this.#changes,
-      isAlive: () => this.isAlive,
-    };
+    const removing = { store, stored: view, changes: this.#changes, isAlive: () => this.isAlive };
     this.#retention = new Retention({
       ...removing,
-      groups: this.#groups,
+      groups,
       propose: commit,
       onUnreadable: (from) => this.#later.retryUnneeded(from),
     });
-    this.#apply = new Apply({
-      store,
-      view: this.#view,
-      groups: this.#groups,
-      visibility: this.#visibility,
-      removal: new Removal(store, this.#groups, this.#view.gone, (entry) => this.#later.add(entry)),
-      budget,
-    });
-    this.#later = this.#makeLaterRemovals();
-    const target = this.#commitTarget();
-    this.committer =
-      deps.makeCommitter?.(target) ?? new LocalCommitter(target, deps.entries ?? null);
     this.#limits = new LimitPlanner({
       ...removing,
-      committer: this.committer,
+      committer,
       config,
       onUnreadable: () => this.#later.retry(),
     });
-    this.#queue = new AckQueue(accountClient, config.name);
-    this.#queue.setDomain(settings.domain);
-    this.#expiry = this.#makeExpiry();
-    const publishing: PublishingDeps = {
+    const storeMarker = (draft: MessageDraft): unknown => this.publishing.storeFromOrigin(draft);
+    this.#expiry = new Expiry({
+      store,
+      held: this.held,
+      view,
+      clock,
+      timers,
+      longWork,
+      committer,
+      commit,
+      storeMarker,
+    });
+    this.#queue = new AckQueue(deps.accountClient, config.name, deps.settings.domain);
+    const publishing = {
       stream: this,
-      clock: this.#clock,
-      visibility: this.#visibility,
+      clock,
+      visibility,
       queue: this.#queue,
       expiry: this.#expiry,
-      commit,
     };
-    this.#publishing = new Publishing(publishing);
-    this.ingest = new Ingest(
-      new MessageDraft(),
-      this.#publishing,
-      new PublishRuns(publishing, this.#view),
-    );
+    this.publishing = new Publishing(publishing);
+    this.publishing.configure(config, deps.random);
+    this.ingest = new Ingest(this.publishing, new PublishRuns(publishing, view));
     this.direct = new DirectGet(this, this.#queue);
-    this.#publishing.configure(config, this.#deps.random);
-    this.features = deps.makeFeatures?.(this) ?? noFeatures;
-    this.#apply.takeSchedules(this.features.schedules);
-    this.#apply.origins = this.features.origins ?? null;
+    this.#openSchedules();
     store.onDurable = (): void => this.#onDurable();
     store.onFailed = (reason): void => this.#onFailed(reason);
-    recoverInto(store, this.#view, this.#apply.schedules, deps.log);
+    recoverInto(store, view, this.schedules, deps.log);
+  }
+
+  #makeApply(): Apply {
+    return new Apply({
+      store: this.store,
+      view: this.#view,
+      groups: this.#groups,
+      visibility: this.#visibility,
+      removal: this.#removal,
+      budget: this.budget,
+      origins: this.origins,
+      onConfigure: () => this.#openSchedules(),
+    });
   }
 
   #makeLaterRemovals(): LaterRemovals {
@@ -165,70 +194,13 @@ export class Stream implements StreamCore, PublishedStream {
     });
   }
 
-  #makeExpiry(): Expiry {
-    return new Expiry({
-      store: this.store,
-      held: this.held,
-      view: this.#view,
-      clock: this.#clock,
-      timers: this.timers,
-      longWork: this.#deps.longWork,
-      committer: this.committer,
-      commit: (entry, onCommitted) => this.propose(entry, onCommitted),
-      mark: (draft) => this.storeFromOrigin(draft) === null,
-    });
-  }
-
-  get account(): string {
-    return this.#deps.place.account;
-  }
-
-  get name(): string {
-    return this.#deps.place.stream;
-  }
-
   get config(): StreamConfig {
     return this.#view.config;
   }
 
-  get createdNanos(): bigint {
-    return this.#deps.createdNanos;
-  }
-
-  get accountClient(): AccountClient {
-    return this.#deps.accountClient;
-  }
-
-  get clock(): Clock {
-    return this.#deps.clock;
-  }
-
-  get timers(): Timers {
-    return this.#deps.timers;
-  }
-
-  get random(): Random {
-    return this.#deps.random;
-  }
-
-  get log(): Log {
-    return this.#deps.log;
-  }
-
-  get settings(): StreamSettings {
-    return this.#settings;
-  }
-
-  get isReplicated(): boolean {
-    return this.#deps.makeCommitter !== undefined;
-  }
-
-  get events(): StreamEvents {
-    return this.#deps.events;
-  }
-
-  get budget(): StorageBudget {
-    return this.#deps.budget;
+  /** Null unless the configuration allows schedules. */
+  get schedules(): ScheduleTable | null {
+    return this.#removal.schedules;
   }
 
   /** The stream including its entries in flight. */
@@ -245,7 +217,7 @@ export class Stream implements StreamCore, PublishedStream {
   }
 
   get wasPurged(): boolean {
-    return this.#apply.wasPurged;
+    return this.#removal.wasPurged;
   }
 
   get listenerCount(): number {
@@ -272,9 +244,9 @@ export class Stream implements StreamCore, PublishedStream {
     this.#isRunning = true;
     this.#limits.enforceAll();
     this.#subscribe();
-    for (const life of this.features.lifecycles) {
-      life.start();
-    }
+    this.batches.start();
+    this.schedules?.start();
+    this.origins.start();
     // Last, because sources read their positions from messages that may have expired while the server was down.
     this.#expiry.start();
   }
@@ -285,18 +257,16 @@ export class Stream implements StreamCore, PublishedStream {
       return;
     }
     this.#isRunning = false;
-    for (const life of this.features.lifecycles) {
-      life.stop();
-    }
+    this.batches.stop();
+    this.schedules?.stop();
+    this.origins.stop();
     this.#expiry.stop();
     this.#subscribe();
   }
 
-  /** Stops a stream that is being deleted and removes what its features created elsewhere. */
+  /** Stops a stream that is being deleted and deletes its consumers on its origins. */
   abandon(): void {
-    for (const life of this.features.lifecycles) {
-      life.abandon?.();
-    }
+    this.origins.abandon();
     this.stop();
   }
 
@@ -311,18 +281,18 @@ export class Stream implements StreamCore, PublishedStream {
     assert(!this.#isRunning, "entries cannot be replayed into a running stream");
     this.#apply.apply(entry);
     this.#view.forgetBefore(this.store.state.lastTimeMicros);
-    this.features.batches?.followed(entry);
+    this.batches.followed(entry);
     if (entry.kind === "configure") {
       this.#followed = entry.config;
       this.events.onConfigured?.(entry.config);
       this.#limits.configure(entry.config);
-      this.#publishing.configure(entry.config, this.#deps.random);
+      this.publishing.configure(entry.config, this.random);
     }
   }
 
   /** Applies the server settings after a configuration reload. */
   reconfigure(settings: StreamSettings): void {
-    this.#settings = settings;
+    this.settings = settings;
     this.#queue.setDomain(settings.domain);
   }
 
@@ -340,8 +310,7 @@ export class Stream implements StreamCore, PublishedStream {
     this.direct.end();
     this.#later[Symbol.dispose]();
     await this.store.close();
-    const { lifecycles } = this.features;
-    await Promise.all([this.#view.gone?.close(), ...lifecycles.map((life) => life.close?.())]);
+    await Promise.all([this.#view.gone?.close(), this.origins.close()]);
     this.#queue[Symbol.dispose]();
   }
 
@@ -393,22 +362,6 @@ export class Stream implements StreamCore, PublishedStream {
     return this.#groups.isWanted(subject);
   }
 
-  admit(draft: MessageDraft, view: StreamView): Admission {
-    return this.#publishing.admit(draft, view);
-  }
-
-  commit(draft: MessageDraft): void {
-    this.#publishing.commit(draft);
-  }
-
-  commitBatch(drafts: readonly MessageDraft[]): void {
-    this.#publishing.commitBatch(drafts);
-  }
-
-  storeFromOrigin(draft: MessageDraft): ApiError | null {
-    return this.#publishing.storeFromOrigin(draft);
-  }
-
   skipTo(next: number): void {
     if (next > this.view.lastSequence + 1) {
       this.propose({ kind: "skip", next });
@@ -418,14 +371,6 @@ export class Stream implements StreamCore, PublishedStream {
   purgeNow(request: PurgeRequest, onCommitted?: OnCommitted): Removed {
     const entry = purgeEntryOf(request, this.store, this.view.lastSequence);
     return entry === null ? 0 : this.propose(entry, onCommitted);
-  }
-
-  reply(draft: MessageDraft, body: Uint8Array): void {
-    this.#publishing.reply(draft, body);
-  }
-
-  replyError(draft: MessageDraft, error: ApiError): void {
-    this.#publishing.replyError(draft, error);
   }
 
   whenDurable(onDone: OnStreamDone): void {
@@ -506,7 +451,7 @@ export class Stream implements StreamCore, PublishedStream {
   #configured(former: StreamConfig, current: StreamConfig): void {
     this.events.onConfigured?.(current);
     this.#limits.reconfigure(current);
-    this.#publishing.configure(current, this.#deps.random);
+    this.publishing.configure(current, this.random);
     this.#expiry.configured();
     if (former.retention !== current.retention) {
       this.reconcile();
@@ -521,8 +466,17 @@ export class Stream implements StreamCore, PublishedStream {
     if (this.#isRunning) {
       this.#subscribe();
     }
-    for (const life of this.features.lifecycles) {
-      life.configured(former, current);
+    this.batches.configured(former, current);
+    this.origins.configured(current);
+  }
+
+  /** An update cannot disallow schedules again, so the table stays once it exists. */
+  #openSchedules(): void {
+    if (this.config.allowSchedules && this.schedules === null) {
+      this.#removal.schedules = new ScheduleTable(this);
+      if (this.#isRunning) {
+        this.#removal.schedules.start();
+      }
     }
   }
 

@@ -11,6 +11,7 @@ import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-deps
 import type { MemberId } from "../../../src/raft/members.ts";
 import type { LogDeps } from "../../../src/storage/log/log-deps.ts";
 import { streamDifference } from "../../support/jetstream/stream-difference.ts";
+import { unsharedDeps } from "../../support/jetstream/unshared-deps.ts";
 import { plainConfig } from "../../unit/jetstream/stream/stream-rig.ts";
 import { Simulation } from "../host/simulation.ts";
 import { ReplicatedServer } from "./replicated-server.ts";
@@ -46,6 +47,7 @@ class StreamCluster {
     const replicated = new ReplicatedStream({
       makeStream: (makeCommitter) =>
         new Stream({
+          ...unsharedDeps(),
           place: { account: "A", stream: "S" },
           config: { ...plainConfig, name: "S", subjects: ["s.*"], storage: "memory" },
           createdNanos: 1n,
@@ -106,7 +108,7 @@ class StreamCluster {
       const draft = new MessageDraft();
       draft.subject = `s.${left % 3}`;
       draft.setBody(new TextEncoder().encode(`message ${left}`));
-      expect(leader.stream.storeFromOrigin(draft)).toBeNull();
+      expect(leader.stream.publishing.storeFromOrigin(draft)).toBeNull();
       leader.stream.whenDurable((failure) => {
         this.acknowledged += failure === null ? 1 : 0;
       });

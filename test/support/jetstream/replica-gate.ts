@@ -31,6 +31,7 @@ import { consumerDifference } from "./consumer-difference.ts";
 import { EntryRecorder } from "./entry-recorder.ts";
 import { journalAndLog } from "./followed-consumer-store.ts";
 import { streamDifference } from "./stream-difference.ts";
+import { unsharedDeps } from "./unshared-deps.ts";
 
 /** The limits on the number and total size of the recent entries that are kept for replay. */
 const keptEntries = 2000;
@@ -73,10 +74,11 @@ class Follower {
   }
 
   #open(config: StreamConfig, store: MessageStore): StreamReplica {
-    const { makeFeatures: _features, openIds: _ids, ...others } = this.#deps;
+    const { openIds: _ids, ...others } = this.#deps;
     return new StreamReplica(
       new Stream({
         ...others,
+        ...unsharedDeps(),
         config,
         store,
         accountClient: nullAccountClient,
@@ -297,6 +299,7 @@ export class EngineFollower {
     const { clock, timers } = this.#deps;
     const follower = new Follower({
       ...this.#deps,
+      ...unsharedDeps(),
       longWork: new TurnWork(clock, (run) => timers.endOfTurn(run)),
       place: { account, stream: name },
       config,

@@ -7,10 +7,11 @@ import { messageTag } from "../../store/message-store.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import { needsLaterApi } from "../publish/rules/headers.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
+import type { BatchTotals } from "../stream-deps.ts";
 import { batchAck } from "./batch-answers.ts";
 import { BatchView } from "./batch-view.ts";
-import { type BatchTotals, maxBatchIdLength, OpenBatches, streamRefusal } from "./open-batches.ts";
+import { maxBatchIdLength, OpenBatches, streamRefusal } from "./open-batches.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -51,7 +52,7 @@ export class AtomicBatches {
       this.#refusalOf(draft, id) ??
       this.#join(draft, id);
     if (refusal !== null) {
-      this.#core.replyError(draft, refusal);
+      this.#core.publishing.replyError(draft, refusal);
     }
   }
 
@@ -108,7 +109,7 @@ export class AtomicBatches {
     }
     if (commit === "none") {
       this.#batches.extend(id);
-      this.#core.reply(draft, noBytes);
+      this.#core.publishing.reply(draft, noBytes);
       return null;
     }
     this.#remove(id);
@@ -159,8 +160,11 @@ export class AtomicBatches {
     for (const draft of drafts.slice(0, -1)) {
       draft.tags |= messageTag.batchGoesOn;
     }
-    core.commitBatch(drafts);
-    core.reply(last, batchAck(core, batch.id, drafts.at(-1)?.sequence ?? 0, drafts.length));
+    core.publishing.commitBatch(drafts);
+    core.publishing.reply(
+      last,
+      batchAck(core, batch.id, drafts.at(-1)?.sequence ?? 0, drafts.length),
+    );
     return null;
   }
 
@@ -170,7 +174,7 @@ export class AtomicBatches {
     if (headers.hasValue(natsHeader.expectedLastMessageId)) {
       return apiErrors.atomicPublishUnsupportedHeaderBatch("Nats-Expected-Last-Msg-Id");
     }
-    const admission = this.#core.admit(draft, view);
+    const admission = this.#core.publishing.admission.admit(draft, view);
     if (
       admission.duplicateOf > 0 ||
       (draft.messageId !== "" && view.hasMessageId(draft.messageId))

@@ -4,7 +4,7 @@
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { goJson } from "../../../base/go-json.ts";
 import type { ApiError } from "../../api-error.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
 
 /** Acknowledges a batch of `count` messages, of which the last has the stream sequence `sequence`. */
 export function batchAck(

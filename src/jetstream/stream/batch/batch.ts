@@ -5,14 +5,14 @@ import { byteTextAt } from "../../../base/byte-text.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
+import type { StreamCore } from "../stream-core.ts";
+import type { BatchTotals } from "../stream-deps.ts";
 import type { StreamEntry } from "../stream-entry.ts";
-import type { BatchFeature, FeatureLifecycle, StreamCore } from "../stream-features.ts";
 import { AtomicBatches } from "./atomic-batch.ts";
 import { FastBatches } from "./fast-batch.ts";
 import { isFastBatchReply } from "./fast-batch-reply.ts";
-import type { BatchTotals } from "./open-batches.ts";
 
-export class Batches implements BatchFeature, FeatureLifecycle {
+export class Batches {
   readonly #core: StreamCore;
   readonly #totals: BatchTotals;
   /** Each is created on first use. */
@@ -24,6 +24,7 @@ export class Batches implements BatchFeature, FeatureLifecycle {
     this.#totals = totals;
   }
 
+  /** Returns true if the message belongs to a batch, which then replies to it, or false if it is an ordinary message. */
   take(draft: MessageDraft): boolean {
     const reply = draft.hasReply ? publisherReply(draft) : "";
     if (isFastBatchReply(reply)) {

@@ -7,14 +7,15 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import { needsLaterApi } from "../publish/rules/headers.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
+import type { BatchTotals } from "../stream-deps.ts";
 import { batchAck, flowAck, flowError, flowGap } from "./batch-answers.ts";
 import {
   type FastBatchPublish,
   isFastBatchReply,
   parseFastBatchReply,
 } from "./fast-batch-reply.ts";
-import { type BatchTotals, maxBatchIdLength, OpenBatches, streamRefusal } from "./open-batches.ts";
+import { maxBatchIdLength, OpenBatches, streamRefusal } from "./open-batches.ts";
 
 /** The largest interval between flow acknowledgements, in messages. It is divided among the open fast batches of a stream. */
 const flowShared = 500;
@@ -47,7 +48,7 @@ export class FastBatches {
   take(draft: MessageDraft, reply: string): void {
     const refusal = streamRefusal(draft, this.#core.config) ?? this.#join(draft, reply);
     if (refusal !== null) {
-      this.#core.replyError(draft, refusal);
+      this.#core.publishing.replyError(draft, refusal);
     }
   }
 
@@ -82,7 +83,7 @@ export class FastBatches {
         draft.setReply(batch.publisher);
         batch.publisher = null;
         batch.ackedSequence = batch.last;
-        this.#core.reply(draft, flowAck(batch.ackedSequence, batch.flow));
+        this.#core.publishing.reply(draft, flowAck(batch.ackedSequence, batch.flow));
       }
     }
   }
@@ -144,7 +145,7 @@ export class FastBatches {
 
   #ping(draft: MessageDraft, publish: FastBatchPublish, batch: FastBatch): void {
     if (publish.sequence > batch.last) {
-      this.#core.reply(draft, flowGap(batch.last + 1, publish.sequence + 1));
+      this.#core.publishing.reply(draft, flowGap(batch.last + 1, publish.sequence + 1));
       if (!batch.allowsGaps) {
         this.#end(draft, batch);
         return;
@@ -154,14 +155,14 @@ export class FastBatches {
         return;
       }
     }
-    this.#core.reply(draft, flowAck(batch.ackedSequence, batch.flow));
+    this.#core.publishing.reply(draft, flowAck(batch.ackedSequence, batch.flow));
   }
 
   #append(draft: MessageDraft, publish: FastBatchPublish, batch: FastBatch): void {
     const { sequence, operation } = publish;
     const expected = batch.last + 1;
     if (sequence !== expected) {
-      this.#core.reply(draft, flowGap(expected, sequence));
+      this.#core.publishing.reply(draft, flowGap(expected, sequence));
       if (sequence < expected || !batch.allowsGaps) {
         this.#end(draft, batch);
         return;
@@ -176,19 +177,19 @@ export class FastBatches {
     batch.last = sequence;
     const ends = operation === "commit";
     if (sequence === 1 && !ends) {
-      this.#core.reply(draft, flowAck(0, batch.flow));
+      this.#core.publishing.reply(draft, flowAck(0, batch.flow));
     }
     this.#store(draft, batch, ends);
   }
 
   #store(draft: MessageDraft, batch: FastBatch, ends: boolean): void {
     const core = this.#core;
-    const { error, duplicateOf } = core.admit(draft, core.view);
+    const { error, duplicateOf } = core.publishing.admission.admit(draft, core.view);
     if (error !== null || duplicateOf > 0) {
       this.#refused(draft, batch, ends, error, duplicateOf);
       return;
     }
-    core.commit(draft);
+    core.publishing.commit(draft);
     batch.storedSequence = draft.sequence;
     if (ends) {
       this.#end(draft, batch);
@@ -218,12 +219,12 @@ export class FastBatches {
       if (error === null) {
         this.#acknowledge(draft, batch, duplicateOf, true);
       } else {
-        this.#core.replyError(draft, error);
+        this.#core.publishing.replyError(draft, error);
       }
       return;
     }
     if (error !== null) {
-      this.#core.reply(draft, flowError(batch.last, error));
+      this.#core.publishing.reply(draft, flowError(batch.last, error));
       if (batch.allowsGaps && !ends) {
         return;
       }
@@ -245,7 +246,7 @@ export class FastBatches {
     isDuplicate: boolean,
   ): void {
     const id = readableText(batch.id);
-    this.#core.reply(draft, batchAck(this.#core, id, sequence, batch.last, isDuplicate));
+    this.#core.publishing.reply(draft, batchAck(this.#core, id, sequence, batch.last, isDuplicate));
   }
 
   /** Sends a flow acknowledgement if one is due, with the adjusted interval until the next. Returns whether it sent one. */
@@ -261,7 +262,7 @@ export class FastBatches {
     } else if (batch.flow > max) {
       batch.flow = Math.max(Math.floor(batch.flow / 2), max);
     }
-    this.#core.reply(draft, flowAck(batch.ackedSequence, batch.flow));
+    this.#core.publishing.reply(draft, flowAck(batch.ackedSequence, batch.flow));
     return true;
   }
 }

@@ -4,15 +4,10 @@
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
+import type { BatchTotals } from "../stream-deps.ts";
 
 export const maxBatchIdLength = 64;
-
-/** The numbers of open batches across all streams of the server. */
-export interface BatchTotals {
-  atomic: number;
-  fast: number;
-}
 
 export class OpenBatches<Batch> {
   readonly #core: StreamCore;

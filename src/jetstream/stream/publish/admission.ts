@@ -1,14 +1,16 @@
 // Runs the admission rules for a message in order and stops at the first rejection. The rules change nothing but the draft.
 // Messages from a mirror, a source or the server itself skip the rules that apply only to clients.
 
+import { containedError, unexpectedErrorText } from "../../../base/input-guard.ts";
+import type { Log } from "../../../ports/log.ts";
 import type { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../../api-error.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { UnreadableError } from "../../store/unreadable.ts";
-import type { StreamConfig } from "../config/stream-config.ts";
-import type { StorageBudget } from "../stream-deps.ts";
-import type { Admission, CounterFeature, ScheduleFeature } from "../stream-features.ts";
+import { type SchedulingStream, scheduleRefusal } from "../schedule/schedule-rules.ts";
+import type { StorageBudget, StreamSettings } from "../stream-deps.ts";
 import type { StreamView } from "../stream-view.ts";
+import { addToCounter, incrementRefusal } from "./counter.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { ttlDisabledRefusal, ttlRefusal } from "./message-ttl.ts";
 import { natsHeader } from "./nats-headers.ts";
@@ -30,32 +32,29 @@ import {
 } from "./rules/limits.ts";
 
 /** The parts of the stream that the rules use. */
-export interface AdmissionDeps {
-  readonly config: StreamConfig;
+export interface AdmittingStream extends SchedulingStream {
   readonly budget: StorageBudget;
-  readonly transform: SubjectTransform | null;
-  readonly counter: CounterFeature | null;
-  readonly schedules: ScheduleFeature | null;
+  readonly settings: StreamSettings;
+  readonly log: Log;
   /** Whether any consumer's filter matches this subject. */
   isWanted(subject: string): boolean;
-  /** Logs an unexpected exception from a rule, and returns the error for the publisher. */
-  contain(error: unknown): ApiError;
 }
 
 /** Holds the result of `admit` in its own fields, which are valid until the next call. */
-export class AdmissionRules implements Admission {
+export class Admission {
   error: ApiError | null = null;
+  /** The sequence of the earlier message with the same ID, or 0 if the message is not a duplicate. */
   duplicateOf = 0;
-  isUnwanted = false;
-  readonly #deps: AdmissionDeps;
+  transform: SubjectTransform | null = null;
+  readonly #stream: AdmittingStream;
 
-  constructor(deps: AdmissionDeps) {
-    this.#deps = deps;
+  constructor(stream: AdmittingStream) {
+    this.#stream = stream;
   }
 
-  admit(draft: MessageDraft, view: StreamView): Admission {
+  /** Records the rules' decisions in the draft, which must have its untransformed subject set and its headers parsed. */
+  admit(draft: MessageDraft, view: StreamView): this {
     this.duplicateOf = 0;
-    this.isUnwanted = false;
     draft.isUnwanted = false;
     try {
       this.error = this.#refusal(draft, view);
@@ -64,13 +63,21 @@ export class AdmissionRules implements Admission {
       this.error =
         error instanceof UnreadableError
           ? apiErrors.streamStoreFailed(unreadableNow)
-          : this.#deps.contain(error);
+          : this.contain(error);
     }
     return this;
   }
 
+  /** Logs an unexpected exception from reading or validating a publish, and returns the error for the publisher. */
+  contain(error: unknown): ApiError {
+    const { log, config } = this.#stream;
+    log.error(`JetStream publish to stream '${config.name}': ${containedError(error)}`);
+    return apiErrors.streamStoreFailed(unexpectedErrorText);
+  }
+
   #refusal(draft: MessageDraft, view: StreamView): ApiError | null {
-    const { config, counter, transform } = this.#deps;
+    const { config, store, settings } = this.#stream;
+    const { transform } = this;
     if (transform !== null) {
       draft.subject = transform.apply(draft.subject) ?? draft.subject;
     }
@@ -87,7 +94,9 @@ export class AdmissionRules implements Admission {
         return refusal;
       }
     }
-    const broken = config.allowCounter ? (counter?.apply(draft, view) ?? null) : null;
+    const broken = config.allowCounter
+      ? addToCounter(draft, view, store, settings.maxPayload)
+      : null;
     // The size is checked again because counters and schedules can enlarge a message.
     return (
       broken ??
@@ -98,11 +107,11 @@ export class AdmissionRules implements Admission {
   }
 
   #headerRefusal(draft: MessageDraft, view: StreamView): ApiError | null {
-    const { config, schedules } = this.#deps;
+    const { config } = this.#stream;
     const hasOnlyId = draft.headers.hasOnly(natsHeader.messageId);
     const early = hasOnlyId
       ? null
-      : (this.#incrementRefusal(draft) ??
+      : (incrementRefusal(draft, config) ??
         expectedStreamRefusal(draft, config.name) ??
         ttlDisabledRefusal(draft, config));
     if (early !== null) {
@@ -121,25 +130,16 @@ export class AdmissionRules implements Admission {
     return (
       expectedSubjectSequenceRefusal(draft, view) ??
       expectedSequenceRefusal(draft, view) ??
-      (schedules === null ? withoutSchedules(draft) : schedules.check(draft, view)) ??
+      scheduleRefusal(draft, view, this.#stream) ??
       sourceHeaderRefusal(draft) ??
       expectedMessageIdRefusal(draft, view) ??
       rollupRefusal(draft, config)
     );
   }
 
-  #incrementRefusal(draft: MessageDraft): ApiError | null {
-    if (!draft.headers.hasValue(natsHeader.increment)) {
-      return null;
-    }
-    const { counter } = this.#deps;
-    return counter === null ? apiErrors.messageIncrDisabled : counter.check(draft);
-  }
-
   #roomRefusal(draft: MessageDraft, view: StreamView): ApiError | null {
-    const { config, budget } = this.#deps;
-    if (config.retention === "interest" && !this.#deps.isWanted(draft.subject)) {
-      this.isUnwanted = true;
+    const { config, budget } = this.#stream;
+    if (config.retention === "interest" && !this.#stream.isWanted(draft.subject)) {
       draft.isUnwanted = true;
       return null;
     }
@@ -155,12 +155,6 @@ export class AdmissionRules implements Admission {
       fullRefusal(draft, config, view, cost)
     );
   }
-}
-
-function withoutSchedules(draft: MessageDraft): ApiError | null {
-  return draft.headers.hasValue(natsHeader.schedule) && !draft.isFromOrigin
-    ? apiErrors.messageSchedulesDisabled
-    : null;
 }
 
 function tag(draft: MessageDraft): void {

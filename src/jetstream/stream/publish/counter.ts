@@ -8,24 +8,18 @@ import { Fields, isJsonObject, parseJson, parseJsonObject } from "../../../base/
 import { goJson } from "../../../base/go-json.ts";
 import { withOnlyHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
-import { throwIfAwaited } from "../../store/message-reads.ts";
-import { MessageView } from "../../store/message-view.ts";
-import { isStagedView } from "../batch/batch-view.ts";
-import type { CounterFeature, StreamCore } from "../stream-features.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import type { StreamConfig } from "../config/stream-config.ts";
 import type { StreamView } from "../stream-view.ts";
 import type { MessageDraft } from "./message-draft.ts";
-import { NatsHeaders, natsHeader } from "./nats-headers.ts";
+import { natsHeader } from "./nats-headers.ts";
+import { lastMessageOf } from "./rules/last-message.ts";
 
 const wholeNumber = /^[+-]?\d+$/;
 const plainTotal = /^\{"val":"(-?\d+)"\}$/;
 
 /** The last total, as decimal text, by origin stream and then by subject. */
 export type CounterSources = Map<string, Map<string, string>>;
-
-export interface CounterState {
-  readonly total: bigint;
-  readonly sources: CounterSources;
-}
 
 /** Headers that cannot be combined with a counter increment. */
 const incompatible = [
@@ -37,118 +31,80 @@ const incompatible = [
   natsHeader.expectedLastSubjectSequence,
 ] as const;
 
-export class Counter implements CounterFeature {
-  readonly #core: StreamCore;
-  /** Created on first use. */
-  #view: MessageView | null = null;
-  #headers: NatsHeaders | null = null;
-
-  constructor(core: StreamCore) {
-    this.#core = core;
+/** Validates the Nats-Incr header. This is the first of the header rules. */
+export function incrementRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
+  const { headers } = draft;
+  if (!headers.hasValue(natsHeader.increment)) {
+    return null;
   }
-
-  check(draft: MessageDraft): ApiError | null {
-    const { headers } = draft;
-    if (!headers.hasValue(natsHeader.increment)) {
-      return null;
-    }
-    if (incrementOf(draft) === null) {
-      return apiErrors.messageIncrInvalid;
-    }
-    if (draft.isFromOrigin) {
-      return null;
-    }
-    if (!this.#core.config.allowCounter) {
-      return apiErrors.messageIncrDisabled;
-    }
-    if (draft.bodyLength > 0) {
-      return apiErrors.messageIncrPayload;
-    }
-    return incompatible.some((header) => headers.hasValue(header))
-      ? apiErrors.messageIncrInvalid
-      : null;
+  if (incrementOf(draft) === null) {
+    return apiErrors.messageIncrInvalid;
   }
-
-  apply(draft: MessageDraft, view: StreamView): ApiError | null {
-    if (!this.#core.config.allowCounter) {
-      return null;
-    }
-    const increment = incrementOf(draft);
-    if (increment === null) {
-      return apiErrors.messageIncrMissing;
-    }
-    const state = this.#stateOf(draft.subject, view);
-    const step = state === null ? null : this.#stepOf(draft, increment, state);
-    if (state === null || step === null) {
-      return apiErrors.messageCounterBroken;
-    }
-    const total = String(state.total + step);
-    draft.setBody(utf8Bytes(`{"val":"${total}"}`));
-    draft.counterValue = total;
-    if (state.sources.size > 0) {
-      const text = sourcesText(state.sources);
-      draft.setHeaders(withOnlyHeader(draft.headerBlock, "Nats-Counter-Sources", text));
-    }
-    return draft.headerLength + draft.bodyLength > this.#core.settings.maxPayload
-      ? apiErrors.streamMessageExceedsMaximum
-      : null;
+  if (draft.isFromOrigin) {
+    return null;
   }
-
-  /**
-   * Returns the amount to add. For a sourced message, that is the change in the origin's total, and the new total is recorded.
-   */
-  #stepOf(draft: MessageDraft, increment: bigint, state: CounterState): bigint | null {
-    const source = readableText(draft.headers.text(natsHeader.streamSource));
-    if (source === "") {
-      return increment;
-    }
-    const total = totalOf(draft.body);
-    if (total === null) {
-      return null;
-    }
-    const [stream = "", , , , subject = readableText(draft.subject)] = source.split(" ");
-    const subjects = state.sources.get(stream) ?? new Map<string, string>();
-    const step = total - wholeNumberOf(subjects.get(subject) ?? "");
-    subjects.set(subject, String(total));
-    state.sources.set(stream, subjects);
-    draft.setHeaders(withOnlyHeader(draft.headerBlock, "Nats-Incr", String(step)));
-    return step;
+  if (!config.allowCounter) {
+    return apiErrors.messageIncrDisabled;
   }
-
-  /** Returns the current state of a subject's counter, or null if its last message is not a valid counter. */
-  #stateOf(subject: string, view: StreamView): CounterState | null {
-    const sequence = view.lastSequenceOf(subject);
-    if (sequence === 0) {
-      return { total: 0n, sources: new Map() };
-    }
-    const staged = isStagedView(view) ? view.stagedAt(sequence) : null;
-    if (staged !== null) {
-      return stateIn(staged.body, staged.headers);
-    }
-    this.#view ??= new MessageView();
-    this.#headers ??= new NatsHeaders();
-    const message = this.#view;
-    const headers = this.#headers;
-    if (!this.#core.store.read(sequence, message)) {
-      // The read found the message damaged.
-      throwIfAwaited(this.#core.store, sequence);
-      return { total: 0n, sources: new Map() };
-    }
-    headers.read(message.bytes, message.headerStart, message.headerLength);
-    return stateIn(message.body, headers);
+  if (draft.bodyLength > 0) {
+    return apiErrors.messageIncrPayload;
   }
+  return incompatible.some((header) => headers.hasValue(header))
+    ? apiErrors.messageIncrInvalid
+    : null;
+}
+
+/** Sets the body and `counterValue` to the new total. Runs after the header rules and before the final size checks. */
+export function addToCounter(
+  draft: MessageDraft,
+  view: StreamView,
+  store: MessageStore,
+  maxPayload: number,
+): ApiError | null {
+  const increment = incrementOf(draft);
+  if (increment === null) {
+    return apiErrors.messageIncrMissing;
+  }
+  const last = lastMessageOf(draft.subject, view, store);
+  const former = last === null ? 0n : totalOf(last.body);
+  const sources = sourcesIn(last?.headers.value(natsHeader.counterSources) ?? null);
+  const step = former === null || sources === null ? null : stepOf(draft, increment, sources);
+  if (former === null || sources === null || step === null) {
+    return apiErrors.messageCounterBroken;
+  }
+  draft.counterValue = String(former + step);
+  draft.setBody(utf8Bytes(`{"val":"${draft.counterValue}"}`));
+  if (sources.size > 0) {
+    const text = sourcesText(sources);
+    draft.setHeaders(withOnlyHeader(draft.headerBlock, "Nats-Counter-Sources", text));
+  }
+  return draft.headerLength + draft.bodyLength > maxPayload
+    ? apiErrors.streamMessageExceedsMaximum
+    : null;
+}
+
+/** Returns the amount to add. For a sourced message, that is the change in the origin's total, and the new total is recorded. */
+function stepOf(draft: MessageDraft, increment: bigint, sources: CounterSources): bigint | null {
+  const source = readableText(draft.headers.text(natsHeader.streamSource));
+  if (source === "") {
+    return increment;
+  }
+  const total = totalOf(draft.body);
+  if (total === null) {
+    return null;
+  }
+  const [stream = "", , , , subject = readableText(draft.subject)] = source.split(" ");
+  const subjects = sources.get(stream) ?? new Map<string, string>();
+  const step = total - (integerOf(subjects.get(subject) ?? "") ?? 0n);
+  subjects.set(subject, String(total));
+  sources.set(stream, subjects);
+  draft.setHeaders(withOnlyHeader(draft.headerBlock, "Nats-Incr", String(step)));
+  return step;
 }
 
 /** Returns null if the Nats-Incr header is missing or is not an integer. */
 function incrementOf(draft: MessageDraft): bigint | null {
-  const text = draft.headers.text(natsHeader.increment);
-  return wholeNumber.test(text) ? BigInt(text.startsWith("+") ? text.slice(1) : text) : null;
-}
-
-function stateIn(body: Uint8Array, headers: NatsHeaders): CounterState | null {
-  const total = totalOf(body);
-  const sources = sourcesIn(headers.value(natsHeader.counterSources));
-  return total === null || sources === null ? null : { total, sources };
+  return integerOf(draft.headers.text(natsHeader.increment));
 }
 
 /**
@@ -166,11 +122,11 @@ export function totalOf(body: Uint8Array): bigint | null {
   }
   const fields = new Fields(parsed.value);
   const value = fields.string("val", "");
-  return fields.problem === null ? wholeNumberOf(value) : null;
+  return fields.problem === null ? (integerOf(value) ?? 0n) : null;
 }
 
-function wholeNumberOf(text: string): bigint {
-  return wholeNumber.test(text) ? BigInt(text.startsWith("+") ? text.slice(1) : text) : 0n;
+function integerOf(text: string): bigint | null {
+  return wholeNumber.test(text) ? BigInt(text.startsWith("+") ? text.slice(1) : text) : null;
 }
 
 /** Parses the value of Nats-Counter-Sources. Returns null if it is malformed. */

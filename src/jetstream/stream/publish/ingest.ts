@@ -9,7 +9,7 @@ import { withOnlyHeader, withoutHeader } from "../../../protocol/headers.ts";
 import { collide, matches } from "../../../subjects/overlap.ts";
 import { calloutSubjects } from "../../../subjects/reserved.ts";
 import type { AccountClient } from "../../client/account-client.ts";
-import type { MessageDraft } from "./message-draft.ts";
+import { MessageDraft } from "./message-draft.ts";
 import { natsHeader, natsHeaderNames } from "./nats-headers.ts";
 import type { PublishRuns } from "./publish-runs.ts";
 import type { Publishing } from "./publishing.ts";
@@ -20,13 +20,12 @@ const carriageReturn = 0x0d;
 const traceDisabled = "trace disabled";
 
 export class Ingest implements Subscriber {
-  readonly #draft: MessageDraft;
+  readonly #draft: MessageDraft = new MessageDraft();
   readonly #publishing: Publishing;
   readonly #publishRuns: PublishRuns;
   readonly #subscriptions: Map<string, Disposable> = new Map();
 
-  constructor(draft: MessageDraft, publishing: Publishing, publishRuns: PublishRuns) {
-    this.#draft = draft;
+  constructor(publishing: Publishing, publishRuns: PublishRuns) {
     this.#publishing = publishing;
     this.#publishRuns = publishRuns;
   }
@@ -126,7 +125,7 @@ export class Ingest implements Subscriber {
       try {
         readHeaders(draft);
       } catch (error) {
-        this.#publishing.replyError(draft, this.#publishing.contain(error));
+        this.#publishing.replyError(draft, this.#publishing.admission.contain(error));
         return;
       }
     }

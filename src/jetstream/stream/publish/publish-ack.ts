@@ -20,11 +20,11 @@ export class AckQueue implements Disposable {
   #answers: Answers;
   #domain = "";
 
-  constructor(accountClient: AccountClient, name: string) {
+  constructor(accountClient: AccountClient, name: string, domain = "") {
     this.#accountClient = accountClient;
     this.#name = name;
     this.#answers = accountClient.openAnswers();
-    this.setDomain("");
+    this.setDomain(domain);
   }
 
   get size(): number {

@@ -17,7 +17,7 @@ import { largestJump } from "./rules/limits.ts";
 import { idEnd, idStart, RunIds } from "./run-ids.ts";
 
 /** Larger messages cost so much individually that a run gains nothing. */
-const longestMessage = 64 * 1024;
+const maxRunMessageBytes = 64 * 1024;
 
 export class PublishRuns {
   readonly #deps: PublishingDeps;
@@ -82,7 +82,8 @@ export class PublishRuns {
 
   #alikeBehind({ rows, row, isShown }: PassingMessage): number {
     const { maxMessageSize, retention } = this.#deps.stream.config;
-    const max = maxMessageSize < 0 ? longestMessage : Math.min(maxMessageSize, longestMessage);
+    const max =
+      maxMessageSize < 0 ? maxRunMessageBytes : Math.min(maxMessageSize, maxRunMessageBytes);
     let count = rows.alikeBehind(row, max);
     // The run ends before a subject that is too long to store, so that admission rejects that message.
     const mayHaveOne = count > 0 && rows.contentBytes(row + 1, count) > maxSubjectLength;
@@ -124,10 +125,10 @@ export class PublishRuns {
   }
 
   #store(run: DraftRun, rows: ReplyRows, firstRow: number, count: number): void {
-    const { stream, clock, queue, commit } = this.#deps;
+    const { stream, clock, queue } = this.#deps;
     const firstSequence = stream.view.lastSequence + 1;
     run.begin(firstRow, count, firstSequence, clock.stampRun(count));
-    commit(run);
+    stream.propose(run);
     if (!stream.config.noAck) {
       queue.acknowledgeRows(stream.committer.proposed, firstSequence, rows, firstRow, count);
     }

@@ -1,23 +1,18 @@
 // Implements the path of a publish through a stream: check the buffering limits, divert batch messages, run the admission rules,
 // commit, and reply. Replies wait in the AckQueue until the message is durable.
 
-import { containedError, unexpectedErrorText } from "../../../base/input-guard.ts";
 import type { KeptTrace } from "../../../broker/subscriber.ts";
-import type { Log } from "../../../ports/log.ts";
 import { type RandomNumbers, SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
-import type { MessageStore } from "../../store/message-store.ts";
 import { unavailableOrRethrow } from "../../store/unreadable.ts";
 import { isFastBatchReplyAt } from "../batch/fast-batch-reply.ts";
-import type { Committer } from "../committer.ts";
+import type { Committer, OnCommitted } from "../committer.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { Expiry } from "../expiry.ts";
-import type { StorageBudget, StreamSettings } from "../stream-deps.ts";
 import type { StreamEntry } from "../stream-entry.ts";
-import type { Admission, StreamFeatures } from "../stream-features.ts";
 import type { StreamView } from "../stream-view.ts";
 import type { Visibility } from "../visibility.ts";
-import { AdmissionRules } from "./admission.ts";
+import { Admission, type AdmittingStream } from "./admission.ts";
 import type { MessageClock } from "./message-clock.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { expiryOf } from "./message-ttl.ts";
@@ -26,17 +21,14 @@ import type { AckQueue } from "./publish-ack.ts";
 import { Republisher, type RepublishingStream } from "./republish.ts";
 
 /** The parts of the stream that the publish path uses. */
-export interface PublishedStream extends RepublishingStream {
-  readonly config: StreamConfig;
-  readonly settings: StreamSettings;
-  readonly log: Log;
+export interface PublishedStream extends AdmittingStream, RepublishingStream {
+  /** The reason why the store has failed, or null if it is healthy. */
   readonly failure: string | null;
-  readonly store: MessageStore;
-  readonly budget: StorageBudget;
+  /** The stream including its entries in flight. */
   readonly view: StreamView;
   readonly committer: Committer;
-  readonly features: StreamFeatures;
-  isWanted(subject: string): boolean;
+  readonly batches: { take(draft: MessageDraft): boolean };
+  propose(entry: StreamEntry, onCommitted?: OnCommitted): void;
 }
 
 export interface PublishingDeps {
@@ -45,28 +37,24 @@ export interface PublishingDeps {
   readonly visibility: Visibility;
   readonly queue: AckQueue;
   readonly expiry: Expiry;
-  readonly commit: (entry: StreamEntry) => void;
 }
 
 export class Publishing {
-  transform: SubjectTransform | null = null;
-  republisher: Republisher | null = null;
+  readonly admission: Admission;
+  #republisher: Republisher | null = null;
   readonly #stream: PublishedStream;
   readonly #clock: MessageClock;
   readonly #visibility: Visibility;
   readonly #queue: AckQueue;
   readonly #expiry: Expiry;
-  readonly #commit: (entry: StreamEntry) => void;
-  readonly #rules: AdmissionRules;
 
-  constructor({ stream, clock, visibility, queue, expiry, commit }: PublishingDeps) {
+  constructor({ stream, clock, visibility, queue, expiry }: PublishingDeps) {
     this.#stream = stream;
     this.#clock = clock;
     this.#visibility = visibility;
     this.#queue = queue;
     this.#expiry = expiry;
-    this.#commit = commit;
-    this.#rules = new AdmissionRules(this);
+    this.admission = new Admission(stream);
   }
 
   /** Sets up the subject transform and republishing from the configuration. */
@@ -75,54 +63,24 @@ export class Publishing {
       subjectTransform === null
         ? null
         : SubjectTransform.parse(subjectTransform.src, subjectTransform.dest, random);
-    this.transform = parsed?.ok === true ? parsed.value : null;
-    this.republisher = republish === null ? null : new Republisher(this.#stream, republish, random);
-  }
-
-  // --- dependencies of the admission rules
-
-  get config(): StreamConfig {
-    return this.#stream.config;
-  }
-
-  get budget(): StorageBudget {
-    return this.#stream.budget;
-  }
-
-  get counter(): StreamFeatures["counter"] {
-    return this.#stream.features.counter;
-  }
-
-  get schedules(): StreamFeatures["schedules"] {
-    return this.#stream.features.schedules;
-  }
-
-  isWanted(subject: string): boolean {
-    return this.#stream.isWanted(subject);
-  }
-
-  /** Only for exceptions from reading or validating a publish, which change nothing but its draft. */
-  contain(error: unknown): ApiError {
-    const { log, config } = this.#stream;
-    log.error(`JetStream publish to stream '${config.name}': ${containedError(error)}`);
-    return apiErrors.streamStoreFailed(unexpectedErrorText);
+    this.admission.transform = parsed?.ok === true ? parsed.value : null;
+    this.#republisher =
+      republish === null ? null : new Republisher(this.#stream, republish, random);
   }
 
   /** Returns the data that message tracing reports for a publish on this subject. */
   traceOf(subject: string): KeptTrace {
     const { config } = this.#stream;
-    const kept = this.transform?.apply(subject) ?? subject;
-    const hasNoInterest = config.retention === "interest" && !this.isWanted(kept);
+    const kept = this.admission.transform?.apply(subject) ?? subject;
+    const hasNoInterest = config.retention === "interest" && !this.#stream.isWanted(kept);
     return { stream: config.name, subject: kept, hasNoInterest };
   }
-
-  // --- the publish path
 
   publish(draft: MessageDraft): void {
     if (this.#isBusy(draft) || this.#isOfBatch(draft)) {
       return;
     }
-    const { error, duplicateOf } = this.#rules.admit(draft, this.#stream.view);
+    const { error, duplicateOf } = this.admission.admit(draft, this.#stream.view);
     if (error !== null) {
       this.replyError(draft, error);
       return;
@@ -134,7 +92,7 @@ export class Publishing {
     this.commit(draft);
     if (draft.counterValue !== "") {
       this.#acknowledgeWith(draft, draft.sequence, `,"val":"${draft.counterValue}"`);
-    } else if (this.#answers(draft)) {
+    } else if (this.#wantsReply(draft)) {
       const { replyBytes, replyStart, replyLength } = draft;
       const ticket = this.#stream.committer.proposed;
       this.#queue.acknowledge(ticket, draft.sequence, replyBytes, replyStart, replyLength);
@@ -142,17 +100,13 @@ export class Publishing {
     }
   }
 
-  admit(draft: MessageDraft, view: StreamView): Admission {
-    return this.#rules.admit(draft, view);
-  }
-
-  /** Assigns the draft's sequence and timestamp, and proposes it. */
+  /** Assigns the sequence and timestamp of an admitted message, unless they are preset, and proposes it. Sends no reply. */
   commit(draft: MessageDraft): void {
     this.#settle(draft, this.#stream.view.lastSequence + 1);
-    if (this.republisher === null || draft.isUnwanted) {
-      this.#commit(draft);
+    if (this.#republisher === null || draft.isUnwanted) {
+      this.#stream.propose(draft);
     } else {
-      this.#commitAndRepublish([draft], draft, this.republisher);
+      this.#commitAndRepublish([draft], draft, this.#republisher);
     }
     if (!draft.isUnwanted) {
       this.#expiry.stored(draft);
@@ -166,10 +120,10 @@ export class Publishing {
       this.#settle(draft, next + index);
     }
     const entry: StreamEntry = { kind: "batch", drafts };
-    if (this.republisher === null) {
-      this.#commit(entry);
+    if (this.#republisher === null) {
+      this.#stream.propose(entry);
     } else {
-      this.#commitAndRepublish(drafts, entry, this.republisher);
+      this.#commitAndRepublish(drafts, entry, this.#republisher);
     }
     for (const draft of drafts) {
       if (!draft.isUnwanted) {
@@ -197,22 +151,23 @@ export class Publishing {
       return apiErrors.streamStoreFailed(failure);
     }
     draft.isFromOrigin = true;
-    const { error, duplicateOf } = this.#rules.admit(draft, view);
+    const { error, duplicateOf } = this.admission.admit(draft, view);
     if (error === null && duplicateOf === 0) {
       this.commit(draft);
     }
     return error;
   }
 
+  /** Queues a reply after all earlier acknowledgements. It is sent once everything stored so far is durable. */
   reply(draft: MessageDraft, body: Uint8Array): void {
-    if (this.#answers(draft)) {
+    if (this.#wantsReply(draft)) {
       this.#queue.sendAcknowledgement(this.#stream.committer.proposed, replyOf(draft), body);
       this.#releaseIdle();
     }
   }
 
   replyError(draft: MessageDraft, error: ApiError): void {
-    if (this.#answers(draft)) {
+    if (this.#wantsReply(draft)) {
       this.#queue.refuse(this.#stream.committer.proposed, replyOf(draft), error);
       this.#releaseIdle();
     }
@@ -223,7 +178,7 @@ export class Publishing {
     const { failure, settings, committer } = this.#stream;
     const { waitingMessages, waitingBytes } = this.#visibility;
     const { refusal } = committer;
-    if (refusal === "leaving" && this.#answers(draft)) {
+    if (refusal === "leaving" && this.#wantsReply(draft)) {
       this.#queue.sendNoResponders(replyOf(draft));
       return true;
     }
@@ -235,7 +190,7 @@ export class Publishing {
     if (!isFull && failure === null) {
       return false;
     }
-    if (this.#answers(draft)) {
+    if (this.#wantsReply(draft)) {
       const error =
         failure === null ? apiErrors.streamTooManyRequests : apiErrors.streamStoreFailed(failure);
       this.#queue.refuseNow(replyOf(draft), error);
@@ -244,18 +199,16 @@ export class Publishing {
   }
 
   #isOfBatch(draft: MessageDraft): boolean {
-    const { batches } = this.#stream.features;
-    const mayBe =
-      batches !== null && (isFastBatchReply(draft) || draft.headers.hasValue(natsHeader.batchId));
-    return mayBe && batches.take(draft);
+    const mayBe = isFastBatchReply(draft) || draft.headers.hasValue(natsHeader.batchId);
+    return mayBe && this.#stream.batches.take(draft);
   }
 
-  #answers(draft: MessageDraft): boolean {
+  #wantsReply(draft: MessageDraft): boolean {
     return draft.replyLength > 0 && !this.#stream.config.noAck;
   }
 
   #acknowledgeWith(draft: MessageDraft, sequence: number, more: string): void {
-    if (this.#answers(draft)) {
+    if (this.#wantsReply(draft)) {
       this.#queue.acknowledgeWith(this.#stream.committer.proposed, sequence, replyOf(draft), more);
       this.#releaseIdle();
     }
@@ -276,7 +229,7 @@ export class Publishing {
         lasts.set(subject, sequence);
         return { draft, destination, before };
       });
-    this.#commit(entry);
+    this.#stream.propose(entry);
     for (const { draft, destination, before } of copies) {
       if (destination !== null) {
         republisher.send(this.#queue, this.#stream.committer.proposed, draft, destination, before);

@@ -15,7 +15,7 @@ import { SubjectFilter } from "../../store/subject-filter.ts";
 import { NatsHeaders } from "../publish/nats-headers.ts";
 import type { AckQueue } from "../publish/publish-ack.ts";
 import { needsLaterApi } from "../publish/rules/headers.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
 import { serveMany, startOf } from "./direct-batch.ts";
 import {
   badRequest,

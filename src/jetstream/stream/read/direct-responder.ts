@@ -5,7 +5,7 @@ import { OutgoingMessage } from "../../../base/outgoing-message.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { MessageView } from "../../store/message-view.ts";
 import type { AckQueue } from "../publish/publish-ack.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
 import { MessageMetadata, type MetadataPurpose } from "./message-metadata.ts";
 
 /** Locates the reply subject of a request. */

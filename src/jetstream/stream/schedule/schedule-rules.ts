@@ -1,12 +1,20 @@
-// Validates the headers of a publish that creates or ends a message schedule (ADR-51). The checks have no side effects.
+// Validates the headers of a publish that creates or ends a message schedule (ADR-51). A schedule is a message stored on its own
+// subject that publishes at set times; schedule-table.ts fires it. The checks change nothing but the draft.
 
 import { parseGoDuration } from "../../../base/parse-go-time.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import { withHeader } from "../../../protocol/headers.ts";
 import { collide } from "../../../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
+import { type MessageStore, messageTag } from "../../store/message-store.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
+import type { MessageDraft } from "../publish/message-draft.ts";
 import { type NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
+import { mayRollUp } from "../publish/rules/headers.ts";
+import { lastMessageOf } from "../publish/rules/last-message.ts";
+import type { StreamView } from "../stream-view.ts";
 import { nextFiring, parseSchedule, type ScheduleSpec } from "./schedule-spec.ts";
 import { ScheduleZone } from "./schedule-zone.ts";
 
@@ -36,17 +44,58 @@ export function readSchedule(headers: NatsHeaders): ScheduleReading {
   return parseSchedule(text, zone) ?? apiErrors.messageSchedulesPatternInvalid;
 }
 
-/** Validates a message that has a schedule. The stream must allow schedules. `subject` is the message's own subject. */
+export interface SchedulingStream {
+  readonly config: StreamConfig;
+  readonly store: MessageStore;
+  readonly clock: Clock;
+}
+
+/** Validates the schedule headers, and sets the draft's `tags`, rollup header and `purgesSchedule` as needed. */
 export function scheduleRefusal(
-  headers: NatsHeaders,
-  spec: ScheduleSpec,
-  subject: string,
-  config: StreamConfig,
-  nowNanos: bigint,
+  draft: MessageDraft,
+  view: StreamView,
+  stream: SchedulingStream,
 ): ApiError | null {
-  if (nextFiring(spec, nowNanos, nowNanos) === null) {
-    return apiErrors.messageSchedulesPatternInvalid;
+  const { headers } = draft;
+  const refusal = draft.isFromOrigin
+    ? null
+    : (creationRefusal(draft, stream) ?? endRefusal(draft, view, stream));
+  const ends = headers.text(natsHeader.scheduleNext) === endsSchedule;
+  if (refusal === null && ends && mayRollUp(stream.config)) {
+    draft.purgesSchedule = headers.text(natsHeader.scheduler);
   }
+  return refusal;
+}
+
+function creationRefusal(
+  draft: MessageDraft,
+  { config, clock }: SchedulingStream,
+): ApiError | null {
+  const reading = readSchedule(draft.headers);
+  if (reading === "none") {
+    return null;
+  }
+  if (!config.allowSchedules) {
+    return apiErrors.messageSchedulesDisabled;
+  }
+  if (!isSpec(reading)) {
+    return reading;
+  }
+  const now = clock.wallNanos();
+  const refusal =
+    nextFiring(reading, now, now) === null
+      ? apiErrors.messageSchedulesPatternInvalid
+      : optionsRefusal(draft, config);
+  if (refusal === null) {
+    draft.tags |= messageTag.schedule;
+    if (!draft.headers.hasValue(natsHeader.rollup)) {
+      draft.setHeaders(withHeader(draft.headerBlock, "Nats-Rollup", "sub"));
+    }
+  }
+  return refusal;
+}
+
+function optionsRefusal({ headers, subject }: MessageDraft, config: StreamConfig): ApiError | null {
   const ttl = headers.text(natsHeader.scheduleTtl);
   if (ttl !== "" && !isTtl(ttl)) {
     return apiErrors.messageSchedulesTtlInvalid;
@@ -76,15 +125,11 @@ export function scheduleRefusal(
     : apiErrors.messageSchedulesRollupInvalid;
 }
 
-/**
- * Validates Nats-Scheduler and Nats-Schedule-Next from a client, which may only use them to end a schedule. `holdsOther` returns
- * whether a subject's last message is something other than a schedule.
- */
-export function schedulerRefusal(
-  headers: NatsHeaders,
-  subject: string,
-  config: StreamConfig,
-  holdsOther: (subject: string) => boolean,
+/** Validates Nats-Scheduler and Nats-Schedule-Next from a client, which may only use them to end a schedule. */
+function endRefusal(
+  { headers, subject }: MessageDraft,
+  view: StreamView,
+  { config, store }: SchedulingStream,
 ): ApiError | null {
   const scheduler = headers.text(natsHeader.scheduler);
   const next = headers.text(natsHeader.scheduleNext);
@@ -97,7 +142,10 @@ export function schedulerRefusal(
   if (!config.allowSchedules) {
     return apiErrors.messageSchedulesDisabled;
   }
-  return holdsOther(scheduler) ? apiErrors.messageSchedulesSchedulerInvalid : null;
+  const last = lastMessageOf(scheduler, view, store);
+  return last === null || last.headers.hasValue(natsHeader.schedule)
+    ? null
+    : apiErrors.messageSchedulesSchedulerInvalid;
 }
 
 /** Accepts "never", a duration of at least one second, or a whole number of seconds. */

@@ -12,7 +12,7 @@ import { MessageView } from "../../store/message-view.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
 import { endsSchedule, isSpec, readSchedule } from "./schedule-rules.ts";
 import { firingText, nextFiring, type ScheduleSpec } from "./schedule-spec.ts";
 
@@ -21,7 +21,7 @@ const fireBatchSize = 100;
 /** The most schedules checked in one turn after a purge. */
 const seekBatchSize = 1000;
 /** The longest timer, because the wall clock may be adjusted in the meantime. */
-const longestSleepMillis = 30_000;
+const maxSleepMillis = 30_000;
 /** The delay before retrying a firing that could not be stored. */
 const retryMicros = 5_000_000;
 /** Headers that belong to the schedule and are not copied to the messages it publishes. */
@@ -217,7 +217,7 @@ export class ScheduleTable {
     this.#sleep();
     const wait = Math.ceil((next - microsFrom(this.#now())) / 1000);
     this.#wakesAtMicros = next;
-    this.#timer = this.#core.timers.after(Math.min(Math.max(wait, 1), longestSleepMillis), () =>
+    this.#timer = this.#core.timers.after(Math.min(Math.max(wait, 1), maxSleepMillis), () =>
       this.#wake(),
     );
   }
@@ -255,7 +255,7 @@ export class ScheduleTable {
       this.#forgetSubject(waiting.subject);
       return;
     }
-    const refusal = this.#core.storeFromOrigin(draft);
+    const refusal = this.#core.publishing.storeFromOrigin(draft);
     if (refusal !== null) {
       this.#core.log.warn(
         `JetStream: the schedule on ${waiting.subject} of stream ${this.#core.name} could not publish: ${refusal.description}`,
@@ -293,7 +293,6 @@ export class ScheduleTable {
     block = rollup === "" ? block : withHeader(block, "Nats-Rollup", rollup);
     const draft = this.#draft;
     draft.clear();
-    draft.isFromOrigin = true;
     draft.subject = target;
     draft.setHeaders(block);
     draft.setBody(this.#view.body.slice());
@@ -306,10 +305,7 @@ export class ScheduleTable {
     if (!this.#core.store.read(sequence, view)) {
       return false;
     }
-    this.#headers.clear();
-    if (view.headerLength > 0) {
-      this.#headers.read(view.bytes, view.headerStart, view.headerLength);
-    }
+    this.#headers.read(view.bytes, view.headerStart, view.headerLength);
     return true;
   }
 

@@ -1,7 +1,7 @@
 // Records which origin stream a mirror follows and the offset between their sequences. The offset is 0 until the origin is
 // recreated or rolled back. From then on, its messages are appended after those that the mirror already has.
 
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 
 /** Reads the position from the persisted state. The defaults apply if there is none. */

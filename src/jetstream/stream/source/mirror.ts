@@ -8,7 +8,7 @@ import type { StreamSourceConfig } from "../config/source-config.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
 import { MirrorPosition } from "./mirror-position.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
@@ -101,7 +101,7 @@ export class Mirror implements OriginSink {
     draft.sequence = delivery.streamSequence + this.#position.offset;
     draft.timeMicros = delivery.timeMicros;
     draft.restNanos = delivery.restNanos;
-    const refusal = this.#core.storeFromOrigin(draft);
+    const refusal = this.#core.publishing.storeFromOrigin(draft);
     if (this.#direct === null && refusal === null) {
       this.#serveDirect(delivery.pending);
     }

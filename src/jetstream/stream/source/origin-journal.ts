@@ -4,7 +4,7 @@
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import { parseJson } from "../../../base/decode.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
 
 type SourcingStream = Pick<StreamCore, "whenDurable" | "failure">;
 

@@ -2,28 +2,24 @@
 // pays nothing.
 
 import { messageTag } from "../../store/message-store.ts";
-import type { StateJournal } from "../../store/state-journal.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
+import type { StreamCore } from "../stream-core.ts";
+import type { StreamDeps } from "../stream-deps.ts";
 import type { StreamEntry } from "../stream-entry.ts";
-import type { FeatureLifecycle, OriginFeature, StreamCore } from "../stream-features.ts";
 import { Mirror } from "./mirror.ts";
 import { isCopyIn } from "./mirror-position.ts";
 import { OriginJournal } from "./origin-journal.ts";
-import { type HashOf, parseSourceHeader } from "./source-header.ts";
+import { parseSourceHeader } from "./source-header.ts";
 import { SourcePositions } from "./source-positions.ts";
 import type { SourceReader } from "./source-reader.ts";
 import type { OriginStatus } from "./source-status.ts";
 import { Sources } from "./sources.ts";
 
-export interface OriginDeps {
-  readonly hashOf: HashOf;
-  /** Opens the journal for the stream's positions in its origins. Called once per stream. */
-  openOrigins(core: StreamCore): StateJournal;
-}
+type OriginDeps = Pick<StreamDeps, "hashOf" | "openOrigins">;
 
-export class Origins implements FeatureLifecycle, OriginFeature {
+export class Origins {
   readonly #core: StreamCore;
   readonly #deps: OriginDeps;
   #mirror: Mirror | null = null;
@@ -40,6 +36,7 @@ export class Origins implements FeatureLifecycle, OriginFeature {
     }
   }
 
+  /** Returns null if the stream is not a mirror. */
   mirrorStatus(): OriginStatus | null {
     return this.#mirror?.reader.status() ?? null;
   }
@@ -48,12 +45,14 @@ export class Origins implements FeatureLifecycle, OriginFeature {
     return this.#sources?.readers.map((reader) => reader.status()) ?? [];
   }
 
+  /** On a follower, returns the name of the origin whose direct gets this replica may also serve, or "" if there is none. */
   answersFor(): string {
     const { mirror, mirrorDirect } = this.#core.config;
     const isCopy = mirror !== null && mirrorDirect && isCopyIn(this.#openJournal().state);
     return isCopy ? mirror.name : "";
   }
 
+  /** Called when a link to another server has been established. */
   linked(): void {
     for (const reader of this.#readers) {
       reader.linked();
@@ -74,11 +73,13 @@ export class Origins implements FeatureLifecycle, OriginFeature {
     this.#sources = null;
   }
 
+  /** Applies the state from an `origins` entry, proposed by this server or by the leader. */
   applied(state: readonly unknown[]): void {
     this.#openJournal().replace(state);
     this.#positions?.replaced(state);
   }
 
+  /** Returns the state for an `origins` entry, based on the applied entries. Null if there is nothing to record. */
   state(): readonly unknown[] | null {
     const { mirror, sources } = this.#core.config;
     if (sources.length > 0) {
@@ -87,6 +88,7 @@ export class Origins implements FeatureLifecycle, OriginFeature {
     return mirror === null ? null : this.#openJournal().state;
   }
 
+  /** Observes each applied entry, because it may contain sourced messages. */
   followed(entry: StreamEntry): void {
     if (this.#core.config.sources.length === 0) {
       return;
@@ -107,7 +109,7 @@ export class Origins implements FeatureLifecycle, OriginFeature {
     }
   }
 
-  configured(_former: StreamConfig, current: StreamConfig): void {
+  configured(current: StreamConfig): void {
     if (!this.#isStarted) {
       return;
     }
@@ -119,6 +121,7 @@ export class Origins implements FeatureLifecycle, OriginFeature {
     this.#startMissing(current);
   }
 
+  /** Called after the stream's store is closed. */
   async close(): Promise<void> {
     this.#positions?.settle();
     await this.#journal?.close();
@@ -146,7 +149,7 @@ export class Origins implements FeatureLifecycle, OriginFeature {
   }
 
   #openJournal(): OriginJournal {
-    this.#journal ??= new OriginJournal(this.#deps.openOrigins(this.#core), this.#core);
+    this.#journal ??= new OriginJournal(this.#deps.openOrigins(), this.#core);
     return this.#journal;
   }
 }

@@ -6,7 +6,7 @@ import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 import { parseSourceHeader, type SourcePosition } from "./source-header.ts";
 
@@ -41,7 +41,7 @@ export class SourcePositions {
   /** `#positions` has changed since the last entry. */
   #isUnsaved = false;
   /** The last sequence of this stream that the journal accounts for. */
-  #behind: number | null = null;
+  #journaledUpTo: number | null = null;
 
   constructor(core: StreamCore, journal: OriginJournal) {
     this.#core = core;
@@ -59,16 +59,16 @@ export class SourcePositions {
    * disk read failed.
    */
   recover(indexNames: readonly string[], streamOf: (indexName: string) => string): boolean {
-    this.#behind ??= this.#take(this.#journal.state);
-    const behind = this.#behind;
+    this.#journaledUpTo ??= this.#take(this.#journal.state);
+    const after = this.#journaledUpTo;
     const missing = new Set(this.#isFollowed ? [] : indexNames);
-    const visit = (place: SourcePosition): boolean => {
+    const visit = (header: SourcePosition): boolean => {
       for (const name of missing) {
         if (
-          place.indexName === name ||
-          (place.indexName === "" && streamOf(name) === place.stream)
+          header.indexName === name ||
+          (header.indexName === "" && streamOf(name) === header.stream)
         ) {
-          this.#found(name, place);
+          this.#found(name, header);
           missing.delete(name);
           // The message with this header may be about to expire.
           this.#writeLater();
@@ -76,7 +76,7 @@ export class SourcePositions {
       }
       return missing.size > 0;
     };
-    const isWhole = attemptRead(() => this.#scan(behind, visit)) !== "unavailable";
+    const isWhole = attemptRead(() => this.#scan(after, visit)) !== "unavailable";
     if (isWhole) {
       this.#isFollowed = true;
       this.#ahead = new Map(
@@ -168,10 +168,10 @@ export class SourcePositions {
   }
 
   /** A message from a source was applied. */
-  followed(place: SourcePosition): void {
-    if (place.indexName !== "") {
-      this.#behind ??= this.#take(this.#journal.state);
-      this.#found(place.indexName, place);
+  followed(header: SourcePosition): void {
+    if (header.indexName !== "") {
+      this.#journaledUpTo ??= this.#take(this.#journal.state);
+      this.#found(header.indexName, header);
       this.#isUnsaved = this.#isFollowed;
     }
   }
@@ -179,7 +179,7 @@ export class SourcePositions {
   /** An entry with all positions was applied. */
   replaced(state: readonly unknown[]): void {
     this.#positions.clear();
-    this.#behind = this.#take(state);
+    this.#journaledUpTo = this.#take(state);
     this.#isFollowed = true;
     this.#isUnsaved = false;
   }
@@ -202,23 +202,20 @@ export class SourcePositions {
     return upTo;
   }
 
-  /** Visits the source headers from the last message back to, but excluding, sequence `behind`, until `visit` returns false. */
-  #scan(behind: number, visit: (place: SourcePosition) => boolean): void {
+  /** Visits the source headers from the last message back to, but excluding, sequence `after`, until `visit` returns false. */
+  #scan(after: number, visit: (header: SourcePosition) => boolean): void {
     const { store } = this.#core;
     const view = new MessageView();
     const headers = new NatsHeaders();
     let upTo = store.state.lastSequence;
-    while (upTo > behind && store.previous(SubjectFilter.all, upTo, view)) {
+    while (upTo > after && store.previous(SubjectFilter.all, upTo, view)) {
       upTo = view.sequence - 1;
-      if (view.sequence <= behind) {
+      if (view.sequence <= after) {
         return;
       }
-      headers.clear();
-      if (view.headerLength > 0) {
-        headers.read(view.bytes, view.headerStart, view.headerLength);
-      }
-      const place = parseSourceHeader(headers.text(natsHeader.streamSource));
-      if (place !== null && place.stream !== "" && !visit(place)) {
+      headers.read(view.bytes, view.headerStart, view.headerLength);
+      const header = parseSourceHeader(headers.text(natsHeader.streamSource));
+      if (header !== null && header.stream !== "" && !visit(header)) {
         return;
       }
     }
@@ -232,8 +229,8 @@ function stateOf(positions: Positions, upTo: number): readonly unknown[] {
     }
     positions.delete(name);
   }
-  const shown = [...positions].map(([name, { sequence, identity }]) =>
+  const rows = [...positions].map(([name, { sequence, identity }]) =>
     identity === "" ? [name, sequence] : [name, sequence, identity],
   );
-  return [upTo, shown];
+  return [upTo, rows];
 }

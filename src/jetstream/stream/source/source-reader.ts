@@ -11,7 +11,7 @@ import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamSourceConfig } from "../config/source-config.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
 import { FlowStall } from "./flow-stall.ts";
 import { SourceDelivery } from "./source-delivery.ts";
 import {

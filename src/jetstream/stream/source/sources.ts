@@ -10,7 +10,7 @@ import type { StreamSourceConfig } from "../config/source-config.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
-import type { StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-core.ts";
 import { fillFromOrigin, readerId } from "./mirror.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
 import { type HashOf, sourceHeader, sourceIndexName } from "./source-header.ts";
@@ -147,7 +147,7 @@ class Source implements OriginSink {
       ? withoutHeader(draft.headerBlock, sourceHeaderName)
       : draft.headerBlock;
     draft.setHeaders(withHeader(block, sourceHeaderName, header));
-    const refusal = this.#core.storeFromOrigin(draft);
+    const refusal = this.#core.publishing.storeFromOrigin(draft);
     if (refusal === null) {
       this.#positions.moved(this.#indexName, delivery.streamSequence);
     }

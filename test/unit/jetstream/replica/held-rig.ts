@@ -1,10 +1,8 @@
 // A rig for a stream whose entries, and those of its consumers, are committed when the test says so.
 
 import { LogCommitter } from "../../../../src/jetstream/replica/log-committer.ts";
-import { MemoryJournal } from "../../../../src/jetstream/store/memory-journal.ts";
 import type { CommitRefusal } from "../../../../src/jetstream/stream/committer.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { FeatureFactory } from "../../../../src/jetstream/stream/feature-factory.ts";
 import { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import { followEntries } from "../../../support/jetstream/replica-gate.ts";
 import { StreamRig } from "../stream/stream-rig.ts";
@@ -17,10 +15,6 @@ export class HeldRig extends StreamRig {
   constructor(config: Partial<StreamConfig> = {}) {
     super(config);
     this.stream.stop();
-    const maker = new FeatureFactory({
-      hashOf: () => "HASHHASH",
-      openOrigins: () => new MemoryJournal({ keeps: false, recovered: null, onWritten: () => {} }),
-    });
     const log = {
       refusal: null,
       hasLease: (): boolean => true,
@@ -34,7 +28,6 @@ export class HeldRig extends StreamRig {
     const made: LogCommitter[] = [];
     this.stream = new Stream({
       ...this.deps(this.stream.config),
-      makeFeatures: (core) => maker.make(core),
       makeCommitter: (target) => {
         const committer = new LogCommitter(target, log, 0n);
         made.push(committer);

@@ -6,7 +6,6 @@ import { MemoryJournal } from "../../../../src/jetstream/store/memory-journal.ts
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import type { StreamSourceConfig } from "../../../../src/jetstream/stream/config/source-config.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { FeatureFactory } from "../../../../src/jetstream/stream/feature-factory.ts";
 import { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import type { StreamDeps } from "../../../../src/jetstream/stream/stream-deps.ts";
 import type { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
@@ -43,18 +42,16 @@ function replicaOf(former: Stream, deps: StreamDeps, time: SimulatedTime): Strea
 /** Stops the stream, and lets one that followed its entries take its place. */
 function takeOver(rig: FeatureRig, former: Stream): Stream {
   const { time } = rig;
-  const maker = new FeatureFactory({
-    hashOf: (name) => `#${name.length}`,
-    openOrigins: () =>
-      new MemoryJournal({
-        keeps: true,
-        recovered: null,
-        onWritten: (journal) => time.endOfTurn(() => journal.settle()),
-      }),
-  });
+  const openOrigins = (): MemoryJournal =>
+    new MemoryJournal({
+      keeps: true,
+      recovered: null,
+      onWritten: (journal) => time.endOfTurn(() => journal.settle()),
+    });
+  const batchTotals = { atomic: 0, fast: 0 };
   const { stream } = replicaOf(
     former,
-    { ...rig.deps(former.config), makeFeatures: (core) => maker.make(core) },
+    { ...rig.deps(former.config), openOrigins, batchTotals },
     time,
   );
   former.stop();

@@ -9,9 +9,9 @@ import { Router } from "../../../../src/broker/router.ts";
 import { MemoryStores } from "../../../../src/jetstream/store/memory-stores.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { FeatureFactory } from "../../../../src/jetstream/stream/feature-factory.ts";
 import type { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import {
+  type BatchTotals,
   defaultStreamSettings,
   type StreamDeps,
   type StreamSettings,
@@ -79,7 +79,7 @@ export class FeatureRig {
   readonly time: SimulatedTime = new SimulatedTime();
   readonly client: InternalClient;
   readonly accountClient: RoutingClient;
-  readonly maker: FeatureFactory;
+  readonly batchTotals: BatchTotals = { atomic: 0, fast: 0 };
   /** Batches that were given up: id and reason. */
   readonly abandoned: string[] = [];
   readonly warnings: string[] = [];
@@ -100,11 +100,6 @@ export class FeatureRig {
     this.accountClient = new RoutingClient(forwarder, account);
     const wake = (): void => this.time.endOfTurn(() => this.#stores.commitTurn());
     this.#stores = new MemoryStores({ wake });
-    this.maker = new FeatureFactory({
-      hashOf: (name) => `#${name.length}`,
-      openOrigins: (core) =>
-        this.#stores.openOrigins({ account: core.account, stream: core.name }, "file"),
-    });
   }
 
   /** A stream that runs. Opened a second time, it finds what it stored before. */
@@ -154,7 +149,9 @@ export class FeatureRig {
       },
       settings: { ...defaultStreamSettings, ...settings },
       openIds: (isWanted) => this.#stores.openIds(place, whole.storage, isWanted),
-      makeFeatures: (core) => this.maker.make(core),
+      openOrigins: () => this.#stores.openOrigins(place, "file"),
+      hashOf: (name) => `#${name.length}`,
+      batchTotals: this.batchTotals,
     };
   }
 

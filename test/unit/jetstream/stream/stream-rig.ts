@@ -27,6 +27,7 @@ import { PlainFabric } from "../../../reference/plain-fabric.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { followed } from "../../../support/jetstream/replica-gate.ts";
 import { RoutingClient } from "../../../support/jetstream/routing-client.ts";
+import { unsharedDeps } from "../../../support/jetstream/unshared-deps.ts";
 import { CountingRandom } from "../../broker/broker-rig.ts";
 
 const decoder = new TextDecoder();
@@ -87,8 +88,6 @@ export const plainConfig: StreamConfig = {
   persistMode: "default",
   metadata: null,
 };
-
-type MakeFeatures = NonNullable<StreamDeps["makeFeatures"]>;
 
 export interface TogetherPublished {
   readonly subject: string;
@@ -184,16 +183,10 @@ export class StreamRig {
   stream: Stream;
   readonly interests: InterestFeed;
   readonly #fabric: PlainFabric;
-  readonly #features: MakeFeatures | null;
   readonly #router: Router;
   #inbox = 0;
 
-  constructor(
-    config: Partial<StreamConfig> = {},
-    settings: Partial<StreamSettings> = {},
-    features: MakeFeatures | null = null,
-  ) {
-    this.#features = features;
+  constructor(config: Partial<StreamConfig> = {}, settings: Partial<StreamSettings> = {}) {
     const fabric = new PlainFabric(1);
     this.#fabric = fabric;
     this.#router = new Router(fabric);
@@ -260,7 +253,7 @@ export class StreamRig {
         onBatchAbandoned: () => {},
       },
       settings: this.settings,
-      ...(this.#features === null ? {} : { makeFeatures: this.#features }),
+      ...unsharedDeps(),
     };
   }
 

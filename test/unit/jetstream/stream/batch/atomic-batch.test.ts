@@ -291,5 +291,5 @@ test("a stopped stream discards its open batches", () => {
   rig.stream.stop();
   rig.stream.start();
   expect(rig.refusalOf(rig.commit("a", 2))).toBe(10176);
-  expect(rig.maker.batchTotals.atomic).toBe(0);
+  expect(rig.batchTotals.atomic).toBe(0);
 });

@@ -54,7 +54,7 @@ test("the publisher gets progress acknowledgements and a final one for the whole
   expect(rig.sendBatch("append", 4)).toEqual([ack(4, 2)]);
   expect(rig.sendBatch("commit", 5)).toEqual([done(5, 5)]);
   expect(rig.bodies).toEqual(["b1", "b2", "b3", "b4", "b5"]);
-  expect(rig.maker.batchTotals.fast).toBe(0);
+  expect(rig.batchTotals.fast).toBe(0);
 });
 
 test("an end-of-batch marker is not stored", () => {
@@ -202,7 +202,7 @@ test("an idle batch is forgotten", () => {
   rig.sendBatch("start", 1);
   rig.time.advance(10_001);
   expect(refusalOf(rig.sendBatch("append", 2))).toBe(10208);
-  expect(rig.maker.batchTotals.fast).toBe(0);
+  expect(rig.batchTotals.fast).toBe(0);
 });
 
 test.each([

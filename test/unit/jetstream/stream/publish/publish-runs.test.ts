@@ -5,28 +5,15 @@ import { describe, expect, test } from "bun:test";
 import { utf8Text } from "../../../../../src/base/bytes.ts";
 import type { KeptMessage } from "../../../../../src/broker/message.ts";
 import { apiErrors } from "../../../../../src/jetstream/api-error.ts";
-import { Batches } from "../../../../../src/jetstream/stream/batch/batch.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-deps.ts";
-import type {
-  StreamCore,
-  StreamFeatures,
-} from "../../../../../src/jetstream/stream/stream-features.ts";
 import { StreamRig, TestListener, type TogetherPublished } from "../stream-rig.ts";
 
 interface Case {
   readonly config?: Partial<StreamConfig>;
   readonly settings?: Partial<StreamSettings>;
   readonly maxBytes?: number;
-  readonly hasBatches?: boolean;
 }
-
-const withBatches = (core: StreamCore): StreamFeatures => ({
-  batches: new Batches(core, { atomic: 0, fast: 0 }),
-  counter: null,
-  schedules: null,
-  lifecycles: [],
-});
 
 const cases: Readonly<Record<string, Case>> = {
   "without limits": {},
@@ -57,8 +44,7 @@ const cases: Readonly<Record<string, Case>> = {
   "where few may wait": { settings: { maxBufferedMessages: 9 } },
   "where few bytes may wait": { settings: { maxBufferedBytes: 400 } },
   "of an account that has little room": { maxBytes: 1100 },
-  "that may get batches": { hasBatches: true },
-  "that takes batches": { hasBatches: true, config: { allowBatched: true } },
+  "that takes batches": { config: { allowBatched: true } },
 };
 
 /** Small and the same everywhere: a seed gives the same run for ever. */
@@ -97,8 +83,8 @@ class World {
   readonly #heard: readonly KeptMessage[];
   readonly #again: readonly KeptMessage[];
 
-  constructor({ config = {}, settings = {}, maxBytes, hasBatches = false }: Case) {
-    this.rig = new StreamRig(config, settings, hasBatches ? withBatches : null);
+  constructor({ config = {}, settings = {}, maxBytes }: Case) {
+    this.rig = new StreamRig(config, settings);
     this.rig.maxBytes = maxBytes ?? Number.POSITIVE_INFINITY;
     this.rig.stream.listen(this.#listener);
     this.#heard = this.rig.listen("inbox.>");

@@ -3,7 +3,6 @@ import { goTime } from "../../../../../src/base/go-time.ts";
 import { MemoryStore } from "../../../../../src/jetstream/store/memory-store.ts";
 import { UnreadableError } from "../../../../../src/jetstream/store/unreadable.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
-import { Schedules } from "../../../../../src/jetstream/stream/schedule/schedule.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
 import { FeatureRig, type Headers, type StoredMessage } from "../feature-rig.ts";
 
@@ -255,10 +254,7 @@ test("very many schedules that were purged are forgotten over several turns", ()
   for (let at = 0; at < 2500; at++) {
     rig.publish(`s.later.${at}`, headers);
   }
-  const left = (): number => {
-    const { schedules } = rig.stream.features;
-    return schedules instanceof Schedules ? schedules.size : 0;
-  };
+  const left = (): number => rig.stream.schedules?.size ?? 0;
   expect(left()).toBe(2500);
   rig.stream.purge({ filter: "", sequence: 0, keep: 0 }, () => undefined);
   expect(left()).toBe(1500);

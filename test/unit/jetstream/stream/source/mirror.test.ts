@@ -40,7 +40,7 @@ class MirrorRig extends FeatureRig {
   }
 
   get status() {
-    return this.stream.features.origins?.mirrorStatus();
+    return this.stream.origins.mirrorStatus();
   }
 }
 

@@ -49,7 +49,7 @@ class SourceRig extends FeatureRig {
   }
 
   get status() {
-    return this.stream.features.origins?.sourceStatus() ?? [];
+    return this.stream.origins.sourceStatus();
   }
 }
 

@@ -1,0 +1,23 @@
+// Defines the interface through which batches, schedules, mirrors, sources and direct gets use their stream.
+
+import type { Random } from "../../ports/random.ts";
+import type { Timers } from "../../ports/timers.ts";
+import type { Committer } from "./committer.ts";
+import type { PublishedStream, Publishing } from "./publish/publishing.ts";
+import type { OnStreamDone, StreamAccess } from "./stream-access.ts";
+import type { StreamEvents } from "./stream-deps.ts";
+
+export interface StreamCore extends StreamAccess, PublishedStream {
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly events: StreamEvents;
+  readonly committer: Committer;
+  readonly publishing: Publishing;
+  readonly isReplicated: boolean;
+  /** All sequences below `next` count as deleted. */
+  skipTo(next: number): void;
+  /** Also serves direct gets under another stream name, such as a mirror's origin, until the result is disposed. */
+  serveDirect(stream: string): Disposable;
+  /** Calls back asynchronously once everything stored so far is durable, or with an error if it never will be. */
+  whenDurable(onDone: OnStreamDone): void;
+}
