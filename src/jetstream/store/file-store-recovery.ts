@@ -162,8 +162,7 @@ function finish(
     lost.add(first, last);
     return true;
   });
-  lost.reconcile(index);
-  lost.bytes += recovery.damagedBytes;
+  lost.reconcile(index, recovery.damagedBytes);
   logDamage(context, lost, recovery.damagedBytes);
   return {
     index,

@@ -130,7 +130,7 @@ export class FileStore implements MessageStore {
   }
 
   get lost(): LostMessages | null {
-    return this.#lost.isEmpty ? null : this.#lost;
+    return this.#lost.all.size === 0 ? null : this.#lost;
   }
 
   get written(): number {

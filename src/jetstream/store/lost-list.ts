@@ -12,6 +12,7 @@ const fileName = "lost";
 const maxListed = 65_536;
 
 export class LostList implements LostMessages {
+  /** The size of the damage that cost these messages. 0 while no message is lost. */
   bytes = 0;
   /** The messages that are currently lost. */
   readonly all: SequenceSet = new SequenceSet();
@@ -58,10 +59,6 @@ export class LostList implements LostMessages {
     return this.#listed;
   }
 
-  get isEmpty(): boolean {
-    return this.all.size === 0 && this.bytes === 0;
-  }
-
   add(first: number, last: number = first): void {
     const before = this.kept.size;
     this.all.addRange(first, last);
@@ -99,7 +96,7 @@ export class LostList implements LostMessages {
   }
 
   /** After recovery, the kept messages that the index lacks are the lost ones. Sequences after the log's end will be used again. */
-  reconcile(index: MessageIndex): void {
+  reconcile(index: MessageIndex, damagedBytes: number): void {
     const { kept, all } = this;
     if (kept.removeRange(index.state.lastSequence + 1, Number.MAX_SAFE_INTEGER) > 0) {
       this.isChanged = true;
@@ -115,7 +112,8 @@ export class LostList implements LostMessages {
       }
       return true;
     });
-    this.#listed = null;
+    this.bytes += damagedBytes;
+    this.#shrunk();
   }
 
   /** Throws DiskError. */

@@ -111,6 +111,7 @@ export interface LostMessages {
 
 export interface MessageStore {
   readonly state: StoreState;
+  /** Null if no message is lost, even if other records were damaged. */
   readonly lost: LostMessages | null;
   /** Absent for a store in memory, which cannot be damaged. */
   readonly integrity?: StoreIntegrity;

@@ -30,6 +30,7 @@ const removed: readonly number[] = [3, 5];
 interface Found {
   readonly messages: ReadonlyMap<number, string>;
   readonly lost: LostMessages | null;
+  readonly hasSeenDamage: boolean;
   readonly lastSequence: number;
 }
 
@@ -127,17 +128,18 @@ function read(files: ReadonlyMap<string, Uint8Array>, variety: StoreVariety = {}
   if (store.state.messages !== messages.size) {
     throw new Error(`${messages.size} messages are there, not ${store.state.messages}`);
   }
-  return { messages, lost: store.lost, lastSequence: store.state.lastSequence };
+  const hasSeenDamage = store.integrity?.hasSeenDamage === true;
+  return { messages, lost: store.lost, hasSeenDamage, lastSequence: store.state.lastSequence };
 }
 
 function missingIn(found: Found): readonly number[] {
   return [...stored.keys()].filter((sequence) => !found.messages.has(sequence));
 }
 
-/** Checks that the store holds only messages that were stored. A removed one may reappear only if a loss is reported. */
+/** Checks that the store holds only messages that were stored. A removed one may reappear only if the store has noticed damage. */
 function checkContents(found: Found): void {
   for (const [sequence, text] of found.messages) {
-    const isRisen = removed.includes(sequence) && found.lost !== null;
+    const isRisen = removed.includes(sequence) && found.hasSeenDamage;
     if (text !== stored.get(sequence) && !(isRisen && text === `removed ${sequence}`)) {
       throw new Error(`message ${sequence} came back as ${text}`);
     }
@@ -189,6 +191,9 @@ function checkLosses(found: Found, max: number): void {
   const told = [...(found.lost?.sequences ?? [])].sort((one, other) => one - other);
   if (missing.length > max || told.join() !== missing.join() || found.lastSequence !== 11) {
     throw new Error(`missing ${missing.join()}, told ${told.join()}, last ${found.lastSequence}`);
+  }
+  if (missing.length === 0 && found.lost !== null) {
+    throw new Error(`no message is missing, but ${found.lost.bytes} bytes are reported as lost`);
   }
 }
 
