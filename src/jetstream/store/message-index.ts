@@ -41,7 +41,7 @@ export interface CountedIndex {
 
 /** The queries that the index makes to its store. */
 export interface IndexedStore {
-  /** The first message on a literal subject (a byte string) from `from` to `to`; 0 if there is none. */
+  /** The first message on a literal subject (a byte string) from `from` to its last one, `to`; 0 if there is none. */
   firstOf(subject: string, from: number, to: number): number;
   /** The last message on a literal subject from `from` to `to`; 0 if there is none. */
   lastOf(subject: string, from: number, to: number): number;
@@ -535,8 +535,9 @@ export class MessageIndex {
     }
     let first = subjects.first(entry);
     let last = subjects.last(entry);
-    first = isFirstStale ? this.#store.firstOf(subject, first, last) || first : first;
+    // The last comes first, because the store may find the first message by counting back from the last one.
     last = isLastStale ? this.#store.lastOf(subject, first, last) || last : last;
+    first = isFirstStale ? this.#store.firstOf(subject, first, last) || first : first;
     subjects.set(entry, subjects.messages(entry), first, last);
     subjects.setStale(entry, false, false);
   }

@@ -55,4 +55,18 @@ export function countContract(name: string, open: OpenStore): void {
     countAll();
     await opened.dispose();
   });
+
+  test(`a message store (${name}) finds a subject's first message after removals at both of its ends`, async () => {
+    const opened = await open(1);
+    const { store } = opened;
+    for (let sequence = 1; sequence <= 1000; sequence++) {
+      const subject = sequence <= 3 || sequence >= 999 ? "key" : "other";
+      store.append(newMessage({ sequence, subject }));
+    }
+    for (const sequence of [999, 1000, 1]) {
+      store.remove(sequence, false);
+    }
+    expect(store.subjectTotals("key")).toEqual({ messages: 2, first: 2, last: 3 });
+    await opened.dispose();
+  });
 }
