@@ -114,7 +114,7 @@ export class Cursor {
       this.#resume = 0;
     }
     const from = this.#lasts === null ? this.#next : this.#resume + 1;
-    const rest = store.count(this.#listener.filter, from, false);
+    const rest = store.count(this.#listener.filter, from);
     this.#basis = rest + this.#lastsLeft - stream.storedFor(this.#listener);
     this.#isAhead = this.#next > store.state.lastSequence + 1;
   }

@@ -14,10 +14,7 @@ interface Counted {
   readonly gaps: number;
 }
 
-/** Counts the messages from `first` to `last` that match the filter. */
-type Look = (first: number, last: number) => number;
-
-export interface CountQuery {
+interface CountQuery {
   readonly filter: SubjectFilter;
   readonly from: number;
   readonly firstSequence: number;
@@ -32,30 +29,34 @@ export class CountCache {
   /** Ordered from least to most recently used. */
   readonly #known: Map<string, Counted> = new Map();
 
-  /** Derives the count from a cached one. Returns -1 if no usable count is cached. */
-  countBy(question: CountQuery, look: Look): number {
-    const { filter, from, firstSequence, lastSequence, gaps, max } = question;
-    const known = this.#known.get(filter.patterns.join(" "));
-    if (known === undefined || known.gaps !== gaps || known.from < firstSequence) {
-      return -1;
-    }
-    const distance = Math.abs(from - known.from) + lastSequence - known.upTo;
-    if (distance >= max) {
-      return -1;
-    }
-    const before = from < known.from ? look(from, known.from - 1) : -look(known.from, from - 1);
-    return before + known.count + look(known.upTo + 1, lastSequence);
-  }
-
-  learn({ filter, from, lastSequence, gaps }: CountQuery, count: number): void {
+  /**
+   * Derives the count from a cached one, or else calls `countAll`. `scan` counts the matching messages from `first` to `last`.
+   */
+  count(
+    query: CountQuery,
+    scan: (first: number, last: number) => number,
+    countAll: () => number,
+  ): number {
+    const { filter, from, firstSequence, lastSequence, gaps, max } = query;
     const key = filter.patterns.join(" ");
+    const known = this.#known.get(key);
+    const isUsable =
+      known?.gaps === gaps &&
+      known.from >= firstSequence &&
+      Math.abs(from - known.from) + lastSequence - known.upTo < max;
+    let count = 0;
+    if (isUsable) {
+      const before = from < known.from ? scan(from, known.from - 1) : -scan(known.from, from - 1);
+      count = before + known.count + scan(known.upTo + 1, lastSequence);
+    } else {
+      count = countAll();
+    }
     this.#known.delete(key);
-    if (this.#known.size >= maxFilters) {
-      for (const longestUnused of this.#known.keys()) {
-        this.#known.delete(longestUnused);
-        break;
-      }
+    const [oldest] = this.#known.keys();
+    if (oldest !== undefined && this.#known.size >= maxFilters) {
+      this.#known.delete(oldest);
     }
     this.#known.set(key, { from, upTo: lastSequence, count, gaps });
+    return count;
   }
 }

@@ -5,7 +5,11 @@ import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import { writeCheckpoint } from "../../storage/log/checkpoint-file.ts";
 import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
-import { checkpointName, type FileStoreContext } from "./file-store-recovery.ts";
+import {
+  checkpointName,
+  type FileStoreContext,
+  type RecoveredFileStore,
+} from "./file-store-recovery.ts";
 import type { LostList } from "./lost-list.ts";
 import type { MessageIndex } from "./message-index.ts";
 
@@ -27,23 +31,15 @@ export class FileCheckpoints {
   #segment: number;
   #end: number;
   /** The temporary checkpoint file, and the ticket that must be synced before it is renamed. */
-  #aside: DiskFile | null = null;
+  #temporary: DiskFile | null = null;
   #ticket = 0;
-  /** False while the index counts messages that the files lack. No checkpoint is written then. */
-  isExact: () => boolean = () => true;
 
-  constructor(
-    context: FileStoreContext,
-    log: SegmentedLog,
-    index: MessageIndex,
-    lost: LostList,
-    recoveredBytes: number,
-  ) {
+  constructor(context: FileStoreContext, log: SegmentedLog, recovered: RecoveredFileStore) {
     this.#context = context;
     this.#log = log;
-    this.#index = index;
-    this.#lost = lost;
-    this.#bytes = recoveredBytes;
+    this.#index = recovered.index;
+    this.#lost = recovered.lost;
+    this.#bytes = recovered.recoveredBytes;
     this.#segment = log.active.number;
     this.#end = log.active.end;
   }
@@ -63,49 +59,49 @@ export class FileCheckpoints {
     this.#segment = number;
     this.#end = end;
     const { checkpointBytes } = this.#context.deps;
-    if (this.#bytes < checkpointBytes || this.#aside !== null || !this.isExact()) {
+    if (this.#bytes < checkpointBytes || this.#temporary !== null || !this.#isExact) {
       return;
     }
     const { memoryBytes } = this.#index;
     const wanted = Math.min(memoryBytes, checkpointBytes) * indexTimes;
     if (memoryBytes <= maxIndexBytes && this.#bytes >= wanted) {
-      this.#putAside();
+      this.#writeTemporary();
     }
   }
 
   onSynced(): void {
-    const file = this.#aside;
+    const file = this.#temporary;
     if (file !== null && this.#log.synced >= this.#ticket) {
       this.#ticket = Number.MAX_SAFE_INTEGER;
-      file.sync((failure) => {
-        this.#settle(failure === null);
-      });
+      file.sync((failure) => this.#settle(failure === null));
     }
   }
 
   /** Writes the final checkpoint. The log must be fully durable and receive no more changes. */
   async close(): Promise<void> {
     this.#drop();
-    if (this.#log.failure !== null || !this.isExact() || !this.#log.isBegun) {
+    if (this.#log.failure !== null || !this.#isExact || !this.#log.isBegun) {
       return;
     }
-    this.#putAside();
-    const file = this.#aside;
+    this.#writeTemporary();
+    const file = this.#temporary;
     if (file !== null) {
-      const isSynced = await new Promise<boolean>((resolve) => {
-        file.sync((failure) => {
-          resolve(failure === null);
-        });
-      });
-      this.#settle(isSynced);
+      const failure = await new Promise((resolve) => file.sync(resolve));
+      this.#settle(failure === null);
     }
+  }
+
+  /** False while the index counts messages that the files lack. No checkpoint is written then. */
+  get #isExact(): boolean {
+    const { segments } = this.#log.list;
+    return this.#index.miscounted.size === 0 && !segments.some(({ restored }) => restored);
   }
 
   get #path(): string {
     return `${this.#context.directory}/${checkpointName}`;
   }
 
-  #putAside(): void {
+  #writeTemporary(): void {
     const checkpoint = this.#log.checkpoint();
     if (checkpoint === null) {
       return;
@@ -114,7 +110,7 @@ export class FileCheckpoints {
       const owned = [...this.#index.dump(), this.#lost.dump()];
       const path = `${this.#path}.tmp`;
       const { deps, sealer } = this.#context;
-      this.#aside = writeCheckpoint(deps, path, checkpoint, owned, sealer);
+      this.#temporary = writeCheckpoint(deps, path, checkpoint, owned, sealer);
       this.#ticket = this.#log.written;
       this.#bytes = 0;
     });
@@ -122,11 +118,11 @@ export class FileCheckpoints {
 
   #settle(isSynced: boolean): void {
     const { disk } = this.#context.deps;
-    const file = this.#aside;
+    const file = this.#temporary;
     if (file === null) {
       return;
     }
-    this.#aside = null;
+    this.#temporary = null;
     file[Symbol.dispose]();
     if (isSynced) {
       this.#attempt(() => {
@@ -137,8 +133,8 @@ export class FileCheckpoints {
   }
 
   #drop(): void {
-    this.#aside?.[Symbol.dispose]();
-    this.#aside = null;
+    this.#temporary?.[Symbol.dispose]();
+    this.#temporary = null;
   }
 
   /** Errors are only logged, because a checkpoint merely speeds up startup; without one, the log is scanned. */

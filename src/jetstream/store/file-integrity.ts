@@ -5,13 +5,7 @@
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { Block } from "../../storage/block/block.ts";
-import {
-  backUnknown,
-  fieldOffset,
-  messageLength,
-  recordKind,
-  writeMessage,
-} from "../../storage/log/record.ts";
+import { backUnknown, messageLength, writeMessage } from "../../storage/log/record.ts";
 import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import type { Segment } from "../../storage/segment/segment.ts";
 import type { FileCheckpoints } from "./file-checkpoints.ts";
@@ -22,7 +16,7 @@ import { messageCost } from "./message-cost.ts";
 import type { IndexedStore, MessageIndex } from "./message-index.ts";
 import type { MessageStore, NewMessage } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
-import { fillView } from "./record-view.ts";
+import { fillView, messageAt } from "./record-view.ts";
 import type { ScrubTarget } from "./scrubber.ts";
 import type { IntegrityCounts, SequenceView, StoreIntegrity } from "./store-integrity.ts";
 import { attemptRead, type ReadErrorLog } from "./unreadable.ts";
@@ -38,12 +32,13 @@ const maxRestoredBytes = 64 * 1024 * 1024;
 const maxRecheckedMessages = 1000;
 
 export interface FileIntegrityDeps {
-  readonly parts: FileStoreContext;
+  readonly context: FileStoreContext;
   readonly recovered: RecoveredFileStore;
   readonly log: SegmentedLog;
   readonly checkpoints: FileCheckpoints;
   readonly readErrors: ReadErrorLog;
-  readonly store: IndexedStore & Pick<MessageStore, "remove">;
+  readonly store: Pick<MessageStore, "remove">;
+  readonly search: IndexedStore;
   /** Called when the first message was lost, so that the store reads the timestamp of the new first message. */
   readonly onFirstMoved: () => void;
 }
@@ -75,16 +70,14 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   #isClosed = false;
 
   constructor(deps: FileIntegrityDeps) {
-    const { parts, recovered } = deps;
+    const { context, recovered } = deps;
     this.#deps = deps;
-    this.#context = parts;
+    this.#context = context;
     this.log = deps.log;
     this.#index = recovered.index;
     this.#lost = recovered.lost;
     this.#isCheckpointStale = recovered.isCheckpointStale;
     this.hasSeenDamage = recovered.hasDamage;
-    deps.checkpoints.isExact = (): boolean =>
-      this.#index.miscounted.size === 0 && !this.log.list.segments.some(({ restored }) => restored);
   }
 
   get lost(): SequenceView {
@@ -265,6 +258,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
 
   restore(message: NewMessage): boolean {
     const { log } = this;
+    const { deps, cost } = this.#context;
     const { sequence, subject, headerLength, bodyLength } = message;
     if (!this.#lost.all.has(sequence) || log.failure !== null) {
       return false;
@@ -277,29 +271,14 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
     const record = new Uint8Array(messageLength(message));
     const view = new DataView(record.buffer);
     // The checksum is added when the segment is rewritten.
-    writeMessage(
-      record,
-      view,
-      0,
-      record.length,
-      message,
-      0,
-      backUnknown,
-      this.#context.deps.copyBytes,
-    );
+    writeMessage(record, view, 0, record.length, message, 0, backUnknown, deps.copyBytes);
     this.#putBack(segment, sequence, record);
     segment.live++;
     if (!this.#index.miscounted.has(sequence)) {
       segment.liveBytes += record.length;
       log.liveBytes += record.length;
     }
-    const cost = messageCost(
-      this.#context.cost ?? "file",
-      subject.length,
-      headerLength,
-      bodyLength,
-    );
-    this.#index.restored(message, cost);
+    this.#index.restored(message, messageCost(cost, subject.length, headerLength, bodyLength));
     log.firstSequence = Math.min(log.firstSequence, sequence);
     this.#lost.restored(sequence);
     this.awaited.remove(sequence);
@@ -343,11 +322,8 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
     if (cached === null || at < 0) {
       this.#lose(sequence);
     } else if (at < cached.written) {
-      this.#putBack(
-        segment,
-        sequence,
-        cached.bytes.slice(at, at + cached.view.getUint32(at, true)),
-      );
+      const length = cached.view.getUint32(at, true);
+      this.#putBack(segment, sequence, cached.bytes.slice(at, at + length));
     }
   }
 
@@ -366,7 +342,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   }
 
   #await(first: number, last: number): void {
-    if (this.#context.isReplayable === true) {
+    if (this.#context.isReplayable) {
       this.awaited.addRange(first, last);
       this.keepWaiting();
     }
@@ -389,7 +365,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   }
 
   #review(): void {
-    const { deps, name, cost = "file" } = this.#context;
+    const { deps, name, cost } = this.#context;
     if (this.#unreported > 0) {
       deps.log.error(`JetStream: ${name}: ${this.#unreported} messages are lost to damaged files`);
       this.#unreported = 0;
@@ -405,7 +381,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       onRepaired();
     }
     if (this.#index.miscounted.size > 0 && this.awaited.size === 0) {
-      const outcome = recountStep(this.#index, this.#deps.store, this, cost);
+      const outcome = recountStep(this.#index, this.#deps.search, this, cost);
       if (outcome !== "done") {
         this.#reviewAfter(outcome === "more" ? 1 : retryMillis);
       }
@@ -435,10 +411,4 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       }
     }
   }
-}
-
-/** The offset of the message's record in the block; -1 if it is not there. */
-function messageAt(block: Block | null, sequence: number): number {
-  const at = block?.find(sequence) ?? -1;
-  return at >= 0 && block?.bytes[at + fieldOffset.kind] === recordKind.message ? at : -1;
 }

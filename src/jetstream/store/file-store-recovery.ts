@@ -2,22 +2,23 @@
 // exist but are not found are listed as lost.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
-import { ServerError } from "../../base/server-error.ts";
+import { messageOrRethrow } from "../../base/server-error.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
-import { type OwnerBytes, readCheckpoint } from "../../storage/log/checkpoint-file.ts";
+import { readCheckpoint } from "../../storage/log/checkpoint-file.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { type LogCheckpoint, LogRecovery } from "../../storage/log/log-recovery.ts";
 import type { RecoveryVisitor } from "../../storage/log/log-walk.ts";
+import { fieldOffset } from "../../storage/log/record.ts";
 import { truncateReplayableTail } from "../../storage/log/replayable-tail.ts";
 import { isBefore, type LogPosition, type RewrittenTail } from "../../storage/log-tail.ts";
 import { SegmentList } from "../../storage/segment/segment-list.ts";
 import { SegmentReader } from "../../storage/segment/segment-reader.ts";
 import { LostList, loadLost } from "./lost-list.ts";
 import { type CostKind, messageCost } from "./message-cost.ts";
-import { type IndexedStore, MessageIndex, unknownNeighbour } from "./message-index.ts";
-import { type LostMessages, messageTag } from "./message-store.ts";
+import { type IndexedStore, MessageIndex } from "./message-index.ts";
+import { emptyMessage, type LostMessages, messageTag, type NewMessage } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
-import { fillView, RecoveredMessage } from "./record-view.ts";
+import { fillView } from "./record-view.ts";
 import type { Scrubber } from "./scrubber.ts";
 
 export interface FileStoreContext {
@@ -32,12 +33,11 @@ export interface FileStoreContext {
    * True if unsynced messages can be replayed from the Raft log. Recovery then truncates the log at the first gap in its unsynced
    * part.
    */
-  readonly isReplayable?: boolean;
+  readonly isReplayable: boolean;
   /** The first sequence of a new stream. */
   readonly firstSequence: number;
-  /** How message sizes are accounted; "file" by default. */
-  readonly cost?: CostKind;
-  readonly scrubber?: Scrubber | null;
+  readonly cost: CostKind;
+  readonly scrubber: Scrubber | null;
 }
 
 export interface RecoveredFileStore {
@@ -61,6 +61,7 @@ export interface RecoveredFileStore {
 
 export const checkpointName = "index";
 
+/** The contents of a checkpoint file. */
 interface Known {
   readonly checkpoint: LogCheckpoint;
   readonly index: MessageIndex;
@@ -68,11 +69,8 @@ interface Known {
 }
 
 /** Throws DiskError. */
-export function recoverFileStore(
-  context: FileStoreContext,
-  store: IndexedStore,
-): RecoveredFileStore {
-  const { deps, directory, sealer, isReplayable = false } = context;
+function recoverFileStore(context: FileStoreContext, store: IndexedStore): RecoveredFileStore {
+  const { deps, directory, sealer, isReplayable } = context;
   const end = isReplayable ? truncateReplayableTail(deps, directory, sealer) : null;
   const found = readKnown(context, store);
   const known = found !== null && isWithin(found.checkpoint, end) ? found : null;
@@ -81,7 +79,7 @@ export function recoverFileStore(
     const { index } = known;
     const recovery = recoveryOf(context, known.checkpoint, lost);
     const { firstSequence } = index.state;
-    if (recovery.isFromCheckpoint && applyRemovals(recovery, index, lost, context.cost ?? "file")) {
+    if (recovery.isFromCheckpoint && applyRemovals(recovery, index, lost, context.cost)) {
       const isMoved = index.state.firstSequence !== firstSequence && index.state.messages > 0;
       lost.bytes = known.lost.bytes;
       keepLost(known.lost, recovery, lost);
@@ -120,9 +118,11 @@ function isWithin({ segment, place }: LogCheckpoint, end: LogPosition | null): b
 function readKnown(context: FileStoreContext, store: IndexedStore): Known | null {
   const { deps, directory, sealer, firstSequence } = context;
   const path = `${directory}/${checkpointName}`;
-  return readCheckpoint(deps, path, sealer, (checkpoint, owned) =>
-    loadKnown(checkpoint, owned, store, firstSequence),
-  );
+  return readCheckpoint(deps, path, sealer, (checkpoint, owned) => {
+    const index = new MessageIndex(store, Math.max(1, firstSequence));
+    const lost = index.load(owned) ? loadLost(owned) : null;
+    return lost === null ? null : { checkpoint, index, lost };
+  });
 }
 
 function recoveryOf(
@@ -140,7 +140,7 @@ function recoveryOf(
     firstSequence: Math.max(1, context.firstSequence),
     isRelaxed,
     kept: lost.kept,
-    isReplicated: context.isReplayable ?? false,
+    isReplicated: context.isReplayable,
   });
 }
 
@@ -154,7 +154,7 @@ function finish(
   lost: LostList,
   expected: Known | null,
 ): RecoveredFileStore {
-  const replay = new Replay(index, context.cost ?? "file");
+  const replay = new Replay(index, context.cost);
   index.skipTo(recovery.replay(replay));
   const { missing } = replay;
   const risen = expected === null ? [] : compare(expected, index, recovery, missing, lost);
@@ -196,17 +196,6 @@ function nothingRecovered(context: FileStoreContext, store: IndexedStore): Recov
   };
 }
 
-function loadKnown(
-  checkpoint: LogCheckpoint,
-  owned: OwnerBytes,
-  store: IndexedStore,
-  firstSequence: number,
-): Known | null {
-  const index = new MessageIndex(store, Math.max(1, firstSequence));
-  const lost = index.load(owned) ? loadLost(owned) : null;
-  return lost === null ? null : { checkpoint, index, lost };
-}
-
 /**
  * Applies the tombstones after the checkpoint to the messages before it. Returns false if one of those messages is unreadable.
  */
@@ -220,10 +209,7 @@ function applyRemovals(
   const { removed, removedBelow, list } = recovery;
   if (removedBelow > state.lastSequence && kept.size === 0) {
     index.clear(removedBelow);
-    for (const segment of list.segments) {
-      segment.live = 0;
-      segment.liveBytes = 0;
-    }
+    list.uncountAll();
   }
   let isDone = true;
   const removeRun = (first: number, last: number): boolean => {
@@ -252,7 +238,7 @@ function removeOne(
   }
   fillView(view, block.bytes, block.view, at);
   const cost = messageCost(kind, view.subjectLength, view.headerLength, view.bodyLength);
-  index.removed(view, cost, unknownNeighbour, unknownNeighbour);
+  index.removed(view, cost);
   const segment = list.segmentOf(sequence);
   if (segment !== null) {
     segment.live--;
@@ -266,7 +252,9 @@ class Replay implements RecoveryVisitor {
   readonly missing: SequenceSet = new SequenceSet();
   readonly #index: MessageIndex;
   readonly #cost: CostKind;
-  readonly #message: RecoveredMessage = new RecoveredMessage();
+  readonly #record: MessageView = new MessageView();
+  /** Has only the fields that the index needs. */
+  readonly #message: NewMessage = emptyMessage();
 
   constructor(index: MessageIndex, cost: CostKind) {
     this.#cost = cost;
@@ -275,9 +263,16 @@ class Replay implements RecoveryVisitor {
 
   message(bytes: Uint8Array, view: DataView, at: number): void {
     const message = this.#message;
-    message.fill(bytes, view, at);
-    const { subject, headerLength, bodyLength } = message;
-    this.#index.added(message, messageCost(this.#cost, subject.length, headerLength, bodyLength));
+    const record = this.#record;
+    fillView(record, bytes, view, at);
+    message.sequence = record.sequence;
+    message.timeMicros = record.timeMicros;
+    message.restNanos = record.restNanos;
+    message.subject = record.subject;
+    message.expiresMicros = record.expiresMicros;
+    message.tags = bytes[at + fieldOffset.tags] ?? 0;
+    const { subjectLength, headerLength, bodyLength } = record;
+    this.#index.added(message, messageCost(this.#cost, subjectLength, headerLength, bodyLength));
   }
 
   skipped(next: number, timeMicros: number, restNanos: number): void {
@@ -348,9 +343,6 @@ export function attemptRecovery(
   try {
     return { recovered: recoverFileStore(context, store), failure: null };
   } catch (failure) {
-    if (!(failure instanceof ServerError)) {
-      throw failure;
-    }
-    return { recovered: nothingRecovered(context, store), failure: failure.message };
+    return { recovered: nothingRecovered(context, store), failure: messageOrRethrow(failure) };
   }
 }

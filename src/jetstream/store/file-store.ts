@@ -1,9 +1,10 @@
 // Stores a stream's messages in files, as an in-memory index over a segmented log. The store decides which messages are live, and
 // the log handles the disk layout. Messages are read through a bounded cache; the store itself holds none.
 
+import { byteTextAt } from "../../base/byte-text.ts";
 import type { Block } from "../../storage/block/block.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
-import { fieldOffset, recordKind } from "../../storage/log/record.ts";
+import { fieldOffset } from "../../storage/log/record.ts";
 import { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
 import { FileIntegrity } from "./file-integrity.ts";
@@ -21,24 +22,20 @@ import type {
   SubjectTotals,
 } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
-import { backPointer, fillView } from "./record-view.ts";
-import { SubjectChains } from "./subject-chains.ts";
+import { backPointer, fillView, messageAt } from "./record-view.ts";
+import { noRecord } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 import { attemptRead, ReadErrorLog, unavailableOrRethrow } from "./unreadable.ts";
 import { WaitingSyncs } from "./waiting-syncs.ts";
 
-/** Limits the back links that are followed to find a subject's first message. With more messages, the log is scanned instead. */
-const maxHops = 256;
-
 export class FileStore implements MessageStore {
-  onDurable: () => void = ignore;
-  onFailed: (reason: string) => void = ignore;
+  onDurable: () => void = () => {};
+  onFailed: (reason: string) => void = () => {};
   readonly integrity: FileIntegrity;
   /** True if the first message's timestamp could not be read and must be retried. */
   #owesFirstTime = false;
-  readonly #index: MessageIndex;
-  readonly #search: MessageSearch;
-  readonly #chains: SubjectChains = new SubjectChains(this);
+  readonly index: MessageIndex;
+  readonly #search: MessageSearch = new MessageSearch(this);
   readonly #log: SegmentedLog;
   readonly #deps: LogDeps;
   readonly #cost: CostKind;
@@ -51,15 +48,13 @@ export class FileStore implements MessageStore {
 
   /** Unreadable files do not throw; they leave the store in the failed state. */
   constructor(context: FileStoreContext) {
-    const { recovered, failure } = attemptRecovery(context, this);
+    const { recovered, failure } = attemptRecovery(context, this.#search);
     const { index, lost, list, nextSequence, tail } = recovered;
-    this.#index = index;
+    this.index = index;
     this.#lost = lost;
-    this.#search = new MessageSearch(index, this);
     const { deps, directory, sealer, isRelaxed } = context;
     this.#deps = deps;
-    this.#syncs = new WaitingSyncs(deps.timers);
-    this.#cost = context.cost ?? "file";
+    this.#cost = context.cost;
     this.#readErrors = new ReadErrorLog(deps, context.name);
     const { firstSequence, lastTimeMicros, lastRestNanos } = index.state;
     this.#log = new SegmentedLog(
@@ -78,32 +73,29 @@ export class FileStore implements MessageStore {
       {
         onWritten: () => {
           this.#checkpoints.onWritten();
-          this.#syncs.goOn(this.#log);
+          this.#syncs.advance();
         },
         nextPresent: (from) => this.integrity.nextPresent(from),
         onMissing: (sequence) => this.#lose(sequence),
         beforeWrite: () => this.integrity.beforeWrite(),
         onSynced: () => {
           this.#checkpoints.onSynced();
-          this.#syncs.goOn(this.#log);
+          this.#syncs.advance();
         },
-        onDurable: () => {
-          this.onDurable();
-        },
-        onFailed: (reason) => {
-          this.onFailed(reason);
-        },
+        onDurable: () => this.onDurable(),
+        onFailed: (reason) => this.onFailed(reason),
       },
     );
-    const { recoveredBytes } = recovered;
-    this.#checkpoints = new FileCheckpoints(context, this.#log, index, lost, recoveredBytes);
+    this.#syncs = new WaitingSyncs(this.#log, deps.timers);
+    this.#checkpoints = new FileCheckpoints(context, this.#log, recovered);
     this.integrity = new FileIntegrity({
-      parts: context,
+      context,
       recovered,
       log: this.#log,
       checkpoints: this.#checkpoints,
       readErrors: this.#readErrors,
       store: this,
+      search: this.#search,
       onFirstMoved: () => this.#readFirstTime(),
     });
     if (failure !== null) {
@@ -126,7 +118,7 @@ export class FileStore implements MessageStore {
   }
 
   get state(): StoreState {
-    return this.#index.state;
+    return this.index.state;
   }
 
   get lost(): LostMessages | null {
@@ -146,12 +138,12 @@ export class FileStore implements MessageStore {
   }
 
   get memoryBytes(): number {
-    return this.#index.memoryBytes + this.#log.memoryBytes;
+    return this.index.memoryBytes + this.#log.memoryBytes;
   }
 
   whenSynced(onDone: () => void): void {
     this.integrity.save();
-    this.#syncs.add(this.#log, onDone);
+    this.#syncs.add(onDone);
   }
 
   /** Holds back all writes until `described` is called. */
@@ -180,7 +172,7 @@ export class FileStore implements MessageStore {
     }
     const { headerLength, bodyLength } = message;
     const cost = messageCost(this.#cost, message.subject.length, headerLength, bodyLength);
-    const previous = this.#index.added(message, cost);
+    const previous = this.index.added(message, cost);
     this.#log.append(message, previous);
   }
 
@@ -188,7 +180,7 @@ export class FileStore implements MessageStore {
     if (this.#log.failure !== null) {
       return;
     }
-    let previous = this.#index.added(run.select(0), runCost(this.#cost, run), run.count);
+    let previous = this.index.added(run.select(0), runCost(this.#cost, run), run.count);
     for (let index = 0; index < run.count; index++) {
       const message = run.select(index);
       this.#log.append(message, previous, index > 0);
@@ -197,10 +189,10 @@ export class FileStore implements MessageStore {
   }
 
   skipTo(next: number): void {
-    if (this.#log.failure === null && next > this.#index.state.lastSequence + 1) {
-      this.#index.skipTo(next);
+    if (this.#log.failure === null && next > this.index.state.lastSequence + 1) {
+      this.index.skipTo(next);
       this.#log.skipTo(next);
-      this.#noteHead();
+      this.#log.firstSequence = this.index.state.firstSequence;
     }
   }
 
@@ -209,7 +201,7 @@ export class FileStore implements MessageStore {
   }
 
   remove(sequence: number, erases: boolean): boolean {
-    if (this.#log.failure !== null || !this.#index.isPresent(sequence)) {
+    if (this.#log.failure !== null || !this.index.isPresent(sequence)) {
       this.integrity.removeLost(sequence, sequence);
       if (erases && this.#log.failure === null) {
         // A crash can occur between removal and overwriting, and a replica then applies the erasure again.
@@ -222,14 +214,19 @@ export class FileStore implements MessageStore {
   }
 
   removeBelow(first: number): number {
-    const { state } = this.#index;
+    const { state } = this.index;
     if (this.#log.failure !== null) {
       return 0;
     }
     const before = state.messages;
     this.integrity.removeLost(0, first - 1);
     if (first > state.lastSequence) {
-      this.#removeAllBelow(first);
+      this.index.clear(first);
+      this.#lost.releaseAll();
+      this.#log.uncountAll();
+      this.#log.removeBelow(first);
+      this.#log.firstSequence = state.firstSequence;
+      this.#log.dropHead();
       return before;
     }
     while (state.firstSequence < first && this.#log.failure === null) {
@@ -239,16 +236,6 @@ export class FileStore implements MessageStore {
     return before - state.messages;
   }
 
-  removeAll(): number {
-    const { messages, lastSequence } = this.#index.state;
-    if (this.#log.failure !== null) {
-      return 0;
-    }
-    this.integrity.removeLost(0, lastSequence);
-    this.#removeAllBelow(lastSequence + 1);
-    return messages;
-  }
-
   // --- reading
 
   nextPresent(from: number): number {
@@ -256,15 +243,12 @@ export class FileStore implements MessageStore {
   }
 
   messagesOf(subject: string): number {
-    return this.#index.messagesOf(subject);
+    return this.index.messagesOf(subject);
   }
 
   read(sequence: number, into: MessageView): boolean {
-    if (this.#index.isPresent(sequence) && this.readPresent(sequence, into)) {
-      return true;
-    }
     into.sequence = 0;
-    return false;
+    return this.index.isPresent(sequence) && this.readPresent(sequence, into);
   }
 
   next(filter: SubjectFilter, from: number, into: MessageView): boolean {
@@ -279,15 +263,15 @@ export class FileStore implements MessageStore {
   }
 
   sequenceAt(timeMicros: number): number {
-    return this.#search.sequenceAt(timeMicros, this.#own);
+    return this.#search.sequenceAt(timeMicros);
   }
 
   subjectTotals(subject: string): SubjectTotals | null {
-    return this.#index.totals(subject);
+    return this.index.totals(subject);
   }
 
   firstAbove(subject: string, max: number): number {
-    return this.#index.firstAbove(subject, max);
+    return this.index.firstAbove(subject, max);
   }
 
   eachSubject(
@@ -295,27 +279,27 @@ export class FileStore implements MessageStore {
     visit: (subject: string, totals: SubjectTotals) => boolean | undefined,
     after?: string,
   ): void {
-    this.#index.eachSubject(filter, visit, after);
+    this.index.eachSubject(filter, visit, after);
   }
 
-  count(filter: SubjectFilter, from: number, lastOnly: boolean): number {
-    return this.#index.count(filter, from, lastOnly);
+  count(filter: SubjectFilter, from: number): number {
+    return this.index.count(filter, from);
   }
 
   eachGap(visit: (first: number, last: number) => boolean | undefined): void {
-    this.#index.eachGap(visit);
+    this.index.eachGap(visit);
   }
 
   eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void {
-    this.#index.eachTagged(tag, from, visit);
+    this.index.eachTagged(tag, from, visit);
   }
 
   get nextExpiryMicros(): number {
-    return this.#index.nextExpiryMicros;
+    return this.index.nextExpiryMicros;
   }
 
   expired(nowMicros: number, max: number): readonly number[] {
-    return this.#index.expired(nowMicros, max);
+    return this.index.expired(nowMicros, max);
   }
 
   async close(): Promise<void> {
@@ -329,7 +313,7 @@ export class FileStore implements MessageStore {
     this.#log.release();
   }
 
-  // --- used by the index and the search. These methods throw UnreadableError if a read fails.
+  // --- used by the search. These methods throw UnreadableError if a read fails.
 
   /** Reads a message that is in the index. Returns false if it is damaged, and marks it as lost. */
   readPresent(sequence: number, into: MessageView): boolean {
@@ -340,42 +324,26 @@ export class FileStore implements MessageStore {
     return isRead;
   }
 
-  firstOf(subject: string, from: number, to: number): number {
-    const hops = this.#index.messagesOf(subject) - 1;
-    if (hops < maxHops && hops * maxHops < to - from) {
-      const found = this.#chains.before(subject, to, hops);
-      if (found > 0) {
-        return found;
-      }
+  backLink(subject: string, sequence: number): number {
+    const block = this.#blockOf(sequence);
+    const at = block?.find(sequence) ?? -1;
+    if (block === null || at < 0) {
+      return noRecord;
     }
-    return this.#search.firstOf(subject, from, to, this.#own);
-  }
-
-  firstFrom(subject: string, last: number, from: number, max: number): number {
-    return this.#chains.firstFrom(subject, last, from, max);
-  }
-
-  positionsFrom(subject: string, last: number, from: number, max: number): Float64Array | null {
-    return this.#chains.positionsFrom(subject, last, from, max);
-  }
-
-  countFrom(subject: string, last: number, from: number, max: number): number {
-    return this.#chains.countFrom(subject, last, from, max);
-  }
-
-  lastOf(subject: string, from: number, to: number): number {
-    return this.#search.lastOf(subject, from, to, this.#own);
-  }
-
-  countOf(filter: SubjectFilter, from: number, to: number): number {
-    return this.#search.countOf(filter, from, to, this.#own);
+    const { bytes, view } = block;
+    const length = view.getUint16(at + fieldOffset.subjectLength, true);
+    const isSame =
+      length === subject.length && byteTextAt(bytes, at + fieldOffset.content, length) === subject;
+    return isSame ? backPointer(view, at, sequence) : noRecord;
   }
 
   isPresent(sequence: number): boolean {
-    return this.#index.isPresent(sequence);
+    return this.index.isPresent(sequence);
   }
 
-  blockOf(sequence: number): Block | null {
+  // --- internals
+
+  #blockOf(sequence: number): Block | null {
     try {
       return this.#log.list.blockOf(sequence);
     } catch (failure) {
@@ -383,12 +351,10 @@ export class FileStore implements MessageStore {
     }
   }
 
-  // --- internals
-
   #fill(sequence: number, into: MessageView): boolean {
-    const block = this.blockOf(sequence);
-    const at = block?.find(sequence) ?? -1;
-    if (block === null || at < 0 || block.bytes[at + fieldOffset.kind] !== recordKind.message) {
+    const block = this.#blockOf(sequence);
+    const at = messageAt(block, sequence);
+    if (block === null || at < 0) {
       return false;
     }
     fillView(into, block.bytes, block.view, at);
@@ -409,8 +375,8 @@ export class FileStore implements MessageStore {
 
   #removePresent(sequence: number, erases: boolean): void {
     const view = this.#own;
-    const index = this.#index;
-    const block = this.blockOf(sequence);
+    const { index } = this;
+    const block = this.#blockOf(sequence);
     const at = block?.find(sequence) ?? -1;
     if (block === null || at < 0) {
       this.#lose(sequence);
@@ -440,22 +406,9 @@ export class FileStore implements MessageStore {
     }
   }
 
-  #removeAllBelow(first: number): void {
-    this.#index.clear(first);
-    this.#lost.releaseAll();
-    this.#log.uncountAll();
-    this.#log.removeBelow(first);
-    this.#noteHead();
-    this.#log.dropHead();
-  }
-
-  #noteHead(): void {
-    this.#log.firstSequence = this.#index.state.firstSequence;
-  }
-
   /** Never throws: after a disk error the timestamp stays outdated until `next` reads it again. */
   #readFirstTime(): void {
-    const { state } = this.#index;
+    const { state } = this.index;
     const view = this.#own;
     this.#owesFirstTime = true;
     try {
@@ -469,7 +422,7 @@ export class FileStore implements MessageStore {
     }
     this.#owesFirstTime = false;
     if (state.messages > 0) {
-      this.#index.setFirstTime(view.timeMicros, view.restNanos);
+      this.index.setFirstTime(view.timeMicros, view.restNanos);
     }
   }
 
@@ -479,8 +432,4 @@ export class FileStore implements MessageStore {
       this.#readFirstTime();
     }
   }
-}
-
-function ignore(): void {
-  // The default callback, until the owner sets its own.
 }

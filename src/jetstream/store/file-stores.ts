@@ -26,15 +26,16 @@ import { FileStore } from "./file-store.ts";
 import type { MessageStore } from "./message-store.ts";
 import { Scrubber } from "./scrubber.ts";
 import type { StateJournal } from "./state-journal.ts";
-import type {
-  FoundConsumer,
-  FoundStream,
-  OnDone,
-  ReplicaMarker,
-  Stores,
-  StoresStatus,
-  StreamLocation,
-  StreamStoreOptions,
+import {
+  byLocation,
+  type FoundConsumer,
+  type FoundStream,
+  type OnDone,
+  type ReplicaMarker,
+  type Stores,
+  type StoresStatus,
+  type StreamLocation,
+  type StreamStoreOptions,
 } from "./stores.ts";
 import { YoungJournal } from "./young-journal.ts";
 
@@ -150,7 +151,7 @@ class FileStores implements Stores {
         found.push(this.#findStream({ account, stream }));
       }
     }
-    return found.sort(byPlace);
+    return found.sort(byLocation);
   }
 
   describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void {
@@ -483,10 +484,4 @@ class FileStores implements Stores {
 function contextOf(place: StreamLocation, consumer?: string): string {
   const stream = `${place.account}/${place.stream}`;
   return consumer === undefined ? stream : `${stream}/${consumer}`;
-}
-
-function byPlace({ place: one }: FoundStream, { place: other }: FoundStream): number {
-  const [first, second] =
-    one.account === other.account ? [one.stream, other.stream] : [one.account, other.account];
-  return first < second ? -1 : 1;
 }

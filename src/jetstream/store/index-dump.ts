@@ -22,26 +22,6 @@ const magic = 0x3158494d;
 /** A part with a greater length is invalid. */
 const maxBytes = 2 ** 32;
 
-/** Reads a serialized index from a byte array. */
-export class IndexBytes implements IndexSource {
-  readonly #bytes: Uint8Array;
-  #at = 0;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
-  }
-
-  take(length: number): Uint8Array | null {
-    const end = this.#at + length;
-    if (end > this.#bytes.length) {
-      return null;
-    }
-    const taken = this.#bytes.subarray(this.#at, end);
-    this.#at = end;
-    return taken;
-  }
-}
-
 export function writeIndex(parts: IndexParts): readonly Uint8Array[] {
   const { root, size, freeWords, pages } = parts.subjects;
   const written: Uint8Array[] = [numbers(magic), parts.state];
@@ -61,19 +41,12 @@ export function readIndex(source: IndexSource, tagCount: number): IndexParts | n
     return null;
   }
   const state = source.take(IndexState.dumpBytes)?.slice() ?? null;
-  const sections: Uint8Array[] = [];
-  for (let index = 0; index < tagCount + 2; index++) {
-    const part = takePart(source);
-    if (part === null) {
-      return null;
-    }
-    sections.push(part);
+  const [deletes, expiry, ...tagged] = takeParts(source, tagCount + 2) ?? [];
+  if (state === null || deletes === undefined || expiry === undefined) {
+    return null;
   }
   const subjects = takeSubjects(source);
-  const [deletes, expiry, ...tagged] = sections;
-  return state === null || deletes === undefined || expiry === undefined || subjects === null
-    ? null
-    : { state, deletes, expiry, tagged, subjects };
+  return subjects === null ? null : { state, deletes, expiry, tagged, subjects };
 }
 
 function takeSubjects(source: IndexSource): SubjectTreeDump | null {
@@ -84,20 +57,22 @@ function takeSubjects(source: IndexSource): SubjectTreeDump | null {
   if (root === null || size === null || freeWords === null || count === null) {
     return null;
   }
-  const pages: Uint8Array[] = [];
-  for (let index = 0; index < count; index++) {
-    const page = takePart(source);
-    if (page === null) {
-      return null;
-    }
-    pages.push(page);
-  }
-  return { root, size, freeWords, pages };
+  const pages = takeParts(source, count);
+  return pages === null ? null : { root, size, freeWords, pages };
 }
 
-function takePart(source: IndexSource): Uint8Array | null {
-  const length = takeNumber(source);
-  return length === null || length > maxBytes ? null : (source.take(length)?.slice() ?? null);
+/** Reads `count` byte arrays, each preceded by its length. */
+function takeParts(source: IndexSource, count: number): Uint8Array[] | null {
+  const parts: Uint8Array[] = [];
+  while (parts.length < count) {
+    const length = takeNumber(source);
+    const part = length === null || length > maxBytes ? null : source.take(length);
+    if (part === null) {
+      return null;
+    }
+    parts.push(part.slice());
+  }
+  return parts;
 }
 
 function takeNumber(source: IndexSource): number | null {

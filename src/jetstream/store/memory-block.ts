@@ -20,12 +20,12 @@ const expiryWords = 2;
 const highBits = 21;
 const highMask = (1 << highBits) - 1;
 const restMask = 0x3ff;
-const expiresMark = 0x8000_0000;
+const expiresFlag = 0x8000_0000;
 const maxUint16 = 0xffff;
 const twoTo32 = 2 ** 32;
-const noPlace = 0xffff_ffff;
-const fewestPlaces = 16;
-const fewestBytes = 1024;
+const noOffset = 0xffff_ffff;
+const minSlots = 16;
+const minBytes = 1024;
 /** Up to this length, a loop is cheaper than a call to the copy function. */
 const shortCopy = 16;
 
@@ -40,7 +40,7 @@ export class MemoryBlock {
   /**
    * The word offset of each record. A dense block has one slot per sequence from `first` on, and a sparse block one per record.
    */
-  #places: Uint32Array;
+  #offsets: Uint32Array;
   /** In a sparse block, each record's sequence minus `first`. Null in a dense block. */
   #distances: Uint32Array | null = null;
   #count = 0;
@@ -50,7 +50,7 @@ export class MemoryBlock {
     this.first = first;
     this.#words = words;
     this.#bytes = new Uint8Array(words.buffer, words.byteOffset, words.byteLength);
-    this.#places = new Uint32Array(fewestPlaces);
+    this.#offsets = new Uint32Array(minSlots);
   }
 
   /** The size of the message's record in a block. */
@@ -87,7 +87,7 @@ export class MemoryBlock {
 
   /** The block's memory use in addition to its record buffer. */
   get overheadBytes(): number {
-    return 256 + this.#places.byteLength + (this.#distances?.byteLength ?? 0);
+    return 256 + this.#offsets.byteLength + (this.#distances?.byteLength ?? 0);
   }
 
   /** Grows the buffer, up to `max` bytes, to fit `bytes` more. Returns false if they do not fit. */
@@ -106,7 +106,7 @@ export class MemoryBlock {
       "the subject and the headers of a message are each limited to 65,535 bytes",
     );
     const at = this.#end;
-    this.#addPlace(sequence - this.first, at);
+    this.#addSlot(sequence - this.first, at);
     const words = this.#words;
     words[at] = distanceTo(sequence, previous);
     words[at + 1] = next;
@@ -117,7 +117,7 @@ export class MemoryBlock {
     words[at + 5] = subject.length | (headerLength << 16);
     let start = (at + fixedWords) * 4;
     if (message.expiresMicros > 0) {
-      words[at + 3] = (words[at + 3] ?? 0) | expiresMark;
+      words[at + 3] = (words[at + 3] ?? 0) | expiresFlag;
       words[at + fixedWords] = message.expiresMicros >>> 0;
       words[at + fixedWords + 1] = Math.floor(message.expiresMicros / twoTo32);
       start += expiryWords * 4;
@@ -145,15 +145,15 @@ export class MemoryBlock {
   /** Returns the word offset of the message's record, or -1 if there is none. */
   find(sequence: number): number {
     const slot = sequence - this.first;
-    const place = this.#distances === null ? this.#places[slot] : this.#sparsePlace(slot);
-    return place === undefined || place === noPlace || slot >= this.#slots() ? -1 : place;
+    const offset = this.#distances === null ? this.#offsets[slot] : this.#sparseOffset(slot);
+    return offset === undefined || offset === noOffset || slot >= this.#slots() ? -1 : offset;
   }
 
   read(sequence: number, at: number, into: MessageView): void {
     const words = this.#words;
     const timeHigh = words[at + 3] ?? 0;
     const lengths = words[at + 5] ?? 0;
-    const expires = timeHigh >= expiresMark;
+    const expires = timeHigh >= expiresFlag;
     into.sequence = sequence;
     into.timeMicros = (words[at + 2] ?? 0) + (timeHigh & highMask) * twoTo32;
     into.restNanos = (timeHigh >>> highBits) & restMask;
@@ -166,11 +166,6 @@ export class MemoryBlock {
     into.headerLength = lengths >>> 16;
     into.bodyStart = into.headerStart + into.headerLength;
     into.bodyLength = words[at + 4] ?? 0;
-  }
-
-  timeMicrosAt(at: number): number {
-    const words = this.#words;
-    return (words[at + 2] ?? 0) + ((words[at + 3] ?? 0) & highMask) * twoTo32;
   }
 
   /** The distance to the previous message with the same subject: 0 if there is none, `farAway` if unknown. */
@@ -198,7 +193,7 @@ export class MemoryBlock {
       this.#words.fill(0, at, at + size);
     }
     const index = this.#distances === null ? slot : this.#sparseIndex(slot);
-    this.#places[index] = noPlace;
+    this.#offsets[index] = noOffset;
     this.#deadWords += size;
     this.#live--;
   }
@@ -209,16 +204,16 @@ export class MemoryBlock {
   }
 
   /** Returns a new block with the live records of this block and, if given, the next one. */
-  compacted(behind: MemoryBlock | null): MemoryBlock {
+  compacted(next: MemoryBlock | null): MemoryBlock {
     const liveBytes = this.usedBytes - this.deadBytes;
-    const moreBytes = behind === null ? 0 : behind.usedBytes - behind.deadBytes;
+    const moreBytes = next === null ? 0 : next.usedBytes - next.deadBytes;
     const made = new MemoryBlock(this.first, new Uint32Array((liveBytes + moreBytes + 3) >>> 2));
-    const live = this.#live + (behind?.live ?? 0);
-    made.#places = new Uint32Array(live);
+    const live = this.#live + (next?.live ?? 0);
+    made.#offsets = new Uint32Array(live);
     made.#distances = new Uint32Array(live);
     made.#take(this);
-    if (behind !== null) {
-      made.#take(behind);
+    if (next !== null) {
+      made.#take(next);
     }
     made.#densify();
     return made;
@@ -231,7 +226,7 @@ export class MemoryBlock {
       this.#resize(this.#end);
     }
     if (this.#distances === null) {
-      this.#places = this.#places.slice(0, this.#count);
+      this.#offsets = this.#offsets.slice(0, this.#count);
     }
   }
 
@@ -241,24 +236,24 @@ export class MemoryBlock {
 
   #take(from: MemoryBlock): void {
     for (let index = 0; index < from.#count; index++) {
-      const at = from.#places[index] ?? noPlace;
-      if (at !== noPlace) {
+      const at = from.#offsets[index] ?? noOffset;
+      if (at !== noOffset) {
         const size = from.#sizeAt(at);
         this.#words.set(from.#words.subarray(at, at + size), this.#end);
         const slot = from.#distances === null ? index : (from.#distances[index] ?? 0);
-        this.#addPlace(slot + from.first - this.first, this.#end);
+        this.#addSlot(slot + from.first - this.first, this.#end);
         this.#end += size;
       }
     }
   }
 
-  #addPlace(slot: number, at: number): void {
+  #addSlot(slot: number, at: number): void {
     const index = this.#distances === null ? slot : this.#count;
     this.#reserve(index + 1);
     if (index > this.#count) {
-      this.#places.fill(noPlace, this.#count, index);
+      this.#offsets.fill(noOffset, this.#count, index);
     }
-    this.#places[index] = at;
+    this.#offsets[index] = at;
     if (this.#distances !== null) {
       this.#distances[index] = slot;
     }
@@ -273,17 +268,17 @@ export class MemoryBlock {
     if (distances === null || slots > 2 * this.#count) {
       return;
     }
-    const places = new Uint32Array(slots).fill(noPlace);
+    const offsets = new Uint32Array(slots).fill(noOffset);
     for (let index = 0; index < this.#count; index++) {
-      places[distances[index] ?? 0] = this.#places[index] ?? noPlace;
+      offsets[distances[index] ?? 0] = this.#offsets[index] ?? noOffset;
     }
-    this.#places = places;
+    this.#offsets = offsets;
     this.#distances = null;
     this.#count = slots;
   }
 
   #sparseIndex(slot: number): number {
-    const distances = this.#distances ?? this.#places;
+    const distances = this.#distances ?? this.#offsets;
     let low = 0;
     let high = this.#count;
     while (low < high) {
@@ -297,25 +292,25 @@ export class MemoryBlock {
     return low;
   }
 
-  #sparsePlace(slot: number): number {
+  #sparseOffset(slot: number): number {
     const index = this.#sparseIndex(slot);
     return index < this.#count && this.#distances?.[index] === slot
-      ? (this.#places[index] ?? noPlace)
-      : noPlace;
+      ? (this.#offsets[index] ?? noOffset)
+      : noOffset;
   }
 
   #sizeAt(at: number): number {
     const words = this.#words;
     const lengths = words[at + 5] ?? 0;
-    const fixed = fixedWords + ((words[at + 3] ?? 0) >= expiresMark ? expiryWords : 0);
+    const fixed = fixedWords + ((words[at + 3] ?? 0) >= expiresFlag ? expiryWords : 0);
     const content = (lengths & maxUint16) + (lengths >>> 16) + (words[at + 4] ?? 0);
     return fixed + ((content + 3) >>> 2);
   }
 
   #reserve(slots: number): void {
-    if (slots > this.#places.length) {
-      const length = Math.max(slots, this.#places.length * 2);
-      this.#places = longer(this.#places, length);
+    if (slots > this.#offsets.length) {
+      const length = Math.max(slots, this.#offsets.length * 2);
+      this.#offsets = longer(this.#offsets, length);
       this.#distances = this.#distances === null ? null : longer(this.#distances, length);
     }
   }
@@ -324,7 +319,7 @@ export class MemoryBlock {
   #grow(min: number, max: number): boolean {
     let length = this.#bytes.length;
     while (length < min && length < max) {
-      length = Math.min(max, Math.max(fewestBytes, length * 2));
+      length = Math.min(max, Math.max(minBytes, length * 2));
     }
     if (length > this.#bytes.length) {
       this.#resize(length >>> 2);

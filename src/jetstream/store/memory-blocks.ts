@@ -7,11 +7,10 @@ import { type BlockSlabs, fullBlockBytes } from "./block-slabs.ts";
 import { MemoryBlock } from "./memory-block.ts";
 import type { NewMessage } from "./message-store.ts";
 
-const blockBytes: number = fullBlockBytes;
 /** The first block starts small, because most streams are small. */
 const firstBlockBytes = 1024;
 /** A message of this size always starts a new block. */
-const largeMessageBytes = blockBytes / 4;
+const largeMessageBytes = fullBlockBytes / 4;
 /** A gap of this many sequences starts a new block, since each skipped sequence takes a slot. */
 const maxSkippedSequences = 64;
 /** A block with no more dead bytes than this is not compacted. */
@@ -102,7 +101,7 @@ export class MemoryBlocks {
     const size = MemoryBlock.recordBytes(message);
     const tail = this.#blocks.at(-1);
     const isNear = tail !== undefined && message.sequence - tail.end < maxSkippedSequences;
-    return isNear && size < largeMessageBytes && tail.makeRoom(size, blockBytes)
+    return isNear && size < largeMessageBytes && tail.makeRoom(size, fullBlockBytes)
       ? tail
       : this.#begin(message.sequence, size);
   }
@@ -111,7 +110,9 @@ export class MemoryBlocks {
     const tail = this.#blocks.at(-1);
     this.#seal();
     const usual =
-      tail === undefined || tail.capacityBytes < blockBytes / 2 ? firstBlockBytes : blockBytes;
+      tail === undefined || tail.capacityBytes < fullBlockBytes / 2
+        ? firstBlockBytes
+        : fullBlockBytes;
     const length = Math.max(size, usual);
     const words =
       length === fullBlockBytes ? this.#slabs.take() : new Uint32Array((length + 3) >>> 2);
@@ -140,8 +141,8 @@ export class MemoryBlocks {
     }
     const at = this.#isJoinable(index - 1) ? index - 1 : index;
     const first = this.#blocks[at] ?? block;
-    const behind = this.#isJoinable(at) ? (this.#blocks[at + 1] ?? null) : null;
-    const former = this.#blocks.splice(at, behind === null ? 1 : 2, first.compacted(behind));
+    const next = this.#isJoinable(at) ? (this.#blocks[at + 1] ?? null) : null;
+    const former = this.#blocks.splice(at, next === null ? 1 : 2, first.compacted(next));
     for (const { words } of former) {
       this.#slabs.leave(words);
     }
@@ -153,12 +154,12 @@ export class MemoryBlocks {
    */
   #isJoinable(index: number): boolean {
     const block = this.#blocks[index];
-    const behind = this.#blocks[index + 1];
-    if (block === undefined || behind === undefined || index + 2 >= this.#blocks.length) {
+    const next = this.#blocks[index + 1];
+    if (block === undefined || next === undefined || index + 2 >= this.#blocks.length) {
       return false;
     }
-    const bytes = block.usedBytes - block.deadBytes + behind.usedBytes - behind.deadBytes;
-    return bytes < blockBytes / 2 && behind.end - block.first < maxDistance;
+    const bytes = block.usedBytes - block.deadBytes + next.usedBytes - next.deadBytes;
+    return bytes < fullBlockBytes / 2 && next.end - block.first < maxDistance;
   }
 
   /** Returns the index of the last block that starts at or before the sequence. */

@@ -15,8 +15,8 @@ const nothing: Uint8Array = new Uint8Array(0);
 
 export class MemoryJournal implements StateJournal {
   readonly isDamaged = false;
-  onDurable: () => void = ignore;
-  onFailed: (reason: string) => void = ignore;
+  onDurable: () => void = () => {};
+  onFailed: (reason: string) => void = () => {};
   readonly failure = null;
   readonly #options: MemoryJournalOptions;
   #recovered: RecoveredState | null;
@@ -99,8 +99,4 @@ export class MemoryJournal implements StateJournal {
       this.#options.onWritten(this);
     }
   }
-}
-
-function ignore(): void {
-  // The default callback, until the owner sets its own.
 }

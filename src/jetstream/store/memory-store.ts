@@ -7,6 +7,7 @@ import { farAway } from "./memory-block.ts";
 import { MemoryBlocks } from "./memory-blocks.ts";
 import { messageCost, runCost } from "./message-cost.ts";
 import { MessageIndex, unknownNeighbour } from "./message-index.ts";
+import { MessageSearch } from "./message-search.ts";
 import type {
   LostMessages,
   MessageRun,
@@ -38,9 +39,10 @@ const stepsBack = 16;
 export class MemoryStore implements MessageStore {
   readonly lost: LostMessages | null = null;
   readonly failure: string | null = null;
-  onDurable: () => void = ignore;
-  onFailed: (reason: string) => void = ignore;
-  readonly #index: MessageIndex;
+  onDurable: () => void = () => {};
+  onFailed: (reason: string) => void = () => {};
+  readonly index: MessageIndex;
+  readonly #search: MessageSearch = new MessageSearch(this, scanLimit);
   readonly #blocks: MemoryBlocks;
   readonly #options: MemoryStoreOptions;
   /** A scratch view for internal reads. */
@@ -53,11 +55,11 @@ export class MemoryStore implements MessageStore {
     this.#options = options;
     const slabs = new BlockSlabs(options.pages ?? null);
     this.#blocks = new MemoryBlocks(options.copyBytes ?? copyBytes, slabs);
-    this.#index = new MessageIndex(this, Math.max(1, options.firstSequence));
+    this.index = new MessageIndex(this.#search, Math.max(1, options.firstSequence));
   }
 
   get state(): StoreState {
-    return this.#index.state;
+    return this.index.state;
   }
 
   get written(): number {
@@ -69,7 +71,7 @@ export class MemoryStore implements MessageStore {
   }
 
   get memoryBytes(): number {
-    return this.#index.memoryBytes + this.#blocks.overheadBytes;
+    return this.index.memoryBytes + this.#blocks.overheadBytes;
   }
 
   whenSynced(onDone: () => void): void {
@@ -95,7 +97,7 @@ export class MemoryStore implements MessageStore {
     const { cost: kind } = this.#options;
     const { headerLength, bodyLength } = message;
     const cost = messageCost(kind, message.subject.length, headerLength, bodyLength);
-    const previous = this.#index.added(message, cost);
+    const previous = this.index.added(message, cost);
     if (previous > 0) {
       this.#link(previous, message.sequence);
     }
@@ -105,7 +107,7 @@ export class MemoryStore implements MessageStore {
 
   appendRun(run: MessageRun): void {
     const cost = runCost(this.#options.cost, run);
-    let previous = this.#index.added(run.select(0), cost, run.count);
+    let previous = this.index.added(run.select(0), cost, run.count);
     if (previous > 0) {
       this.#link(previous, run.firstSequence);
     }
@@ -119,14 +121,14 @@ export class MemoryStore implements MessageStore {
   }
 
   skipTo(next: number): void {
-    if (next > this.#index.state.lastSequence + 1) {
-      this.#index.skipTo(next);
+    if (next > this.index.state.lastSequence + 1) {
+      this.index.skipTo(next);
       this.#note();
     }
   }
 
   remove(sequence: number, erases: boolean): boolean {
-    if (!this.#index.isPresent(sequence)) {
+    if (!this.index.isPresent(sequence)) {
       return false;
     }
     this.#removePresent(sequence, erases);
@@ -135,11 +137,11 @@ export class MemoryStore implements MessageStore {
   }
 
   removeBelow(first: number): number {
-    const { state } = this.#index;
+    const { state } = this.index;
     const before = state.messages;
     if (first > state.lastSequence) {
       this.#blocks.clear();
-      this.#index.clear(first);
+      this.index.clear(first);
     } else {
       while (state.firstSequence < first) {
         this.#removePresent(state.firstSequence, false);
@@ -149,43 +151,31 @@ export class MemoryStore implements MessageStore {
     return before - state.messages;
   }
 
-  removeAll(): number {
-    const { messages, lastSequence } = this.#index.state;
-    this.#blocks.clear();
-    this.#index.clear(lastSequence + 1);
-    this.#note();
-    return messages;
-  }
-
   // --- reading
 
   isPresent(sequence: number): boolean {
-    return this.#index.isPresent(sequence);
+    return this.index.isPresent(sequence);
   }
 
   nextPresent(from: number): number {
-    const next = this.#index.nextPresent(from);
+    const next = this.index.nextPresent(from);
     return next > this.state.lastSequence ? Number.POSITIVE_INFINITY : next;
   }
 
   messagesOf(subject: string): number {
-    return this.#index.messagesOf(subject);
+    return this.index.messagesOf(subject);
   }
 
   read(sequence: number, into: MessageView): boolean {
-    if (!this.#index.isPresent(sequence)) {
-      into.sequence = 0;
-      return false;
-    }
-    this.#readPresent(sequence, into);
-    return true;
+    into.sequence = 0;
+    return this.index.isPresent(sequence) && this.readPresent(sequence, into);
   }
 
   next(filter: SubjectFilter, from: number, into: MessageView): boolean {
-    const { state } = this.#index;
-    let sequence = this.#index.nextPresent(from);
+    const { state } = this.index;
+    let sequence = this.index.nextPresent(from);
     if (filter.literal !== null && sequence <= state.lastSequence) {
-      this.#readPresent(sequence, into);
+      this.readPresent(sequence, into);
       if (filter.matchesAt(into.bytes, into.subjectStart, into.subjectLength)) {
         return true;
       }
@@ -196,72 +186,37 @@ export class MemoryStore implements MessageStore {
     }
     for (let left = scanLimit; sequence <= state.lastSequence; left--) {
       if (left === 0) {
-        sequence = this.#index.firstPossible(filter, sequence);
+        sequence = this.index.firstPossible(filter, sequence);
         if (sequence === 0) {
           break;
         }
         left = scanLimit;
-        sequence = this.#index.nextPresent(sequence);
+        sequence = this.index.nextPresent(sequence);
       }
-      this.#readPresent(sequence, into);
+      this.readPresent(sequence, into);
       if (filter.matchesAt(into.bytes, into.subjectStart, into.subjectLength)) {
         return true;
       }
-      sequence = this.#index.nextPresent(sequence + 1);
+      sequence = this.index.nextPresent(sequence + 1);
     }
     into.sequence = 0;
     return false;
   }
 
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean {
-    const { state } = this.#index;
-    let sequence = this.#index.previousPresent(upTo);
-    if (filter.literal !== null) {
-      const last = this.#index.lastOf(filter.literal);
-      if (last <= sequence) {
-        return this.read(last, into);
-      }
-    }
-    for (let left = scanLimit; sequence >= state.firstSequence && state.messages > 0; left--) {
-      if (left === 0) {
-        left = scanLimit;
-        sequence = this.#index.previousPresent(this.#index.lastPossible(filter, sequence));
-        if (sequence < state.firstSequence) {
-          break;
-        }
-      }
-      this.#readPresent(sequence, into);
-      if (filter.matchesAt(into.bytes, into.subjectStart, into.subjectLength)) {
-        return true;
-      }
-      sequence = this.#index.previousPresent(sequence - 1);
-    }
-    into.sequence = 0;
-    return false;
+    return this.#search.previous(filter, upTo, into);
   }
 
   sequenceAt(timeMicros: number): number {
-    const { firstSequence, lastSequence } = this.#index.state;
-    let low = firstSequence;
-    let high = lastSequence + 1;
-    while (low < high) {
-      const middle = low + Math.floor((high - low) / 2);
-      const sequence = this.#index.nextPresent(middle);
-      if (sequence <= lastSequence && this.#timeOf(sequence) < timeMicros) {
-        low = sequence + 1;
-      } else {
-        high = middle;
-      }
-    }
-    return Math.min(this.#index.nextPresent(low), lastSequence + 1);
+    return this.#search.sequenceAt(timeMicros);
   }
 
   subjectTotals(subject: string): SubjectTotals | null {
-    return this.#index.totals(subject);
+    return this.index.totals(subject);
   }
 
   firstAbove(subject: string, max: number): number {
-    return this.#index.firstAbove(subject, max);
+    return this.index.firstAbove(subject, max);
   }
 
   eachSubject(
@@ -269,27 +224,27 @@ export class MemoryStore implements MessageStore {
     visit: (subject: string, totals: SubjectTotals) => boolean | undefined,
     after?: string,
   ): void {
-    this.#index.eachSubject(filter, visit, after);
+    this.index.eachSubject(filter, visit, after);
   }
 
-  count(filter: SubjectFilter, from: number, lastOnly: boolean): number {
-    return this.#index.count(filter, from, lastOnly);
+  count(filter: SubjectFilter, from: number): number {
+    return this.index.count(filter, from);
   }
 
   eachGap(visit: (first: number, last: number) => boolean | undefined): void {
-    this.#index.eachGap(visit);
+    this.index.eachGap(visit);
   }
 
   eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void {
-    this.#index.eachTagged(tag, from, visit);
+    this.index.eachTagged(tag, from, visit);
   }
 
   get nextExpiryMicros(): number {
-    return this.#index.nextExpiryMicros;
+    return this.index.nextExpiryMicros;
   }
 
   expired(nowMicros: number, max: number): readonly number[] {
-    return this.#index.expired(nowMicros, max);
+    return this.index.expired(nowMicros, max);
   }
 
   close(): Promise<void> {
@@ -297,57 +252,21 @@ export class MemoryStore implements MessageStore {
     return Promise.resolve();
   }
 
-  // --- used by the index
+  // --- used by the search
 
-  firstOf(subject: string, from: number, to: number): number {
-    for (let at = this.#index.nextPresent(from); at <= to; at = this.#index.nextPresent(at + 1)) {
-      if (this.#hasSubject(at, subject)) {
-        return at;
-      }
-    }
-    return 0;
+  readPresent(sequence: number, into: MessageView): boolean {
+    const block = this.#blocks.blockOf(sequence);
+    block?.read(sequence, block.find(sequence), into);
+    return true;
   }
 
-  lastOf(subject: string, from: number, to: number): number {
-    const { firstSequence } = this.#index.state;
-    const lowest = Math.max(from, firstSequence);
-    let at = this.#index.previousPresent(to);
-    while (at >= lowest) {
-      if (this.#hasSubject(at, subject)) {
-        return at;
-      }
-      at = this.#index.previousPresent(at - 1);
-    }
-    return 0;
+  backLink(_subject: string, sequence: number): number {
+    const block = this.#blocks.blockOf(sequence);
+    const distance = block?.previousAt(block.find(sequence)) ?? farAway;
+    return distance === farAway ? unknownNeighbour : distance && sequence - distance;
   }
 
-  countOf(filter: SubjectFilter, from: number, to: number): number {
-    const view = this.#own;
-    let count = 0;
-    for (let at = this.#index.nextPresent(from); at <= to; at = this.#index.nextPresent(at + 1)) {
-      this.#readPresent(at, view);
-      if (filter.matchesAt(view.bytes, view.subjectStart, view.subjectLength)) {
-        count++;
-      }
-    }
-    return count;
-  }
-
-  countFrom(_subject: string, last: number, from: number, max: number): number {
-    let sequence = last;
-    for (let count = 1; count <= max; count++) {
-      const block = this.#blocks.blockOf(sequence);
-      const distance = block?.previousAt(block.find(sequence)) ?? farAway;
-      if (distance === 0 || (distance < farAway && sequence - distance < from)) {
-        return count;
-      }
-      if (distance === farAway) {
-        break;
-      }
-      sequence -= distance;
-    }
-    return -1;
-  }
+  // --- internals
 
   /** Links the previous message of a subject to the new one. */
   #link(previous: number, sequence: number): void {
@@ -362,21 +281,6 @@ export class MemoryStore implements MessageStore {
     }
   }
 
-  #readPresent(sequence: number, into: MessageView): void {
-    const block = this.#blocks.blockOf(sequence);
-    block?.read(sequence, block.find(sequence), into);
-  }
-
-  #timeOf(sequence: number): number {
-    const block = this.#blocks.blockOf(sequence);
-    return block?.timeMicrosAt(block.find(sequence)) ?? 0;
-  }
-
-  #hasSubject(sequence: number, subject: string): boolean {
-    this.#readPresent(sequence, this.#own);
-    return this.#own.subjectLength === subject.length && this.#own.subject === subject;
-  }
-
   #removePresent(sequence: number, erases: boolean): void {
     const view = this.#own;
     const block = this.#blocks.blockOf(sequence);
@@ -386,18 +290,18 @@ export class MemoryStore implements MessageStore {
     const at = block.find(sequence);
     block.read(sequence, at, view);
     const before = block.previousAt(at);
-    const behind = block.nextAt(at);
+    const after = block.nextAt(at);
     const previous = before === farAway ? unknownNeighbour : before && sequence - before;
-    const next = behind === farAway ? unknownNeighbour : behind && sequence + behind;
+    const next = after === farAway ? unknownNeighbour : after && sequence + after;
     this.#joinNeighbours(previous, next);
     const { cost: kind } = this.#options;
     const cost = messageCost(kind, view.subjectLength, view.headerLength, view.bodyLength);
-    const isHeadMoved = this.#index.removed(view, cost, previous, next);
-    const { firstSequence } = this.#index.state;
+    const isHeadMoved = this.index.removed(view, cost, previous, next);
+    const { firstSequence } = this.index.state;
     this.#blocks.drop(sequence, erases, firstSequence);
     if (isHeadMoved) {
-      this.#readPresent(firstSequence, view);
-      this.#index.setFirstTime(view.timeMicros, view.restNanos);
+      this.readPresent(firstSequence, view);
+      this.index.setFirstTime(view.timeMicros, view.restNanos);
     }
   }
 
@@ -408,13 +312,13 @@ export class MemoryStore implements MessageStore {
     const distance = areKnown ? between : farAway;
     const before = previous > 0 ? this.#blocks.blockOf(previous) : null;
     before?.setNext(before.find(previous), distance);
-    const behind = next > 0 ? this.#blocks.blockOf(next) : null;
-    behind?.setPrevious(behind.find(next), distance);
+    const after = next > 0 ? this.#blocks.blockOf(next) : null;
+    after?.setPrevious(after.find(next), distance);
   }
 
   /** Returns the subject's first message at or after `from`: 0 if there is none, or `unknownNeighbour` if a scan is needed. */
   #nextOfSubject(subject: string, from: number, into: MessageView): number {
-    const index = this.#index;
+    const index = this.index;
     const last = index.lastOf(subject);
     if (last <= from) {
       return last === from ? last : 0;
@@ -430,27 +334,22 @@ export class MemoryStore implements MessageStore {
       }
     }
     const first = index.firstAbove(subject, 0);
-    return first >= from ? first : this.#backFrom(last, from);
+    return first >= from ? first : this.#backFrom(subject, last, from);
   }
 
   /** Follows the links from a subject's last message back to its first one at or after `from`, for at most `stepsBack` steps. */
-  #backFrom(last: number, from: number): number {
+  #backFrom(subject: string, last: number, from: number): number {
     let sequence = last;
     for (let left = stepsBack; left > 0; left--) {
-      const block = this.#blocks.blockOf(sequence);
-      const distance = block?.previousAt(block.find(sequence)) ?? farAway;
-      if (distance === farAway) {
-        return unknownNeighbour;
+      const previous = this.backLink(subject, sequence);
+      if (previous === unknownNeighbour) {
+        break;
       }
-      if (distance === 0 || sequence - distance < from) {
+      if (previous === 0 || previous < from) {
         return sequence;
       }
-      sequence -= distance;
+      sequence = previous;
     }
     return unknownNeighbour;
   }
-}
-
-function ignore(): void {
-  // The default callback, until the owner sets its own.
 }

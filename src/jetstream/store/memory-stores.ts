@@ -9,14 +9,15 @@ import { MemoryJournal } from "./memory-journal.ts";
 import { MemoryStore } from "./memory-store.ts";
 import type { MessageStore } from "./message-store.ts";
 import type { StateJournal } from "./state-journal.ts";
-import type {
-  FoundStream,
-  OnDone,
-  ReplicaMarker,
-  Stores,
-  StoresStatus,
-  StreamLocation,
-  StreamStoreOptions,
+import {
+  byLocation,
+  type FoundStream,
+  type OnDone,
+  type ReplicaMarker,
+  type Stores,
+  type StoresStatus,
+  type StreamLocation,
+  type StreamStoreOptions,
 } from "./stores.ts";
 
 export interface MemoryStoresOptions {
@@ -48,14 +49,13 @@ interface Settling {
   settle(): void;
 }
 
-const storesStatus: StoresStatus = {
-  failure: null,
-  syncs: 0,
-  waits: { waiters: 0, waits: 0, waitMillis: 0, maxWaitMillis: 0 },
-  syncTimes: new Histogram(syncMillisBounds),
-};
-
 export class MemoryStores implements Stores {
+  readonly status: StoresStatus = {
+    failure: null,
+    syncs: 0,
+    waits: { waiters: 0, waits: 0, waitMillis: 0, maxWaitMillis: 0 },
+    syncTimes: new Histogram(syncMillisBounds),
+  };
   readonly #options: MemoryStoresOptions;
   readonly #streams: Map<string, KeptStream> = new Map();
   #dirty: Settling[] = [];
@@ -65,16 +65,12 @@ export class MemoryStores implements Stores {
     this.#options = options;
   }
 
-  get status(): StoresStatus {
-    return storesStatus;
-  }
-
   find(account?: string): readonly FoundStream[] {
     const described = [...this.#streams.values()].filter(
       ({ description, place }) =>
         description !== null && (account === undefined || place.account === account),
     );
-    return described.sort(byPlace).map(({ place, description, replica, consumers }) => ({
+    const found = described.map(({ place, description, replica, consumers }) => ({
       place,
       description,
       replica,
@@ -83,6 +79,7 @@ export class MemoryStores implements Stores {
         .sort(([one], [other]) => (one < other ? -1 : 1))
         .map(([name, consumer]) => ({ name, description: consumer.description })),
     }));
+    return found.sort(byLocation);
   }
 
   describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void {
@@ -241,12 +238,4 @@ function emptyConsumer(): KeptConsumer {
 
 function keyOf(place: StreamLocation): string {
   return `${place.account.length}:${place.account}/${place.stream}`;
-}
-
-function byPlace(one: KeptStream, other: KeptStream): number {
-  const [first, second] = [one.place, other.place];
-  if (first.account !== second.account) {
-    return first.account < second.account ? -1 : 1;
-  }
-  return first.stream < second.stream ? -1 : 1;
 }

@@ -8,36 +8,16 @@ import { SubjectTree } from "../../subjects/subject-tree.ts";
 import { CountCache } from "./count-cache.ts";
 import { type IndexSource, readIndex, writeIndex } from "./index-dump.ts";
 import { IndexState } from "./index-state.ts";
-import {
-  messageTag,
-  type NewMessage,
-  type StoreState,
-  type SubjectTotals,
-} from "./message-store.ts";
+import { messageTag, type NewMessage, type SubjectTotals } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
-import { countBetween, firstPossible, lastPossible } from "./subject-bounds.ts";
+import { addRestored, firstPossible, lastPossible } from "./subject-bounds.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 import { VisitedTotals } from "./visited-totals.ts";
 
 /** Following one back link costs as much as scanning this many consecutive messages. */
 const hopCost = 5;
 /** The extra steps allowed for removed messages when following a subject's back links. */
-const maxRemoved = 64;
-
-type VisitEntry = (entry: number, subject: { readonly text: string }) => boolean;
-
-export interface CountedIndex {
-  readonly state: StoreState;
-  readonly subjects: SubjectTree;
-  readonly store: IndexedStore;
-  readonly eachEntry: (filter: SubjectFilter, visit: VisitEntry) => void;
-  readonly lastOf: (subject: string) => number;
-  readonly memory: CountCache;
-  /** The number of interior deletes and restored messages so far. */
-  readonly gaps: number;
-  /** Counts all messages from `from` on, regardless of subject. */
-  readonly presentFrom: (from: number) => number;
-}
+export const maxRemoved: number = 64;
 
 /** The queries that the index makes to its store. */
 export interface IndexedStore {
@@ -224,7 +204,7 @@ export class MessageIndex {
     state.messages++;
     this.#tag(sequence, sequence, message.tags);
     const isCounted = this.miscounted.remove(sequence);
-    state.subjects = countBetween(this.#subjects, message.subject, sequence, isCounted ? 0 : 1);
+    state.subjects = addRestored(this.#subjects, message.subject, sequence, isCounted ? 0 : 1);
     if (!isCounted) {
       state.bytes += cost;
       if (expiresMicros > 0) {
@@ -258,8 +238,14 @@ export class MessageIndex {
 
   /** Returns null if no message has the subject. */
   totals(subject: string): SubjectTotals | null {
-    const entry = this.#subjects.find(subject);
-    return entry === 0 ? null : this.#exactTotals(entry, subject);
+    const subjects = this.#subjects;
+    const entry = subjects.find(subject);
+    if (entry === 0) {
+      return null;
+    }
+    this.#settle(entry, subject);
+    const messages = subjects.messages(entry);
+    return { messages, first: subjects.first(entry), last: subjects.last(entry) };
   }
 
   /** Like `totals(...).last` without allocating; 0 if no message has the subject. */
@@ -310,33 +296,16 @@ export class MessageIndex {
     return lastPossible(this.#subjects, (visit) => this.#eachEntry(filter, visit), upTo);
   }
 
-  /** Counts the matching messages from `from` on. With `lastOnly`, only the last message of each subject counts. */
-  count(filter: SubjectFilter, from: number, lastOnly: boolean): number {
+  /** Counts the matching messages from `from` on. */
+  count(filter: SubjectFilter, from: number): number {
     const { state } = this;
     const start = Math.max(from, state.firstSequence);
     if (start > state.lastSequence) {
       return 0;
     }
-    if (lastOnly) {
-      return this.#countLasts(filter, start);
-    }
-    const presentFrom = (first: number): number =>
-      state.lastSequence - first + 1 - this.#deletes.countBetween(first, state.lastSequence);
-    if (filter.isAll || this.#subjects.allBegin(filter.prefix)) {
-      return start === state.firstSequence ? state.messages : presentFrom(start);
-    }
-    this.#counted ??= new CountCache();
-    const counted: CountedIndex = {
-      state,
-      subjects: this.#subjects,
-      store: this.#store,
-      memory: this.#counted,
-      gaps: this.#gaps,
-      eachEntry: (wanted, visit) => this.#eachEntry(wanted, visit),
-      lastOf: (subject) => this.lastOf(subject),
-      presentFrom,
-    };
-    return countMatching(counted, filter, start);
+    return filter.isAll || this.#subjects.allBegin(filter.prefix)
+      ? this.#presentFrom(start)
+      : this.#countMatching(filter, start);
   }
 
   // --- expiry and tags
@@ -513,16 +482,6 @@ export class MessageIndex {
     subjects.setStale(entry, isFirstStale, isLastStale);
   }
 
-  #exactTotals(entry: number, subject: string): SubjectTotals {
-    this.#settle(entry, subject);
-    const subjects = this.#subjects;
-    return {
-      messages: subjects.messages(entry),
-      first: subjects.first(entry),
-      last: subjects.last(entry),
-    };
-  }
-
   /**
    * Makes a subject's stale first and last sequences exact. They are lower and upper bounds, so the store searches between them.
    */
@@ -560,80 +519,69 @@ export class MessageIndex {
     }
   }
 
-  #countLasts(filter: SubjectFilter, from: number): number {
+  /** Counts all messages from `from` on, regardless of subject. */
+  #presentFrom(from: number): number {
+    const { firstSequence, lastSequence, messages } = this.state;
+    return from === firstSequence
+      ? messages
+      : lastSequence - from + 1 - this.#deletes.countBetween(from, lastSequence);
+  }
+
+  /** Counts the matching messages from `from` on, by the cheapest method. `from` must lie between the first and last sequence. */
+  #countMatching(filter: SubjectFilter, from: number): number {
     const subjects = this.#subjects;
-    let count = 0;
+    const { firstSequence, lastSequence, messages } = this.state;
+    const shorter = Math.min(from - firstSequence, lastSequence - from);
+    let total = 0;
+    let after = 0;
+    let divided = 0;
+    const followed: string[] = [];
     this.#eachEntry(filter, (entry, subject) => {
-      if (subjects.isLastStale(entry) && subjects.last(entry) >= from) {
-        this.#settle(entry, subject.text);
+      const own = subjects.messages(entry);
+      total += own;
+      if (subjects.first(entry) >= from) {
+        after += own;
+      } else if (subjects.last(entry) >= from) {
+        divided += own;
+        if (divided * hopCost < shorter) {
+          followed.push(subject.text);
+        }
       }
-      count += subjects.last(entry) >= from ? 1 : 0;
       return true;
     });
+    if (from === firstSequence || divided === 0) {
+      return from === firstSequence ? total : after;
+    }
+    if (total === messages) {
+      return this.#presentFrom(from);
+    }
+    const found = divided * hopCost < shorter ? this.#countFollowed(followed, from) : -1;
+    if (found >= 0) {
+      return after + found;
+    }
+    const query = { filter, from, firstSequence, lastSequence, gaps: this.#gaps, max: shorter };
+    const scan = (first: number, last: number): number =>
+      first > last ? 0 : this.#store.countOf(filter, first, last);
+    this.#counted ??= new CountCache();
+    return this.#counted.count(query, scan, () =>
+      from - firstSequence < lastSequence - from
+        ? total - scan(firstSequence, from - 1)
+        : scan(from, lastSequence),
+    );
+  }
+
+  /** Counts the messages of these subjects by following their back links. Returns -1 if a chain is broken or too long. */
+  #countFollowed(followed: readonly string[], from: number): number {
+    let count = 0;
+    for (const subject of followed) {
+      const last = this.lastOf(subject);
+      const max = this.messagesOf(subject) * 2 + maxRemoved;
+      const found = last < from ? 0 : this.#store.countFrom(subject, last, from, max);
+      if (found < 0) {
+        return -1;
+      }
+      count += found;
+    }
     return count;
   }
-}
-
-/** Counts the matching messages from `from` on, by the cheapest method. `from` must lie between the first and last sequence. */
-function countMatching(index: CountedIndex, filter: SubjectFilter, from: number): number {
-  const { state, subjects, store } = index;
-  const { firstSequence, lastSequence, messages } = state;
-  const shorter = Math.min(from - firstSequence, lastSequence - from);
-  let total = 0;
-  let behind = 0;
-  let divided = 0;
-  const followed: string[] = [];
-  index.eachEntry(filter, (entry, subject) => {
-    const own = subjects.messages(entry);
-    total += own;
-    if (subjects.first(entry) >= from) {
-      behind += own;
-    } else if (subjects.last(entry) >= from) {
-      divided += own;
-      if (divided * hopCost < shorter) {
-        followed.push(subject.text);
-      }
-    }
-    return true;
-  });
-  if (from === firstSequence || divided === 0) {
-    return from === firstSequence ? total : behind;
-  }
-  if (total === messages) {
-    return index.presentFrom(from);
-  }
-  const found = divided * hopCost < shorter ? countFollowed(index, followed, from) : -1;
-  if (found >= 0) {
-    return behind + found;
-  }
-  const { gaps, memory } = index;
-  const question = { filter, from, firstSequence, lastSequence, gaps, max: shorter };
-  const look = (first: number, last: number): number =>
-    first > last ? 0 : store.countOf(filter, first, last);
-  const known = memory.countBy(question, look);
-  if (known >= 0) {
-    memory.learn(question, known);
-    return known;
-  }
-  const count =
-    from - firstSequence < lastSequence - from
-      ? total - look(firstSequence, from - 1)
-      : look(from, lastSequence);
-  memory.learn(question, count);
-  return count;
-}
-
-/** Counts the messages of these subjects by following their back links. Returns -1 if a chain is broken or too long. */
-function countFollowed(index: CountedIndex, followed: readonly string[], from: number): number {
-  let count = 0;
-  for (const subject of followed) {
-    const last = index.lastOf(subject);
-    const max = index.subjects.messages(index.subjects.find(subject)) * 2 + maxRemoved;
-    const found = last < from ? 0 : index.store.countFrom(subject, last, from, max);
-    if (found < 0) {
-      return -1;
-    }
-    count += found;
-  }
-  return count;
 }

@@ -1,20 +1,15 @@
 // Searches a store's messages by subject and time, using the index and a source that reads single messages. It holds no messages.
 
-import type { MessageIndex } from "./message-index.ts";
-import type { MessageView } from "./message-view.ts";
+import { type IndexedStore, type MessageIndex, maxRemoved } from "./message-index.ts";
+import { MessageView } from "./message-view.ts";
+import { type ChainSource, messageBefore, walkChain } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
-import { SubjectPositions } from "./subject-positions.ts";
+import { PositionRing, SubjectPositions } from "./subject-positions.ts";
 
-export interface MessageSource {
-  /** Fills the view with a message that is in the index. Returns false if it is unreadable, which removes it from the index. */
+export interface MessageSource extends ChainSource {
+  readonly index: MessageIndex;
+  /** Fills the view with a message that is in the index. Returns false if it is damaged, which removes it from the index. */
   readPresent(sequence: number, into: MessageView): boolean;
-  /**
-   * Finds a subject's first message at or after `from` by following at most `max` back links from `last`. Returns 0 if that
-   * fails.
-   */
-  firstFrom(subject: string, last: number, from: number, max: number): number;
-  /** Like `firstFrom`, but returns the subject's first sequences from `from` on in ascending order, or null if that fails. */
-  positionsFrom(subject: string, last: number, from: number, max: number): Float64Array | null;
 }
 
 /** The number of messages that are scanned before the index is used to skip ahead. It doubles each time, up to `maxScanLimit`. */
@@ -22,24 +17,26 @@ const scanLimit = 64;
 const maxScanLimit = 4096;
 /** The lower scan limit for a literal subject, whose next message can be located directly. */
 const singleSubjectScanLimit = 16;
-/** The extra steps allowed for removed messages when following a subject's back links. */
-const maxRemoved = 64;
+/** Limits the back links that are followed to find a subject's first message. With more messages, the store is scanned instead. */
+const maxHops = 256;
 /** Limits on the subjects and back links that are followed to skip non-matching messages. */
 const maxSubjects = 64;
 const maxSteps = 512;
 
-export class MessageSearch {
-  readonly #index: MessageIndex;
+export class MessageSearch implements IndexedStore {
   readonly #source: MessageSource;
-  readonly #places: SubjectPositions = new SubjectPositions();
+  readonly #backScanLimit: number;
+  readonly #positions: SubjectPositions = new SubjectPositions();
+  readonly #view: MessageView = new MessageView();
 
-  constructor(index: MessageIndex, source: MessageSource) {
-    this.#index = index;
+  /** `backScanLimit` is the number of messages that a backward search scans before it uses the index to skip some. */
+  constructor(source: MessageSource, backScanLimit: number = scanLimit) {
     this.#source = source;
+    this.#backScanLimit = backScanLimit;
   }
 
   next(filter: SubjectFilter, from: number, into: MessageView): boolean {
-    const index = this.#index;
+    const { index } = this.#source;
     const { state } = index;
     let sequence = index.nextPresent(from);
     const { literal } = filter;
@@ -70,16 +67,17 @@ export class MessageSearch {
   }
 
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean {
-    const index = this.#index;
+    const { index } = this.#source;
     const { state } = index;
     let sequence = index.previousPresent(upTo);
     if (filter.literal !== null) {
       // The index does not know a lost message's subject, and may still list it as the subject's last.
       sequence = index.previousPresent(Math.min(sequence, index.lastOf(filter.literal)));
     }
-    for (let left = scanLimit; sequence >= state.firstSequence && state.messages > 0; left--) {
+    let left = this.#backScanLimit;
+    for (; sequence >= state.firstSequence && state.messages > 0; left--) {
       if (left === 0) {
-        left = scanLimit;
+        left = this.#backScanLimit;
         sequence = index.previousPresent(index.lastPossible(filter, sequence));
         if (sequence < state.firstSequence) {
           break;
@@ -95,8 +93,8 @@ export class MessageSearch {
   }
 
   /** Returns the first sequence stored at or after `timeMicros`, or `lastSequence` + 1 if there is none. */
-  sequenceAt(timeMicros: number, view: MessageView): number {
-    const index = this.#index;
+  sequenceAt(timeMicros: number): number {
+    const { index } = this.#source;
     const { state } = index;
     let low = state.firstSequence;
     let high = state.lastSequence + 1;
@@ -105,8 +103,8 @@ export class MessageSearch {
       const sequence = index.nextPresent(middle);
       const isOlder =
         sequence <= state.lastSequence &&
-        this.#source.readPresent(sequence, view) &&
-        view.timeMicros < timeMicros;
+        this.#source.readPresent(sequence, this.#view) &&
+        this.#view.timeMicros < timeMicros;
       if (isOlder) {
         low = sequence + 1;
       } else {
@@ -116,32 +114,43 @@ export class MessageSearch {
     return Math.min(index.nextPresent(low), state.lastSequence + 1);
   }
 
-  countOf(filter: SubjectFilter, from: number, to: number, view: MessageView): number {
-    const index = this.#index;
+  countOf(filter: SubjectFilter, from: number, to: number): number {
+    const { index } = this.#source;
     let count = 0;
     for (let at = index.nextPresent(from); at <= to; at = index.nextPresent(at + 1)) {
-      if (this.#isWanted(filter, at, view)) {
+      if (this.#isWanted(filter, at, this.#view)) {
         count++;
       }
     }
     return count;
   }
 
-  firstOf(subject: string, from: number, to: number, view: MessageView): number {
-    const index = this.#index;
+  countFrom(subject: string, last: number, from: number, max: number): number {
+    let count = 0;
+    return walkChain(this.#source, subject, last, from, max, () => count++) ? count : -1;
+  }
+
+  firstOf(subject: string, from: number, to: number): number {
+    const { index } = this.#source;
+    const hops = index.messagesOf(subject) - 1;
+    const isShorter = hops < maxHops && hops * maxHops < to - from;
+    const linked = isShorter ? messageBefore(this.#source, subject, to, hops) : 0;
+    if (linked > 0) {
+      return linked;
+    }
     for (let at = index.nextPresent(from); at <= to; at = index.nextPresent(at + 1)) {
-      if (this.#hasSubject(at, subject, view)) {
+      if (this.#hasSubject(at, subject)) {
         return at;
       }
     }
     return 0;
   }
 
-  lastOf(subject: string, from: number, to: number, view: MessageView): number {
-    const index = this.#index;
+  lastOf(subject: string, from: number, to: number): number {
+    const { index } = this.#source;
     const lowest = Math.max(from, index.state.firstSequence);
     for (let at = index.previousPresent(to); at >= lowest; at = index.previousPresent(at - 1)) {
-      if (this.#hasSubject(at, subject, view)) {
+      if (this.#hasSubject(at, subject)) {
         return at;
       }
     }
@@ -150,39 +159,41 @@ export class MessageSearch {
 
   /** Returns where to start searching for a literal subject, using its bounds in the index and any cached positions. */
   #startOf(filter: SubjectFilter, subject: string, from: number): number {
-    const possible = this.#index.firstPossible(filter, from);
+    const possible = this.#source.index.firstPossible(filter, from);
     if (possible === 0) {
-      return this.#index.state.lastSequence + 1;
+      return this.#source.index.state.lastSequence + 1;
     }
-    return Math.max(possible, this.#places.next(subject, possible));
+    return Math.max(possible, this.#positions.next(subject, possible));
   }
 
   /** Returns a lower bound for the next matching message, or 0 if there is none. */
   #firstPossible(filter: SubjectFilter, from: number): number {
-    const possible = this.#index.firstPossible(filter, from);
+    const possible = this.#source.index.firstPossible(filter, from);
     if (possible !== from) {
       return possible;
     }
     const { literal } = filter;
     return literal === null
       ? this.#nextOfFew(filter, from)
-      : Math.max(from, this.#placeFrom(filter, literal, from));
+      : Math.max(from, this.#positionFrom(filter, literal, from));
   }
 
   /** Returns the subject's next cached position, loading the positions if that is worthwhile. Returns 0 if it is unknown. */
-  #placeFrom(filter: SubjectFilter, subject: string, from: number): number {
-    const index = this.#index;
-    const known = this.#places.next(subject, from);
+  #positionFrom(filter: SubjectFilter, subject: string, from: number): number {
+    const { index } = this.#source;
+    const known = this.#positions.next(subject, from);
     if (known > 0) {
       return known;
     }
     const last = index.lastPossible(filter, index.state.lastSequence);
     const messages = index.messagesOf(subject);
-    if (!this.#places.isWorthIt(messages, (last - from) / messages)) {
+    if (!this.#positions.isWorthIt(messages, (last - from) / messages)) {
       return 0;
     }
-    const places = this.#source.positionsFrom(subject, last, from, messages * 2 + maxRemoved);
-    return places === null ? 0 : this.#places.learn(subject, from, places);
+    const ring = new PositionRing();
+    const add = (sequence: number): void => ring.add(sequence);
+    const isComplete = walkChain(this.#source, subject, last, from, messages * 2 + maxRemoved, add);
+    return isComplete ? this.#positions.learn(subject, from, ring.sequences) : 0;
   }
 
   /** Finds the next match through back links if few matching messages remain. Otherwise returns `from`. */
@@ -190,7 +201,7 @@ export class MessageSearch {
     let lowest = Number.MAX_SAFE_INTEGER;
     let subjects = maxSubjects;
     let steps = maxSteps;
-    this.#index.eachSubject(filter, (subject, { messages, first, last }) => {
+    this.#source.index.eachSubject(filter, (subject, { messages, first, last }) => {
       subjects--;
       if (last < from) {
         return subjects > 0;
@@ -198,15 +209,24 @@ export class MessageSearch {
       steps -= messages;
       const isPossible = subjects > 0 && steps > 0;
       const next =
-        first >= from ? first : isPossible ? this.#next(subject, last, from, messages) : 0;
+        first >= from
+          ? first
+          : isPossible
+            ? this.#firstLinked(subject, last, from, messages + 1)
+            : 0;
       lowest = next === 0 ? from : Math.min(lowest, next);
       return isPossible && next > 0;
     });
     return subjects > 0 && steps > 0 && lowest < Number.MAX_SAFE_INTEGER ? lowest : from;
   }
 
-  #next(subject: string, last: number, from: number, max: number): number {
-    return this.#source.firstFrom(subject, last, from, max + 1);
+  /** Returns the subject's first message at or after `from`, or 0 if the chain from `last` is broken or longer than `max`. */
+  #firstLinked(subject: string, last: number, from: number, max: number): number {
+    let first = last;
+    const visit = (sequence: number): void => {
+      first = sequence;
+    };
+    return walkChain(this.#source, subject, last, from, max, visit) ? first : 0;
   }
 
   #isWanted(filter: SubjectFilter, sequence: number, into: MessageView): boolean {
@@ -216,7 +236,8 @@ export class MessageSearch {
     );
   }
 
-  #hasSubject(sequence: number, subject: string, view: MessageView): boolean {
+  #hasSubject(sequence: number, subject: string): boolean {
+    const view = this.#view;
     return (
       this.#source.readPresent(sequence, view) &&
       view.subjectLength === subject.length &&

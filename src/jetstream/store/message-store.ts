@@ -131,8 +131,6 @@ export interface MessageStore {
   restore?(message: NewMessage): boolean;
   /** Removes all messages below `first`, and returns their number. Throws UnreadableError at the first one it cannot read. */
   removeBelow(first: number): number;
-  /** Removes all messages and returns their number. The next sequence is unchanged. */
-  removeAll(): number;
   readonly written: number;
   /** All changes up to this ticket are durable: synced or, with a sync interval or async persistence, written. */
   readonly durable: number;
@@ -183,8 +181,8 @@ export interface MessageStore {
     visit: (subject: string, totals: SubjectTotals) => boolean | undefined,
     after?: string,
   ): void;
-  /** Counts the matching messages from `from` on. With `lastOnly`, only the last message of each subject counts. */
-  count(filter: SubjectFilter, from: number, lastOnly: boolean): number;
+  /** Counts the matching messages from `from` on. */
+  count(filter: SubjectFilter, from: number): number;
 
   // --- lifecycle
   /** Releases the store's resources; durable data stays. Resolves when all changes are durable or the store has failed. */

@@ -1,15 +1,15 @@
 // Decodes a log record as a message.
 
-import { byteTextAt } from "../../base/byte-text.ts";
+import type { Block } from "../../storage/block/block.ts";
 import {
   backUnknown,
   checksumBytes,
   fieldOffset,
   readMicros,
   readUint64,
+  recordKind,
 } from "../../storage/log/record.ts";
 import { unknownNeighbour } from "./message-index.ts";
-import type { NewMessage } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 
 /**
@@ -44,32 +44,8 @@ export function backPointer(view: DataView, at: number, sequence: number): numbe
     : back && sequence - (back < 0 ? back >>> 0 : back);
 }
 
-/** The fields of a recovered message that the index needs. Its headers and body are not copied. */
-export class RecoveredMessage implements NewMessage {
-  sequence = 0;
-  timeMicros = 0;
-  restNanos = 0;
-  subject = "";
-  headerBytes: Uint8Array = new Uint8Array(0);
-  headerStart = 0;
-  headerLength = 0;
-  bodyBytes: Uint8Array = new Uint8Array(0);
-  bodyStart = 0;
-  bodyLength = 0;
-  expiresMicros = 0;
-  tags = 0;
-
-  fill(bytes: Uint8Array, view: DataView, at: number): void {
-    const subjectLength = view.getUint16(at + fieldOffset.subjectLength, true);
-    const length = view.getUint32(at, true);
-    this.sequence = readUint64(view, at + fieldOffset.sequence);
-    this.timeMicros = readMicros(view, at + fieldOffset.timeMicros);
-    this.restNanos = view.getUint16(at + fieldOffset.restNanos, true);
-    this.subject = byteTextAt(bytes, at + fieldOffset.content, subjectLength);
-    this.headerLength = view.getUint32(at + fieldOffset.headerLength, true);
-    this.bodyLength =
-      length - fieldOffset.content - checksumBytes - subjectLength - this.headerLength;
-    this.expiresMicros = readUint64(view, at + fieldOffset.expiresMicros);
-    this.tags = bytes[at + fieldOffset.tags] ?? 0;
-  }
+/** Returns the offset of the message's record in the block, or -1 if it is missing or erased. */
+export function messageAt(block: Block | null, sequence: number): number {
+  const at = block?.find(sequence) ?? -1;
+  return at >= 0 && block?.bytes[at + fieldOffset.kind] === recordKind.message ? at : -1;
 }

@@ -17,6 +17,13 @@ export interface StreamLocation {
   readonly stream: string;
 }
 
+/** Orders streams by account and then by name. */
+export function byLocation({ place: one }: FoundStream, { place: other }: FoundStream): number {
+  const [first, second] =
+    one.account === other.account ? [one.stream, other.stream] : [one.account, other.account];
+  return first < second ? -1 : 1;
+}
+
 export interface StreamStoreOptions {
   readonly storage: "file" | "memory";
   readonly compression: "none" | "s2";

@@ -43,7 +43,7 @@ export function lastPossible(subjects: SubjectTree, each: EachEntry, upTo: numbe
 }
 
 /** Widens the subject's bounds to include the sequence, and adds `added` to its count. Returns the number of subjects. */
-export function countBetween(
+export function addRestored(
   subjects: SubjectTree,
   subject: string,
   sequence: number,

@@ -1,103 +1,53 @@
-// Follows the back links in stored records, each of which points to the previous message with the same subject. Removed messages
-// still link the chain while their records exist. If the chain is broken, the caller has to scan.
+// Follows the back links in stored records, each of which points to the previous message with the same subject. In a file, removed
+// messages still link the chain while their records exist. If the chain is broken, the caller has to scan.
 
-import { byteTextAt } from "../../base/byte-text.ts";
-import type { Block } from "../../storage/block/block.ts";
-import { fieldOffset } from "../../storage/log/record.ts";
-import { backPointer } from "./record-view.ts";
-import { PositionRing } from "./subject-positions.ts";
+/** The result of `backLink` if the record is missing or has another subject. */
+export const noRecord: number = -2;
 
 export interface ChainSource {
-  /** Returns null if no block can contain the sequence. */
-  blockOf(sequence: number): Block | null;
+  /** Returns the previous sequence on the record's subject: 0 if there is none, `unknownNeighbour` or `noRecord`. */
+  backLink(subject: string, sequence: number): number;
   isPresent(sequence: number): boolean;
 }
 
-export class SubjectChains {
-  readonly #source: ChainSource;
-  /** The back link of the last visited record: 0 at the end of the chain, negative if unknown. */
-  #back = 0;
-
-  constructor(source: ChainSource) {
-    this.#source = source;
-  }
-
-  /** Returns the message that is `count` messages before `last` on the subject, or 0 if the chain is broken. */
-  before(subject: string, last: number, count: number): number {
-    let sequence = last;
-    for (let left = count; left > 0; ) {
-      if (!this.#look(subject, sequence) || this.#back <= 0) {
-        return 0;
-      }
-      sequence = this.#back;
-      left -= this.#source.isPresent(sequence) ? 1 : 0;
+/** Returns the message that is `count` messages before `last` on the subject, or 0 if the chain is broken. */
+export function messageBefore(
+  source: ChainSource,
+  subject: string,
+  last: number,
+  count: number,
+): number {
+  let sequence = last;
+  for (let left = count; left > 0; left -= source.isPresent(sequence) ? 1 : 0) {
+    sequence = source.backLink(subject, sequence);
+    if (sequence <= 0) {
+      return 0;
     }
-    return this.#look(subject, sequence) ? sequence : 0;
   }
+  return source.backLink(subject, sequence) === noRecord ? 0 : sequence;
+}
 
-  /**
-   * Returns the subject's first message at or after `from`, or 0 if the chain from `last` is broken or longer than `max` steps.
-   */
-  firstFrom(subject: string, last: number, from: number, max: number): number {
-    let found = last;
-    let sequence = last;
-    for (let left = max; left > 0; left--) {
-      if (!this.#look(subject, sequence) || this.#back < 0) {
-        return 0;
-      }
-      if (this.#back < from) {
-        return found;
-      }
-      sequence = this.#back;
-      found = this.#source.isPresent(sequence) ? sequence : found;
-    }
-    return 0;
-  }
-
-  /**
-   * Returns the subject's lowest sequences from `from` to `last` in ascending order, or null if the chain is broken or too long.
-   */
-  positionsFrom(subject: string, last: number, from: number, max: number): Float64Array | null {
-    const ring = new PositionRing();
-    let left = max;
-    for (let sequence = last; sequence >= from; sequence = this.#back) {
-      left--;
-      if (left < 0 || !this.#look(subject, sequence) || this.#back < 0) {
-        return null;
-      }
-      if (this.#source.isPresent(sequence)) {
-        ring.add(sequence);
-      }
-    }
-    return ring.places;
-  }
-
-  /** Counts the subject's messages from `from` to `last`. Returns -1 if the chain is broken or too long. */
-  countFrom(subject: string, last: number, from: number, max: number): number {
-    let left = max;
-    let count = 0;
-    for (let sequence = last; sequence >= from; sequence = this.#back) {
-      left--;
-      if (left < 0 || !this.#look(subject, sequence) || this.#back < 0) {
-        return -1;
-      }
-      count += this.#source.isPresent(sequence) ? 1 : 0;
-    }
-    return count;
-  }
-
-  /** Loads a record's back link into `#back`. Returns false if the record is missing or has another subject. */
-  #look(subject: string, sequence: number): boolean {
-    const block = this.#source.blockOf(sequence);
-    const at = block?.find(sequence) ?? -1;
-    if (block === null || at < 0) {
+/**
+ * Visits the subject's messages from `last` down to `from`. Returns false if the chain is broken or longer than `maxSteps`; the
+ * visited messages are then incomplete.
+ */
+export function walkChain(
+  source: ChainSource,
+  subject: string,
+  last: number,
+  from: number,
+  maxSteps: number,
+  visit: (sequence: number) => void,
+): boolean {
+  for (let sequence = last, left = maxSteps; sequence >= from; left--) {
+    const previous = left > 0 ? source.backLink(subject, sequence) : noRecord;
+    if (previous < 0) {
       return false;
     }
-    const { bytes, view } = block;
-    const length = view.getUint16(at + fieldOffset.subjectLength, true);
-    this.#back = backPointer(view, at, sequence);
-    return (
-      length === subject.length && byteTextAt(bytes, at + fieldOffset.content, length) === subject
-    );
+    if (source.isPresent(sequence)) {
+      visit(sequence);
+    }
+    sequence = previous;
   }
+  return true;
 }

@@ -10,10 +10,10 @@ const maxSubjects = 256;
 const hopCost = 5;
 
 interface Known {
-  /** `places` lists every message that the subject had from this sequence up to the list's last element. */
+  /** `sequences` lists every message that the subject had from this sequence up to the list's last element. */
   readonly from: number;
   /** The sequences, in ascending order. */
-  readonly places: Float64Array;
+  readonly sequences: Float64Array;
 }
 
 const nothing: Float64Array = new Float64Array(0);
@@ -28,18 +28,18 @@ export class SubjectPositions {
     if (known === undefined || from < known.from) {
       return 0;
     }
-    const { places } = known;
+    const { sequences } = known;
     let low = 0;
-    let high = places.length;
+    let high = sequences.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((places[middle] ?? 0) < from) {
+      if ((sequences[middle] ?? 0) < from) {
         low = middle + 1;
       } else {
         high = middle;
       }
     }
-    return places[low] ?? 0;
+    return sequences[low] ?? 0;
   }
 
   /**
@@ -50,17 +50,15 @@ export class SubjectPositions {
   }
 
   /** Caches a subject's sequences and returns the first one. */
-  learn(subject: string, from: number, places: Float64Array): number {
+  learn(subject: string, from: number, sequences: Float64Array): number {
     this.#known ??= new Map();
     this.#known.delete(subject);
-    if (this.#known.size >= maxSubjects) {
-      for (const longestKnown of this.#known.keys()) {
-        this.#known.delete(longestKnown);
-        break;
-      }
+    const [oldest] = this.#known.keys();
+    if (oldest !== undefined && this.#known.size >= maxSubjects) {
+      this.#known.delete(oldest);
     }
-    this.#known.set(subject, { from, places });
-    return places[0] ?? 0;
+    this.#known.set(subject, { from, sequences });
+    return sequences[0] ?? 0;
   }
 }
 
@@ -69,23 +67,23 @@ export class PositionRing {
   #ring: Float64Array = nothing;
   #count = 0;
 
-  add(place: number): void {
+  add(sequence: number): void {
     if (this.#count === this.#ring.length && this.#count < maxPositions) {
       const longer = new Float64Array(Math.max(16, this.#count * 2));
       longer.set(this.#ring);
       this.#ring = longer;
     }
-    this.#ring[this.#count % this.#ring.length] = place;
+    this.#ring[this.#count % this.#ring.length] = sequence;
     this.#count++;
   }
 
   /** The kept sequences, in ascending order. */
-  get places(): Float64Array {
+  get sequences(): Float64Array {
     const { length } = this.#ring;
-    const places = new Float64Array(Math.min(this.#count, length));
-    for (let at = 0; at < places.length; at++) {
-      places[at] = this.#ring[(this.#count - 1 - at) % length] ?? 0;
+    const sequences = new Float64Array(Math.min(this.#count, length));
+    for (let at = 0; at < sequences.length; at++) {
+      sequences[at] = this.#ring[(this.#count - 1 - at) % length] ?? 0;
     }
-    return places;
+    return sequences;
   }
 }

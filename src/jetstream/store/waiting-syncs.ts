@@ -1,13 +1,7 @@
 // Tracks the callers that wait for a sync of messages that were acknowledged without one.
 
 import type { Timers } from "../../ports/timers.ts";
-
-export interface SyncedLog {
-  readonly written: number;
-  readonly synced: number;
-  flush(): void;
-  syncWritten(): void;
-}
+import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
 
 interface Waiting {
   readonly ticket: number;
@@ -15,23 +9,25 @@ interface Waiting {
 }
 
 export class WaitingSyncs {
+  readonly #log: SegmentedLog;
   readonly #timers: Timers;
   #all: Waiting[] = [];
 
-  constructor(timers: Timers) {
+  constructor(log: SegmentedLog, timers: Timers) {
+    this.#log = log;
     this.#timers = timers;
   }
 
   /** Calls `onDone` once all changes so far are synced. It is never called if the disk fails first. */
-  add(log: SyncedLog, onDone: () => void): void {
-    this.#all.push({ ticket: log.written, onDone });
-    log.flush();
-    this.goOn(log);
+  add(onDone: () => void): void {
+    this.#all.push({ ticket: this.#log.written, onDone });
+    this.#log.flush();
+    this.advance();
   }
 
   /** Called after each write or sync. Completes the satisfied waiters, and starts a sync if any remain. */
-  goOn(log: SyncedLog): void {
-    const done = this.#all.filter(({ ticket }) => ticket <= log.synced);
+  advance(): void {
+    const done = this.#all.filter(({ ticket }) => ticket <= this.#log.synced);
     if (done.length > 0) {
       this.#all = this.#all.filter((one) => !done.includes(one));
       this.#timers.endOfTurn(() => {
@@ -41,7 +37,7 @@ export class WaitingSyncs {
       });
     }
     if (this.#all.length > 0) {
-      log.syncWritten();
+      this.#log.syncWritten();
     }
   }
 }

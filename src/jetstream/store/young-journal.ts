@@ -15,8 +15,8 @@ export interface FirstState {
 }
 
 export class YoungJournal implements StateJournal {
-  onDurable: () => void = ignore;
-  onFailed: (reason: string) => void = ignore;
+  onDurable: () => void = () => {};
+  onFailed: (reason: string) => void = () => {};
   readonly #journal: JournalFile;
   readonly #first: FirstState;
   #recovered: RecoveredState | null;
@@ -131,8 +131,4 @@ export class YoungJournal implements StateJournal {
       this.#state = null;
     }
   }
-}
-
-function ignore(): void {
-  // The default callback, until the owner sets its own.
 }

@@ -30,7 +30,7 @@ export function purgeEntryOf(
     return { kind: "purge", filter: "", below, isFew: false };
   }
   const wanted = new SubjectFilter(all ? [] : [filter]);
-  const found = all ? messages : store.count(wanted, 1, false);
+  const found = all ? messages : store.count(wanted, 1);
   if (found <= keep) {
     return null;
   }

@@ -50,7 +50,7 @@ export class WidePurge {
         ? new WidePurge(store, filter, below, Number.POSITIVE_INFINITY)
         : null;
     }
-    const matching = isAll ? messages : store.count(wanted, 1, false);
+    const matching = isAll ? messages : store.count(wanted, 1);
     return matching - keep <= maxRemovalsPerStep
       ? null
       : new WidePurge(store, isAll ? "" : filter, below, matching - keep);

@@ -34,7 +34,7 @@ export function countContract(name: string, open: OpenStore): void {
         const wanted = there.filter((sequence) => filter.matches(subjectOf(sequence)));
         for (let round = 0; round < 4; round++) {
           const from = middle - 100 + dice.below(200);
-          const count = store.count(filter, from, false);
+          const count = store.count(filter, from);
           const expected = wanted.filter((sequence) => sequence >= from).length;
           expect([filter.patterns, from, count]).toEqual([filter.patterns, from, expected]);
         }

@@ -35,7 +35,7 @@ describe("the memory of a memory store", () => {
       store.append(newMessage({ sequence, subject: `k.${sequence}` }));
     }
     expect(store.memoryBytes).toBeGreaterThan(1_000_000);
-    store.removeAll();
+    store.removeBelow(50_001);
     expect(store.memoryBytes).toBeLessThan(4000);
   });
 

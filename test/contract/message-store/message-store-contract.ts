@@ -146,7 +146,9 @@ class Pair {
     } else if (kind < 98) {
       expect(this.store.removeBelow(near)).toBe(this.plain.removeBelow(near));
     } else {
-      expect(this.store.removeAll()).toBe(this.plain.removeAll());
+      expect(this.store.removeBelow(this.store.state.lastSequence + 1)).toBe(
+        this.plain.removeAll(),
+      );
     }
     expect(stateOf(this.store)).toEqual(this.plain.state);
   }
@@ -163,10 +165,7 @@ class Pair {
     expect(previous ? shown(this.#view) : null).toEqual(
       withoutTags(this.plain.previous(filter, near)),
     );
-    const isLastOnly = dice.below(2) === 0;
-    expect(this.store.count(filter, near, isLastOnly)).toBe(
-      this.plain.count(filter, near, isLastOnly),
-    );
+    expect(this.store.count(filter, near)).toBe(this.plain.count(filter, near));
     const time = this.#time - dice.below(400);
     expect(this.store.sequenceAt(time)).toBe(this.plain.sequenceAt(time));
   }
@@ -329,7 +328,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
         () => store.remove(1, true),
         () => store.skipTo(10),
         () => store.removeBelow(5),
-        () => store.removeAll(),
+        () => store.removeBelow(store.state.lastSequence + 1),
       ]) {
         const before = store.written;
         change();
@@ -401,9 +400,8 @@ export function messageStoreContract(name: string, open: OpenStore): void {
       expect(store.previous(rare, count, view)).toBe(true);
       expect(view.sequence).toBe(7000);
       expect(store.previous(rare, 6999, view)).toBe(false);
-      expect(store.count(rare, 1, false)).toBe(1);
-      expect(store.count(new SubjectFilter(["often.3"]), 5000, false)).toBe(500);
-      expect(store.count(new SubjectFilter(["often.*"]), 6999, true)).toBe(10);
+      expect(store.count(rare, 1)).toBe(1);
+      expect(store.count(new SubjectFilter(["often.3"]), 5000)).toBe(500);
       await opened.dispose();
     });
 

@@ -115,10 +115,8 @@ export class PlainStore {
     });
   }
 
-  count(filter: SubjectFilter, from: number, lastOnly: boolean): number {
-    return lastOnly
-      ? this.subjects(filter).filter(([, { last }]) => last >= from).length
-      : this.#wanted(filter, from).length;
+  count(filter: SubjectFilter, from: number): number {
+    return this.#wanted(filter, from).length;
   }
 
   gaps(): readonly (readonly [number, number])[] {

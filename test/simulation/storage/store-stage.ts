@@ -240,7 +240,7 @@ export class StoreStage {
 
   removeAll(): void {
     if (this.store.failure === null) {
-      this.store.removeAll();
+      this.store.removeBelow(this.store.state.lastSequence + 1);
       this.#noteRemoved(() => true);
     }
   }

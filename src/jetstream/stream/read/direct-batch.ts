@@ -104,7 +104,7 @@ function* sendBatch(sender: BatchSender, store: MessageStore, request: DirectGet
   const { next_by_subj: subject, batch } = request;
   const filter = subject === "" ? SubjectFilter.all : new SubjectFilter([subject]);
   const countFrom = (from: number): number | "unavailable" =>
-    attemptRead(() => store.count(filter, from, false));
+    attemptRead(() => store.count(filter, from));
   const start = startOf(store, request);
   let next = start === "unavailable" ? 1 : Math.max(1, start);
   const matching = countFrom(next);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { IndexBytes } from "../../../../src/jetstream/store/index-dump.ts";
+import type { IndexSource } from "../../../../src/jetstream/store/index-dump.ts";
 import { type IndexedStore, MessageIndex } from "../../../../src/jetstream/store/message-index.ts";
 import { messageTag } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
@@ -53,6 +53,26 @@ class Listed implements IndexedStore {
     return [...this.subjects]
       .filter(([sequence, own]) => own === subject && sequence >= from && sequence <= to)
       .map(([sequence]) => sequence);
+  }
+}
+
+/** Reads a serialized index from a byte array. */
+class IndexBytes implements IndexSource {
+  readonly #bytes: Uint8Array;
+  #at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+  }
+
+  take(length: number): Uint8Array | null {
+    const end = this.#at + length;
+    if (end > this.#bytes.length) {
+      return null;
+    }
+    const taken = this.#bytes.subarray(this.#at, end);
+    this.#at = end;
+    return taken;
   }
 }
 

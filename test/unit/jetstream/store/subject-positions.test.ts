@@ -10,7 +10,7 @@ function ringOf(places: readonly number[]): Float64Array {
   for (const place of places.toReversed()) {
     ring.add(place);
   }
-  return ring.places;
+  return ring.sequences;
 }
 
 test("positions are added from last to first, and the earliest ones are kept in order", () => {

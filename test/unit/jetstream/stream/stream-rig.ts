@@ -144,9 +144,9 @@ export class BreakableStore extends MemoryStore {
     return super.firstAbove(subject, max);
   }
 
-  override count(filter: SubjectFilter, from: number, lastOnly: boolean): number {
+  override count(filter: SubjectFilter, from: number): number {
     this.#failIf(this.failsQueries);
-    return super.count(filter, from, lastOnly);
+    return super.count(filter, from);
   }
 
   #failIf(needsDisk: boolean): void {
