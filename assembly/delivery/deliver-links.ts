@@ -201,6 +201,12 @@ function isDeniedToShadow(shadow: Subscription, slot: Slot): bool {
   return isWithheld;
 }
 
+/** Whether the subscription is a hub's interest in this account, and not the shadow of its interest in another. */
+export function isOfHub(subscription: Subscription): bool {
+  const slot = subscription.slot;
+  return slot != null && slot.kind == KIND_HUB && !(subscription.flags & SUB_SHADOW);
+}
+
 function mayHave(subscription: Subscription, slot: Slot): bool {
   if (!(slot.flags & FLAG_OPEN) || slot == message.origin || goesBack(subscription, slot)) {
     return false;
@@ -215,7 +221,7 @@ function mayHave(subscription: Subscription, slot: Slot): bool {
   ) {
     return false;
   }
-  if ((source.isReturned | source.skipsHub) != 0 && slot.kind == KIND_HUB && !isShadow) {
+  if ((source.isReturned | source.skipsHub) != 0 && isOfHub(subscription)) {
     return source.isReturned != 0;
   }
   return source.isReturned == 0 && mayGo(source.kind, slot.kind);
@@ -314,13 +320,23 @@ function offer(subscription: Subscription): bool {
   return subscription.flags & SUB_LINK ? choose(subscription) : deliverHere(subscription);
 }
 
+/** Whether all members of a queue group are behind hubs. The server that returned the response has served every other group. */
+function isOnlyAtHub(items: usize, start: u32, count: u32): bool {
+  for (let index = start; index < start + count; index++) {
+    if (!isOfHub(memberAt(items, index))) {
+      return false;
+    }
+  }
+  return true;
+}
+
 /** Whether this queue group receives the message. A link names the groups; a local publish goes to all of them. */
 export function isNamed(items: usize, start: u32): bool {
   if (source.kind == KIND_CLIENT) {
     return true;
   }
   const name = memberAt(items, start).queue;
-  return name != null && name.namedBy == source.count && source.isReturned == 0;
+  return name != null && name.namedBy == source.count;
 }
 
 function deliverFar(items: usize, start: u32, count: u32): bool {
@@ -521,8 +537,11 @@ export function deliverWithLinks(match: Match): u32 {
   for (let group: u32 = 0; group < match.groups; group++) {
     const place = groups + ((<usize>group) << 3);
     const start = load<u32>(place);
+    const count = load<u32>(place, 4);
     const before = source.chosenCount;
-    if (isNamed(items, start) && deliverToGroup(items, start, load<u32>(place, 4))) {
+    const isWanted =
+      source.isReturned != 0 ? isOnlyAtHub(items, start, count) : isNamed(items, start);
+    if (isWanted && deliverToGroup(items, start, count)) {
       receivers += source.chosenCount == before ? 1 : 0;
     }
   }

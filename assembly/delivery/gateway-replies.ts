@@ -19,7 +19,7 @@ import { QueueName } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
 import { nextOrder, SUB_SHADOW, Subscription } from "../subject/subscription";
 import { isDeniedToSlot } from "./deliver";
-import { returnedResponse } from "./deliver-links";
+import { isOfHub, returnedResponse } from "./deliver-links";
 import {
   CLUSTER,
   HASH_BYTES,
@@ -232,12 +232,10 @@ export function rememberForHub(): void {
   let isKnown = false;
   if (record != 0) {
     const match = changetype<Match>(record);
-    for (let index: u32 = 0; index < match.total; index++) {
+    // Queue interest does not count: if a nearer member takes the response, nothing is sent to the hub.
+    for (let index: u32 = 0; index < match.plain; index++) {
       const member: usize = load<u32>(matchItems(match) + ((<usize>index) << 2));
-      const subscription = changetype<Subscription>(member);
-      const slot = subscription.slot;
-      isKnown =
-        isKnown || (slot != null && slot.kind == KIND_HUB && !(subscription.flags & SUB_SHADOW));
+      isKnown = isKnown || isOfHub(changetype<Subscription>(member));
     }
     releaseMatch(record);
   }

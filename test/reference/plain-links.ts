@@ -122,10 +122,9 @@ export class LinkDelivery {
         this.#chosen.push(one);
       }
     }
-    const queues = this.#namedQueues;
     for (const name of new Set(matched.map(({ queue }) => queue).filter((queue) => queue !== ""))) {
-      if (queues === null || queues.includes(name)) {
-        const members = matched.filter(({ queue }) => queue === name);
+      const members = matched.filter(({ queue }) => queue === name);
+      if (this.#isWanted(name, members)) {
         receivers +=
           this.#deliverToOwnGroup(name, members) ||
           [1, 2, 3].some((choice) => this.#deliverTo(members, choice)) ||
@@ -145,9 +144,11 @@ export class LinkDelivery {
     return isOwn && members.some((one) => one.slot === noSlot && this.#offer(one));
   }
 
-  /** Null stands for all queue groups. */
-  get #namedQueues(): readonly string[] | null {
-    return this.#isReturned ? [] : this.#from.queues;
+  /** A returned response is for the queue groups whose members are all behind hubs. Its sender has served the others. */
+  #isWanted(name: string, members: readonly PlainSubscription[]): boolean {
+    return this.#isReturned
+      ? members.every(({ source, primary }) => source === hub && primary === null)
+      : (this.#from.queues?.includes(name) ?? true);
   }
 
   get #isReturned(): boolean {

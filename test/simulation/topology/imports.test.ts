@@ -251,6 +251,39 @@ test.each([
   },
 );
 
+test.each([
+  ["in the cluster", 3],
+  ["on a leaf node of the cluster", 4],
+])(
+  "each queue group on the reply subject of a mapped request gets the response once: responder %s",
+  async (_, index) => {
+    const servers = await mappingWithSlowInterest();
+    const [requester, responder] = [servers.client(0), servers.client(index)];
+    responder.subscribe("new", ({ reply }) => responder.publish(reply, "done"));
+    await servers.run(settleMillis);
+    const fresh = collect(requester, "fresh q");
+    requester.publish("old", "", "fresh");
+    await servers.run(settleMillis);
+    expect(fresh).toEqual(["done"]);
+
+    // The hub's interest in this group is known everywhere, but the member in the leaf cluster takes the response.
+    const members = [0, 3].map((at) => collect(servers.client(at), "inbox.* shared"));
+    const atHub = collect(servers.client(1), "inbox.* hub");
+    await servers.run(settleMillis);
+    const plain = collect(requester, "inbox.a");
+    requester.publish("old", "", "inbox.a");
+    await servers.run(settleMillis);
+    expect([plain, atHub, members.flat()]).toEqual([["done"], ["done"], ["done"]]);
+
+    const alone = [0, 3].map((at) => collect(servers.client(at), "other.* shared"));
+    await servers.run(settleMillis);
+    const overtaken = collect(requester, "other.a");
+    requester.publish("old", "", "other.a");
+    await servers.run(settleMillis);
+    expect([overtaken, alone.flat()]).toEqual([["done"], ["done"]]);
+  },
+);
+
 test("a leaf node's interest in the reply of a mapped request is withdrawn if the hub never confirms it", async () => {
   const servers = await mappingWithSlowInterest();
   const [requester, requests] = [servers.client(0), collect(servers.client(4), "new")];
