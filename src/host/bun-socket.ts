@@ -25,6 +25,9 @@ const released: Pick<BunSocket, "read" | "drain" | "close" | "peerEnded"> = {
 
 export class BunSocket implements Socket {
   readonly kind = "tcp";
+  // Read when the socket opens: Bun no longer knows the peer's address after a reset, a close or a TLS upgrade.
+  readonly remoteAddress: string;
+  readonly remotePort: number;
   readonly #socket: Bun.Socket<BunSocket>;
   #handlers: SocketHandlers = unanswered;
   #closed = false;
@@ -33,8 +36,6 @@ export class BunSocket implements Socket {
   #hasPeerEnded = false;
   /** True once the handlers have been notified of the close. */
   #isOver = false;
-  #remoteAddress: string | null = null;
-  #remotePort = 0;
   /** Null until the socket delivers a large chunk. */
   #reading: FairReading | null = null;
   /** The number of small chunks since the last large one, capped at `steadyChunks`. */
@@ -42,19 +43,8 @@ export class BunSocket implements Socket {
 
   constructor(socket: Bun.Socket<BunSocket>) {
     this.#socket = socket;
-  }
-
-  // Cached, because Bun clears the address on close and callers still need it afterwards.
-  get remoteAddress(): string {
-    this.#remoteAddress ??= plainAddress(this.#socket.remoteAddress);
-    return this.#remoteAddress;
-  }
-
-  get remotePort(): number {
-    if (this.#remotePort === 0) {
-      this.#remotePort = this.#socket.remotePort ?? 0;
-    }
-    return this.#remotePort;
+    this.remoteAddress = plainAddress(socket.remoteAddress);
+    this.remotePort = socket.remotePort ?? 0;
   }
 
   get localAddress(): string {
@@ -124,9 +114,6 @@ export class BunSocket implements Socket {
 
   /** Detaches the underlying connection for a TLS upgrade. This object then accepts no writes and emits no events. */
   release(): Bun.Socket<BunSocket> {
-    // Bun forgets the peer's address on the upgrade, and the log line of a failed handshake needs it.
-    this.#remoteAddress = this.remoteAddress;
-    this.#remotePort = this.remotePort;
     this.#closed = true;
     this.#isOver = true;
     this.#handlers = unanswered;

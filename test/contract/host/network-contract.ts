@@ -235,6 +235,14 @@ export function networkContract(name: string, make: () => Network): void {
       expect(server.socket.remotePort).toBeGreaterThan(0);
     });
 
+    test("the peer's address is known after a reset, even if it was never read before", async () => {
+      const { server, client } = await join();
+      const port = client.socket.localPort;
+      client.socket.terminate();
+      await server.until(() => server.closes > 0);
+      expect([server.socket.remoteAddress, server.socket.remotePort]).toEqual(["127.0.0.1", port]);
+    });
+
     test("a stopped listener accepts nobody, and its sockets live on", async () => {
       const network = make();
       const server = new Recorder();
