@@ -287,7 +287,6 @@ export const knownCycles: readonly (readonly string[])[] = [
     "broker/session/session-deps.ts",
     "broker/trace/message-trace.ts",
   ],
-  ["broker/imports/pull-replies.ts", "broker/imports/service-import-forwarder.ts"],
   ["config/diff/changes.ts", "config/diff/jetstream-changes.ts"],
   [
     "config/options/cluster-options.ts",

@@ -2,8 +2,8 @@
 // Other responses share one permanent `_R_` subscription per account. A consumer would take that for a live client and
 // deliver messages that no client receives, on this server or any other.
 
+import type { Account } from "../../accounts/account.ts";
 import type { Fabric, SubscriptionRef } from "../../wasm/fabric.ts";
-import type { ReplyForwarder } from "./service-import-forwarder.ts";
 import type { PendingResponse } from "./service-response.ts";
 
 const pullSubject = /^\$JS\.(?:[^.]+\.)?API\.CONSUMER\.MSG\.NEXT\./;
@@ -19,14 +19,21 @@ interface Inbox {
   requests: number;
 }
 
+/** The receiver of an account's responses, and the prefix of its shared `_R_` subscription. */
+interface ResponseReceiver {
+  readonly account: Account;
+  readonly receiver: number;
+  readonly prefix: string;
+}
+
 /** One per exporting account. It holds at most one subscription per pending response, and those are limited. */
 export class PullReplies {
   readonly #fabric: Fabric;
-  readonly #forwarder: ReplyForwarder;
+  readonly #forwarder: ResponseReceiver;
   readonly #inboxes: Map<string, Inbox> = new Map();
   #lastNumber = 0;
 
-  constructor(fabric: Fabric, forwarder: ReplyForwarder) {
+  constructor(fabric: Fabric, forwarder: ResponseReceiver) {
     this.#fabric = fabric;
     this.#forwarder = forwarder;
   }

@@ -81,6 +81,12 @@ export interface Hop extends HopStart {
   readonly wasDelivered: boolean;
 }
 
+/** Can delay the responses to JetStream API requests that were relayed through the system account. */
+export interface ResponseGate {
+  /** Returns true if the gate has copied the response, and will itself publish it on `reply` in the requester's account. */
+  hold(request: string, response: PassingMessage, requester: Account, reply: string): boolean;
+}
+
 /** The state shared by all forwarders of a server. */
 export interface SharedServiceState {
   readonly fabric: Fabric;
@@ -88,6 +94,7 @@ export interface SharedServiceState {
   readonly info: RequestInfo;
   readonly latency: LatencyReporter;
   readonly clusterName: string;
+  readonly gate: ResponseGate | null;
   isSystem(account: Account): boolean;
   publisherOf(origin: SlotIndex, subject: string): Publisher;
   /** Returns the hop that produced this row, if forwarding produced it. Call once per row. */
@@ -235,6 +242,8 @@ export class ServiceImportForwarder implements Subscriber {
       pending.mayBeEmpty();
     } else if (isPullRequest(target)) {
       this.#shared.markAsPull(pending);
+    } else if (this.isOfSystem) {
+      pending.relayedSubject = target;
     }
   }
 
@@ -439,7 +448,9 @@ export class ReplyForwarder implements Subscriber {
     const newReply = hop.pending === null ? hop.reply : shared.replySubjectOf(hop.pending);
     const trace = target === null ? null : shared.traceOf(row, previous);
     const passage = trace?.pass(this.#stepTo(requester, message.subject, target), message.headers);
-    const isForwarded = shared.forward(row, requester, target, newReply, hop, passage?.headers);
+    const isForwarded =
+      this.#isHeld(message, answered, target) ||
+      shared.forward(row, requester, target, newReply, hop, passage?.headers);
     if (!isForwarded) {
       shared.fail(hop);
     }
@@ -448,6 +459,14 @@ export class ReplyForwarder implements Subscriber {
     } else {
       shared.pending.touch(answered);
     }
+  }
+
+  #isHeld(message: PassingMessage, answered: PendingResponse, target: string | null): boolean {
+    const { relayedSubject, requester } = answered;
+    if (relayedSubject === null || target === null || message.hasReply || !requester.isOpen) {
+      return false;
+    }
+    return this.#shared.gate?.hold(relayedSubject, message, requester, target) ?? false;
   }
 
   /** Describes a trace-only response for a message trace, and drops the pending response. */

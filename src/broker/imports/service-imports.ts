@@ -23,6 +23,7 @@ import {
   type HopStart,
   type ImportTrace,
   ReplyForwarder,
+  type ResponseGate,
   ServiceImportForwarder,
   type SharedServiceState,
 } from "./service-import-forwarder.ts";
@@ -56,6 +57,7 @@ export class ServiceImports implements SharedServiceState {
   readonly info: RequestInfo;
   readonly latency: LatencyReporter;
   readonly pending: PendingResponses;
+  gate: ResponseGate | null = null;
   readonly #open: Map<Account, OpenAccount> = new Map();
   /** By subscription, to distinguish import subscriptions from others when deciding whether to send "no responders". */
   readonly #forwarders: Map<SubscriptionRef, ServiceImportForwarder> = new Map();

@@ -72,6 +72,8 @@ export class PendingResponse {
   measurement: Measurement | null = null;
   /** For a pull request: the prefix of its `_R_` subject, which has a dedicated subscription. */
   pullPrefix: string | null = null;
+  /** For a JetStream API request that was relayed through the system account: its subject. */
+  relayedSubject: string | null = null;
   usedAtMillis: number;
   isLive = true;
   /** The number of live responses that have this one as their upstream. */

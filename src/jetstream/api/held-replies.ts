@@ -62,6 +62,13 @@ export interface ReplyToHold {
   readonly clientServer: string;
 }
 
+/** Whether the reply names a subject whose interest has not reached this server yet. */
+export function lacksInterest({ type, json, account }: ReplyToHold): boolean {
+  return namedSubjects(type, json).some(
+    ({ subject, queue }) => !account.hasListener(subject, queue),
+  );
+}
+
 export class HeldReplies {
   readonly #deps: HeldRepliesDeps;
   #count = 0;

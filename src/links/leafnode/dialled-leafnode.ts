@@ -76,6 +76,10 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.#isSecured = context.encryption === "done";
   }
 
+  override get isHubNatsServer(): boolean {
+    return this.#hub?.go.startsWith("go") ?? false;
+  }
+
   get phase(): GatedSession["phase"] {
     if (this.#handshake !== null) {
       return "handshake";

@@ -101,6 +101,47 @@ describe("subjects that a reply names can be used at once", () => {
   });
 });
 
+describe("a server without JetStream holds a reply until the interest has reached it", () => {
+  const relay = 3;
+  const login = (name: string): string => `users: [{ user: ${name}, password: ${name} }]`;
+  const users = `accounts { A { jetstream: enabled, ${login("a")} }, SYS { ${login("sys")} } }
+    system_account: SYS\n`;
+  const cluster = `cluster { name: c, port: 6222, routes: [${hub.map((at) => `"nats://${ip(at)}:6222"`)}] }
+    gateway { name: c, port: 7222 }\n`;
+  const remote = (user: string, at: number): string =>
+    `{ url: "nats://${user}:${user}@${ip(at)}:7422", account: ${user.toUpperCase()} }`;
+
+  test.each([
+    ["a route", cluster],
+    [
+      "a gateway",
+      `gateway { name: d, port: 7222, gateways: [{ name: c, url: "nats://${ip(0)}:7222" }] }`,
+    ],
+    [
+      "leaf node links",
+      `jetstream { enabled: false, domain: hub }\nleafnodes { remotes: [${remote("sys", 0)}, ${remote("a", 1)}] }`,
+    ],
+  ])("over %s", async (_name, links) => {
+    const servers = new ConfiguredServers(5);
+    const own = "jetstream { store_dir: /data, domain: hub }\nleafnodes { port: 7422, no_advertise: true }";
+    for (const index of hub) {
+      servers.start(index, users + cluster + own);
+    }
+    servers.start(relay, users + links);
+    const client = servers.client(relay, "a");
+    await servers.run(4000);
+    const failures: string[] = [];
+    // Each server in turn is far from the client's server, so its interest arrives after another server's reply.
+    for (const slow of [...hub, ...hub]) {
+      servers.delay(4, 1);
+      servers.simulation.network.link(ip(slow), ip(relay)).delayMillis = 150;
+      const name = `S${servers.simulation.time.monotonicMillis().toFixed()}`;
+      failures.push(...(await servers.finish(createAndUse(client, "$JS.API", name))));
+    }
+    expect(failures).toEqual([]);
+  });
+});
+
 test.each([
   ["a leaf node", leaf, true],
   ["each server with JetStream", 0, true],
