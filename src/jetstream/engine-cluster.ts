@@ -87,6 +87,7 @@ export class EngineCluster {
       others,
       wantTurnEnd,
       mayDecide: deps.mayDecide,
+      onGroupChanged: deps.onGroupChanged,
       host: this.#replicas,
       describeServer: () => ({
         name: deps.serverName,

@@ -47,8 +47,8 @@ import { emptyLinkInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
 import { LinkListener } from "./link-listener.ts";
 import type { ClusterName } from "./route/cluster-name.ts";
 
-/** Interval for checking whether the meta group is known, here and at the hubs, and whether JetStream has lost a hub. */
-const tendMillis = 500;
+/** The interval for checking whether JetStream has been without a hub for too long. */
+const hubCheckMillis = 500;
 
 /** The state of JetStream on this server, as far as it concerns leaf node links. */
 export interface LeafnodeJetStream {
@@ -161,13 +161,24 @@ export class LeafnodeService {
     return extensionOf(own, hub, !isBarred && ofSystem.some((one) => haveSameHub(one, remote)));
   }
 
-  #tendStreams(): void {
+  /** Call this when this server's meta group may have changed. Links may close as a result, so the work is deferred. */
+  onGroupChanged(): void {
+    this.#server.host.timers.endOfTurn(() => this.#updateExtensions());
+  }
+
+  /** Advertises a changed meta group to the leaf nodes, and reconnects to hubs whose JetStream is now extended, or no longer. */
+  #updateExtensions(): void {
     if (this.#group !== this.#lastGroup) {
       this.#lastGroup = this.#group;
       this.#resendInfo();
     }
     for (const hub of this.#hubs.values()) {
       hub.checkExtension();
+    }
+  }
+
+  #reportLostHubs(): void {
+    for (const hub of this.#hubs.values()) {
       if (hub.isMissedByStreams) {
         const { jetStream, accounts } = this.#server;
         jetStream.onHubLost(hub.remote.account ?? accounts.global.name);
@@ -234,7 +245,7 @@ export class LeafnodeService {
       this.#dial(remote);
     }
     if (listen !== null || remotes.length > 0) {
-      this.#ticker = timers.every(tendMillis, () => this.#tendStreams());
+      this.#ticker = timers.every(hubCheckMillis, () => this.#reportLostHubs());
     }
   }
 
@@ -278,6 +289,8 @@ export class LeafnodeService {
       this.#dial(remote);
     }
     this.#hubs.get(identity)?.apply(remote);
+    // The system account's remote decides whether the other remotes of the same hub extend its JetStream.
+    this.#updateExtensions();
   }
 
   /** Applies reloaded options to accepted leaf nodes, closing those whose compression cannot be changed in place. */

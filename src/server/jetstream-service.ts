@@ -97,6 +97,8 @@ export interface JetStreamServiceDeps extends JetStreamPeers {
   readonly fetchAccount: (name: string) => Promise<unknown> | null;
   /** Called when INFO must be sent again, because JetStream was enabled or disabled. */
   readonly onChanged: () => void;
+  /** Called when this server has joined or left a meta group. */
+  readonly onGroupChanged: () => void;
 }
 
 export class JetStreamService implements Service {
@@ -345,6 +347,7 @@ export class JetStreamService implements Service {
         const { uniqueTag, limits } = options().jetStream;
         return { uniqueTag, maxReplicatedStreams: Math.max(limits.maxHaAssets, 0) };
       },
+      onGroupChanged: this.#deps.onGroupChanged,
       onDismissed: () => {
         host.log.error("JetStream being DISABLED, our server was removed from the cluster");
         void this.#follow(this.#stop());

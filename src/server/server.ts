@@ -327,7 +327,9 @@ export class Server implements RunningState {
         this.clientInfo.broadcast();
         this.cluster.mesh.checkStoreConflicts();
         this.gateways.mesh.checkStoreConflicts();
+        this.leafnodes.onGroupChanged();
       },
+      onGroupChanged: () => this.leafnodes.onGroupChanged(),
     });
   }
 

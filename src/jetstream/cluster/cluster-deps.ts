@@ -30,4 +30,6 @@ export interface ClusteredEngineDeps {
   readonly systemAccount: string;
   /** Called when an operator has removed this server from the cluster. */
   readonly onDismissed: () => void;
+  /** Called when this server has joined or left a meta group. */
+  readonly onGroupChanged: () => void;
 }

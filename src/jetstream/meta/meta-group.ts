@@ -66,6 +66,8 @@ export interface MetaGroupDeps {
   /** This server's record for the meta state. */
   readonly describeServer: () => Omit<MetaServer, "peer">;
   readonly listener: MetaListener;
+  /** Called when `presentGroup` has changed, possibly inside a Raft group's callback. */
+  readonly onGroupChanged: () => void;
 }
 
 export class MetaGroup {
@@ -83,6 +85,7 @@ export class MetaGroup {
   #replica: MetaReplica | null = null;
   #ticks = 0;
   #conflict = "";
+  #reportedGroup = "";
   #leaderTicks = 0;
   #openedTick = 0;
   /** This server did not belong to the group before this run, so it has no outdated state to mistake for the current one. */
@@ -372,6 +375,10 @@ export class MetaGroup {
 
   /** Carries out the bootstrap actions in order. Actions after a save wait until it is durable. */
   #work(): void {
+    if (this.presentGroup !== this.#reportedGroup) {
+      this.#reportedGroup = this.presentGroup;
+      this.#deps.onGroupChanged();
+    }
     this.#actions.push(...this.#bootstrap.takeActions());
     while (!this.#isSaving) {
       const action = this.#actions.shift();

@@ -165,7 +165,7 @@ export class ConfiguredHub implements Disposable {
         `Unable to lookup account ${this.#remote.account} for solicited leafnode connection`,
       );
       socket.end();
-      this.#comeBack(0);
+      this.#reconnect(0, false);
       return ignoringHandlers;
     }
     const infoMillis = this.#remote.firstInfoTimeoutMillis || defaultInfoMillis;
@@ -199,20 +199,21 @@ export class ConfiguredHub implements Disposable {
         this.#isBarred = true;
       },
       joined: () => undefined,
-      ended: (pauseMillis) => {
+      ended: (pauseMillis, isOutdated) => {
         this.#lostMillis = this.isJoined
           ? this.#deps.sessions.clock.monotonicMillis()
           : this.#lostMillis;
-        this.#comeBack(pauseMillis);
+        this.#reconnect(pauseMillis, isOutdated);
       },
     };
   }
 
-  #comeBack(pauseMillis: number): void {
+  #reconnect(pauseMillis: number, isOutdated: boolean): void {
     const { clock, reconnectMillis } = this.#deps;
     const now = clock.monotonicMillis();
     // A hub that ends the link right away has rejected it, and a quick retry would not change that.
-    const isRejected = now - (this.#session?.connection.startMillis ?? now) < stableMillis;
+    const isRejected =
+      !isOutdated && now - (this.#session?.connection.startMillis ?? now) < stableMillis;
     this.#session = null;
     const [current, ...others] = this.#urls;
     this.#urls = current === undefined ? others : [...others, current];

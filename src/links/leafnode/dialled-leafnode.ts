@@ -48,8 +48,11 @@ export interface DialledContext {
   /** Called if the hub's side of the link cannot carry the traffic of a shared JetStream. */
   barred(): void;
   joined(): void;
-  /** `pauseMillis` is the minimum delay before reconnecting; with 0, the usual delay applies. */
-  ended(pauseMillis: number): void;
+  /**
+   * `pauseMillis` is the minimum delay before reconnecting; with 0, the usual delay applies. `isOutdated` means that this side
+   * closed the link in order to send a new CONNECT.
+   */
+  ended(pauseMillis: number, isOutdated: boolean): void;
 }
 
 export class DialledLeafnode extends LeafnodeSession implements GatedSession {
@@ -63,6 +66,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   #hidesCallout = false;
   #handshake: Disposable | null = null;
   #pauseMillis = 0;
+  #isOutdated = false;
 
   constructor(
     deps: LeafnodeDeps,
@@ -117,6 +121,8 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.remoteAccount = info.remoteAccount === "" ? this.remoteAccount : info.remoteAccount;
     if (!this.isRegistered && info.connectInfo) {
       this.#join(info);
+    } else if (this.isRegistered) {
+      this.endIfOutdated();
     }
   }
 
@@ -265,6 +271,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       this.reportStreams(this.#context.account);
     }
     if (isOutdated) {
+      this.#isOutdated = true;
       const what = wanted === "" ? "does not extend" : "extends";
       this.log("notice", `JetStream ${what} the hub's JetStream: reconnecting the leaf node`);
       this.connection.closeFor(closedReason.clientClosed);
@@ -306,7 +313,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   override onClosed(reason: ClosedReason): void {
     this.#handshake?.[Symbol.dispose]();
     super.onClosed(reason);
-    this.#context.ended(this.#pauseMillis);
+    this.#context.ended(this.#pauseMillis, this.#isOutdated);
   }
 }
 

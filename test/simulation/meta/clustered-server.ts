@@ -52,6 +52,7 @@ export class ClusteredServer {
       onLeading: () => undefined,
       onChanged: () => undefined,
       onDismissed: () => undefined,
+      onGroupChanged: () => undefined,
     });
     this.service = service;
     service.start();
