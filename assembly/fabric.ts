@@ -51,7 +51,7 @@ import {
   LARGE_BLOCK,
   takeColdBlock,
 } from "./memory/blocks";
-import { CLOSED_AT_ONCE, CONTROL_LINE_MAX, rowsBase } from "./memory/layout";
+import { CLOSE_BATCH_SIZE, MAX_CONTROL_LINE, rowsBase } from "./memory/layout";
 import { cursor, op } from "./protocol/op";
 import { Account, freeAccount, newAccount, totals } from "./subject/account";
 import { removeSubscription } from "./subject/interest";
@@ -109,12 +109,12 @@ export {
   nameImportGroup,
   namePeer,
   publishFromLink,
-  setApart,
+  setDedicatedRoute,
   setDistance,
-  tell,
+  startAdvertising,
 } from "./delivery/links";
 export { nameBeyond } from "./delivery/renamed-accounts";
-export { tellMore } from "./subject/initial-interest";
+export { advertiseMore } from "./subject/initial-interest";
 export {
   addShadow,
   collected,
@@ -201,7 +201,7 @@ export function setTracesParents(account: Account, isOn: u32): void {
   account.tracesParents = isOn;
 }
 
-export function setTellsInterest(account: Account, isOn: u32): void {
+export function setReportsInterest(account: Account, isOn: u32): void {
   account.reportsInterest = isOn;
 }
 
@@ -277,7 +277,7 @@ export function setSlotOptions(
   slot.flags = (slot.flags & ~OPTION_FLAGS) | flags;
   slot.maxPayload = maxPayload;
   slot.maxSubscriptions = maxSubscriptions;
-  slot.maxControlLine = min(maxControlLine, CONTROL_LINE_MAX);
+  slot.maxControlLine = min(maxControlLine, MAX_CONTROL_LINE);
 }
 
 /** Stops delivering messages and advertising interest to the slot, and frees its buffers. */
@@ -307,7 +307,7 @@ export function closeSlot(index: u32): bool {
     silence(slot);
   }
   for (let removed: u32 = 0; slot.firstSubscription != 0; removed++) {
-    if (removed >= CLOSED_AT_ONCE) {
+    if (removed >= CLOSE_BATCH_SIZE) {
       return false;
     }
     removeSubscription(changetype<Subscription>(<usize>slot.firstSubscription));

@@ -15,14 +15,14 @@ class Loan {
  * Limit on the total bytes on loan. Above it, messages are copied, which is slower: unlike outbox blocks, idle arena memory is
  * never returned to the operating system.
  */
-const LENT_MOST: usize = 0x10000000;
+const MAX_SHARED_BYTES: usize = 0x10000000;
 
 /** The buffer that may currently be borrowed. */
 let offered: usize = 0;
 let offeredBytes: usize = 0;
 /** The loan of the offered buffer, or 0 until it is first borrowed. */
 let openLoan: usize = 0;
-let lentBytes: usize = 0;
+let sharedBytes: usize = 0;
 
 /** Makes a buffer available for borrowing until its owner calls `withdraw`. */
 export function offer(piece: usize, bytes: usize): void {
@@ -46,7 +46,7 @@ export function borrow(start: usize, length: usize): usize {
     return 0;
   }
   if (openLoan == 0) {
-    if (lentBytes + offeredBytes > LENT_MOST) {
+    if (sharedBytes + offeredBytes > MAX_SHARED_BYTES) {
       return 0;
     }
     openLoan = alloc(offsetof<Loan>());
@@ -57,7 +57,7 @@ export function borrow(start: usize, length: usize): usize {
     loan.holders = 1;
     loan.piece = <u32>offered;
     loan.pieceBytes = <u32>offeredBytes;
-    lentBytes += offeredBytes;
+    sharedBytes += offeredBytes;
   }
   changetype<Loan>(openLoan).holders++;
   return openLoan;
@@ -67,7 +67,7 @@ export function endLoan(record: usize): void {
   const loan = changetype<Loan>(record);
   loan.holders--;
   if (loan.holders == 0) {
-    lentBytes -= loan.pieceBytes;
+    sharedBytes -= loan.pieceBytes;
     free(loan.piece, loan.pieceBytes);
     free(record, offsetof<Loan>());
   }

@@ -28,7 +28,7 @@ const OBJECTS: u16 = 0x4f24;
 const ZERO: u8 = 48;
 const CRLF: u16 = 0x0a0d;
 /** Seven digits cover any size that fits in the input window. */
-const DIGITS_MAX: usize = 7;
+const MAX_DIGITS: usize = 7;
 /** The length of "MSG ", which is written directly before the subject. */
 const VERB: usize = 4;
 
@@ -93,7 +93,7 @@ export function isWhole(slot: Slot, number: usize, stop: usize, size: u32, end: 
   const payloadEnd = stop + 2 + <usize>size;
   return (
     stop != number &&
-    stop - number <= DIGITS_MAX &&
+    stop - number <= MAX_DIGITS &&
     // A leading zero is excluded, because the digits are forwarded to links unchanged.
     (load<u8>(number) != ZERO || stop - number == 1) &&
     load<u16>(stop) == CRLF &&

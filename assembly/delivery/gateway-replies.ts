@@ -35,9 +35,9 @@ import { message, shownPrefix } from "./message";
 import { beginHop, endHop, isFollowed } from "./traced-links";
 
 /** How long a reply's prefix is remembered, and how long a subscription counts as recent. */
-const LATELY_MILLIS: f64 = 2000;
+const RECENT_MILLIS: f64 = 2000;
 /** At this limit, the oldest remembered reply is evicted. */
-const REMEMBERED_MAX: u32 = 65536;
+const MAX_REMEMBERED: u32 = 65536;
 
 /** A reply subject and the prefix that routes its response. */
 @unmanaged
@@ -74,7 +74,7 @@ export function checkReplyInterest(): void {
   if (message.replyLength == 0) {
     return;
   }
-  if (cursor.nowMillis - markedMillis >= LATELY_MILLIS) {
+  if (cursor.nowMillis - markedMillis >= RECENT_MILLIS) {
     markedBefore = marked;
     marked = nextOrder();
     markedMillis = cursor.nowMillis;
@@ -142,11 +142,11 @@ function expire(record: Remembered): void {
   forget(record);
 }
 
-function forgetOld(): void {
+function forgetExpired(): void {
   while (
     oldest != 0 &&
     (changetype<Remembered>(<usize>oldest).until <= cursor.nowMillis ||
-      remembered.count >= REMEMBERED_MAX)
+      remembered.count >= MAX_REMEMBERED)
   ) {
     expire(changetype<Remembered>(<usize>oldest));
   }
@@ -171,7 +171,7 @@ function remember(account: Account, wrap: usize, reply: usize, length: usize): v
   if (known != null) {
     expire(known);
   }
-  forgetOld();
+  forgetExpired();
   const piece = alloc(offsetof<Remembered>() + WRAP_BYTES + length);
   if (piece == 0) {
     return;
@@ -182,7 +182,7 @@ function remember(account: Account, wrap: usize, reply: usize, length: usize): v
   record.account = account;
   record.length = <u32>length;
   record.origin = message.origin;
-  record.until = cursor.nowMillis + LATELY_MILLIS;
+  record.until = cursor.nowMillis + RECENT_MILLIS;
   record.isForHub = wrap == 0 ? 1 : 0;
   memory.copy(addressOf(record), wrap, wrap == 0 ? 0 : WRAP_BYTES);
   memory.copy(addressOf(record) + WRAP_BYTES, reply, length);
@@ -347,7 +347,7 @@ function findCurrent(): Remembered | null {
   const known = find(account, start, length, hashBytes(start, length, account.id));
   if (known == null || known.until <= cursor.nowMillis) {
     // Publishes take the fast path again once the account has no remembered replies.
-    forgetOld();
+    forgetExpired();
     return null;
   }
   return known;
@@ -368,7 +368,7 @@ export function returnToHub(): bool {
 /**
  * Sends a response that is awaited across a gateway there and nowhere else. Call it before matching. Returns whether it was sent.
  */
-export function answerByGateway(): bool {
+export function respondByGateway(): bool {
   const known = findCurrent();
   if (known == null || known.isForHub != 0) {
     return false;

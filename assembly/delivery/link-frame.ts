@@ -16,8 +16,8 @@ import { message } from "./message";
 const SPACE: u8 = 32;
 // Parts of a line as little-endian words, and the first letters of the verbs.
 const MSG_TAIL: u32 = 0x2047534d; // "MSG "
-const PLUS_BLANK: u16 = 0x202b;
-const BAR_BLANK: u16 = 0x207c;
+const PLUS_SPACE: u16 = 0x202b;
+const BAR_SPACE: u16 = 0x207c;
 const ROUTED: u8 = 82;
 const LEAF: u8 = 76;
 const WITH_HEADERS: u8 = 72;
@@ -75,7 +75,7 @@ function writeWithQueue(target: usize, queue: QueueName, rest: usize): void {
   const toReply = message.subjectLength + 1;
   const toSize = toReply + (hasReply ? message.replyLength + 1 : 0);
   copyBytes(target, message.subject, toReply);
-  store<u16>(target + toReply, hasReply ? PLUS_BLANK : BAR_BLANK);
+  store<u16>(target + toReply, hasReply ? PLUS_SPACE : BAR_SPACE);
   if (hasReply) {
     copyBytes(target + toReply + 2, message.reply, message.replyLength + 1);
   }

@@ -58,7 +58,7 @@ function nameOf(start: usize, length: u32): QueueName | null {
   return length == 0 ? null : takeQueueName(start, length);
 }
 
-/** Turns a slot without subscriptions into a link. No interest is advertised to it until `tell` is called. */
+/** Turns a slot without subscriptions into a link. No interest is advertised to it until `startAdvertising`. */
 export function makeLink(
   index: u32,
   kind: u32,
@@ -74,10 +74,10 @@ export function makeLink(
 }
 
 /**
- * Starts advertising interest to the link; a link for all accounts gets one in `shares` of them. `tellMore` sends the existing
+ * Starts advertising interest to the link; a link for all accounts gets one in `shares` of them. `advertiseMore` sends the existing
  * interest.
  */
-export function tell(index: u32, share: u32, shares: u32): void {
+export function startAdvertising(index: u32, share: u32, shares: u32): void {
   const slot = slotAt(index);
   beginAdvertising(slot, share, shares);
   beginWalk(slot);
@@ -158,7 +158,7 @@ function hashOfName(name: usize, length: u32): u32 {
 }
 
 /** Sets whether the account has dedicated routes. If so, its interest is not advertised on pooled routes. */
-export function setApart(account: Account, hasDedicatedRoute: u32): void {
+export function setDedicatedRoute(account: Account, hasDedicatedRoute: u32): void {
   account.hasDedicatedRoute = hasDedicatedRoute;
 }
 
@@ -252,7 +252,7 @@ export function deliverFromLink(
     return 0;
   }
   if (isWrapped(message.subject, message.subjectLength)) {
-    return takeAnswer(slot);
+    return takeWrappedResponse(slot);
   }
   checkReplyInterestFrom(slot);
   const subject = message.subject;
@@ -303,7 +303,7 @@ function checkReplyInterestFrom(slot: Slot): void {
 }
 
 /** Handles a response with a gateway prefix. On the requester's server it continues like a local publish. */
-function takeAnswer(slot: Slot): u32 {
+function takeWrappedResponse(slot: Slot): u32 {
   if (takeWrapped(slot) == PASSED_ON) {
     return 0;
   }

@@ -28,7 +28,7 @@ import { Match } from "../subject/subject-table";
 import { SUB_SHADOW, Subscription, sidBytes } from "../subject/subscription";
 import { deliver } from "./deliver";
 import { source } from "./deliver-links";
-import { answerByGateway, checkReplyInterest, returnToHub } from "./gateway-replies";
+import { respondByGateway, checkReplyInterest, returnToHub } from "./gateway-replies";
 import { hasGateways } from "./gateway-wrap";
 import { compose, message, shownPrefix } from "./message";
 
@@ -126,7 +126,7 @@ export function handUpTraced(): i32 {
 export function route(): u32 {
   let returned: u32 = 0;
   if (message.account.gatewayReplies != 0) {
-    if (answerByGateway()) {
+    if (respondByGateway()) {
       return 1;
     }
     returned = source.hub == null && returnToHub() ? 1 : 0;

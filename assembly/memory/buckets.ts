@@ -16,7 +16,7 @@ export class Buckets {
 
 const FIRST_CAPACITY: u32 = 1024;
 /** Chains split per insertion. This rate finishes one doubling before the next is due. */
-const SPLIT_AT_ONCE: u32 = 2;
+const SPLIT_BATCH_SIZE: u32 = 2;
 
 /** Initializes a table at `place`, which is 16 bytes of static memory. */
 export function makeBuckets(place: usize): Buckets {
@@ -62,7 +62,7 @@ export function hasChainToSplit(buckets: Buckets): bool {
 
 /** Splits a few chains. `linkOffset` and `hashOffset` locate the link and the hash within a record. */
 export function grow(buckets: Buckets, linkOffset: usize, hashOffset: usize): void {
-  for (let left = SPLIT_AT_ONCE; left > 0 && hasChainToSplit(buckets); left--) {
+  for (let left = SPLIT_BATCH_SIZE; left > 0 && hasChainToSplit(buckets); left--) {
     const chain = buckets.chains;
     const half = (buckets.mask >> 1) + 1;
     const lower = buckets.heads + ((<usize>(chain - half)) << 2);

@@ -29,7 +29,7 @@ export const SLOT_CAPACITY: u32 = 0x20000;
 
 /** The direct-mapped cache of permission results by pattern set and subject. Each entry has 64 bytes. */
 export const PERMISSION_CACHE_BYTES: usize = 64;
-export const VERDICT_CAPACITY: u32 = 0x4000;
+export const PERMISSION_CACHE_LINES: u32 = 0x4000;
 
 /** The doorkeeper sets one bit for each subject seen, so that only repeated subjects get a match cache entry. */
 export const DOORKEEPER_BITS: u32 = 0x100000;
@@ -38,21 +38,21 @@ export const DOORKEEPER_LIMIT: u32 = 0x40000;
 
 /** Limits of the match cache: the number of subjects, and the total size of their matches. */
 export const CACHE_CAPACITY: u32 = 0x40000;
-export const CACHE_BYTES_MAX: usize = 0x10000000;
+export const MAX_CACHE_BYTES: usize = 0x10000000;
 
 /** Scratch space for one message's control lines: prefix and middle, and both again for receivers without header support. */
 export const COMPOSE_BYTES: usize = 0x100000;
 /** The longest subject or reply that fits in that scratch space, and the upper bound of a slot's control line limit. */
-export const CONTROL_LINE_MAX: u32 = 0x40000 - 128;
+export const MAX_CONTROL_LINE: u32 = 0x40000 - 128;
 
 /** Capacity of the list of blocks whose pages were returned to the operating system. */
 export const COLD_CAPACITY: u32 = 0x8000;
 
 /** Limit on queued interest changes. Above it, TypeScript is notified that changes were lost. */
-export const INTEREST_CHANGES_MAX: u32 = 0x10000;
+export const MAX_INTEREST_CHANGES: u32 = 0x10000;
 
 /** The number of subscriptions removed per `closeSlot` call. */
-export const CLOSED_AT_ONCE: u32 = 1024;
+export const CLOSE_BATCH_SIZE: u32 = 1024;
 
 /** Size of the staging area, which holds the server's own messages while rows may point to them. */
 export const STAGING_BYTES: usize = 0x4000000;
@@ -66,7 +66,7 @@ export const rowsBase: usize = pageAligned(windowBase + WINDOW_BYTES + SLACK_BYT
 export const slotsBase: usize = pageAligned(rowsBase + ROW_BYTES * <usize>ROW_CAPACITY);
 export const permissionCacheBase: usize = slotsBase + SLOT_BYTES * <usize>SLOT_CAPACITY;
 export const doorkeeperBase: usize =
-  permissionCacheBase + PERMISSION_CACHE_BYTES * <usize>VERDICT_CAPACITY;
+  permissionCacheBase + PERMISSION_CACHE_BYTES * <usize>PERMISSION_CACHE_LINES;
 export const cacheRingBase: usize = doorkeeperBase + DOORKEEPER_BITS / 8;
 export const composeBase: usize = pageAligned(cacheRingBase + 4 * <usize>CACHE_CAPACITY);
 /** Scratch space for a subject. It overlaps the compose region, so it may be used only between messages. */

@@ -30,11 +30,11 @@ const LETTER_S: u8 = 115;
 const PLUS: u8 = 43;
 const MINUS: u8 = 45;
 /** Matches `maxWeight` in src/wasm/links.ts. */
-const WEIGHT_MAX: i64 = 0x100000;
+const MAX_WEIGHT: i64 = 0x100000;
 
 /** The start and end of each argument present in the line: cluster, account, subject, queue, weight. */
 const words: usize = memory.data(40);
-const MOST_WORDS: u32 = 5;
+const MAX_ARGUMENTS: u32 = 5;
 
 function startOf(word: u32): usize {
   return load<u32>(words + ((<usize>word) << 3));
@@ -44,11 +44,11 @@ function lengthOf(word: u32): u32 {
   return load<u32>(words + ((<usize>word) << 3), 4) - <u32>startOf(word);
 }
 
-/** Splits the line into arguments. Returns their count, or MOST_WORDS + 1 if there are too many. */
+/** Splits the line into arguments. Returns their count, or MAX_ARGUMENTS + 1 if there are too many. */
 function splitWords(start: usize, stop: usize): u32 {
   let count: u32 = 0;
   let place = skipWhitespace(start, stop);
-  while (place < stop && count < MOST_WORDS) {
+  while (place < stop && count < MAX_ARGUMENTS) {
     store<u32>(words + ((<usize>count) << 3), <u32>place);
     while (place < stop && !isWhitespace(load<u8>(place))) {
       place++;
@@ -57,7 +57,7 @@ function splitWords(start: usize, stop: usize): u32 {
     count++;
     place = skipWhitespace(place, stop);
   }
-  return place < stop ? MOST_WORDS + 1 : count;
+  return place < stop ? MAX_ARGUMENTS + 1 : count;
 }
 
 /** Adds the interest in the split line. `subject` is the index of the subject, which follows the cluster and account. */
@@ -76,7 +76,7 @@ function takeWords(slot: Slot, account: Account, subject: u32, count: u32, hasCl
     lengthOf(subject),
     startOf(queue),
     queueLength,
-    <u32>max<i64>(min<i64>(weight, WEIGHT_MAX), 1),
+    <u32>max<i64>(min<i64>(weight, MAX_WEIGHT), 1),
     startOf(0),
     hasCluster ? lengthOf(0) : 0,
   );

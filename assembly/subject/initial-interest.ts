@@ -27,7 +27,7 @@ const PATTERNS: u32 = 2;
 const ROOTS: u32 = 3;
 
 /** The number of chains or accounts visited per call. */
-const PLACES_AT_ONCE: u32 = 4096;
+const SCAN_BATCH_SIZE: u32 = 4096;
 
 /** Numbers the subscription lists as they are advertised, so that each queue group is advertised once per list. */
 let lists: u32 = 0;
@@ -55,14 +55,14 @@ function advertiseList(slot: Slot, account: Account, first: usize): void {
   }
   const length = writeSubject(changetype<Subscription>(first));
   const sources = sourcesFor(slot);
-  const hasDedicatedRoute = advertisesLeafOrigin(slot);
+  const namesOrigins = advertisesLeafOrigin(slot);
   let isPlainAdvertised = false;
   lists++;
   advertiseImportGroup(slot, account, first, length);
   for (let record = first; record != 0; record = changetype<Subscription>(record).next) {
     const subscription = changetype<Subscription>(record);
     const queue = subscription.queue;
-    const origin: QueueName | null = hasDedicatedRoute ? originOf(subscription) : null;
+    const origin: QueueName | null = namesOrigins ? originOf(subscription) : null;
     if (
       !isFor(subscription, slot, sources) ||
       (origin == null && queue == null && isPlainAdvertised)
@@ -79,7 +79,7 @@ function advertiseList(slot: Slot, account: Account, first: usize): void {
       continue;
     } else {
       queue.advertisedIn = lists;
-      weight = hasDedicatedRoute
+      weight = namesOrigins
         ? countOf(first, queue, SOURCE_LOCAL, null, max)
         : countFor(first, queue, slot, sources, max);
     }
@@ -151,7 +151,7 @@ function advertiseRoots(slot: Slot, max: u32): void {
 function advertiseChains(slot: Slot): void {
   const isLiteral = slot.advertisePhase == LITERALS;
   const chains = isLiteral ? allEntries().chains : allNodes().chains;
-  for (let looked: u32 = 0; looked < PLACES_AT_ONCE; looked++) {
+  for (let looked: u32 = 0; looked < SCAN_BATCH_SIZE; looked++) {
     if (slot.advertiseCursor >= chains) {
       slot.advertisePhase = isLiteral ? PATTERNS : ROOTS;
       slot.advertiseCursor = 0;
@@ -170,10 +170,10 @@ function advertiseChains(slot: Slot): void {
  * Advertises the next slice to a link. Queued interest changes must be sent first, so that the last line the link receives is
  * correct. Returns false when everything has been advertised.
  */
-export function tellMore(index: u32): bool {
+export function advertiseMore(index: u32): bool {
   const slot = slotAt(index);
   if (slot.advertisePhase == ROOTS) {
-    advertiseRoots(slot, PLACES_AT_ONCE);
+    advertiseRoots(slot, SCAN_BATCH_SIZE);
   } else if (slot.advertisePhase != NOTHING) {
     advertiseChains(slot);
   }

@@ -6,7 +6,7 @@
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
-import { INTEREST_CHANGES_MAX } from "../memory/layout";
+import { MAX_INTEREST_CHANGES } from "../memory/layout";
 import { Account } from "./account";
 import { countOf, firstOf, originOf, sourceOf } from "./interest-weight";
 import { advertiseToLinks, isAdvertised } from "./link-advertising";
@@ -141,7 +141,7 @@ function noteIn(
   if (queue == null && before == max) {
     return;
   }
-  if (list.changes.count >= INTEREST_CHANGES_MAX) {
+  if (list.changes.count >= MAX_INTEREST_CHANGES) {
     makeRoom();
   }
   const piece = alloc(offsetof<InterestChange>() + length);

@@ -5,7 +5,7 @@ import { Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
-import { PERMISSION_CACHE_BYTES, permissionCacheBase, VERDICT_CAPACITY } from "../memory/layout";
+import { PERMISSION_CACHE_BYTES, permissionCacheBase, PERMISSION_CACHE_LINES } from "../memory/layout";
 import { anyPattern } from "./match";
 import {
   DOT,
@@ -99,24 +99,24 @@ export function freePatternSet(set: PatternSet): void {
  *
  *   0 set id u32 | 4 length u16 | 6 result u8 | 8 the subject, up to 56 bytes
  */
-const VERDICT_SUBJECT: usize = 8;
-const VERDICT_SUBJECT_MAX: usize = PERMISSION_CACHE_BYTES - VERDICT_SUBJECT;
+const CACHED_SUBJECT_OFFSET: usize = 8;
+const MAX_CACHED_SUBJECT: usize = PERMISSION_CACHE_BYTES - CACHED_SUBJECT_OFFSET;
 
 function evaluate(set: PatternSet, start: usize, length: usize): bool {
   return hasNoEmptyToken(start, length) && anyPattern(set.root, start, start + length);
 }
 
 export function contains(set: PatternSet, start: usize, length: usize): bool {
-  if (length > VERDICT_SUBJECT_MAX) {
+  if (length > MAX_CACHED_SUBJECT) {
     return evaluate(set, start, length);
   }
   const hash = hashBytes(start, length, set.id);
   const line =
-    permissionCacheBase + <usize>(hash & (VERDICT_CAPACITY - 1)) * PERMISSION_CACHE_BYTES;
+    permissionCacheBase + <usize>(hash & (PERMISSION_CACHE_LINES - 1)) * PERMISSION_CACHE_BYTES;
   if (
     load<u32>(line) == set.id &&
     <usize>load<u16>(line, 4) == length &&
-    equalBytes(line + VERDICT_SUBJECT, start, length)
+    equalBytes(line + CACHED_SUBJECT_OFFSET, start, length)
   ) {
     return load<u8>(line, 6) != 0;
   }
@@ -124,7 +124,7 @@ export function contains(set: PatternSet, start: usize, length: usize): bool {
   store<u32>(line, set.id);
   store<u16>(line, <u16>length, 4);
   store<u8>(line, result ? 1 : 0, 6);
-  memory.copy(line + VERDICT_SUBJECT, start, length);
+  memory.copy(line + CACHED_SUBJECT_OFFSET, start, length);
   return result;
 }
 
@@ -297,7 +297,7 @@ class Reply {
 }
 
 /** The limit per slot. Further replies are not recorded. */
-const REPLIES_MAX: u32 = 65536;
+const MAX_REPLIES: u32 = 65536;
 /** Expired replies are pruned once a slot has PRUNE_FROM replies, at most every PRUNE_MILLIS. */
 const PRUNE_FROM: u32 = 4096;
 const PRUNE_MILLIS: f64 = 1000;
@@ -425,7 +425,7 @@ export function keepReply(
     slot.prunedMillis = nowMillis;
     pruneReplies(slot, set, nowMillis);
   }
-  if (slot.replies >= REPLIES_MAX) {
+  if (slot.replies >= MAX_REPLIES) {
     return;
   }
   const piece = alloc(offsetof<Reply>() + length);

@@ -11,11 +11,11 @@ import { DOT } from "./trie";
 /** Direct mapped, a power of two. */
 const CAPACITY: u32 = 64;
 /** Larger matches are not cached here. They belong in the subject table, which accounts for their size. */
-const MATCH_BYTES_MAX: u32 = 4096;
+const MAX_MATCH_BYTES: u32 = 4096;
 /** Longer prefixes are not cached. */
-const PREFIX_MAX: usize = 88;
+const MAX_PREFIX_BYTES: usize = 88;
 /** The size of a cache entry, including the bytes that a comparison may read past the prefix. */
-const PLACE_BYTES: usize = 120;
+const ENTRY_BYTES: usize = 120;
 /** The value of `Match.entry` for a match that is cached here. */
 const KEPT: u32 = 1;
 
@@ -32,8 +32,8 @@ class PrefixMatch {
 const places: usize = memory.data(64 * 120);
 
 if (
-  <usize>CAPACITY * PLACE_BYTES != 64 * 120 ||
-  PLACE_BYTES < offsetof<PrefixMatch>() + PREFIX_MAX + 8
+  <usize>CAPACITY * ENTRY_BYTES != 64 * 120 ||
+  ENTRY_BYTES < offsetof<PrefixMatch>() + MAX_PREFIX_BYTES + 8
 ) {
   unreachable();
 }
@@ -74,13 +74,13 @@ function generationOfBucket(account: Account, bucket: u16): u32 {
 
 function placeOf(account: Account, start: usize, length: usize): PrefixMatch {
   const hash = hashBytes(start, length, account.id);
-  return changetype<PrefixMatch>(places + PLACE_BYTES * <usize>(hash & (CAPACITY - 1)));
+  return changetype<PrefixMatch>(places + ENTRY_BYTES * <usize>(hash & (CAPACITY - 1)));
 }
 
 /** Returns the cached match for a subject without an entry in the subject table, or 0 on a miss. */
 export function matchOfPrefix(account: Account, start: usize, length: usize): usize {
   const prefix = sharedLength(start, length);
-  if (prefix == 0 || prefix > PREFIX_MAX) {
+  if (prefix == 0 || prefix > MAX_PREFIX_BYTES) {
     return 0;
   }
   const known = placeOf(account, start, prefix);
@@ -106,7 +106,7 @@ export function rememberPrefix(
 ): void {
   const prefix = sharedLength(start, length);
   const depends = isAcknowledgement(start, length) && reach >= start + prefix;
-  if (prefix == 0 || prefix > PREFIX_MAX || match.bytes > MATCH_BYTES_MAX || depends) {
+  if (prefix == 0 || prefix > MAX_PREFIX_BYTES || match.bytes > MAX_MATCH_BYTES || depends) {
     return;
   }
   const known = placeOf(account, start, prefix);

@@ -4,7 +4,7 @@
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
-import { CACHE_BYTES_MAX, CACHE_CAPACITY, cacheRingBase } from "../memory/layout";
+import { MAX_CACHE_BYTES, CACHE_CAPACITY, cacheRingBase } from "../memory/layout";
 import { Account, generationBucket } from "./account";
 
 @unmanaged
@@ -187,7 +187,7 @@ export function keepMatch(entry: SubjectEntry, match: Match, generation: u32): v
     entry.ringPlace = place + 1;
     cachedEntries++;
   }
-  while (cachedBytes > CACHE_BYTES_MAX && cachedEntries > 1) {
+  while (cachedBytes > MAX_CACHE_BYTES && cachedEntries > 1) {
     freePlace(entry);
   }
 }

@@ -38,7 +38,7 @@ export class InterestFeed {
 
   /** Starts advertising interest to the link, beginning with the existing subscriptions. */
   advertiseToLink(slot: SlotIndex, share?: AccountShare): void {
-    this.#fabric.links.tell(slot, share);
+    this.#fabric.links.startAdvertising(slot, share);
     this.#links.set(slot, true);
     this.#wantTurnEnd();
   }
@@ -87,7 +87,7 @@ export class InterestFeed {
       }
       const change = this.#fabric.takeInterestChange();
       if (change === null) {
-        this.#tellMore();
+        this.#advertiseMore();
         return;
       }
       this.#sendChange(change);
@@ -95,7 +95,7 @@ export class InterestFeed {
     this.#wantTurnEnd();
   }
 
-  #tellMore(): void {
+  #advertiseMore(): void {
     for (const [slot, hasMore] of this.#links) {
       if (hasMore) {
         this.#sendBatch(slot);
@@ -108,7 +108,7 @@ export class InterestFeed {
       this.#whenWritable(slot, this.#wantTurnEnd);
       return;
     }
-    const hasMore = this.#fabric.links.tellMore(slot);
+    const hasMore = this.#fabric.links.advertiseMore(slot);
     this.#links.set(slot, hasMore);
     if (hasMore) {
       this.#wantTurnEnd();

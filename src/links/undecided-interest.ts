@@ -18,7 +18,7 @@ const maxBufferedEntries = 1_000_000;
 export interface InterestSender {
   readonly connection: Connection;
   /** Has the account of a dedicated route. On other connections, every line names its account. */
-  readonly poolIndex: { readonly account: Account | null } | null;
+  readonly poolSlot: { readonly account: Account | null } | null;
   log(level: "debug", text: string): void;
 }
 
@@ -53,7 +53,7 @@ export class UndecidedInterest {
 
   /** Handles a line in byte text. Returns false if the line is not about interest. */
   take(route: InterestSender, line: string): boolean {
-    const own = route.poolIndex?.account ?? null;
+    const own = route.poolSlot?.account ?? null;
     const advertised = readInterest(line, own === null);
     if (advertised === null) {
       return false;

@@ -430,7 +430,7 @@ export interface Fabric {
   watchInterest(account: AccountIndex, isWatched: boolean): void;
   /**
    * Returns the next unreported interest change in a watched account, or null if there is none. By the time it returns null, the
-   * changes have also been advertised on the links set up with `links.tell`.
+   * changes have also been advertised on the links set up with `links.startAdvertising`.
    */
   takeInterestChange(): InterestChange | null;
 

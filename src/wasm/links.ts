@@ -113,7 +113,7 @@ export function accountIntroduction(cluster: string): string {
 
 export interface Links {
   /**
-   * Turns a new slot into a link, or changes a link's options except its kind. No interest is advertised until `tell` is called
+   * Turns a new slot into a link, or changes a link's options except its kind. No interest is advertised until `startAdvertising`
    * (again).
    */
   open(slot: SlotIndex, options: LinkOptions): void;
@@ -130,16 +130,16 @@ export interface Links {
   /** Sets the hub's name for the account, used in requests that identify the requester. "" means the same name. */
   nameBeyond(account: AccountIndex, name: string): void;
   /** Marks the account as having dedicated routes, so that its interest is not advertised on links shared by accounts. */
-  setApart(account: AccountIndex, isApart: boolean): void;
+  setDedicatedRoute(account: AccountIndex, isApart: boolean): void;
   /**
    * Starts advertising local interest on the link, for its account or for all accounts in its share. Changes are written by
-   * `takeInterestChange`, and existing interest by `tellMore`. The slot's options must already be set.
+   * `takeInterestChange`, and existing interest by `advertiseMore`. The slot's options must already be set.
    */
-  tell(slot: SlotIndex, share?: AccountShare): void;
+  startAdvertising(slot: SlotIndex, share?: AccountShare): void;
   /**
    * Advertises the next batch of existing interest; false when done. Call it only right after `takeInterestChange` returned null.
    */
-  tellMore(slot: SlotIndex): boolean;
+  advertiseMore(slot: SlotIndex): boolean;
   /** Updates the interest advertised to a leaf node link after a subject became, or ceased to be, the source of a mapping. */
   advertiseMapping(slot: SlotIndex, subject: string): void;
   /** Applies an interest line that the fabric left to the session. Returns 0 if out of memory. */

@@ -14,7 +14,7 @@ export interface FabricExports {
   closeAccount(account: number): void;
   setMapped(account: number, set: number): void;
   setTracesParents(account: number, isOn: number): void;
-  setTellsInterest(account: number, isOn: number): void;
+  setReportsInterest(account: number, isOn: number): void;
   takeInterestChange(): number;
   newPatternSet(): number;
   addPattern(set: number, start: number, length: number): number;
@@ -176,10 +176,10 @@ export interface FabricExports {
   nameGateway(hashes: number, length: number): void;
   nameIntroduction(text: number, length: number): void;
   namePeer(slot: number, hash: number, length: number): void;
-  setApart(account: number, isApart: number): void;
+  setDedicatedRoute(account: number, isApart: number): void;
   setDistance(slot: number, microseconds: number): void;
-  tell(slot: number, share: number, shares: number): void;
-  tellMore(slot: number): number;
+  startAdvertising(slot: number, share: number, shares: number): void;
+  advertiseMore(slot: number): number;
   publishFromLink(
     slot: number,
     account: number,

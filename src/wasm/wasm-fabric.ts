@@ -398,7 +398,7 @@ export class WasmFabric implements Fabric {
   }
 
   watchInterest(account: AccountIndex, isWatched: boolean): void {
-    this.#exports.setTellsInterest(this.#account(account) | 0, isWatched ? 1 : 0);
+    this.#exports.setReportsInterest(this.#account(account) | 0, isWatched ? 1 : 0);
   }
 
   takeInterestChange(): InterestChange | null {

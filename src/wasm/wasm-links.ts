@@ -90,16 +90,16 @@ export class WasmLinks implements Links {
     this.#stage.clear();
   }
 
-  setApart(account: AccountIndex, isApart: boolean): void {
-    this.#exports.setApart(this.#handleOf(account) | 0, isApart ? 1 : 0);
+  setDedicatedRoute(account: AccountIndex, isApart: boolean): void {
+    this.#exports.setDedicatedRoute(this.#handleOf(account) | 0, isApart ? 1 : 0);
   }
 
-  tell(slot: SlotIndex, share: AccountShare = { index: 0, of: 1 }): void {
-    this.#exports.tell(slot, share.index, share.of);
+  startAdvertising(slot: SlotIndex, share: AccountShare = { index: 0, of: 1 }): void {
+    this.#exports.startAdvertising(slot, share.index, share.of);
   }
 
-  tellMore(slot: SlotIndex): boolean {
-    return this.#exports.tellMore(slot) !== 0;
+  advertiseMore(slot: SlotIndex): boolean {
+    return this.#exports.advertiseMore(slot) !== 0;
   }
 
   advertiseMapping(slot: SlotIndex, subject: string): void {

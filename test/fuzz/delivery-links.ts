@@ -274,9 +274,9 @@ export class DeliveryLinks {
     this.#slots.set(link, slot);
     this.#opened.set(link, [of, account]);
     this.#permissions.set(link, permissions);
-    this.#fabric.links.tell(slot, isRouted ? { index: link % 2, of: 2 } : undefined);
+    this.#fabric.links.startAdvertising(slot, isRouted ? { index: link % 2, of: 2 } : undefined);
     noteInterestChanges(this.#fabric, this.#transcript);
-    while (this.#fabric.links.tellMore(slot)) {
+    while (this.#fabric.links.advertiseMore(slot)) {
       // It ends by itself.
     }
     return slot;

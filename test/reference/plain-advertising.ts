@@ -31,7 +31,7 @@ function hashOf(name: string): number {
   return hash;
 }
 
-interface ToldLink {
+interface AdvertisedLink {
   readonly slot: PlainSlot;
   readonly link: LinkOptions;
   readonly share: AccountShare;
@@ -40,9 +40,9 @@ interface ToldLink {
   readonly introduced: Set<AccountIndex>;
 }
 
-export class PlainTelling {
+export class PlainAdvertising {
   readonly #state: PlainState;
-  readonly #told: Map<SlotIndex, ToldLink> = new Map();
+  readonly #advertised: Map<SlotIndex, AdvertisedLink> = new Map();
   /** Null if there are no gateways. */
   introduction: string | null = null;
 
@@ -50,8 +50,8 @@ export class PlainTelling {
     this.#state = state;
   }
 
-  tell(slot: PlainSlot, link: LinkOptions, share: AccountShare): void {
-    this.#told.set(slot.index, {
+  startAdvertising(slot: PlainSlot, link: LinkOptions, share: AccountShare): void {
+    this.#advertised.set(slot.index, {
       slot,
       link,
       share,
@@ -61,16 +61,16 @@ export class PlainTelling {
   }
 
   end(slot: SlotIndex): void {
-    this.#told.delete(slot);
+    this.#advertised.delete(slot);
   }
 
-  isTold(account: AccountIndex): boolean {
-    return [...this.#told.values()].some(
+  isAdvertised(account: AccountIndex): boolean {
+    return [...this.#advertised.values()].some(
       ({ slot, link }) => link.namesAccount || slot.options.account === account,
     );
   }
 
-  #concerns({ slot, link, share }: ToldLink, account: AccountIndex): boolean {
+  #concerns({ slot, link, share }: AdvertisedLink, account: AccountIndex): boolean {
     const { name, isApart } = this.#state.account(account);
     return link.namesAccount
       ? name !== "" && (!isApart || link.isOnly === true) && hashOf(name) % share.of === share.index
@@ -78,7 +78,7 @@ export class PlainTelling {
   }
 
   /** Whether the subscription may be advertised on the link. Interest is never sent back to its source. */
-  #isFor({ slot, link }: ToldLink, one: PlainSubscription): boolean {
+  #isFor({ slot, link }: AdvertisedLink, one: PlainSubscription): boolean {
     const behind = one.link?.cluster ?? "";
     const near =
       one.slot === 0 || isLeafShadow(one) ? "" : (this.#state.slot(one.slot).link?.cluster ?? "");
@@ -93,18 +93,18 @@ export class PlainTelling {
   }
 
   changed(interest: Interest, before: number, weight: number): void {
-    for (const told of this.#told.values()) {
-      if (this.#concerns(told, interest.account)) {
-        this.#tellChange(told, interest, before, weight);
+    for (const target of this.#advertised.values()) {
+      if (this.#concerns(target, interest.account)) {
+        this.#advertiseChange(target, interest, before, weight);
       }
     }
   }
 
-  #tellChange(told: ToldLink, interest: Interest, before: number, weight: number): void {
-    const { link } = told;
+  #advertiseChange(target: AdvertisedLink, interest: Interest, before: number, weight: number): void {
+    const { link } = target;
     const { account, subject, queue, source, origin } = interest;
     if (isInImportGroup(link, interest)) {
-      this.#write(told, account, { subject, queue: groupOf(link), weight, origin: "" });
+      this.#write(target, account, { subject, queue: groupOf(link), weight, origin: "" });
       return;
     }
     const isKept = origin !== "" && (link.cluster === origin || link.isIsolated);
@@ -112,78 +112,78 @@ export class PlainTelling {
       return;
     }
     if (link.kind === linkKind.route && link.takesOrigin) {
-      this.#write(told, account, { subject, queue, weight, origin });
+      this.#write(target, account, { subject, queue, weight, origin });
       return;
     }
-    const all = this.#weightFor(told, account, subject, queue);
+    const all = this.#weightFor(target, account, subject, queue);
     const isWeighed = queue !== "" && link.kind !== linkKind.gateway;
     // Plain interest is only advertised for the first subscriber and the last.
     if (isWeighed ? all + before > 0 : (before === 0) === all > 0) {
-      this.#write(told, account, { subject, queue, weight: all, origin: "" });
+      this.#write(target, account, { subject, queue, weight: all, origin: "" });
     }
   }
 
-  #weightFor(told: ToldLink, account: AccountIndex, subject: string, queue: string): number {
+  #weightFor(target: AdvertisedLink, account: AccountIndex, subject: string, queue: string): number {
     return this.#state.interest
       .ofAccount(account)
-      .filter((one) => one.subject === subject && one.queue === queue && this.#isFor(told, one))
+      .filter((one) => one.subject === subject && one.queue === queue && this.#isFor(target, one))
       .reduce((sum, one) => sum + (queue === "" ? 1 : (one.link?.weight ?? 1)), 0);
   }
 
   advertiseMapping(slot: SlotIndex, subject: string): void {
-    const told = this.#told.get(slot);
-    assert(told !== undefined, "the link is told of interest");
-    const { account } = told.slot.options;
-    const queue = groupOf(told.link);
+    const target = this.#advertised.get(slot);
+    assert(target !== undefined, "the link is target of interest");
+    const { account } = target.slot.options;
+    const queue = groupOf(target.link);
     const isWanted =
       this.#state.account(account).mappedSubjects.includes(subject) ||
       (queue === ""
-        ? this.#weightFor(told, account, subject, "") > 0
-        : this.#importedSubjects(told, account).has(subject));
-    this.#write(told, account, { subject, queue, weight: isWanted ? 1 : 0, origin: "" });
+        ? this.#weightFor(target, account, subject, "") > 0
+        : this.#importedSubjects(target, account).has(subject));
+    this.#write(target, account, { subject, queue, weight: isWanted ? 1 : 0, origin: "" });
   }
 
   /** Asks leaf nodes for a reply subject before the hub's interest in it arrives. Weight 0 withdraws it. */
   advertiseReply(account: AccountIndex, subject: string, weight: number): void {
     const isLiteral = subject.split(".").every((token) => !["", "*", ">"].includes(token));
-    for (const told of isLiteral && !exempt.test(subject) ? this.#told.values() : []) {
-      const isLeaf = told.link.kind === linkKind.leaf && told.slot.options.account === account;
-      if (isLeaf && (weight > 0 || this.#weightFor(told, account, subject, "") === 0)) {
-        this.#write(told, account, { subject, queue: "", weight, origin: "" });
+    for (const target of isLiteral && !exempt.test(subject) ? this.#advertised.values() : []) {
+      const isLeaf = target.link.kind === linkKind.leaf && target.slot.options.account === account;
+      if (isLeaf && (weight > 0 || this.#weightFor(target, account, subject, "") === 0)) {
+        this.#write(target, account, { subject, queue: "", weight, origin: "" });
       }
     }
   }
 
   /** The subjects of the service imports that are advertised in the link's import group. */
-  #importedSubjects({ link }: ToldLink, account: AccountIndex): ReadonlySet<string> {
+  #importedSubjects({ link }: AdvertisedLink, account: AccountIndex): ReadonlySet<string> {
     const imports = this.#state.interest
       .ofAccount(account)
       .filter((one) => isInImportGroup(link, one));
     return new Set(imports.map(({ subject }) => subject));
   }
 
-  tellMore(slot: SlotIndex): boolean {
-    const told = this.#told.get(slot);
-    if (told?.hasMore) {
-      told.hasMore = false;
+  advertiseMore(slot: SlotIndex): boolean {
+    const target = this.#advertised.get(slot);
+    if (target?.hasMore) {
+      target.hasMore = false;
       for (const account of this.#state.accounts.keys()) {
-        if (this.#concerns(told, account)) {
-          this.#broadcast(told, account);
+        if (this.#concerns(target, account)) {
+          this.#broadcast(target, account);
         }
       }
     }
     return false;
   }
 
-  #broadcast(told: ToldLink, account: AccountIndex): void {
-    const { link } = told;
+  #broadcast(target: AdvertisedLink, account: AccountIndex): void {
+    const { link } = target;
     const isApart = link.kind === linkKind.route && link.takesOrigin;
-    for (const subject of this.#importedSubjects(told, account)) {
-      this.#write(told, account, { subject, queue: groupOf(link), weight: 1, origin: "" });
+    for (const subject of this.#importedSubjects(target, account)) {
+      this.#write(target, account, { subject, queue: groupOf(link), weight: 1, origin: "" });
     }
     const lines = new Map<string, PlainSubscription>();
     for (const one of this.#state.interest.ofAccount(account)) {
-      if (this.#isFor(told, one)) {
+      if (this.#isFor(target, one)) {
         const origin = isApart ? one.origin : "";
         // The cluster's current weight is sent once for each of its members.
         const key = [one.subject, one.queue, origin, origin === "" ? "" : one.ref];
@@ -195,15 +195,15 @@ export class PlainTelling {
       const source = origin === "" ? local : leaf;
       const weight = isApart
         ? this.#state.interest.weightOf({ account, subject, queue, source, origin })
-        : this.#weightFor(told, account, subject, queue);
-      this.#write(told, account, { subject, queue, weight, origin });
+        : this.#weightFor(target, account, subject, queue);
+      this.#write(target, account, { subject, queue, weight, origin });
     }
   }
 
   /** Announces the account to all gateways that do not know it yet. */
   #introduce(account: AccountIndex): void {
     const { name } = this.#state.account(account);
-    for (const { slot, link, introduced } of this.#told.values()) {
+    for (const { slot, link, introduced } of this.#advertised.values()) {
       if (link.kind === linkKind.gateway && !introduced.has(account)) {
         introduced.add(account);
         const line = `${this.introduction}${btoa(name)}"}\r\n`;
@@ -213,7 +213,7 @@ export class PlainTelling {
   }
 
   #write(
-    { slot, link }: ToldLink,
+    { slot, link }: AdvertisedLink,
     account: AccountIndex,
     line: {
       readonly subject: string;
@@ -240,7 +240,7 @@ export class PlainTelling {
     ) {
       return;
     }
-    const isKnown = this.#told.get(slot.index)?.introduced.has(account) === true;
+    const isKnown = this.#advertised.get(slot.index)?.introduced.has(account) === true;
     if (link.kind === linkKind.gateway && this.introduction !== null && !isKnown) {
       this.#introduce(account);
     }

@@ -4,7 +4,7 @@
 import type { SlotIndex } from "../../src/wasm/fabric.ts";
 import { type PlainSubscription, primaryOf, shownSubject } from "./plain-interest.ts";
 import {
-  answersByGateway,
+  respondsByGateway,
   fromHere,
   LinkDelivery,
   returnsToHub,
@@ -25,7 +25,7 @@ export function deliver(state: PlainState, given: Message, source: Source = from
   let message = given;
   let from = source;
   if (from.kind === 0 && from.isMapped !== true) {
-    if (answersByGateway(state, message)) {
+    if (respondsByGateway(state, message)) {
       return { receivers: 1, full };
     }
     from = { ...from, skipsHub: from.changedFrom === undefined && returnsToHub(state, message) };

@@ -130,7 +130,7 @@ export class PlainFabric implements Fabric {
   }
 
   closeSlot(slot: SlotIndex): boolean {
-    this.links.telling.end(slot);
+    this.links.advertising.end(slot);
     const own = this.#state.interest.ofSlot(slot).filter(({ primary }) => primary === null);
     for (const subscription of own) {
       this.#state.removeSubscription(subscription);

@@ -58,7 +58,7 @@ export class PlainGatewayReplies {
   remember(account: AccountIndex, reply: string, wrap: string, origin: SlotIndex): void {
     const key = JSON.stringify([account, reply]);
     this.#expire(key);
-    this.#forgetOld();
+    this.#forgetExpired();
     this.#remembered.set(key, {
       account,
       reply,
@@ -84,7 +84,7 @@ export class PlainGatewayReplies {
     }
   }
 
-  #forgetOld(): void {
+  #forgetExpired(): void {
     for (const [key, { until }] of this.#remembered) {
       if (until > this.#state.now) {
         return;
@@ -99,7 +99,7 @@ export class PlainGatewayReplies {
       return known;
     }
     if (this.#remembered.values().some((one) => one.account === account)) {
-      this.#forgetOld();
+      this.#forgetExpired();
     }
     return null;
   }

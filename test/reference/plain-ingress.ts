@@ -20,7 +20,7 @@ import {
   type RoutedMessage,
   readInterest,
   readLinkOp,
-  type ToldInterest,
+  type ParsedInterest,
 } from "./plain-link-parser.ts";
 import { arrived } from "./plain-links.ts";
 import { noOp, type OpFields, pendingOp } from "./plain-op.ts";
@@ -31,7 +31,7 @@ import {
   readSubscribeLine,
   readUnsubscribeLine,
 } from "./plain-parser.ts";
-import { asksForTrace, isMapped, judgePublish } from "./plain-publish-gates.ts";
+import { asksForTrace, isMapped, checkPublish } from "./plain-publish-gates.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { isSubscribable, isValidLiteral } from "./plain-subject.ts";
 
@@ -86,9 +86,9 @@ export class PlainIngress {
     if (message === null) {
       return 0;
     }
-    const verdict = judgePublish(this.#state, slot, subject, message.reply);
-    if (verdict !== "allowed") {
-      return verdict === "publishDenied" ? -1 : -2;
+    const result = checkPublish(this.#state, slot, subject, message.reply);
+    if (result !== "allowed") {
+      return result === "publishDenied" ? -1 : -2;
     }
     if (!delivers) {
       this.#accept(slot);
@@ -171,20 +171,20 @@ export class PlainIngress {
     link: LinkOptions,
     { text, length }: { readonly text: string; readonly length: number },
   ): Step {
-    const told = slot.options.connected ? readInterest(text, link) : null;
-    if (typeof told === "number") {
-      return this.#break(slot, told);
+    const parsed = slot.options.connected ? readInterest(text, link) : null;
+    if (typeof parsed === "number") {
+      return this.#break(slot, parsed);
     }
     slot.input = slot.input.slice(length);
-    return told !== null && this.#takeInterest(slot, link, told)
+    return parsed !== null && this.#takeInterest(slot, link, parsed)
       ? null
       : this.#report({ kind: opKind.linkLine, body: text });
   }
 
   /** Applies an interest update from a link. Returns false if the caller must decide on it instead. */
-  #takeInterest(slot: PlainSlot, { namesAccount }: LinkOptions, told: ToldInterest): boolean {
-    const { isWanted, subject, queue, cluster, weight } = told;
-    const account = namesAccount ? this.#state.accountNamed(told.account) : slot.options.account;
+  #takeInterest(slot: PlainSlot, { namesAccount }: LinkOptions, parsed: ParsedInterest): boolean {
+    const { isWanted, subject, queue, cluster, weight } = parsed;
+    const account = namesAccount ? this.#state.accountNamed(parsed.account) : slot.options.account;
     const isDenied = this.#state.permissionsOf(slot)?.deniesDelivery(subject) ?? false;
     const { decidesSubscriptions, maxSubscriptions } = slot.options;
     const isAtLimit =
@@ -203,10 +203,10 @@ export class PlainIngress {
     return true;
   }
 
-  #deliverFromLink(slot: PlainSlot, link: LinkOptions, told: RoutedMessage): void {
-    const account = this.#accountOf(slot, link, told.account);
+  #deliverFromLink(slot: PlainSlot, link: LinkOptions, parsed: RoutedMessage): void {
+    const account = this.#accountOf(slot, link, parsed.account);
     if (account !== undefined) {
-      const found = arrived(this.#state, slot, account, told);
+      const found = arrived(this.#state, slot, account, parsed);
       if (found !== null) {
         deliver(this.#state, found.message, found.from);
       }
@@ -386,9 +386,9 @@ export class PlainIngress {
       slot.pendingMessage = message;
       return this.#reportPublish(opKind.mapped, message);
     }
-    const verdict = judgePublish(state, slot, message.subject, message.reply);
-    if (verdict !== "allowed") {
-      return this.#reportPublish(opKind[verdict], message);
+    const result = checkPublish(state, slot, message.subject, message.reply);
+    if (result !== "allowed") {
+      return this.#reportPublish(opKind[result], message);
     }
     this.#deliver(slot, message);
     return null;

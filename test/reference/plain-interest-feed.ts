@@ -3,7 +3,7 @@
 
 import { type AccountIndex, type InterestChange, interestSource } from "../../src/wasm/fabric.ts";
 
-/** Equals INTEREST_CHANGES_MAX in assembly/memory/layout.ts. */
+/** Equals MAX_INTEREST_CHANGES in assembly/memory/layout.ts. */
 const maxChanges = 65_536;
 
 export interface Interest extends Pick<InterestChange, "account" | "subject" | "queue" | "source"> {
@@ -12,8 +12,8 @@ export interface Interest extends Pick<InterestChange, "account" | "subject" | "
 }
 
 /** Receives the net changes and advertises them to links. */
-export interface Telling {
-  isTold(account: AccountIndex): boolean;
+export interface Advertising {
+  isAdvertised(account: AccountIndex): boolean;
   changed(interest: Interest, before: number, weight: number): void;
 }
 
@@ -40,7 +40,7 @@ export class PlainInterestFeed {
   readonly #forLinks: Changes = new Map();
   readonly #forWatchers: Changes = new Map();
   #hasMissed = false;
-  telling: Telling | null = null;
+  advertising: Advertising | null = null;
 
   constructor(weightOf: (interest: Interest) => number) {
     this.#weightOf = weightOf;
@@ -50,7 +50,7 @@ export class PlainInterestFeed {
   around(of: Interest, change: () => void): void {
     const { account, subject, queue, source, origin } = of;
     const lists: Changes[] = [];
-    if (this.telling?.isTold(account)) {
+    if (this.advertising?.isAdvertised(account)) {
       lists.push(this.#forLinks);
     }
     if (this.watched.has(account)) {
@@ -75,11 +75,11 @@ export class PlainInterestFeed {
   }
 
   /** Advertises the pending changes, so that links receive them before anything written later. */
-  tellLinks(): void {
+  advertisePending(): void {
     for (const { interest, before } of this.#forLinks.values()) {
       const weight = this.#weightOf(interest);
       if (weight !== before) {
-        this.telling?.changed(interest, before, weight);
+        this.advertising?.changed(interest, before, weight);
       }
     }
     this.#forLinks.clear();
@@ -87,7 +87,7 @@ export class PlainInterestFeed {
 
   /** Empties the lists of pending changes when one reaches its limit. */
   #makeRoom(): void {
-    this.tellLinks();
+    this.advertisePending();
     for (const { interest, before } of this.#forWatchers.values()) {
       this.#hasMissed ||= this.#weightOf(interest) !== before && this.watched.has(interest.account);
     }
@@ -95,7 +95,7 @@ export class PlainInterestFeed {
   }
 
   take(): InterestChange | null {
-    this.tellLinks();
+    this.advertisePending();
     for (const [key, { interest, before }] of this.#forWatchers) {
       this.#forWatchers.delete(key);
       const weight = this.#weightOf(interest);

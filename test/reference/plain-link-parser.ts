@@ -70,10 +70,10 @@ interface MessageLine extends Omit<RoutedMessage, "headers" | "body"> {
 }
 
 function readWords(words: string[], link: LinkOptions, verb: string): MessageLine | null {
-  const tellsCluster = verb === "L" && link.kind === linkKind.route;
+  const namesCluster = verb === "L" && link.kind === linkKind.route;
   const size = words.pop();
-  const headerLength = verb === "H" || tellsCluster ? words.pop() : "0";
-  const cluster = tellsCluster ? words.shift() : "";
+  const headerLength = verb === "H" || namesCluster ? words.pop() : "0";
+  const cluster = namesCluster ? words.shift() : "";
   const account = link.namesAccount ? words.shift() : "";
   const subject = words.shift();
   const isNumber = (word: string | undefined): word is string => /^\d{1,9}$/.test(word ?? "");
@@ -86,16 +86,16 @@ function readWords(words: string[], link: LinkOptions, verb: string): MessageLin
   ) {
     return null;
   }
-  const told = { cluster, account, subject, headerLength: +headerLength, size: +size };
+  const parsed = { cluster, account, subject, headerLength: +headerLength, size: +size };
   const [mark, ...rest] = words;
   if (mark === "|") {
-    return { ...told, reply: "", queues: rest };
+    return { ...parsed, reply: "", queues: rest };
   }
   if (mark === "+") {
     const [reply, ...queues] = rest;
-    return reply === undefined ? null : { ...told, reply, queues };
+    return reply === undefined ? null : { ...parsed, reply, queues };
   }
-  return rest.length > 0 ? null : { ...told, reply: mark ?? "", queues: [] };
+  return rest.length > 0 ? null : { ...parsed, reply: mark ?? "", queues: [] };
 }
 
 function withPayload(
@@ -105,7 +105,7 @@ function withPayload(
   max: number,
   isLeafnode: boolean,
 ): LinkOp {
-  const { headerLength, size, ...told } = line;
+  const { headerLength, size, ...parsed } = line;
   if (headerLength > size) {
     return broken(parseError.badHeaders);
   }
@@ -132,11 +132,11 @@ function withPayload(
   if (size > max && !isEnveloped) {
     return broken(parseError.payloadTooLarge);
   }
-  return { kind: "message", message: { ...told, ...parts }, length: start + size + 2 };
+  return { kind: "message", message: { ...parsed, ...parts }, length: start + size + 2 };
 }
 
 /** A parsed interest update (RS+, RS-, LS+ or LS-). */
-export interface ToldInterest {
+export interface ParsedInterest {
   readonly isWanted: boolean;
   readonly cluster: string;
   /** The account name. "" means the link's own account. */
@@ -147,7 +147,7 @@ export interface ToldInterest {
 }
 
 /** Returns null if the line is not an interest update, and an error code if it is malformed. */
-export function readInterest(text: string, link: LinkOptions): ToldInterest | ParseError | null {
+export function readInterest(text: string, link: LinkOptions): ParsedInterest | ParseError | null {
   const [, letter, sign] = /^([RL])S([+-])[ \t]./i.exec(text) ?? [];
   if (letter === undefined) {
     return null;

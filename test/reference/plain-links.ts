@@ -16,7 +16,7 @@ import {
   linkKind,
   maxWeight,
 } from "../../src/wasm/links.ts";
-import { PlainTelling } from "./plain-advertising.ts";
+import { PlainAdvertising } from "./plain-advertising.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
 import {
   detailOf,
@@ -111,7 +111,7 @@ export class LinkDelivery {
   /** Returns the number of receivers and links that got the message. */
   deliver(matched: readonly PlainSubscription[], full: SlotIndex[]): number {
     if (this.#message.reply !== "" && matched.some(({ link }) => link !== undefined)) {
-      this.#state.interest.feed.tellLinks();
+      this.#state.interest.feed.advertisePending();
     }
     let receivers = 0;
     this.#plain = matched.filter(({ queue }) => queue === "");
@@ -360,16 +360,16 @@ export class LinkDelivery {
   ): string {
     const cluster = this.#originFor(link);
     const isRouted = link?.kind === route || link?.kind === gateway;
-    const tellsOrigin = cluster !== "" && link?.kind === route && link.takesOrigin;
+    const namesOrigin = cluster !== "" && link?.kind === route && link.takesOrigin;
     const block = options.headers ? headers : "";
-    const verb = tellsOrigin
+    const verb = namesOrigin
       ? `LMSG ${cluster}`
       : `${block !== "" ? "H" : isRouted ? "R" : "L"}MSG`;
     const name = link?.namesAccount ? this.#state.account(account).name : "";
     const answer = this.#replyFor(link);
     const mark = queues.length === 0 ? "" : reply === "" ? "|" : "+";
     const size = `${block.length + body.length}`;
-    const sizes = tellsOrigin || block !== "" ? [`${block.length}`, size] : [size];
+    const sizes = namesOrigin || block !== "" ? [`${block.length}`, size] : [size];
     const words = [verb, name, subject, mark, answer, ...queues, ...sizes];
     return `${words.filter((word) => word !== "").join(" ")}\r\n${block}${body}\r\n`;
   }
@@ -388,7 +388,7 @@ function sendWrapped(
 }
 
 /** Sends a response that is awaited across a gateway there, and returns whether it did. It is then delivered nowhere else. */
-export function answersByGateway(state: PlainState, message: Message): boolean {
+export function respondsByGateway(state: PlainState, message: Message): boolean {
   const answer = state.gatewayReplies.answer(message.account, message.subject);
   if (answer !== null) {
     sendWrapped(state, { ...message, wrap: "" }, answer.to, answer.subject);
@@ -451,24 +451,24 @@ export class PlainLinks implements Links {
   readonly #state: PlainState;
   readonly #deliver: (message: Message, from: Source) => number;
 
-  readonly telling: PlainTelling;
+  readonly advertising: PlainAdvertising;
 
   constructor(state: PlainState, deliver: (message: Message, from: Source) => number) {
     this.#state = state;
     this.#deliver = deliver;
-    this.telling = new PlainTelling(state);
-    state.gatewayReplies.advertiseReply = (...line) => this.telling.advertiseReply(...line);
-    state.interest.feed.telling = this.telling;
+    this.advertising = new PlainAdvertising(state);
+    state.gatewayReplies.advertiseReply = (...line) => this.advertising.advertiseReply(...line);
+    state.interest.feed.advertising = this.advertising;
   }
 
   open(slot: SlotIndex, options: LinkOptions): void {
-    this.telling.end(slot);
+    this.advertising.end(slot);
     this.#state.slot(slot).link = options;
   }
 
   nameGateway(clusterHash: string, serverHash: string, cluster: string): void {
     this.#state.gatewayReplies.name = [clusterHash, serverHash];
-    this.telling.introduction = accountIntroduction(cluster);
+    this.advertising.introduction = accountIntroduction(cluster);
   }
 
   setDistance(slot: SlotIndex, microseconds: number): void {
@@ -483,20 +483,20 @@ export class PlainLinks implements Links {
     this.#state.account(account).nameBeyond = checkedText(name);
   }
 
-  setApart(account: LinkMessage["account"], isApart: boolean): void {
+  setDedicatedRoute(account: LinkMessage["account"], isApart: boolean): void {
     this.#state.account(account).isApart = isApart;
   }
 
-  tell(slot: SlotIndex, share: AccountShare = { index: 0, of: 1 }): void {
-    this.telling.tell(this.#state.slot(slot), this.#linkAt(slot), share);
+  startAdvertising(slot: SlotIndex, share: AccountShare = { index: 0, of: 1 }): void {
+    this.advertising.startAdvertising(this.#state.slot(slot), this.#linkAt(slot), share);
   }
 
-  tellMore(slot: SlotIndex): boolean {
-    return this.telling.tellMore(slot);
+  advertiseMore(slot: SlotIndex): boolean {
+    return this.advertising.advertiseMore(slot);
   }
 
   advertiseMapping(slot: SlotIndex, subject: string): void {
-    this.telling.advertiseMapping(slot, checkedText(subject));
+    this.advertising.advertiseMapping(slot, checkedText(subject));
   }
 
   #linkAt(slot: SlotIndex): LinkOptions {
@@ -575,10 +575,10 @@ export class PlainLinks implements Links {
     return { result, chosen: state.chosen.map(detailOf), passedTo };
   }
 
-  publish({ link, account, headers, body, isMappedFromHub, ...told }: LinkMessage): number {
+  publish({ link, account, headers, body, isMappedFromHub, ...parsed }: LinkMessage): number {
     const texts = { headers: textOf(headers), body: textOf(body) };
     const slot = this.#state.slot(link);
-    const found = arrived(this.#state, slot, account, { ...told, ...texts });
+    const found = arrived(this.#state, slot, account, { ...parsed, ...texts });
     if (found === null) {
       return 0;
     }
@@ -597,9 +597,9 @@ export function arrived(
   state: PlainState,
   slot: PlainSlot,
   account: LinkMessage["account"],
-  told: Omit<RoutedMessage, "account">,
+  parsed: Omit<RoutedMessage, "account">,
 ): { readonly message: Message; readonly from: Source } | null {
-  const { subject, reply, headers, body } = told;
+  const { subject, reply, headers, body } = parsed;
   const size = headers.length + body.length;
   slot.counters.countIn(size);
   state.account(account).counters.countIn(size);
@@ -625,8 +625,8 @@ export function arrived(
     return null;
   }
   const asked = state.gatewayReplies.read(reply);
-  const isJudged = isOfLeaf && answer === null && asked === null;
-  const ownWrap = isJudged ? state.gatewayReplies.wrapFor(account, reply) : "";
+  const mayWrap = isOfLeaf && answer === null && asked === null;
+  const ownWrap = mayWrap ? state.gatewayReplies.wrapFor(account, reply) : "";
   const message = {
     ...plain,
     subject: bare,
@@ -644,7 +644,7 @@ export function arrived(
   if (state.interest.match(account, subject).length > 0) {
     noteAsked(state, slot, message.reply);
   }
-  return { message, from: { ...sourceOf(state, slot, account, told), skipsHub } };
+  return { message, from: { ...sourceOf(state, slot, account, parsed), skipsHub } };
 }
 
 function sourceOf(

@@ -4,18 +4,18 @@
 import { type ParseError, parseError } from "../../src/wasm/fabric.ts";
 
 /** These verbs must be followed by a space or a tab. */
-const verbsWithBlank = ["PUB", "HPUB", "SUB", "UNSUB", "-ERR"] as const;
+const verbsWithSpace = ["PUB", "HPUB", "SUB", "UNSUB", "-ERR"] as const;
 /** For these verbs, the rest of the line is the argument. */
 const verbsWithText = ["CONNECT", "INFO"] as const;
 /** For these verbs, the rest of the line is ignored. */
 const verbsAlone = ["PING", "PONG", "+OK"] as const;
 
 export type Verb =
-  | (typeof verbsWithBlank)[number]
+  | (typeof verbsWithSpace)[number]
   | (typeof verbsWithText)[number]
   | (typeof verbsAlone)[number];
 
-const verbs: readonly Verb[] = [...verbsWithBlank, ...verbsWithText, ...verbsAlone];
+const verbs: readonly Verb[] = [...verbsWithSpace, ...verbsWithText, ...verbsAlone];
 
 export type Line =
   | { readonly kind: "incomplete" }
@@ -71,7 +71,7 @@ export function readLine(input: string, maxControlLine: number): Line {
   if (includes(verbsAlone, verb)) {
     return lineEnd < 0 ? incomplete : { kind: "line", verb, argument: "", length: lineEnd + 1 };
   }
-  if (includes(verbsWithBlank, verb) && input.length > verb.length) {
+  if (includes(verbsWithSpace, verb) && input.length > verb.length) {
     if (!isWhitespace(input.charAt(verb.length))) {
       return broken(parseError.unknownOperation);
     }
@@ -89,10 +89,10 @@ export function readLine(input: string, maxControlLine: number): Line {
 }
 
 /** A lone carriage return separates the arguments of SUB and UNSUB, but not those of PUB and HPUB, as in nats-server. */
-const blanks = { publish: /[ \t]+/, subscribe: /[ \t\r]+/ } as const;
+const separators = { publish: /[ \t]+/, subscribe: /[ \t\r]+/ } as const;
 
-function splitArguments(argument: string, kind: keyof typeof blanks): string[] {
-  return argument.split(blanks[kind]).filter((part) => part !== "");
+function splitArguments(argument: string, kind: keyof typeof separators): string[] {
+  return argument.split(separators[kind]).filter((part) => part !== "");
 }
 
 /** Parses one to nine decimal digits. Returns -1 for anything else. */

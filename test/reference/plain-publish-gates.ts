@@ -28,14 +28,14 @@ export function asksForTrace(state: PlainState, account: AccountIndex, headers: 
   return lines.includes("Nats-Trace-Dest") || (tracesParents && /traceparent/i.test(lines));
 }
 
-export type Verdict = "allowed" | "publishDenied" | "replyDenied";
+export type PublishCheck = "allowed" | "publishDenied" | "replyDenied";
 
-export function judgePublish(
+export function checkPublish(
   state: PlainState,
   slot: PlainSlot,
   subject: string,
   reply: string,
-): Verdict {
+): PublishCheck {
   if (routed.test(subject)) {
     return "publishDenied";
   }

@@ -55,7 +55,7 @@ export class ResponseQueue {
 }
 
 export class PendingResponse {
-  readonly place: number;
+  readonly index: number;
   readonly nonce: number;
   readonly queue: ResponseQueue;
   /** The account in which the `_R_` subject is subscribed. */
@@ -81,8 +81,8 @@ export class PendingResponse {
   older: PendingResponse | null = null;
   newer: PendingResponse | null = null;
 
-  constructor(place: number, nonce: number, request: PendingRequest, usedAtMillis: number) {
-    this.place = place;
+  constructor(index: number, nonce: number, request: PendingRequest, usedAtMillis: number) {
+    this.index = index;
     this.nonce = nonce;
     this.queue = request.queue;
     this.host = request.host;
@@ -123,10 +123,10 @@ export interface ResponseDeps {
 export class PendingResponses {
   readonly #deps: ResponseDeps;
   readonly #onDropped: (response: PendingResponse, reason: DropReason) => void;
-  readonly #places: (PendingResponse | null)[] = [];
+  readonly #table: (PendingResponse | null)[] = [];
   readonly #free: number[] = [];
   #count = 0;
-  #chance: number;
+  #nonceState: number;
   readonly #closedSlots: Set<SlotIndex> = new Set();
   readonly #lost: LostListeners;
   #isScanWanted = false;
@@ -140,7 +140,7 @@ export class PendingResponses {
   ) {
     this.#deps = deps;
     this.#onDropped = onDropped;
-    this.#chance = deps.random.below(0xffffffff) + 1;
+    this.#nonceState = deps.random.below(0xffffffff) + 1;
     this.#lost = new LostListeners(deps.interests, () => this.#wantScan());
   }
 
@@ -165,10 +165,10 @@ export class PendingResponses {
     ) {
       this.drop(queue.oldest, "timeout");
     }
-    const place = this.#free.pop() ?? this.#places.length;
+    const index = this.#free.pop() ?? this.#table.length;
     const now = this.#deps.clock.monotonicMillis();
-    const response = new PendingResponse(place, this.#nextChance(), request, now);
-    this.#places[place] = response;
+    const response = new PendingResponse(index, this.#nextNonce(), request, now);
+    this.#table[index] = response;
     this.#count += 1;
     append(queue, response);
     if (queue.timer === null) {
@@ -183,8 +183,8 @@ export class PendingResponses {
   }
 
   /** The last token of the response's `_R_` subject. */
-  token({ place, nonce }: PendingResponse): string {
-    return pair(place, pairCount) + pair(place, 1) + pair(nonce, pairCount) + pair(nonce, 1);
+  token({ index, nonce }: PendingResponse): string {
+    return pair(index, pairCount) + pair(index, 1) + pair(nonce, pairCount) + pair(nonce, 1);
   }
 
   /** Returns a random token that is very unlikely to match any pending response. */
@@ -198,8 +198,8 @@ export class PendingResponses {
     if (length !== tokenLength) {
       return null;
     }
-    const place = numberAt(bytes, start);
-    const response = place < 0 ? null : (this.#places[place] ?? null);
+    const index = numberAt(bytes, start);
+    const response = index < 0 ? null : (this.#table[index] ?? null);
     return response !== null && response.nonce === numberAt(bytes, start + tokenLength / 2)
       ? response
       : null;
@@ -221,12 +221,12 @@ export class PendingResponses {
     }
     response.isLive = false;
     detach(response);
-    this.#places[response.place] = null;
-    this.#free.push(response.place);
+    this.#table[response.index] = null;
+    this.#free.push(response.index);
     this.#count -= 1;
     if (this.#count === 0) {
       // Shrink the table, so that scans are short again after a flood.
-      this.#places.length = 0;
+      this.#table.length = 0;
       this.#free.length = 0;
     }
     if (response.upstream === null) {
@@ -242,7 +242,7 @@ export class PendingResponses {
 
   /** Drops all responses that are awaited in, or destined for, an account that is being removed. */
   dropAccount(account: Account): void {
-    for (const response of this.#places) {
+    for (const response of this.#table) {
       if (response !== null && (response.host === account || response.requester === account)) {
         this.drop(response, "interestLost");
       }
@@ -264,7 +264,7 @@ export class PendingResponses {
     }
     this.#isScanWanted = true;
     const { timers } = this.#deps;
-    if (this.#places.length > scanLimit) {
+    if (this.#table.length > scanLimit) {
       this.#scanTimer = timers.after(busyScanMillis, () => this.#scan());
     } else {
       timers.endOfTurn(() => this.#scan());
@@ -274,7 +274,7 @@ export class PendingResponses {
   #scan(): void {
     this.#isScanWanted = false;
     this.#scanTimer = null;
-    for (const response of this.#places) {
+    for (const response of this.#table) {
       if (response !== null && this.#mayBeUnwanted(response) && !this.#isWanted(response)) {
         this.drop(response, "interestLost");
       }
@@ -327,13 +327,13 @@ export class PendingResponses {
   }
 
   /** Returns a four-digit xorshift random number. Reply subjects need not be secret, only unlikely to collide. */
-  #nextChance(): number {
-    let chance = this.#chance;
-    chance ^= chance << 13;
-    chance ^= chance >>> 17;
-    chance ^= chance << 5;
-    this.#chance = chance;
-    return (chance >>> 0) % (pairCount * pairCount);
+  #nextNonce(): number {
+    let state = this.#nonceState;
+    state ^= state << 13;
+    state ^= state >>> 17;
+    state ^= state << 5;
+    this.#nonceState = state;
+    return (state >>> 0) % (pairCount * pairCount);
   }
 }
 

@@ -39,7 +39,7 @@ export interface GatewayDialTarget {
 export class GatewaySession extends LinkSession {
   readonly kind = "gateway" as const;
   /** Always null: gateways are not pooled, and every line names its account. */
-  readonly poolIndex: null = null;
+  readonly poolSlot: null = null;
   /** Null for an inbound connection. */
   readonly dialTarget: GatewayDialTarget | null;
   /** The other server's first INFO. */

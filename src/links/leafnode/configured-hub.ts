@@ -288,7 +288,7 @@ function encryptionOf(remote: LeafnodeRemote): DialledContext["encryption"] {
   }
   // One tls:// URL covers all of them: the URLs that a hub advertises have no scheme.
   const isRequired = remote.tls !== null || remote.urls.some(({ scheme }) => scheme === "tls");
-  return isRequired ? "always" : "as-told";
+  return isRequired ? "always" : "if-required";
 }
 
 export const uncompressed: CompressionOptions = { mode: "off", thresholdsMillis: [] };

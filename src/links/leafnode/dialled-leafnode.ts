@@ -36,7 +36,7 @@ export interface DialledContext {
   readonly account: Account;
   readonly security: DialSecurity;
   /** When TLS starts: after INFO if the hub requires it, always after INFO, or not at this stage ("done"). */
-  readonly encryption: "as-told" | "always" | "done";
+  readonly encryption: "if-required" | "always" | "done";
   /** The host name that was dialled. */
   readonly host: string;
   /** Builds the CONNECT. Logs the reason and returns null if the credentials cannot be read. */

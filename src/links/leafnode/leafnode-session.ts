@@ -42,7 +42,7 @@ import {
   deniedOutgoing,
   type RemoteStreams,
   type StreamsLinked,
-} from "./streams-at-home.ts";
+} from "./jetstream-subjects.ts";
 
 /** The dialling side waits this long before reconnecting after a loop or a permissions violation. */
 const loopPauseMillis = 30_000;

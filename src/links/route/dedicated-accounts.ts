@@ -40,7 +40,7 @@ export class DedicatedAccounts {
     this.#moved.clear();
     for (const account of this.#deps.accounts.all) {
       if (account.isOpen) {
-        this.#deps.fabric.links.setApart(account.index, this.has(account));
+        this.#deps.fabric.links.setDedicatedRoute(account.index, this.has(account));
       }
     }
   }
@@ -53,7 +53,7 @@ export class DedicatedAccounts {
     if (!account?.isOpen) {
       return;
     }
-    fabric.links.setApart(account.index, true);
+    fabric.links.setDedicatedRoute(account.index, true);
     const slots = new Set(shared.map(({ connection }) => connection.slot));
     const subscriptions = [...fabric.subscriptionsIn(account.index, Number.POSITIVE_INFINITY)];
     for (const { ref, slot } of subscriptions) {

@@ -38,7 +38,7 @@ export function gossipOf(
   return {
     ...info,
     ip: addressIn(added, info),
-    routeAccount: added.poolIndex?.account?.name ?? "",
+    routeAccount: added.poolSlot?.account?.name ?? "",
     gossipMode: isConfigured ? passedOn : mode,
     nonce: "",
   };

@@ -105,9 +105,9 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
       problem: `No route to server ${goQuote(name)} at ${hostAndPort(url)}, although other servers are connected to it`,
     }));
     const incomplete = [...this.#servers.values()].flatMap((server) => {
-      const { id, info, shared, routes, places, isLeaving } = server;
+      const { id, info, shared, routes, poolSize, isLeaving } = server;
       const dedicated = this.needsOf(id)?.accounts.filter((account) => account !== "") ?? [];
-      const lacking = places - shared.length + dedicated.length;
+      const lacking = poolSize - shared.length + dedicated.length;
       const problem = `Only ${routes.length} of ${routes.length + lacking} route connections to server ${goQuote(info.serverName)} are established`;
       return lacking > 0 && !isLeaving ? [{ name: info.serverName, problem }] : [];
     });
@@ -275,10 +275,10 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   #serverOf(route: RouteSession, info: LinkInfo): RoutedServer {
     const hasPool = this.#poolSize > 0 && info.routePoolSize > 0;
     const wanted = Math.min(Math.max(this.#poolSize, info.routePoolSize), maxPoolSize);
-    const places = hasPool ? wanted : 1;
+    const poolSize = hasPool ? wanted : 1;
     const known = this.#servers.get(info.serverId);
-    known?.needPlaces(places);
-    return known ?? new RoutedServer(info, directAddress(route, info), hasPool, places);
+    known?.growPool(poolSize);
+    return known ?? new RoutedServer(info, directAddress(route, info), hasPool, poolSize);
   }
 
   #joinShared(route: RouteSession, info: LinkInfo): void {
@@ -348,19 +348,19 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     route: RouteSession,
     info: LinkInfo,
     server: RoutedServer,
-    poolIndex: Pick<RoutePoolSlot, "index" | "share" | "account">,
+    poolSlot: Pick<RoutePoolSlot, "index" | "share" | "account">,
     replaced: RouteSession | undefined,
   ): void {
     this.#servers.set(server.id, server);
-    server.put(route, poolIndex.index, poolIndex.account?.name ?? "");
+    server.put(route, poolSlot.index, poolSlot.account?.name ?? "");
     const { slotOptions, hashOf } = this.#deps;
     route.admit(info, {
-      ...poolIndex,
+      ...poolSlot,
       isOnly: !server.hasPool,
       slotOptions: slotOptions(),
       hash: hashOf(server.id),
     });
-    const whose = poolIndex.account === null ? "" : ` for account "${poolIndex.account.name}"`;
+    const whose = poolSlot.account === null ? "" : ` for account "${poolSlot.account.name}"`;
     route.log("debug", `Registering remote route ${goQuote(server.id)}${whose}`);
     if (replaced !== undefined) {
       this.#closeSurplus(replaced, undefined);
@@ -459,7 +459,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     if (!isGossiped(added, info)) {
       return;
     }
-    const account = added.poolIndex?.account?.name ?? "";
+    const account = added.poolSlot?.account?.name ?? "";
     for (const server of this.#servers.values()) {
       const advertised = server.ofAccount(account) ?? server.shared[0];
       if (server.id !== info.serverId && advertised && (account === "" || server.hasPool)) {
@@ -478,7 +478,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
 
   /** The shared pool connections, which do not carry accounts that have dedicated routes. */
   get #pooled(): readonly RouteSession[] {
-    return this.routes.filter(({ poolIndex }) => poolIndex?.account === null && !poolIndex.isOnly);
+    return this.routes.filter(({ poolSlot }) => poolSlot?.account === null && !poolSlot.isOnly);
   }
 
   // --- lame duck mode and reloads
@@ -537,7 +537,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   onAccountOpened(account: Account): void {
     const { fabric, interest } = this.#deps;
     const isApart = this.#dedicated.has(account);
-    fabric.links.setApart(account.index, isApart);
+    fabric.links.setDedicatedRoute(account.index, isApart);
     for (const { connection } of interest.opened(account, byteTextOf(account.name))) {
       // The peer sent more interest than could be buffered, so it must reconnect and send it again.
       connection.closeFor(closedReason.routeRemoved);
@@ -557,7 +557,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
 
   left(route: RouteSession): void {
     this.#deps.interest.forget(route);
-    const { dialTarget, poolIndex, isProven, isSurplus, isIncompatible } = route;
+    const { dialTarget, poolSlot, isProven, isSurplus, isIncompatible } = route;
     if (dialTarget !== null && !isProven) {
       const why = isIncompatible ? "unsuited" : "rejected";
       dialTarget.target.abandoned(dialTarget.account, isSurplus ? "duplicate" : why);
@@ -575,10 +575,10 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
         this.#deps.onServersChanged();
       }
       if (isProven) {
-        this.#deps.dials.lost(server.id, poolIndex?.account?.name ?? "");
+        this.#deps.dials.lost(server.id, poolSlot?.account?.name ?? "");
       }
     }
-    if (dialTarget !== null || poolIndex !== null) {
+    if (dialTarget !== null || poolSlot !== null) {
       this.#update();
     }
   }
@@ -608,7 +608,7 @@ function poolIndexError(route: RouteSession, server: RoutedServer, info: LinkInf
   if (route.isDialled) {
     return index === 0 ? null : `Route pool index should not be set but is set to ${index}`;
   }
-  return index >= 0 && index < server.places
+  return index >= 0 && index < server.poolSize
     ? null
     : `Invalid route pool index: ${index} - pool size is ${info.routePoolSize}`;
 }

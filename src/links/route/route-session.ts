@@ -59,7 +59,7 @@ export class RouteSession extends LinkSession {
   isIncompatible = false;
   /** The other server's first INFO, with its latest permissions. */
   info: LinkInfo = emptyLinkInfo;
-  poolIndex: RoutePoolSlot | null = null;
+  poolSlot: RoutePoolSlot | null = null;
   /** When the other server first answered a PING, which shows that it has admitted the connection too. */
   provenMillis: number | null = null;
   #isIntroduced: boolean;
@@ -85,7 +85,7 @@ export class RouteSession extends LinkSession {
 
   /** One connection to each server is enough to notice that the server has restarted. */
   protected override get sendsProbes(): boolean {
-    return this.poolIndex?.index === 0;
+    return this.poolSlot?.index === 0;
   }
 
   greet(): void {
@@ -111,7 +111,7 @@ export class RouteSession extends LinkSession {
       namesAccount,
       takesOrigin,
       isOnly,
-      peer: this.poolIndex?.hash ?? "",
+      peer: this.poolSlot?.hash ?? "",
       takesTraces: this.takesTraces,
       isNatsServer: this.info?.go.startsWith("go") ?? false,
     };
@@ -119,25 +119,25 @@ export class RouteSession extends LinkSession {
   }
 
   /** From now on messages flow and local interest is advertised to the other server. */
-  admit(info: LinkInfo, poolIndex: RoutePoolSlot): void {
+  admit(info: LinkInfo, poolSlot: RoutePoolSlot): void {
     this.info = info;
-    this.poolIndex = poolIndex;
+    this.poolSlot = poolSlot;
     this.remoteName = info.serverName;
     this.remoteProtocol = info.protocol;
     const takesOrigin = info.takesLeafOrigin && info.takesLeafOriginBack;
     this.#open(
       takesOrigin || info.takesNoLeafCluster,
-      poolIndex.account === null,
-      poolIndex.isOnly,
+      poolSlot.account === null,
+      poolSlot.isOnly,
     );
-    this.register(poolIndex.account, { headers: info.headers, ...poolIndex.slotOptions });
+    this.register(poolSlot.account, { headers: info.headers, ...poolSlot.slotOptions });
     this.sendInterest();
     this.ping();
   }
 
   /** Advertises all current interest, and every change from now on. */
   sendInterest(): void {
-    const share = this.poolIndex?.share ?? null;
+    const share = this.poolSlot?.share ?? null;
     if (share !== null) {
       this.deps.broker.interests.advertiseToLink(this.connection.slot, share);
     }
@@ -155,7 +155,7 @@ export class RouteSession extends LinkSession {
   protected onInfo(info: LinkInfo): void {
     if (!this.#isIntroduced) {
       this.refuse();
-    } else if (this.poolIndex !== null) {
+    } else if (this.poolSlot !== null) {
       this.#manager.onInfo(this, info);
     } else if (
       !this.turnsToCompression(info, () => this.sendInfo(this.#manager.greetingFor(this)))
@@ -177,7 +177,7 @@ export class RouteSession extends LinkSession {
   }
 
   protected onLine(line: string): boolean {
-    return this.poolIndex !== null && this.#manager.interest(this, line);
+    return this.poolSlot !== null && this.#manager.interest(this, line);
   }
 
   protected onError(text: string): void {
@@ -204,7 +204,7 @@ export class RouteSession extends LinkSession {
 
   protected override onRoundTrip(): void {
     this.#isCheckingLiveness = false;
-    if (this.poolIndex !== null && !this.isProven) {
+    if (this.poolSlot !== null && !this.isProven) {
       this.provenMillis = this.deps.clock.monotonicMillis();
       this.#manager.proven(this);
     }

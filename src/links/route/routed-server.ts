@@ -23,14 +23,14 @@ export class RoutedServer {
   readonly #shared: (RouteSession | undefined)[] = [];
   readonly #ofAccounts: Map<string, RouteSession> = new Map();
   /** The intended size of the shared pool. */
-  #places: number;
+  #poolSize: number;
 
-  constructor(info: LinkInfo, address: RoutedServer["address"], hasPool: boolean, places: number) {
+  constructor(info: LinkInfo, address: RoutedServer["address"], hasPool: boolean, poolSize: number) {
     this.address = address;
     this.id = info.serverId;
     this.info = info;
     this.hasPool = hasPool;
-    this.#places = places;
+    this.#poolSize = poolSize;
   }
 
   get routes(): readonly RouteSession[] {
@@ -42,22 +42,22 @@ export class RoutedServer {
     return this.#shared.filter((route) => route !== undefined);
   }
 
-  get places(): number {
-    return this.#places;
+  get poolSize(): number {
+    return this.#poolSize;
   }
 
   get isComplete(): boolean {
-    return this.shared.length >= this.#places;
+    return this.shared.length >= this.#poolSize;
   }
 
   /** The two sides may be configured with different pool sizes. The larger one applies. */
-  needPlaces(places: number): void {
-    this.#places = Math.max(this.#places, places);
+  growPool(poolSize: number): void {
+    this.#poolSize = Math.max(this.#poolSize, poolSize);
   }
 
   /** Returns -1 if the pool is full. */
   freePoolIndex(): number {
-    for (let poolIndex = 0; poolIndex < this.#places; poolIndex++) {
+    for (let poolIndex = 0; poolIndex < this.#poolSize; poolIndex++) {
       if (this.#shared[poolIndex] === undefined) {
         return poolIndex;
       }

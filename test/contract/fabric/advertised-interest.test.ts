@@ -26,14 +26,14 @@ describeFabrics("links are sent", ({ create }) => {
     const isRouted = kind === route || kind === gateway;
     const plain = { kind, cluster: "", namesAccount: isRouted, takesOrigin: kind === route };
     here.fabric.links.open(client.slot, { ...plain, ...more });
-    here.fabric.links.tell(client.slot, share);
+    here.fabric.links.startAdvertising(client.slot, share);
     broadcast(client);
     return client;
   }
 
   function broadcast({ slot }: Client): void {
     expect(here.fabric.takeInterestChange()).toBeNull();
-    for (let rounds = 0; here.fabric.links.tellMore(slot); rounds++) {
+    for (let rounds = 0; here.fabric.links.advertiseMore(slot); rounds++) {
       expect(rounds).toBeLessThan(1000);
     }
   }
@@ -188,7 +188,7 @@ describeFabrics("links are sent", ({ create }) => {
       here.fabric.links.nameAccount(account, name);
       return account;
     });
-    here.fabric.links.setApart(accounts[2] as never, true);
+    here.fabric.links.setDedicatedRoute(accounts[2] as never, true);
     for (const account of [here.account, ...accounts]) {
       here.client({ account }).send("SUB x 1\r\n");
     }
@@ -202,7 +202,7 @@ describeFabrics("links are sent", ({ create }) => {
       namesAccount: false,
       takesOrigin: true,
     });
-    here.fabric.links.tell(own.slot);
+    here.fabric.links.startAdvertising(own.slot);
     broadcast(own);
     expect(told(own)).toEqual(["RS+ x"]);
   });
