@@ -236,7 +236,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     }
   }
 
-  /** Clusters that connected before this one was known have not been told of it. */
+  /** Clusters that connected before this one was known have not been notified of it. */
   #announce(cluster: RemoteCluster): void {
     for (const gateway of this.inbound.filter((other) => other.cluster !== cluster.name)) {
       gateway.sendInfo(this.#gossipOf(cluster, this.#deps.ownInfo().serverId));
