@@ -339,6 +339,10 @@ export function isNamed(items: usize, start: u32): bool {
   return name != null && name.namedBy == source.count;
 }
 
+function isForGroup(items: usize, start: u32, count: u32): bool {
+  return source.isReturned != 0 ? isOnlyAtHub(items, start, count) : isNamed(items, start);
+}
+
 function deliverFar(items: usize, start: u32, count: u32): bool {
   let nearest: Subscription | null = null;
   let distance: u32 = u32.MAX_VALUE;
@@ -539,9 +543,7 @@ export function deliverWithLinks(match: Match): u32 {
     const start = load<u32>(place);
     const count = load<u32>(place, 4);
     const before = source.chosenCount;
-    const isWanted =
-      source.isReturned != 0 ? isOnlyAtHub(items, start, count) : isNamed(items, start);
-    if (isWanted && deliverToGroup(items, start, count)) {
+    if (isForGroup(items, start, count) && deliverToGroup(items, start, count)) {
       receivers += source.chosenCount == before ? 1 : 0;
     }
   }

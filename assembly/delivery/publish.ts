@@ -28,7 +28,7 @@ import { Match } from "../subject/subject-table";
 import { SUB_SHADOW, Subscription, sidBytes } from "../subject/subscription";
 import { deliver } from "./deliver";
 import { source } from "./deliver-links";
-import { respondByGateway, checkReplyInterest, returnToHub } from "./gateway-replies";
+import { checkReplyInterest, respondByGateway, returnToHub } from "./gateway-replies";
 import { hasGateways } from "./gateway-wrap";
 import { compose, message, shownPrefix } from "./message";
 

@@ -5,7 +5,11 @@ import { Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
-import { PERMISSION_CACHE_BYTES, permissionCacheBase, PERMISSION_CACHE_LINES } from "../memory/layout";
+import {
+  PERMISSION_CACHE_BYTES,
+  PERMISSION_CACHE_LINES,
+  permissionCacheBase,
+} from "../memory/layout";
 import { anyPattern } from "./match";
 import {
   DOT,

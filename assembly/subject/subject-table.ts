@@ -4,7 +4,7 @@
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
-import { MAX_CACHE_BYTES, CACHE_CAPACITY, cacheRingBase } from "../memory/layout";
+import { CACHE_CAPACITY, cacheRingBase, MAX_CACHE_BYTES } from "../memory/layout";
 import { Account, generationBucket } from "./account";
 
 @unmanaged

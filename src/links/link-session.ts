@@ -318,7 +318,10 @@ export abstract class LinkSession implements Link {
    * Negotiates compression from the first INFO. True means that the caller must ignore this INFO: either compression has started,
    * `sendInfo` has written this server's INFO and the peer will send another, or the link was closed because of an unknown mode.
    */
-  protected turnsToCompression({ compression: advertised }: LinkInfo, sendInfo: () => void): boolean {
+  protected turnsToCompression(
+    { compression: advertised }: LinkInfo,
+    sendInfo: () => void,
+  ): boolean {
     const { compression } = this;
     if (compression === null || compression.agreed !== null) {
       return false;

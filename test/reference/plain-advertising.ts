@@ -100,7 +100,12 @@ export class PlainAdvertising {
     }
   }
 
-  #advertiseChange(target: AdvertisedLink, interest: Interest, before: number, weight: number): void {
+  #advertiseChange(
+    target: AdvertisedLink,
+    interest: Interest,
+    before: number,
+    weight: number,
+  ): void {
     const { link } = target;
     const { account, subject, queue, source, origin } = interest;
     if (isInImportGroup(link, interest)) {
@@ -123,7 +128,12 @@ export class PlainAdvertising {
     }
   }
 
-  #weightFor(target: AdvertisedLink, account: AccountIndex, subject: string, queue: string): number {
+  #weightFor(
+    target: AdvertisedLink,
+    account: AccountIndex,
+    subject: string,
+    queue: string,
+  ): number {
     return this.#state.interest
       .ofAccount(account)
       .filter((one) => one.subject === subject && one.queue === queue && this.#isFor(target, one))

@@ -4,9 +4,9 @@
 import type { SlotIndex } from "../../src/wasm/fabric.ts";
 import { type PlainSubscription, primaryOf, shownSubject } from "./plain-interest.ts";
 import {
-  respondsByGateway,
   fromHere,
   LinkDelivery,
+  respondsByGateway,
   returnsToHub,
   type Source,
 } from "./plain-links.ts";

@@ -148,7 +148,10 @@ export class PlainGatewayReplies {
     const isKnown = (): boolean =>
       this.#state.interest
         .match(account, reply)
-        .some(({ source, primary, queue }) => source === linkKind.hub && primary === null && queue === "");
+        .some(
+          ({ source, primary, queue }) =>
+            source === linkKind.hub && primary === null && queue === "",
+        );
     if (reply !== "" && this.read(reply) === null && !isKnown()) {
       this.remember(account, reply, "", origin);
       this.advertiseReply(account, reply, 1);

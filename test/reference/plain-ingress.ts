@@ -17,10 +17,10 @@ import { isOfLeaf } from "./plain-advertising.ts";
 import { deliver } from "./plain-delivery.ts";
 import { claimsRequester, mayCome } from "./plain-link-answers.ts";
 import {
+  type ParsedInterest,
   type RoutedMessage,
   readInterest,
   readLinkOp,
-  type ParsedInterest,
 } from "./plain-link-parser.ts";
 import { arrived } from "./plain-links.ts";
 import { noOp, type OpFields, pendingOp } from "./plain-op.ts";
@@ -31,7 +31,7 @@ import {
   readSubscribeLine,
   readUnsubscribeLine,
 } from "./plain-parser.ts";
-import { asksForTrace, isMapped, checkPublish } from "./plain-publish-gates.ts";
+import { asksForTrace, checkPublish, isMapped } from "./plain-publish-gates.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { isSubscribable, isValidLiteral } from "./plain-subject.ts";
 

@@ -25,8 +25,6 @@ export interface ClusterServiceDeps extends Omit<MetaGroupDeps, "replicator" | "
   readonly onChanged: () => void;
   /** Called when an operator has removed this server from the cluster. */
   readonly onDismissed: () => void;
-  /** Called when this server has joined or left a meta group. */
-  readonly onGroupChanged: () => void;
   readonly segmentBytes?: number;
   /** Passed on to the Replicator. */
   readonly wantTurnEnd?: () => void;

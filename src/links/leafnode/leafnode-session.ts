@@ -24,6 +24,13 @@ import type { LinkInfo } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
 import { withAccountOfLink } from "./claimed-requester.ts";
 import {
+  areShared,
+  deniedBothWays,
+  deniedOutgoing,
+  type RemoteStreams,
+  type StreamsLinked,
+} from "./jetstream-subjects.ts";
+import {
   carriesAll,
   denying,
   fabricPermissions,
@@ -36,13 +43,6 @@ import type { Leafnodes } from "./leafnodes.ts";
 import { LinkImports } from "./link-imports.ts";
 import { isImportLine } from "./shared-imports.ts";
 import type { Extension } from "./stream-extension.ts";
-import {
-  areShared,
-  deniedBothWays,
-  deniedOutgoing,
-  type RemoteStreams,
-  type StreamsLinked,
-} from "./jetstream-subjects.ts";
 
 /** The dialling side waits this long before reconnecting after a loop or a permissions violation. */
 const loopPauseMillis = 30_000;

@@ -125,11 +125,7 @@ export class RouteSession extends LinkSession {
     this.remoteName = info.serverName;
     this.remoteProtocol = info.protocol;
     const takesOrigin = info.takesLeafOrigin && info.takesLeafOriginBack;
-    this.#open(
-      takesOrigin || info.takesNoLeafCluster,
-      poolSlot.account === null,
-      poolSlot.isOnly,
-    );
+    this.#open(takesOrigin || info.takesNoLeafCluster, poolSlot.account === null, poolSlot.isOnly);
     this.register(poolSlot.account, { headers: info.headers, ...poolSlot.slotOptions });
     this.sendInterest();
     this.ping();

@@ -25,7 +25,12 @@ export class RoutedServer {
   /** The intended size of the shared pool. */
   #poolSize: number;
 
-  constructor(info: LinkInfo, address: RoutedServer["address"], hasPool: boolean, poolSize: number) {
+  constructor(
+    info: LinkInfo,
+    address: RoutedServer["address"],
+    hasPool: boolean,
+    poolSize: number,
+  ) {
     this.address = address;
     this.id = info.serverId;
     this.info = info;

@@ -74,7 +74,10 @@ describeFabrics("responses over links", ({ create }) => {
   test("a leaf node is sent the interest in reply subjects", () => {
     const below = link(leaf, { publishAllow: ["open"] });
     here.fabric.links.startAdvertising(below.slot);
-    while (here.fabric.takeInterestChange() !== null || here.fabric.links.advertiseMore(below.slot)) {
+    while (
+      here.fabric.takeInterestChange() !== null ||
+      here.fabric.links.advertiseMore(below.slot)
+    ) {
       // It ends by itself.
     }
     expect(below.received()).toBe("LS+ in.*\r\n");

@@ -274,6 +274,27 @@ describe("gateways", () => {
     ]);
   });
 
+
+  test("are learned again by a restarted server whose first route is closed as a duplicate", async () => {
+    const servers = new ConfiguredServers();
+    servers.delay(3, 4, 3);
+    for (const index of [0, 1]) {
+      const routes = clusterOf([ip(0), ip(1)], "pool_size: 1");
+      servers.start(index, `${routes}gateway { name: c, port: 7222 }`);
+    }
+    const known = `gateways: [{ name: c, url: "nats://${ip(1)}:7222" }]`;
+    servers.start(2, `gateway { name: d, port: 7222, ${known} }`);
+    // For some of these pauses, both servers dial at the same moment.
+    for (let downMillis = 0; downMillis < 60; downMillis += 2) {
+      await servers.run(1200);
+      servers.kill(0);
+      await servers.run(downMillis);
+      const { gateways } = servers.start(0);
+      const isLinked = (): boolean => gateways.mesh.outbound.length === 1;
+      expect(await servers.millisUntil(isLinked)).toBeLessThan(healMillis);
+    }
+  });
+
   test("that were only learned return after a silent partition", async () => {
     const [servers, isComplete] = await supercluster();
     servers.simulation.network.cut(ip(1), ip(2));

@@ -123,7 +123,8 @@ describe("a server without JetStream holds a reply until the interest has reache
     ],
   ])("over %s", async (_name, links) => {
     const servers = new ConfiguredServers(5);
-    const own = "jetstream { store_dir: /data, domain: hub }\nleafnodes { port: 7422, no_advertise: true }";
+    const own =
+      "jetstream { store_dir: /data, domain: hub }\nleafnodes { port: 7422, no_advertise: true }";
     for (const index of hub) {
       servers.start(index, users + cluster + own);
     }
