@@ -1,6 +1,10 @@
 // Tells JetStream which other servers it can reach over routes, gateways and leaf node links.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
+import type { Broker } from "../broker/broker.ts";
+import { RelayedReplies } from "../jetstream/api/relayed-replies.ts";
+import type { Timers } from "../ports/timers.ts";
+import { noSlot, type SlotIndex } from "../wasm/fabric.ts";
 import type { Options } from "../config/options/options.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
@@ -37,6 +41,21 @@ export function jetStreamPeers(deps: JetStreamPeersDeps): JetStreamPeers {
     flushLinksTo: (serverName, onFlushed) => flushLinksTo(deps, serverName, onFlushed),
     isNear: (peer) => [...deps.cluster.mesh.servers].some(({ info }) => info.peer === peer),
   };
+}
+
+/** Creates the gate that holds back the replies to API requests which this server has relayed to another. */
+export function relayedReplies(
+  broker: Broker,
+  timers: Timers,
+  { leafnodes }: LeafnodeService,
+): RelayedReplies {
+  // nats-server keeps the interest in JetStream subjects off the leaf node links of ordinary accounts.
+  const isNatsHub = (slot: SlotIndex): boolean =>
+    [...leafnodes.dialled].some(
+      ({ connection, isHubNatsServer }) => isHubNatsServer && connection.slot === slot,
+    );
+  const bringsInterest = (origin: SlotIndex): boolean => origin !== noSlot && !isNatsHub(origin);
+  return new RelayedReplies({ broker, timers, bringsInterest });
 }
 
 /** Returns all other JetStream servers, given those that are reachable; null if some server is still missing. */

@@ -26,7 +26,7 @@ import { AccountSource } from "./account-source.ts";
 import { ClientInfoService } from "./client-info.ts";
 import { TcpClients, WebsocketClients } from "./client-listeners.ts";
 import { DiscoveryFiles } from "./discovery-files.ts";
-import { jetStreamPeers } from "./jetstream-peers.ts";
+import { jetStreamPeers, relayedReplies } from "./jetstream-peers.ts";
 import { JetStreamService } from "./jetstream-service.ts";
 import { gatewayService, openCluster, openLeafnodes, routeService } from "./link-services.ts";
 import { MonitorPort } from "./monitor-port.ts";
@@ -92,6 +92,7 @@ export class Server implements RunningState {
     this.gateways = new Gateways(this);
     this.cluster = openCluster(this);
     this.leafnodes = openLeafnodes(this, this.cluster);
+    this.broker.imports.services.gate = relayedReplies(this.broker, host.timers, this.leafnodes);
     const view = new ServerStatus({
       host,
       broker: this.broker,
