@@ -68,6 +68,8 @@ export interface GatewayGossip {
   hashOf(serverId: string): string;
   /** Returns false if this server has no gateway configuration. */
   onGossip(info: LinkInfo): boolean;
+  /** One INFO for each cluster that this server has a gateway to. */
+  knownClusters(): readonly LinkInfo[];
   neighboursChanged(): void;
 }
 
@@ -140,6 +142,7 @@ export class Cluster {
         }),
       onServersChanged: () => this.#onServersChanged(),
       hashOf: (serverId) => deps.gateways.hashOf(serverId),
+      knownClusters: () => deps.gateways.knownClusters(),
       onGateway: (info) => deps.gateways.onGossip(info),
     });
   }

@@ -44,8 +44,6 @@ export class Gateways implements GatewayGossip, Disposable {
   readonly mesh: GatewayMesh;
   readonly #server: GatewaysDeps;
   readonly #listener: LinkListener;
-  /** The servers of this cluster that have been sent the list of known clusters. */
-  #neighbours: ReadonlySet<string> = new Set();
   #urls: readonly string[] = [];
 
   constructor(server: GatewaysDeps) {
@@ -249,18 +247,15 @@ export class Gateways implements GatewayGossip, Disposable {
     return this.#isOn;
   }
 
+  knownClusters(): readonly LinkInfo[] {
+    return this.mesh.knownClusters();
+  }
+
   /** Called when servers have joined or left this cluster. */
   neighboursChanged(): void {
     if (!this.#listener.isListening) {
       return;
     }
-    const servers = [...this.#server.cluster.mesh.servers];
-    for (const { routes } of servers.filter((server) => !this.#neighbours.has(server.id))) {
-      for (const info of this.mesh.knownClusters()) {
-        routes[0]?.sendInfo(info);
-      }
-    }
-    this.#neighbours = new Set(servers.map(({ id }) => id));
     const urls = this.#allUrls();
     if (urls.join() !== this.#urls.join()) {
       this.#urls = urls;

@@ -39,10 +39,10 @@ import {
   isWaitedFor,
   systemRemotes,
 } from "./leafnode/hub-extension.ts";
+import type { StreamsLinked } from "./leafnode/jetstream-subjects.ts";
 import type { LeafnodeDeps } from "./leafnode/leafnode-session.ts";
 import { Leafnodes } from "./leafnode/leafnodes.ts";
 import { type Extension, extensionOf } from "./leafnode/stream-extension.ts";
-import type { StreamsLinked } from "./leafnode/jetstream-subjects.ts";
 import { emptyLinkInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
 import { LinkListener } from "./link-listener.ts";
 import type { ClusterName } from "./route/cluster-name.ts";

@@ -2,16 +2,16 @@
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import type { Broker } from "../broker/broker.ts";
-import { RelayedReplies } from "../jetstream/api/relayed-replies.ts";
-import type { Timers } from "../ports/timers.ts";
-import { noSlot, type SlotIndex } from "../wasm/fabric.ts";
 import type { Options } from "../config/options/options.ts";
+import { RelayedReplies } from "../jetstream/api/relayed-replies.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { requiresHub } from "../links/leafnode/hub-extension.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";
+import type { Timers } from "../ports/timers.ts";
 import type { PeerId } from "../replication/replica-id.ts";
+import { noSlot, type SlotIndex } from "../wasm/fabric.ts";
 import type { JetStreamPeers } from "./jetstream-service.ts";
 import { hasReplicas } from "./jetstream-settings.ts";
 

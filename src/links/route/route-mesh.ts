@@ -55,6 +55,8 @@ export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
   readonly onServersChanged: () => void;
   /** The hash that routes gateway replies to a server of this cluster. */
   readonly hashOf: (serverId: string) => string;
+  /** One INFO for each cluster that this server has a gateway to. */
+  readonly knownClusters: () => readonly LinkInfo[];
   /** Handles gossip about another cluster. Returns false if this server has no gateway configuration. */
   readonly onGateway: (info: LinkInfo) => boolean;
 }
@@ -387,6 +389,12 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     const { dials } = this.#deps;
     const server = this.#servers.get(info.serverId);
     dialTarget?.target.established(dialTarget.account);
+    if (route.poolSlot?.index === 0) {
+      // Gossip on an earlier connection may have been lost, for example because the peer closed that one as a duplicate.
+      for (const cluster of this.#deps.knownClusters()) {
+        route.sendInfo(cluster);
+      }
+    }
     if (server?.routes.every((other) => other === route || !other.isProven)) {
       dials.forgetFormer(info.serverId, info.serverName);
       dials.dialNow();

@@ -274,7 +274,6 @@ describe("gateways", () => {
     ]);
   });
 
-
   test("are learned again by a restarted server whose first route is closed as a duplicate", async () => {
     const servers = new ConfiguredServers();
     servers.delay(3, 4, 3);
