@@ -153,7 +153,7 @@ export class AccountConsumers implements ConsumerChanges {
     const { config: stream } = this.#deps.stream;
     const filled = withConsumerDefaults(wanted, stream, this.#limits(), false);
     const refusal = filled.ok
-      ? (checkConsumerConfig(filled.value, stream, this.#limits(), false) ??
+      ? (checkConsumerConfig(filled.value, stream, this.#limits()) ??
         this.#refusalOfNew(filled.value, ""))
       : filled.refusal;
     if (!filled.ok || refusal !== null || this.#byName.has(name)) {
@@ -240,7 +240,7 @@ export class AccountConsumers implements ConsumerChanges {
       action === "create" &&
       !sameConsumerConfig(former.config, filled.value);
     const refusal =
-      checkConsumerConfig(config, stream, limits, false) ??
+      checkConsumerConfig(config, stream, limits) ??
       (isRedefined ? apiErrors.consumerAlreadyExists : null) ??
       (former ? this.#refusalOfChange(former, config) : this.#refusalOfNew(config, action));
     const consumer = this.#running.get(name);

@@ -21,17 +21,16 @@ const assetName = /^[^ \t\r\n\f.*>\\/]+$/;
 const groupName = /^[a-zA-Z0-9/_=-]{1,16}$/;
 const wholeNumber = /^[+-]?\d+$/;
 
-/** Returns null if the configuration is valid. `isRecovering` means that this or another server has accepted it before. */
+/** Returns null if the configuration is valid. */
 export function checkConsumerConfig(
   config: ConsumerConfig,
   stream: StreamConfig,
   limits: ConsumerLimits,
-  isRecovering: boolean,
 ): ApiError | null {
   try {
     return (
       checkNames(config) ??
-      checkReplicas(config, stream, isRecovering) ??
+      checkReplicas(config, stream) ??
       checkWaits(config) ??
       checkFlowControlPolicy(config) ??
       checkBackoffLength(config) ??
@@ -75,11 +74,7 @@ function checkNames(config: ConsumerConfig): ApiError | null {
     : null;
 }
 
-function checkReplicas(
-  config: ConsumerConfig,
-  stream: StreamConfig,
-  isRecovering: boolean,
-): ApiError | null {
+function checkReplicas(config: ConsumerConfig, stream: StreamConfig): ApiError | null {
   if (config.replicas > 0 && config.replicas > stream.replicas) {
     return apiErrors.consumerReplicasExceedsStream;
   }
@@ -87,7 +82,7 @@ function checkReplicas(
     return apiErrors.replicasCountCannotBeNegative;
   }
   const differs = config.replicas !== 0 && config.replicas !== stream.replicas;
-  return stream.retention !== "limits" && !isRecovering && differs
+  return stream.retention !== "limits" && differs
     ? apiErrors.consumerReplicasShouldMatchStream
     : null;
 }

@@ -1,8 +1,10 @@
 // Checks which configuration changes are allowed for an existing consumer, and whether two configurations are equal.
 
+import { goJson } from "../../../base/go-json.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 import { checkBackoffLength } from "./consumer-config-check.ts";
+import { consumerConfigJson } from "./consumer-config-json.ts";
 
 /** Returns null if the update is allowed. `isBound` means that the current deliver subject has subscribers. */
 export function checkConsumerUpdate(
@@ -51,16 +53,5 @@ const fixedFields: readonly (readonly [field: keyof ConsumerConfig, what: string
 
 /** Whether the existing configuration already satisfies a create request for `next`. */
 export function sameConsumerConfig(old: ConsumerConfig, next: ConsumerConfig): boolean {
-  return comparable(old) === comparable(next);
-}
-
-function comparable(config: ConsumerConfig): string {
-  const names = Object.keys(config.metadata ?? {}).sort();
-  const metadata = names.map((name) => [name, config.metadata?.[name]]);
-  const fields = Object.entries({ ...config, metadata }).sort(([first], [second]) =>
-    first < second ? -1 : 1,
-  );
-  return JSON.stringify(fields, (_key, value: unknown) =>
-    typeof value === "bigint" ? `${value}n` : value,
-  );
+  return goJson(consumerConfigJson(old)) === goJson(consumerConfigJson(next));
 }

@@ -131,7 +131,7 @@ export class ConsumerRig {
     if (!filled.ok) {
       throw new Error(filled.refusal.description);
     }
-    const refusal = checkConsumerConfig(filled.value, stream, noConsumerLimits, false);
+    const refusal = checkConsumerConfig(filled.value, stream, noConsumerLimits);
     if (refusal !== null) {
       throw new Error(refusal.description);
     }

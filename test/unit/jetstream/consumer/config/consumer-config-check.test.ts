@@ -42,7 +42,7 @@ function filled(changes: Changes, stream: Partial<StreamConfig> = {}): ConsumerC
 function refusal(changes: Changes, stream: Partial<StreamConfig> = {}): number {
   const whole = { ...plainConfig, ...stream };
   const config = filled(changes, stream);
-  return checkConsumerConfig(config, whole, noConsumerLimits, false)?.errCode ?? 0;
+  return checkConsumerConfig(config, whole, noConsumerLimits)?.errCode ?? 0;
 }
 
 const push = { deliverSubject: "to", maxWaiting: 0 } as const;
@@ -118,7 +118,7 @@ test("server and account limits both apply, and the lower one is the default", (
     maxRequestBatch: 50,
   });
   const check = (changes: Changes): number | undefined =>
-    checkConsumerConfig({ ...filled({}), ...changes }, plainConfig, limits, false)?.errCode;
+    checkConsumerConfig({ ...filled({}), ...changes }, plainConfig, limits)?.errCode;
   expect(check({ maxAckPending: 501 })).toBe(10121);
   expect(check({ maxAckPending: 401 })).toBe(10121);
   expect(check({ maxAckPending: 5, maxRequestBatch: 51 })).toBe(10125);
