@@ -128,7 +128,10 @@ export function consumerConfigJson(config: ConsumerConfig): object {
 const requestKind = record<ConsumerRequest>("server.CreateConsumerRequest", {
   stream: field("stream_name", subjectText),
   config: field("config", consumerConfigKind),
-  action: field("action", word("", actions, (written) => `unknown consumer action: ${written}`)),
+  action: field(
+    "action",
+    word("", actions, (written) => `unknown consumer action: ${written}`),
+  ),
   isPedantic: field("pedantic", flag),
 });
 
