@@ -38,6 +38,7 @@ export class Retention {
     isAcknowledged: false,
   };
   readonly #message: MessageView = new MessageView();
+  #cancellations = 0;
 
   constructor(deps: RetentionDeps) {
     this.#deps = deps;
@@ -77,12 +78,20 @@ export class Retention {
     }
     let next = this.#removeSome(from, leaving);
     if (next > 0) {
+      const cancellations = this.#cancellations;
       // By the next step, the `leaving` consumer has been removed.
       changes.add(() => {
-        next = isAlive() && this.#config.retention !== "limits" ? this.#removeSome(next, null) : 0;
+        const mayContinue = isAlive() && this.#cancellations === cancellations;
+        next =
+          mayContinue && this.#config.retention !== "limits" ? this.#removeSome(next, null) : 0;
         return next > 0;
       });
     }
+  }
+
+  /** Ends the running `removeUnneeded` calls. Stopped consumers do not listen, so their messages would appear to be unneeded. */
+  cancelRemovals(): void {
+    this.#cancellations++;
   }
 
   /** Returns the sequence to continue from, or 0 when finished. */

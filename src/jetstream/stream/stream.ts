@@ -253,6 +253,7 @@ export class Stream implements StreamCore {
 
   /** Stops accepting messages and keeps the stored data. The stream can be started again. */
   stop(): void {
+    this.#retention.cancelRemovals();
     if (!this.#isRunning) {
       return;
     }

@@ -147,6 +147,28 @@ test("messages that only a deleted consumer needed are removed from an interest 
   expect(rig.store.state.messages).toBe(stored / subjects.length);
 });
 
+test("stopping an interest stream during that removal keeps the messages that its stopped consumers need", () => {
+  const count = 2 * maxRemovalsPerStep;
+  const rig = new StreamRig({ retention: "interest" });
+  const leaving = new TestListener();
+  const staying = rig.stream.listen(new TestListener("s.a"));
+  const listening = rig.stream.listen(leaving);
+  rig.askTogether(
+    Array.from({ length: count }, (_, index) => ({
+      subject: subjectOf(index + 1),
+      body: "",
+      reply: "",
+    })),
+  );
+  rig.stream.retire(leaving, 1);
+  listening[Symbol.dispose]();
+  rig.stream.stop();
+  staying[Symbol.dispose]();
+  rig.time.turn();
+  const needed = rig.stored().filter(({ subject }) => subject === "s.a");
+  expect(needed).toHaveLength(count / subjects.length);
+});
+
 test("messages that expire together are removed incrementally, as fast as new ones arrive", () => {
   const rig = filledRig();
   for (let count = 0; count < 3; count++) {
