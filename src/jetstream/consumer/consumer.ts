@@ -24,7 +24,7 @@ import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
-import { releaseUnwanted, startOfReset } from "./restart.ts";
+import { startOfReset } from "./reset-start.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
 import { dropMissing } from "./state/missing-messages.ts";
 
@@ -298,13 +298,16 @@ export class Consumer implements StreamListener, CoreOwner {
       onDone(start, 0);
       return;
     }
-    const former = core.ledger.floorStream + 1;
+    const { firstNeeded } = core.ledger;
     core.ledger.startAt(start);
     core.cursor.moveTo(start, 0);
     core.lastDelivered = 0;
     core.lastAcknowledged = 0;
     core.stateStore.moved();
-    releaseUnwanted(core, this, former, ({ sequence: at }) => at < start);
+    // A sourcing consumer also resets itself at startup, when the other consumers may not be listening yet.
+    if (start > firstNeeded && this.#hasBegun) {
+      this.#releaseFrom(firstNeeded);
+    }
     this.wantPump();
     core.stateStore.whenDurable((failure) => onDone(failure, start));
   }
@@ -521,8 +524,7 @@ export class Consumer implements StreamListener, CoreOwner {
   #refilter(): void {
     const core = this.#core;
     const filter = new SubjectFilter(filtersOf(core.config));
-    const former = this.#filter;
-    if (sortedPatterns(filter) === sortedPatterns(former)) {
+    if (sortedPatterns(filter) === sortedPatterns(this.#filter)) {
       return;
     }
     const { stream } = this.#deps;
@@ -530,13 +532,15 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#listening?.[Symbol.dispose]();
     this.#listening = stream.listen(this);
     core.cursor.recount();
-    releaseUnwanted(
-      core,
-      this,
-      core.ledger.floorStream + 1,
-      ({ bytes, subjectStart: start, subjectLength: length }) =>
-        former.matchesAt(bytes, start, length) && !filter.matchesAt(bytes, start, length),
-    );
+    this.#releaseFrom(core.ledger.firstNeeded);
+  }
+
+  /** On an interest stream, removes the messages at or after `from` that no consumer needs any more. */
+  #releaseFrom(from: number): void {
+    const { stream } = this.#deps;
+    if (stream.config.retention === "interest") {
+      stream.reconcile(from);
+    }
   }
 }
 

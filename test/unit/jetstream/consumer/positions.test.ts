@@ -1,6 +1,7 @@
 // Where consumers start, how many messages they say are left, and what they still know after a restart.
 
 import { expect, test } from "bun:test";
+import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
 import { ConsumerRig, type Received, seconds } from "./consumer-rig.ts";
 
 const second = 1_000_000_000;
@@ -363,7 +364,7 @@ test("a narrowed filter releases many messages over several turns", () => {
   const rig = new ConsumerRig({}, { retention: "interest" }).start().store(700, "s.old");
   const { state } = rig.rig.store;
   rig.consumer.update(rig.settled({ filterSubject: "s.new" }));
-  expect(state.messages).toBe(200);
+  expect(state.messages).toBe(700 - maxRemovalsPerStep);
   rig.time.turn();
   expect(state.messages).toBe(0);
   expect(rig.store(2, "s.new").rig.sequences).toEqual([701, 702]);
