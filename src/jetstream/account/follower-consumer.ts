@@ -3,7 +3,7 @@
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
-import type { ConsumerStatus } from "../consumer/consumer-status.ts";
+import { type ConsumerStatus, storedStatus } from "../consumer/consumer-status.ts";
 import { backupOf, type ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
@@ -28,28 +28,8 @@ export class FollowerConsumer implements ApiConsumer {
 
   status(): ConsumerStatus {
     const { ledger, pending } = this.#replica;
-    const { maxDeliver, pauseUntilNanos } = this.config;
-    const now = BigInt(Math.round(this.#clock.wallMillis)) * bigNanosPerMilli;
-    const left = (pauseUntilNanos ?? now) - now;
-    return {
-      delivered: {
-        consumerSequence: ledger.deliveredConsumer,
-        streamSequence: ledger.deliveredStream,
-        lastActiveNanos: null,
-      },
-      ackFloor: {
-        consumerSequence: ledger.floorConsumer,
-        streamSequence: ledger.floorStream,
-        lastActiveNanos: null,
-      },
-      ackPending: ledger.pending.size,
-      redelivered: maxDeliver === 1 ? 0 : ledger.redelivered,
-      waiting: 0,
-      pending,
-      isPushBound: false,
-      pauseRemainingNanos: left > 0n ? left : 0n,
-      priorityGroups: [],
-    };
+    const wallNanos = BigInt(Math.round(this.#clock.wallMillis)) * bigNanosPerMilli;
+    return storedStatus(this.config, ledger, pending, wallNanos);
   }
 
   backup(lastSequence: number): ConsumerBackup {
