@@ -141,7 +141,25 @@ export class AccountConsumers implements ConsumerChanges {
     { name, config, createdNanos }: ConsumerDescription,
     snapshot: Uint8Array | null = null,
   ): void {
-    this.#start(name, withLifetime(config), createdNanos, snapshot, true);
+    const isMisplaced = config.memoryStorage && this.#deps.log === undefined;
+    const state = isMisplaced ? this.#takeFromDisk(name) : snapshot;
+    this.#start(name, withLifetime(config), createdNanos, state, true);
+  }
+
+  /**
+   * Returns the state of a consumer with memory storage and removes its files. It has files only because its stream was scaled
+   * down to one replica, which passes all consumers on through the disk.
+   */
+  #takeFromDisk(name: string): Uint8Array | null {
+    const { accountDeps, place } = this.#deps;
+    const journal = accountDeps.stores.openConsumer(place, name, "file");
+    const snapshot = journal.takeRecovered()?.snapshot ?? null;
+    this.#changes.run(name, (done) => {
+      const remove = (): void =>
+        this.closedError === null ? accountDeps.stores.removeConsumer(place, name, done) : done();
+      journal.close().then(remove, remove);
+    });
+    return snapshot;
   }
 
   /** Restores a consumer from a backup. It is validated like a new one, and resumes from its saved state. */

@@ -294,3 +294,25 @@ test("a stream's name can be reused immediately after deletion", async () => {
     expect(time.monotonicMillis() - began).toBeLessThan(500);
   });
 }, 60_000);
+
+test("a consumer with memory storage keeps its position when its stream is scaled to one replica", async () => {
+  const cluster = new StreamCluster(6);
+  await cluster.play(async () => {
+    const inMemory = { ...consumer, config: { ...consumer.config, mem_storage: true } };
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { ...stream, num_replicas: 3 }, success);
+    await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.D", inMemory, success);
+    await publish(cluster, 0, 0, 3);
+    expect(await take(cluster, 1)).toBe("m0");
+    await cluster.ask(1, "$JS.API.STREAM.UPDATE.S", stream, success);
+    const info = await infoOf(cluster, 1, (one) => one.cluster.replicas === undefined);
+    await cluster.pause(3000);
+    expect(await take(cluster, 1)).toBe("m1");
+    // Like any unreplicated consumer with memory storage, it does not survive a restart.
+    const only = cluster.at(info.cluster.leader);
+    await cluster.stop(only);
+    cluster.start(only);
+    await publish(cluster, 2, 3, 4);
+    const reply = await cluster.client(2).request("$JS.API.CONSUMER.INFO.S.D");
+    expect(reply?.body).toContain("consumer not found");
+  });
+}, 60_000);
