@@ -102,7 +102,7 @@ export function networkContract(name: string, make: () => Network): void {
       expect(server.received()).toBe("firstlater");
     });
 
-    test("a writer is told of room after a write came up short, and no byte is lost", async () => {
+    test("a writer is notified of free space after a short write, and no byte is lost", async () => {
       const { server, client } = await join();
       client.socket.pause();
       server.send(large);
@@ -130,7 +130,7 @@ export function networkContract(name: string, make: () => Network): void {
       expect(server.received()).toBe("one two three");
     });
 
-    test("what happens after a redirection is told to somebody else, and only to him", async () => {
+    test("after a redirection, events go only to the new handlers", async () => {
       const { server, client } = await join();
       client.send("one");
       await server.until(() => server.receivedBytes === 3);
@@ -157,7 +157,7 @@ export function networkContract(name: string, make: () => Network): void {
       expect([client.closes, server.closes]).toEqual([1, 1]);
     });
 
-    test("a shutdown sends what was written and still lets bytes in", async () => {
+    test("a shutdown sends the written data and still receives", async () => {
       const { server, client } = await join();
       server.send("last words");
       server.socket.shutdown();
@@ -176,7 +176,7 @@ export function networkContract(name: string, make: () => Network): void {
       expect(server.closes).toBe(1);
     });
 
-    test("a peer that leaves is reported once, behind its last bytes", async () => {
+    test("a peer's close is reported once, after its last bytes", async () => {
       const { server, client } = await join();
       client.send("bye");
       client.socket.end();
@@ -187,7 +187,7 @@ export function networkContract(name: string, make: () => Network): void {
       expect(server.closes).toBe(1);
     });
 
-    test("a peer that says very much and leaves is heard to its end", async () => {
+    test("all data is received from a peer that sends a lot and then closes", async () => {
       const { server, client } = await join();
       client.send(large);
       await client.until(() => !client.hasUnsent);
@@ -225,7 +225,7 @@ export function networkContract(name: string, make: () => Network): void {
       }
     });
 
-    test("who the peer was is still known after the end, once it was asked", async () => {
+    test("the peer's address stays available after the close if it was read before", async () => {
       const { server, client } = await join();
       expect(server.socket.remoteAddress).toBe("127.0.0.1");
       expect(server.socket.remotePort).toBe(client.socket.localPort);
@@ -243,7 +243,7 @@ export function networkContract(name: string, make: () => Network): void {
       expect([server.socket.remoteAddress, server.socket.remotePort]).toEqual(["127.0.0.1", port]);
     });
 
-    test("a stopped listener accepts nobody, and its sockets live on", async () => {
+    test("a stopped listener accepts no connections, and its sockets stay open", async () => {
       const network = make();
       const server = new Recorder();
       const listener = network.listen({ host: "127.0.0.1", port: 0 }, (socket) =>
@@ -277,7 +277,7 @@ export function networkContract(name: string, make: () => Network): void {
       expect(client.socket.localPort).toBe(server.socket.remotePort);
     });
 
-    test("who gives up dialling hears nothing of it, whether it would have worked or not", async () => {
+    test("a cancelled dial reports nothing, whether or not it would have succeeded", async () => {
       const network = make();
       const heard: string[] = [];
       const listener = network.listen({ host: "127.0.0.1", port: 0 }, () => new Recorder());

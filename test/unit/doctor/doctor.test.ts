@@ -66,11 +66,11 @@ function examined(isThorough: boolean): Promise<Diagnostic[]> {
 }
 
 describe("a store", () => {
-  test("that is well is found so", async () => {
+  test("that is healthy is reported as healthy", async () => {
     expect((await examined(true)).filter(({ subject }) => subject !== "disk")).toEqual([]);
   });
 
-  test("is searched for lost messages, and left as it is", async () => {
+  test("is searched for lost messages without being modified", async () => {
     const log = filesIn(directory).find((file) => file.endsWith(".log")) ?? "";
     const bytes = readFileSync(log);
     bytes.writeUInt8(1, Math.floor(bytes.length / 2));
@@ -88,7 +88,7 @@ describe("a store", () => {
     expect(contents()).toEqual(before);
   });
 
-  test("that a server uses is not looked at", async () => {
+  test("that a server is using is not examined", async () => {
     using _lock = host.disk.lock(join(directory, ".lock"));
     await expect(examined(false)).rejects.toThrow("held by another process");
   });
@@ -152,7 +152,7 @@ describe("a server", () => {
     return diagnostics.map(({ subject, problem }) => `${subject}: ${problem}`);
   }
 
-  test("is told what is wrong with it, its streams and consumers", async () => {
+  test("has its own problems and those of its streams and consumers reported", async () => {
     expect(await ask(pages)).toEqual([
       "health: it is ill",
       "health: JetStream consumer 'A > S > C' is offline",
@@ -174,7 +174,7 @@ describe("a server", () => {
     ]);
   });
 
-  test("that is well is found so, and one that is none is refused", async () => {
+  test("that is healthy is reported as healthy, and anything that is not a server is rejected", async () => {
     expect(await ask({})).toEqual([]);
     const client = { get: () => Promise.resolve({ status: 404, body: "<html>" }) };
     await expect(Array.fromAsync(examineServer(client, "http://h:1", now))).rejects.toThrow(
@@ -183,7 +183,7 @@ describe("a server", () => {
   });
 });
 
-test("runs of numbers are shown short", () => {
+test("consecutive numbers are shown as ranges", () => {
   expect(formatRanges([1, 2, 3, 5, 8, 9])).toBe("1-3, 5, 8-9");
   expect(formatRanges([1, 3, 5], 2)).toBe("1, 3, and 1 more");
 });

@@ -43,7 +43,7 @@ function lasting({ keys, system }: TestOperator, hours: number): string {
   return signToken(keys, { kind: "operator", subject: keys.getPublicKey(), nats, more });
 }
 
-test("an operator that has run out lets nobody new in, until a reload renews it", async () => {
+test("an expired operator accepts no new clients until a reload renews it", async () => {
   const operator = new TestOperator();
   const [account, system] = [operator.account("A"), operator.system];
   const tokens = { [account.id]: account.token(), [system.id]: system.token() };

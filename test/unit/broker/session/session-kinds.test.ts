@@ -26,10 +26,10 @@ class LinePeer {
   }
 }
 
-describe.each(fabrics)("a session that is no client's, over %s", (_name, makeFabric) => {
+describe.each(fabrics)("a non-client session over %s", (_name, makeFabric) => {
   const open = (changes: Partial<Options> = {}): Rig => openRig(makeFabric, changes);
 
-  test("is greeted, publishes and subscribes by a grammar of its own", () => {
+  test("is greeted, publishes and subscribes with its own grammar", () => {
     const rig = open();
     const client = rig.client();
     client.say("SUB from.lines 1\r\n");
@@ -67,7 +67,7 @@ describe.each(fabrics)("a session that is no client's, over %s", (_name, makeFab
     expect(connections.closed()).toMatchObject([{ id: 1, name: "lines" }]);
   });
 
-  test("tells no listener of clients", () => {
+  test("does not notify client listeners", () => {
     const rig = open();
     const told: string[] = [];
     rig.broker.listen({
@@ -97,7 +97,7 @@ describe.each(fabrics)("a session that is no client's, over %s", (_name, makeFab
     expect(rig.fabric.hasInterest(rig.accounts.global.index, "b")).toBeTrue();
   });
 
-  test("that reads too slowly is cut like any other", () => {
+  test("that reads too slowly is disconnected like any other", () => {
     const rig = open({ maxPending: 100_000 });
     const peer = new LinePeer(rig);
     peer.say("sub a\n");
@@ -132,7 +132,7 @@ describe.each(fabrics)("a session that is no client's, over %s", (_name, makeFab
     expect(rig.broker.connections.openCount).toBe(0);
   });
 
-  test("ends when its account goes, at run time or by a reload", () => {
+  test("ends when its account is removed, at run time or by a reload", () => {
     for (const isReload of [false, true]) {
       const rig = open({ accounts: [account("A")] });
       const peer = new LinePeer(rig, rig.accounts.find("A") ?? expect.unreachable());

@@ -256,7 +256,7 @@ describe("an archive that is not a valid backup", () => {
 
   test.each([
     ["begins with another entry", archive(ending), "expected state.json first"],
-    ["has a state that is none", archive(entry("state.json", 0, "x")), "error in state.json"],
+    ["has an invalid state", archive(entry("state.json", 0, "x")), "error in state.json"],
     ["lacks a consumer", archive(described, entry("s", 1, "")), 'expected consumer, found "s"'],
     [
       "has a consumer without a state",
@@ -412,7 +412,7 @@ describe("a backup in the version 1 format", () => {
       'error restoring consumer ["C"]: its configuration is missing',
     ],
     [
-      "of a state that is none",
+      "with an invalid state",
       files([], ["obs/C/meta.inf", "{}"], ["obs/C/o.dat", text("x")]),
       'error restoring consumer ["C"]: corrupt state',
     ],
