@@ -1,5 +1,6 @@
 // Dials through an HTTP proxy with a CONNECT request. After the response, the proxy only relays bytes.
 
+import { byteTextAt, readableText } from "../base/byte-text.ts";
 import { parseOrigin } from "../base/http-origin.ts";
 import { NetworkError } from "../base/server-error.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
@@ -16,7 +17,6 @@ export interface ProxyAddress {
 
 const maxHeadBytes = 64 * 1024;
 const headEnd = "\r\n\r\n";
-const decoder: TextDecoder = new TextDecoder("latin1");
 const encoder: TextEncoder = new TextEncoder();
 
 export function throughProxy(
@@ -57,6 +57,7 @@ class Tunnel implements SocketHandlers {
   readonly #open: (socket: Socket) => SocketHandlers;
   readonly #fail: (error: NetworkError) => void;
   #deadline: Disposable | null = null;
+  /** The response so far, as byte text. */
   #text = "";
   #isOver = false;
 
@@ -82,26 +83,27 @@ class Tunnel implements SocketHandlers {
     if (this.#isOver) {
       return;
     }
-    this.#text += decoder.decode(chunk);
+    const chunkStart = this.#text.length;
+    this.#text += byteTextAt(chunk, 0, Math.min(chunk.length, maxHeadBytes));
     const end = this.#text.indexOf(headEnd);
     if (end < 0) {
-      if (this.#text.length > maxHeadBytes) {
+      if (this.#text.length >= maxHeadBytes) {
         this.#giveUp("failed to read proxy response: too long");
       }
       return;
     }
     const [, status = ""] = /^HTTP\/1\.[01] ([^\r]*)/.exec(this.#text) ?? [];
     if (!status.startsWith("200")) {
-      this.#giveUp(`proxy CONNECT failed: ${status}`);
+      this.#giveUp(`proxy CONNECT failed: ${readableText(status)}`);
       return;
     }
     this.#isOver = true;
     this.#deadline?.[Symbol.dispose]();
     const handlers = this.#open(this.#socket);
     this.#socket.redirect(handlers);
-    const rest = this.#text.slice(end + headEnd.length);
-    if (rest !== "") {
-      handlers.data(Uint8Array.from(rest, (letter) => letter.charCodeAt(0)));
+    const rest = chunk.slice(end + headEnd.length - chunkStart);
+    if (rest.length > 0) {
+      handlers.data(rest);
     }
   }
 

@@ -1,6 +1,8 @@
 // Extracts the server name (SNI) from a TLS ClientHello, so that the server can choose a certificate. A malformed hello yields no
 // name; the TLS handshake reports the error.
 
+import { byteTextAt } from "../base/byte-text.ts";
+
 const recordHeader = 5;
 const handshakeHeader = 4;
 const handshakeRecord = 22;
@@ -10,8 +12,6 @@ const serverNameExtension = 0;
 const fixedPart = 34;
 /** A longer hello is treated as having no server name. */
 export const maxHelloBytes: number = 16 * 1024;
-
-const decoder: TextDecoder = new TextDecoder("latin1");
 
 /** Returns undefined if more bytes are needed, and null if the hello has no server name. */
 export function serverNameIn(bytes: Uint8Array): string | null | undefined {
@@ -56,7 +56,7 @@ function nameIn(hello: Uint8Array): string | null {
       const start = at + 9;
       const end = start + numberAt(hello, at + 7, 2);
       return end <= hello.length && end > start
-        ? decoder.decode(hello.subarray(start, end)).toLowerCase()
+        ? byteTextAt(hello, start, end - start).toLowerCase()
         : null;
     }
     at += 4 + length;

@@ -57,3 +57,7 @@ test("arbitrary bytes never cause an exception", () => {
     expect(() => serverNameIn(bytes)).not.toThrow();
   }
 });
+
+test("bytes outside ASCII are not read as windows-1252", () => {
+  expect(serverNameIn(Uint8Array.from(record(handshake("a\x80\x9f"))))).toBe("a\x80\x9f");
+});
