@@ -4,8 +4,8 @@
 import { assert } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { isSameExceptForUsers } from "../config/diff/authorization-differences.ts";
 import { sameValue } from "../config/diff/same-value.ts";
-import { isSameButForUsers } from "../config/diff/tenancy-differences.ts";
 import { type AccountOptions, emptyAccount, type Options } from "../config/options/options.ts";
 import type { Random } from "../ports/random.ts";
 import { Account, type CompiledAccount } from "./account.ts";
@@ -118,7 +118,7 @@ export class AccountRegistry {
             this.#atRuntime.delete(name);
           }
         }
-        return this.#carryOut(plan);
+        return this.#applyChanges(plan);
       },
     });
   }
@@ -141,7 +141,7 @@ export class AccountRegistry {
     if (!this.#accounts.has(name)) {
       this.#atRuntime.add(name);
     }
-    return accepted(this.#carryOut(atOnce(this.#plan(compiled, differences, next.removed))));
+    return accepted(this.#applyChanges(atOnce(this.#plan(compiled, differences, next.removed))));
   }
 
   /**
@@ -156,7 +156,7 @@ export class AccountRegistry {
     const differences = atOnce(differencesOf(this.#known, next));
     const compiled = this.#compileAtRuntime(differences, next);
     this.#atRuntime.delete(name);
-    return this.#carryOut(atOnce(this.#plan(compiled, differences, next.removed)));
+    return this.#applyChanges(atOnce(this.#plan(compiled, differences, next.removed)));
   }
 
   get all(): Iterable<Account> {
@@ -240,7 +240,7 @@ export class AccountRegistry {
       const before = account.compiled;
       const hasOtherExporters = !isSameImporter(before.options, after.options);
       exchanged.push({ account, after, hasOtherExporters });
-      if (!isSameButForUsers(before.options, after.options)) {
+      if (!isSameExceptForUsers(before.options, after.options)) {
         changed.push(account);
       }
       if (isReroutedBetween(before, after)) {
@@ -256,7 +256,7 @@ export class AccountRegistry {
     return { changes, exchanged };
   }
 
-  #carryOut({ changes, exchanged }: Plan): AccountChanges {
+  #applyChanges({ changes, exchanged }: Plan): AccountChanges {
     const { importers } = this.#known;
     this.#revision += 1;
     for (const account of changes.removed) {

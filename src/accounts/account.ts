@@ -109,21 +109,21 @@ export class Account {
   }
 
   /** The number of clients connected to other servers, as last reported by those servers. */
-  get clientsElsewhere(): number {
-    return this.#sumElsewhere(({ clients }) => clients);
+  get remoteClients(): number {
+    return this.#sumRemoteCounts(({ clients }) => clients);
   }
 
-  get leafnodesElsewhere(): number {
-    return this.#sumElsewhere(({ leafnodes }) => leafnodes);
+  get remoteLeafnodes(): number {
+    return this.#sumRemoteCounts(({ leafnodes }) => leafnodes);
   }
 
-  #sumElsewhere(count: (there: Elsewhere) => number): number {
+  #sumRemoteCounts(count: (there: Elsewhere) => number): number {
     return this.#elsewhere === null
       ? 0
       : [...this.#elsewhere.values()].reduce((sum, there) => sum + count(there), 0);
   }
 
-  countElsewhere(serverId: string, clients: number, leafnodes: number): void {
+  setRemoteCounts(serverId: string, clients: number, leafnodes: number): void {
     if (clients + leafnodes > 0) {
       this.#elsewhere ??= new Map();
       this.#elsewhere.set(serverId, { clients, leafnodes });
@@ -133,7 +133,7 @@ export class Account {
   }
 
   get mayConnect(): boolean {
-    return !isLimitReached(this.limits.maxConnections, this.#connections + this.clientsElsewhere);
+    return !isLimitReached(this.limits.maxConnections, this.#connections + this.remoteClients);
   }
 
   addConnection(): void {

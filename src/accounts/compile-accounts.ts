@@ -186,10 +186,10 @@ function addExport(importsAndExports: OpenImportsAndExports, offer: Export): voi
 }
 
 function replaceBySubject<Kind extends Export>(offers: Kind[], offer: Kind): void {
-  const place = offers.findIndex((known) => known.subject === offer.subject);
-  if (place === -1) {
+  const position = offers.findIndex((known) => known.subject === offer.subject);
+  if (position === -1) {
     offers.push(offer);
   } else {
-    offers[place] = offer;
+    offers[position] = offer;
   }
 }

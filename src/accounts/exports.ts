@@ -106,13 +106,13 @@ export function findExport<Kind extends Export>(
   exports: readonly Kind[],
   subject: string,
 ): Kind | null {
-  const places = indexOf(exports).covering(subject);
-  const same = places.find((place) => exports[place]?.subject === subject);
-  return exports[same ?? Math.min(...places)] ?? null;
+  const positions = indexOf(exports).covering(subject);
+  const same = positions.find((exportIndex) => exports[exportIndex]?.subject === subject);
+  return exports[same ?? Math.min(...positions)] ?? null;
 }
 
 interface ExportIndex {
-  readonly places: PatternSet<number>;
+  readonly positions: PatternSet<number>;
   count: number;
 }
 
@@ -125,14 +125,14 @@ const indexes: WeakMap<readonly Export[], ExportIndex> = new WeakMap();
 function indexOf(exports: readonly Export[]): PatternSet<number> {
   let index = indexes.get(exports);
   if (index === undefined) {
-    index = { places: new PatternSet(), count: 0 };
+    index = { positions: new PatternSet(), count: 0 };
     indexes.set(exports, index);
   }
   for (const { subject } of exports.slice(index.count)) {
-    index.places.add(subject, index.count);
+    index.positions.add(subject, index.count);
     index.count += 1;
   }
-  return index.places;
+  return index.positions;
 }
 
 /**

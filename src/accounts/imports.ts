@@ -263,8 +263,8 @@ function follow(
   wanted: string,
 ): string | null {
   const { allImportsAndExports, stepsOf, path, done } = search;
-  const place = `${importsAndExports.name} ${wanted}`;
-  if (done.has(place)) {
+  const importKey = `${importsAndExports.name} ${wanted}`;
+  if (done.has(importKey)) {
     return null;
   }
   if (path.size >= circleSearchDepth) {
@@ -287,6 +287,6 @@ function follow(
   if (!isImporter) {
     path.delete(importsAndExports.name);
   }
-  done.add(place);
+  done.add(importKey);
   return null;
 }

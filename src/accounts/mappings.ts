@@ -31,14 +31,14 @@ export class Mappings {
   /**
    * Maps sources to positions in the list, so that lookup cost depends on the subject's tokens, not on the number of mappings.
    */
-  readonly #places: PatternSet<number> = new PatternSet();
+  readonly #positions: PatternSet<number> = new PatternSet();
   readonly #random: Random;
 
   private constructor(mappings: readonly Mapping[], random: Random) {
     this.#mappings = mappings;
     this.#random = random;
-    for (const [place, { source }] of mappings.entries()) {
-      this.#places.add(source, place);
+    for (const [position, { source }] of mappings.entries()) {
+      this.#positions.add(source, position);
     }
   }
 
@@ -66,13 +66,13 @@ export class Mappings {
 
   /** Whether any mapping matches the subject, even one that maps it to itself. */
   maps(subject: string): boolean {
-    return this.#places.matchesAny(subject);
+    return this.#positions.matchesAny(subject);
   }
 
   /** The subject to publish to instead, the same subject when no mapping matches, or `lost`. */
   select(subject: string, cluster = ""): string | typeof lost {
     // If several mappings match, the first one configured wins.
-    const mapping = this.#mappings[Math.min(...this.#places.match(subject))];
+    const mapping = this.#mappings[Math.min(...this.#positions.match(subject))];
     return mapping === undefined
       ? subject
       : this.#choose(mapping.inCluster.get(cluster) ?? mapping.everywhere, subject);

@@ -8,7 +8,7 @@ import type { Random } from "../ports/random.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
 import { type AuthResult, failed, refusal, violationOf } from "./auth-result.ts";
-import { withoutAsking } from "./callout/callout-subject.ts";
+import { withCalloutSubjectsDenied } from "./callout/callout-subject.ts";
 import type { ConfiguredCallout } from "./callout/configured-callout.ts";
 import { ConfiguredLogin } from "./configured-login.ts";
 import { hasSecret, type Identity } from "./identity.ts";
@@ -174,7 +174,7 @@ export class Authenticator {
     if (identity.token !== null || !this.hasCalloutIn(identity.account)) {
       return identity;
     }
-    return this.#deps.callout?.restricted(identity) ?? withoutAsking(identity, false);
+    return this.#deps.callout?.restricted(identity) ?? withCalloutSubjectsDenied(identity, false);
   }
 
   #loginFor(type: ConnectionType): ConfiguredLogin {

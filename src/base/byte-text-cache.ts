@@ -8,12 +8,12 @@ const capacityBits = 14;
 /** Longer texts are not cached. */
 const longestKept = 128;
 /** Words per entry: the length, then the bytes, four per word. The last word may overlap the one before it. */
-const placeWords = 1 + longestKept / 4;
+const wordsPerEntry = 1 + longestKept / 4;
 const mixer = 0x9e3779b1;
 
 export class ByteTextCache {
   readonly #texts: string[] = new Array<string>(2 ** capacityBits).fill("");
-  readonly #words: Int32Array = new Int32Array(2 ** capacityBits * placeWords);
+  readonly #words: Int32Array = new Int32Array(2 ** capacityBits * wordsPerEntry);
   /** The most recently used entry. It is checked first because consecutive lookups are usually for the same text. */
   #last = 0;
   #bytes: Uint8Array = new Uint8Array(0);
@@ -30,16 +30,16 @@ export class ByteTextCache {
     if (this.#isAt(this.#last, start, length)) {
       return this.#texts[this.#last] ?? "";
     }
-    const place = this.#placeOf(start, length);
-    if (!this.#isAt(place, start, length)) {
-      this.#texts[place] = byteTextAt(bytes, start, length);
-      this.#keep(place, start, length);
+    const entry = this.#entryOf(start, length);
+    if (!this.#isAt(entry, start, length)) {
+      this.#texts[entry] = byteTextAt(bytes, start, length);
+      this.#keep(entry, start, length);
     }
-    this.#last = place;
-    return this.#texts[place] ?? "";
+    this.#last = entry;
+    return this.#texts[entry] ?? "";
   }
 
-  #placeOf(start: number, length: number): number {
+  #entryOf(start: number, length: number): number {
     const view = this.#view;
     const last = start + length - 4;
     let hash = length ^ this.#lastWord(start, length);
@@ -50,10 +50,10 @@ export class ByteTextCache {
     return Math.imul(hash, mixer) >>> (32 - capacityBits);
   }
 
-  #isAt(place: number, start: number, length: number): boolean {
+  #isAt(entry: number, start: number, length: number): boolean {
     const words = this.#words;
     const view = this.#view;
-    let word = place * placeWords;
+    let word = entry * wordsPerEntry;
     if (words[word] !== length) {
       return false;
     }
@@ -67,9 +67,9 @@ export class ByteTextCache {
     return words[word + 1] === this.#lastWord(start, length);
   }
 
-  #keep(place: number, start: number, length: number): void {
+  #keep(entry: number, start: number, length: number): void {
     const last = start + length - 4;
-    let word = place * placeWords;
+    let word = entry * wordsPerEntry;
     this.#words[word] = length;
     for (let at = start; at < last; at += 4) {
       word++;

@@ -12,13 +12,13 @@ export function utf8Text(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
-/** Copies from[start, end) to offset `place` of `into`, which must have enough space. */
+/** Copies from[start, end) to offset `intoOffset` of `into`, which must have enough space. */
 export type CopyBytes = (
   from: Uint8Array,
   start: number,
   end: number,
   into: Uint8Array,
-  place: number,
+  intoOffset: number,
 ) => void;
 
 /** The default `CopyBytes`, used when the host provides no faster one. */
@@ -27,9 +27,9 @@ export function copyBytes(
   start: number,
   end: number,
   into: Uint8Array,
-  place: number,
+  intoOffset: number,
 ): void {
-  into.set(from.subarray(start, end), place);
+  into.set(from.subarray(start, end), intoOffset);
 }
 
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {

@@ -23,11 +23,11 @@ export class Histogram implements HistogramView {
   }
 
   add(value: number): void {
-    let place = 0;
-    while (value > (this.bounds[place] ?? Number.POSITIVE_INFINITY)) {
-      place++;
+    let bucket = 0;
+    while (value > (this.bounds[bucket] ?? Number.POSITIVE_INFINITY)) {
+      bucket++;
     }
-    this.counts[place] = (this.counts[place] ?? 0) + 1;
+    this.counts[bucket] = (this.counts[bucket] ?? 0) + 1;
     this.#sum += value;
   }
 }

@@ -22,9 +22,9 @@ export function parseOrigin(text: string): Result<HttpOrigin, string> {
     return refused(`parse "${text}": invalid URI for request`);
   }
   const written = parts[2] ?? "";
-  const place = splitHostPort(written, scheme === "https");
-  if (place !== null) {
-    return accepted({ scheme, ...place });
+  const hostPort = splitHostPort(written, scheme === "https");
+  if (hostPort !== null) {
+    return accepted({ scheme, ...hostPort });
   }
   const port = written.slice(Math.max(0, written.lastIndexOf(":")));
   return !port.startsWith(":") || port.includes("]") || /^:\d*$/.test(port)

@@ -4,8 +4,8 @@ const maxLength = 1024;
 
 /** Escapes control characters, so that the text cannot forge a separate log line, and truncates long text. */
 export function loggable(text: string): string {
-  const shown = text
+  const escaped = text
     .slice(0, maxLength)
     .replace(/\p{Cc}/gu, (sign) => `\\x${sign.charCodeAt(0).toString(16).padStart(2, "0")}`);
-  return text.length > maxLength ? `${shown}...` : shown;
+  return text.length > maxLength ? `${escaped}...` : escaped;
 }

@@ -19,9 +19,9 @@ export class Ring<T> {
 
   /** Returns the evicted item, if there is one. */
   add(item: T): T | undefined {
-    const place = (this.#first + this.#size) % this.capacity;
+    const position = (this.#first + this.#size) % this.capacity;
     if (this.#size < this.capacity) {
-      this.#items[place] = item;
+      this.#items[position] = item;
       this.#size += 1;
       return undefined;
     }

@@ -116,16 +116,16 @@ export class SequenceSet {
   /** Removes every sequence below `first`, and returns the number removed. */
   removeBelow(first: number): number {
     const before = this.#size;
-    let gone = 0;
+    let dropped = 0;
     for (const piece of this.#pieces) {
       if (endOf(piece.key + piece.spans - 1) >= first) {
         break;
       }
       this.#size -= piece.count;
-      gone++;
+      dropped++;
     }
-    if (gone > 0) {
-      this.#pieces.splice(0, gone);
+    if (dropped > 0) {
+      this.#pieces.splice(0, dropped);
     }
     const head = this.#pieces[0];
     if (head !== undefined && startOf(head.key) < first) {

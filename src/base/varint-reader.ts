@@ -45,7 +45,7 @@ export class VarintReader {
     }
     let value = first & 0x7f;
     let weight = 0x80;
-    for (let place = 1; place < longestNumber; place++) {
+    for (let position = 1; position < longestNumber; position++) {
       const next = this.byte();
       value += (next & 0x7f) * weight;
       if (next < 0x80) {
@@ -82,7 +82,7 @@ export class VarintReader {
     const bytes = this.#bytes;
     const end = bytes.length;
     let sum = 0;
-    for (let place = from; place < from + count * 2; place += 2) {
+    for (let position = from; position < from + count * 2; position += 2) {
       // Fast path for lengths of one or two bytes, which are the most common.
       const low = bytes[this.#at] ?? 0xff;
       const high = low < 0x80 ? 0 : (bytes[this.#at + 1] ?? 0xff);
@@ -97,8 +97,8 @@ export class VarintReader {
         this.isBroken = true;
         return 0;
       }
-      into[place] = this.#at;
-      into[place + 1] = length;
+      into[position] = this.#at;
+      into[position + 1] = length;
       this.#at += length;
       sum += length;
     }

@@ -38,7 +38,7 @@ import type { AccountIndexes } from "./imports/import-routing.ts";
 import { InterestFeed } from "./interest-feed.ts";
 import type { InternalClient, InternalDelivery } from "./internal-client.ts";
 import { InternalClients } from "./internal-clients.ts";
-import { closeSurplus, renewAccounts, renewTenancy } from "./reloading.ts";
+import { closeExcessClients, renewAccounts, renewAuthentication } from "./reloading.ts";
 import { Router } from "./router.ts";
 import { ClientSessions } from "./session/client-sessions.ts";
 import { SlotRequesters } from "./session/requesters.ts";
@@ -181,8 +181,8 @@ export class Broker implements AccountIndexes {
   // --- connections
 
   /** Greets a new client socket and returns its handlers. Never throws because of external input. */
-  accept(socket: Socket, cameBy: ConnectionOrigin | null = null): SocketHandlers {
-    return this.#clients.accept(socket, cameBy);
+  accept(socket: Socket, origin: ConnectionOrigin | null = null): SocketHandlers {
+    return this.#clients.accept(socket, origin);
   }
 
   /** Like `accept`, for an accepted or dialled socket that uses another protocol. */
@@ -307,15 +307,15 @@ export class Broker implements AccountIndexes {
     this.connections.maxClosedConnections = limits.maxClosedClients;
     this.#clients.applyInfo();
     this.admissions.renewSlots();
-    closeSurplus(this);
+    closeExcessClients(this);
   }
 
   /** Applies reloaded users and accounts. `changes` have already been committed to the account registry. */
-  applyTenancy(authenticator: Authenticator, changes: AccountChanges | null): void {
+  applyAuthentication(authenticator: Authenticator, changes: AccountChanges | null): void {
     const former = this.#authenticator;
     this.#authenticator = authenticator;
     this.#clients.applyInfo();
-    renewTenancy(this, former, changes);
+    renewAuthentication(this, former, changes);
     this.flushList.want();
   }
 

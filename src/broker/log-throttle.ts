@@ -18,8 +18,8 @@ export class LogThrottle {
   /** Whether the message may be logged now. If so, it is recorded as logged. */
   allows(statement: string): boolean {
     const now = this.#clock.monotonicMillis();
-    const said = this.#loggedAt.get(statement);
-    if (said !== undefined && now - said < quietMillis) {
+    const lastMillis = this.#loggedAt.get(statement);
+    if (lastMillis !== undefined && now - lastMillis < quietMillis) {
       return false;
     }
     if (this.#loggedAt.size >= maxRememberedMessages) {

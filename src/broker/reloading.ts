@@ -13,7 +13,7 @@ import type { OpenConnection } from "./connection/connection-registry.ts";
  * Checks the open connections again after credentials or accounts have changed. `former` is the authenticator that accepted
  * them; the broker already has the new one.
  */
-export function renewTenancy(
+export function renewAuthentication(
   broker: Broker,
   former: Authenticator,
   changes: AccountChanges | null,
@@ -80,7 +80,7 @@ export function closeUnpinned(broker: Broker): number {
 }
 
 /** Closes the clients in excess of max_connections, newest first. */
-export function closeSurplus(broker: Broker): void {
+export function closeExcessClients(broker: Broker): void {
   const { maxConnections } = broker.limits;
   const surplus = maxConnections > 0 ? broker.connections.clientCount - maxConnections : 0;
   if (surplus > 0) {
@@ -91,9 +91,9 @@ export function closeSurplus(broker: Broker): void {
 }
 
 /** Closes the newest local clients of an account that exceeds its connection limit, counting its clients on other servers too. */
-export function closeAccountSurplus(broker: Broker, account: Account): void {
+export function closeExcessAccountClients(broker: Broker, account: Account): void {
   const { maxConnections } = account.limits;
-  const surplus = account.connections + account.clientsElsewhere - maxConnections;
+  const surplus = account.connections + account.remoteClients - maxConnections;
   if (maxConnections < 0 || surplus <= 0) {
     return;
   }

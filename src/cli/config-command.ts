@@ -12,7 +12,7 @@ import {
   diagnosticText,
 } from "../config/report/diagnostic.ts";
 import { configSchema } from "../config/report/schema.ts";
-import { formatConfig, type ShownValue } from "../config/report/show.ts";
+import { type EffectiveValue, formatConfig } from "../config/report/show.ts";
 import { parseArguments } from "./arguments.ts";
 
 /** The text for stdout, and the exit code. */
@@ -131,7 +131,7 @@ function show(flags: Flags, isJson: boolean, { ports }: ConfigCommandDeps): Comm
 
 const longestColumn = 48;
 
-function table(values: readonly ShownValue[]): string {
+function table(values: readonly EffectiveValue[]): string {
   const lines = values.map(({ key, value, from }) => [`${key}: ${value}`, from] as const);
   const width = Math.min(longestColumn, Math.max(0, ...lines.map(([text]) => text.length)));
   return lines.map(([text, from]) => `${text.padEnd(width)}  # ${from}\n`).join("");

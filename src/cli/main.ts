@@ -99,9 +99,9 @@ function makeServer(loaded: LoadedOptions, reread: (() => Gradual<Options>) | nu
   try {
     return new Server(loaded.options, host, reread);
   } catch (failure) {
-    const place = loaded.accountsLocation;
-    if (failure instanceof ServerError && failure.code === "accounts" && place !== null) {
-      const lines = failure.message.split("\n").map((line) => `${place}: ${line}`);
+    const location = loaded.accountsLocation;
+    if (failure instanceof ServerError && failure.code === "accounts" && location !== null) {
+      const lines = failure.message.split("\n").map((line) => `${location}: ${line}`);
       throw withMessage(failure, lines.join("\n"));
     }
     throw failure;
@@ -148,7 +148,7 @@ async function serve(flags: Flags): Promise<number> {
   return server.whenStopped;
 }
 
-function answer(request: Request): number | Promise<number> {
+function runRequest(request: Request): number | Promise<number> {
   switch (request.kind) {
     case "version":
       return print(`${program}: ${product}\n`);
@@ -195,7 +195,7 @@ async function main(): Promise<number> {
           print(text.replaceAll("PROGRAM", program));
         });
       default:
-        return await answer(parseArguments(process.argv.slice(2)));
+        return await runRequest(parseArguments(process.argv.slice(2)));
     }
   } catch (failure) {
     if (failure instanceof ServerError) {

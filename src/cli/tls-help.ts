@@ -1,6 +1,6 @@
 // Builds the output of --help_tls: an example tls block, and the cipher suites and curves that this runtime supports.
 
-import { cipherSuites, curves, laterSuites } from "../config/options/cipher-suites.ts";
+import { cipherSuites, curves, tls13Suites } from "../config/options/cipher-suites.ts";
 
 const example = `
 TLS is configured in a block of the configuration file:
@@ -27,7 +27,7 @@ export function tlsHelp(): string {
   const usable = [...curves].filter(([, openssl]) => openssl !== null).map(([name]) => name);
   return [
     example,
-    listed("Cipher suites (the TLS 1.3 suites are always enabled):", [...laterSuites, ...safe]),
+    listed("Cipher suites (the TLS 1.3 suites are always enabled):", [...tls13Suites, ...safe]),
     listed("Additional suites with allow_insecure_cipher_suites: true:", weak),
     listed("Curves:", usable),
   ].join("\n");

@@ -192,13 +192,13 @@ function tlsOf(fromFile: TlsOptions | null, flags: Flags): TlsOptions | null {
   if (!tlsKey) {
     throw new ConfigError("TLS Server private key must be present and valid");
   }
-  const { ciphers, curves, minVersion, place } = defaultTlsOptions;
+  const { ciphers, curves, minVersion, location } = defaultTlsOptions;
   return {
     ...(fromFile ?? defaultTlsOptions),
     ciphers,
     curves,
     minVersion,
-    place,
+    location,
     certificates: [{ certificate: tlsCertificate, key: tlsKey }],
     authorityFile: tlsAuthority || null,
     verifiesClients: tlsVerify ?? false,

@@ -12,7 +12,7 @@ import { decodeTopLevel } from "./sections/top-level.ts";
 import { digestOf } from "./syntax/digest.ts";
 import { type ConfigDisk, ConfigSources, type Environment } from "./syntax/include.ts";
 import { parseFile, parseText } from "./syntax/parser.ts";
-import { type ConfigEntries, placeOf } from "./syntax/tree.ts";
+import { type ConfigEntries, locationOf } from "./syntax/tree.ts";
 import { checkImportsAndExports, validateOptions } from "./validate.ts";
 
 export interface ConfigPorts {
@@ -87,7 +87,7 @@ function* decoded(
     options: yield* optionsOf(path, entries, draft, ports),
     warnings: diagnostics.warnings,
     notes: diagnostics.notes,
-    accountsLocation: draft.accountsNode === null ? null : placeOf(draft.accountsNode),
+    accountsLocation: draft.accountsNode === null ? null : locationOf(draft.accountsNode),
     namesClientAddress: draft.client !== defaultOptions.client,
   };
 }

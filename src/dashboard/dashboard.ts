@@ -1,13 +1,13 @@
 // Serves the dashboard page and its private endpoints on the monitoring port. `answer` returns null for any other request.
 
 import builtPage from "../../web/dashboard.txt" with { type: "text" };
-import { wayFromRoot } from "../monitor/pages/root.ts";
+import { relativeRootPath } from "../monitor/pages/root.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import type { Host } from "../ports/host.ts";
 import type { HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
 import { accountsPage } from "./accounts-page.ts";
 import { History } from "./history.ts";
-import { jsonAnswer } from "./json-answer.ts";
+import { jsonResponse } from "./json-response.ts";
 import { DashboardPage, prefersHtml } from "./page.ts";
 import type { ClientDeps } from "./session/session-client.ts";
 import { type LoginPolicy, SessionPages } from "./session/session-pages.ts";
@@ -38,7 +38,7 @@ export class Dashboard implements Disposable {
   constructor({ view, host, accept, isGuarded, basePath }: DashboardDeps) {
     this.#view = view;
     this.#root = basePath === "" ? "/" : basePath;
-    const way = `${wayFromRoot(basePath)}/`;
+    const way = `${relativeRootPath(basePath)}/`;
     this.#page = new DashboardPage(builtPage, way, host.crypto, host.compression);
     this.#history = new History(view, host.clock, host.timers);
     const { clock, timers, random, crypto, openPipe } = host;
@@ -53,7 +53,7 @@ export class Dashboard implements Disposable {
       loginPolicy,
     });
     this.#answers = new Map<string, Answer>([
-      ["history", (query) => jsonAnswer(this.#history.since(numberOf(query, "since", 0)))],
+      ["history", (query) => jsonResponse(this.#history.since(numberOf(query, "since", 0)))],
       ["streams", (query) => this.#streams(query)],
       ["accounts", (query) => this.#accounts(query)],
       ["stream", (query) => this.#stream(query)],
@@ -79,9 +79,9 @@ export class Dashboard implements Disposable {
   #streams(query: URLSearchParams): HttpResponse {
     const jetStream = this.#view.jetStream();
     if (jetStream === null) {
-      return jsonAnswer({ total: 0, streams: [] });
+      return jsonResponse({ total: 0, streams: [] });
     }
-    return jsonAnswer(
+    return jsonResponse(
       streamsPage(jetStream, {
         account: query.get("account") ?? "",
         search: query.get("search") ?? "",
@@ -93,7 +93,7 @@ export class Dashboard implements Disposable {
 
   #accounts(query: URLSearchParams): HttpResponse {
     const search = query.get("search") ?? "";
-    return jsonAnswer(accountsPage(this.#view, { search, ...windowOf(query) }));
+    return jsonResponse(accountsPage(this.#view, { search, ...windowOf(query) }));
   }
 
   #stream(query: URLSearchParams): HttpResponse {
@@ -101,7 +101,7 @@ export class Dashboard implements Disposable {
     const account = query.get("account") ?? "";
     const wanted = { account, stream: query.get("name") ?? "", ...windowOf(query) };
     const page = jetStream === null ? null : streamPage(jetStream, wanted);
-    return page === null ? jsonAnswer({ error: "stream not found" }, 404) : jsonAnswer(page);
+    return page === null ? jsonResponse({ error: "stream not found" }, 404) : jsonResponse(page);
   }
 
   [Symbol.dispose](): void {

@@ -8,7 +8,7 @@ import type { Crypto } from "../ports/crypto.ts";
 import type { HttpRequest, HttpResponse } from "../ports/http.ts";
 
 /** Placeholder in the built page for the relative path to the monitoring endpoints. */
-const rootMark = "{{root}}";
+const rootPlaceholder = "{{root}}";
 
 export class DashboardPage {
   readonly #body: Uint8Array;
@@ -18,7 +18,7 @@ export class DashboardPage {
 
   /** `root` is the relative path from the page to the endpoints: "./" or "./base/". */
   constructor(page: string, root: string, crypto: Crypto, compression: Compression) {
-    this.#body = utf8Bytes(page.replace(rootMark, escaped(root)));
+    this.#body = utf8Bytes(page.replace(rootPlaceholder, escaped(root)));
     this.#compression = compression;
     this.#headers = {
       "Content-Security-Policy": policyOf(page, crypto),

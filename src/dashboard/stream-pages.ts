@@ -58,8 +58,8 @@ function* pageOf(jetStream: JetStreamView, wanted: StreamsQuery): Gradual<object
       yield;
     }
   }
-  const shown = first.items().slice(offset);
-  return { total, streams: new GradualList(shown, ({ stream }) => row(jetStream, stream)) };
+  const listed = first.items().slice(offset);
+  return { total, streams: new GradualList(listed, ({ stream }) => row(jetStream, stream)) };
 }
 
 interface Found {
@@ -93,13 +93,13 @@ export function streamPage(jetStream: JetStreamView, wanted: ConsumersQuery): ob
     return null;
   }
   const consumers = [...stream.consumers()].sort((one, other) => (one.name < other.name ? -1 : 1));
-  const shown = consumers.slice(wanted.offset, wanted.offset + Math.min(wanted.limit, maxRows));
+  const listed = consumers.slice(wanted.offset, wanted.offset + Math.min(wanted.limit, maxRows));
   const { context } = jetStream;
   return {
     account: wanted.account,
     offline: stream.offlineReason,
     ...streamInfoJson(context, stream, { form: "info" }),
-    consumers: new GradualList(shown, (consumer) => ({
+    consumers: new GradualList(listed, (consumer) => ({
       offline: consumer.offlineReason,
       ...consumerInfoJson(context, stream, consumer, true),
     })),

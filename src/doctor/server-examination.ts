@@ -9,7 +9,7 @@ import { inside, objectsIn, timeIn } from "./page-fields.ts";
 import { examineStream } from "./stream-examination.ts";
 
 const timeoutMillis = 30_000;
-const maxAnswerBytes = 512 * 1024 * 1024;
+const maxReplyBytes = 512 * 1024 * 1024;
 const nearLimit = 0.9;
 const millisPerDay = 24 * 60 * 60 * 1000;
 const warningDays = 14;
@@ -21,7 +21,7 @@ export async function* examineServer(
   wallMillis: number,
 ): AsyncGenerator<Diagnostic> {
   const page = async (path: string): Promise<Fields> => {
-    const options = { timeoutMillis, maxBytes: maxAnswerBytes, tls: null };
+    const options = { timeoutMillis, maxBytes: maxReplyBytes, tls: null };
     const { body, status } = await client.get(`${trimEnd(url, "/")}${path}`, options);
     const parsed = parseJsonObject(body);
     if (!parsed.ok) {

@@ -34,17 +34,18 @@ function systemFlock(): Flock | null {
 function findFlock(): Flock | null {
   const isDarwin = process.platform === "darwin";
   const library = isDarwin ? "libSystem.dylib" : "libc.so.6";
-  const errorPlace = isDarwin ? "__error" : "__errno_location";
+  const errnoLocation = isDarwin ? "__error" : "__errno_location";
   try {
     const { symbols } = dlopen(library, {
       flock: { args: [FFIType.i32, FFIType.i32], returns: FFIType.i32 },
-      [errorPlace]: { args: [], returns: FFIType.ptr },
+      [errnoLocation]: { args: [], returns: FFIType.ptr },
     });
     const flock = symbols["flock"] as unknown as Flock;
-    const placeOfError = symbols[errorPlace] as unknown as () => Pointer;
+    const errnoAddress = symbols[errnoLocation] as unknown as () => Pointer;
     // Look up errno's address in advance, so that no other call can overwrite errno between the failure and the read.
-    const place = placeOfError();
-    return (descriptor, operation) => (flock(descriptor, operation) === 0 ? 0 : read.i32(place, 0));
+    const errnoPointer = errnoAddress();
+    return (descriptor, operation) =>
+      flock(descriptor, operation) === 0 ? 0 : read.i32(errnoPointer, 0);
   } catch {
     return null;
   }

@@ -12,13 +12,13 @@ import type {
 } from "../ports/http.ts";
 import type { TlsSettings } from "../ports/tls.ts";
 import { tlsVersions } from "./bun-tls-context.ts";
-import { throwAsLast } from "./fatal-errors.ts";
+import { rethrowFatal } from "./fatal-errors.ts";
 import { bodyOf } from "./gradual-body.ts";
 import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";
 import { targetOf } from "./request-target.ts";
 
-type Answer = (request: HttpRequest) => HttpReply;
+type RequestHandler = (request: HttpRequest) => HttpReply;
 
 /** A path with invalid percent escapes is returned unchanged. */
 function decodedPath(path: string): string {
@@ -32,10 +32,10 @@ function decodedPath(path: string): string {
 function responseTo(
   request: Request,
   remoteAddress: string,
-  answer: Answer,
+  handler: RequestHandler,
 ): Response | Promise<Response> {
   const { path, query } = targetOf(request.url);
-  const answered = answer({
+  const answered = handler({
     method: request.method,
     path: decodedPath(path),
     query,
@@ -82,7 +82,7 @@ function serveOn(
   hostname: string,
   port: number,
   tls: TlsSettings | null,
-  answer: Answer,
+  handler: RequestHandler,
 ): Bun.Server<undefined> {
   return Bun.serve({
     hostname,
@@ -92,10 +92,10 @@ function serveOn(
     // Outside development mode Bun enables port reuse by default, and a second server would take half of the requests.
     reusePort: false,
     fetch: (request, server) =>
-      responseTo(request, plainAddress(server.requestIP(request)?.address), answer),
+      responseTo(request, plainAddress(server.requestIP(request)?.address), handler),
     error: (error) => {
       // An exception here is a bug and must stop the process, so rethrow it outside Bun's request handling.
-      setImmediate(throwAsLast, error);
+      setImmediate(rethrowFatal, error);
       return new Response("internal error", { status: 500 });
     },
   });
@@ -104,13 +104,13 @@ function serveOn(
 class BunHttpListener implements HttpListener {
   readonly host: string;
   readonly port: number;
-  readonly #answer: Answer;
+  readonly #handler: RequestHandler;
   #server: Bun.Server<undefined>;
 
-  constructor({ host, port, tls }: HttpAddress, answer: Answer) {
+  constructor({ host, port, tls }: HttpAddress, handler: RequestHandler) {
     this.host = host;
-    this.#answer = answer;
-    this.#server = listenOn(host, port, (hostname) => serveOn(hostname, port, tls, answer));
+    this.#handler = handler;
+    this.#server = listenOn(host, port, (hostname) => serveOn(hostname, port, tls, handler));
     this.port = this.#server.port ?? port;
   }
 
@@ -118,7 +118,7 @@ class BunHttpListener implements HttpListener {
   renewTls(settings: TlsSettings): void {
     void this.#server.stop();
     this.#server = listenOn(this.host, this.port, (hostname) =>
-      serveOn(hostname, this.port, settings, this.#answer),
+      serveOn(hostname, this.port, settings, this.#handler),
     );
   }
 
@@ -128,7 +128,7 @@ class BunHttpListener implements HttpListener {
 }
 
 export class BunHttp implements Http {
-  serve(address: HttpAddress, answer: Answer): HttpListener {
-    return new BunHttpListener(address, answer);
+  serve(address: HttpAddress, handler: RequestHandler): HttpListener {
+    return new BunHttpListener(address, handler);
   }
 }

@@ -47,8 +47,8 @@ export class BunMemory implements Memory {
   #advise: Advise | null | undefined;
   readonly #kept: WebAssembly.Memory[] = [];
 
-  copy(from: Uint8Array, start: number, end: number, into: Uint8Array, place: number): void {
-    copyOf.call(from as Buffer, into, place, start, end);
+  copy(from: Uint8Array, start: number, end: number, into: Uint8Array, intoOffset: number): void {
+    copyOf.call(from as Buffer, into, intoOffset, start, end);
   }
 
   preferLargePages(bytes: Uint8Array): void {

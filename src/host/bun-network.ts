@@ -11,7 +11,7 @@ import type {
   Socket,
   SocketHandlers,
 } from "../ports/network.ts";
-import { type Accept, type BunSocket, sharedHandlers, unanswered } from "./bun-socket.ts";
+import { type Accept, type BunSocket, sharedHandlers, placeholderHandlers } from "./bun-socket.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { listenOn } from "./listening.ts";
 import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";
@@ -71,7 +71,7 @@ class Attempt implements Disposable {
   #open(socket: Socket, open: Accept): SocketHandlers {
     if (this.#isOver) {
       socket.terminate();
-      return unanswered;
+      return placeholderHandlers;
     }
     this[Symbol.dispose]();
     return open(socket);

@@ -3,7 +3,7 @@
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { FairReading, quickChunkBytes, steadyChunkBytes } from "./fair-reading.ts";
-import { exitingOnError, throwAsLast } from "./fatal-errors.ts";
+import { exitingOnError, rethrowFatal } from "./fatal-errors.ts";
 import { loopTurns } from "./loop-turns.ts";
 import { plainAddress } from "./network-failure.ts";
 
@@ -13,7 +13,7 @@ const steadyChunks = 8;
 export type Accept = (socket: Socket) => SocketHandlers;
 
 /** Placeholder until a socket's real handlers are set, so that the field need not be nullable. No data is delivered to it. */
-export const unanswered: SocketHandlers = { data() {}, drain() {}, close() {} };
+export const placeholderHandlers: SocketHandlers = { data() {}, drain() {}, close() {} };
 
 /** Replaces a socket that has been upgraded to TLS as the target of Bun's events. */
 const released: Pick<BunSocket, "read" | "drain" | "close" | "peerEnded"> = {
@@ -29,7 +29,7 @@ export class BunSocket implements Socket {
   readonly remoteAddress: string;
   readonly remotePort: number;
   readonly #socket: Bun.Socket<BunSocket>;
-  #handlers: SocketHandlers = unanswered;
+  #handlers: SocketHandlers = placeholderHandlers;
   #closed = false;
   /** True if this side ended the connection. */
   #isEnded = false;
@@ -116,7 +116,7 @@ export class BunSocket implements Socket {
   release(): Bun.Socket<BunSocket> {
     this.#closed = true;
     this.#isOver = true;
-    this.#handlers = unanswered;
+    this.#handlers = placeholderHandlers;
     // Bun still reports incoming data on the old socket. It must not be queued or counted.
     this.#socket.data = released as never;
     return this.#socket;
@@ -134,9 +134,9 @@ export class BunSocket implements Socket {
       early.push(chunk);
       this.pauseReading();
     };
-    this.#handlers = { ...unanswered, data: keep };
+    this.#handlers = { ...placeholderHandlers, data: keep };
     work.add(() => {
-      this.#handlers = unanswered;
+      this.#handlers = placeholderHandlers;
       this.answer(accept, early);
     });
   }
@@ -145,7 +145,7 @@ export class BunSocket implements Socket {
   answer(accept: Accept, early: readonly Uint8Array[] = []): void {
     const handlers = accept(this);
     // `accept` may already have called `redirect`.
-    this.#handlers = this.#handlers === unanswered ? handlers : this.#handlers;
+    this.#handlers = this.#handlers === placeholderHandlers ? handlers : this.#handlers;
     if (early.length > 0) {
       this.resumeReading();
     }
@@ -210,7 +210,7 @@ export class BunSocket implements Socket {
   #notifyClosed(error: Error | undefined): void {
     this.#isOver = true;
     const handlers = this.#handlers;
-    this.#handlers = unanswered;
+    this.#handlers = placeholderHandlers;
     if (error === undefined) {
       handlers.close();
     } else {
@@ -237,7 +237,7 @@ export function sharedHandlers(accept: Accept): Bun.SocketHandler<BunSocket> {
       try {
         socket.data.read(chunk);
       } catch (error) {
-        throwAsLast(error);
+        rethrowFatal(error);
       }
     },
     drain(socket): void {

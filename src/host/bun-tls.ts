@@ -12,7 +12,7 @@ import type { CertificateInfo, Handshake, Tls, TlsSession, TlsSettings } from ".
 import { BunSocket, codeOf } from "./bun-socket.ts";
 import { examineSettings, secureContext } from "./bun-tls-context.ts";
 import { chainToTrusted, presentedCertificates } from "./certificate-chain.ts";
-import { throwAsLast } from "./fatal-errors.ts";
+import { rethrowFatal } from "./fatal-errors.ts";
 import { describeCertificate, type Rejection, verifyPeer } from "./peer-verification.ts";
 import { alert, encryptedAlert, plaintextAlert } from "./tls-alert.ts";
 import { handshakeError } from "./tls-errors.ts";
@@ -31,7 +31,7 @@ function runGuarded(action: () => void): void {
   try {
     action();
   } catch (error) {
-    setImmediate(throwAsLast, error);
+    setImmediate(rethrowFatal, error);
   }
 }
 

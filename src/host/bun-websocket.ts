@@ -11,7 +11,7 @@ import type {
   UpgradeResponse,
   WebsocketListener,
   WebsocketRequest,
-  WebsocketServing,
+  WebsocketServeOptions,
   Websockets,
   Wire,
   WireHandlers,
@@ -20,7 +20,7 @@ import { BunNetwork } from "./bun-network.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { HeadReader, type UpgradeHead } from "./upgrade-head.ts";
 import { keySuffix, unmaskedHeader, WebsocketRequester } from "./websocket-request.ts";
-import { type Packing, WebsocketWire } from "./websocket-wire.ts";
+import { type MessageCompression, WebsocketWire } from "./websocket-wire.ts";
 
 type UpgradeValidator = (request: UpgradeRequest) => UpgradeResponse;
 type Refused = Extract<UpgradeResponse, { kind: "refused" }>;
@@ -40,7 +40,7 @@ const reasons: Readonly<Record<number, string>> = {
   503: "Service Unavailable",
 };
 
-function packingUpTo(longestBytes: () => number): Packing {
+function packingUpTo(longestBytes: () => number): MessageCompression {
   return {
     longestBytes,
     deflate: (bytes) => {
@@ -144,7 +144,7 @@ class PendingUpgrade implements SocketHandlers {
 
   #validate(head: UpgradeHead): void {
     const { remoteAddress, remotePort } = this.#socket;
-    const answer = this.#listener.validate({
+    const decision = this.#listener.validate({
       method: head.method,
       path: head.path,
       remoteAddress,
@@ -152,10 +152,10 @@ class PendingUpgrade implements SocketHandlers {
       tls: this.#tls,
       header: (name) => head.headers.get(name.toLowerCase()) ?? null,
     });
-    if (answer.kind === "refused") {
-      this.#refuse(answer);
+    if (decision.kind === "refused") {
+      this.#refuse(decision);
     } else {
-      this.#open(head, answer);
+      this.#open(head, decision);
     }
   }
 
@@ -168,7 +168,7 @@ class PendingUpgrade implements SocketHandlers {
     this.#socket.shutdown();
   }
 
-  #open(head: UpgradeHead, answer: Accepted): void {
+  #open(head: UpgradeHead, decision: Accepted): void {
     clearTimeout(this.#deadline);
     const packing = offersCompression(head) ? this.#listener.packing : null;
     const key = head.headers.get("sec-websocket-key") ?? "";
@@ -179,14 +179,14 @@ class PendingUpgrade implements SocketHandlers {
         .update(key + keySuffix)
         .digest("base64"),
       ...(packing === null ? {} : { "Sec-WebSocket-Extensions": agreed }),
-      ...(answer.isUnmasked ? { [unmaskedHeader]: "true" } : {}),
-      ...answer.headers,
+      ...(decision.isUnmasked ? { [unmaskedHeader]: "true" } : {}),
+      ...decision.headers,
     });
     this.wire = new WebsocketWire(this.#socket, packing, {
       masks: false,
-      wantsMasks: answer.isUnmasked !== true,
+      wantsMasks: decision.isUnmasked !== true,
     });
-    this.wire.open(response, answer.open);
+    this.wire.open(response, decision.open);
     if (head.rest.length > 0) {
       this.wire.data(head.rest);
     }
@@ -203,13 +203,13 @@ const unavailable: UpgradeResponse = {
 class BunWebsocketListener implements WebsocketListener {
   readonly host: string;
   readonly port: number;
-  readonly packing: Packing | null;
+  readonly packing: MessageCompression | null;
   readonly pendingUpgrades: Set<PendingUpgrade> = new Set();
   readonly #listener: Listener;
   readonly #validate: UpgradeValidator;
   #isStopped = false;
 
-  constructor(network: Network, serving: WebsocketServing, validate: UpgradeValidator) {
+  constructor(network: Network, serving: WebsocketServeOptions, validate: UpgradeValidator) {
     this.packing = serving.compresses ? packingUpTo(serving.maxCompressedBytes) : null;
     this.#validate = validate;
     const enter = (socket: Socket, tls: TlsSession | null): PendingUpgrade => {
@@ -246,7 +246,7 @@ class BunWebsocketListener implements WebsocketListener {
 export class BunWebsockets implements Websockets {
   readonly #network: Network = new BunNetwork();
 
-  serve(serving: WebsocketServing, validate: UpgradeValidator): WebsocketListener {
+  serve(serving: WebsocketServeOptions, validate: UpgradeValidator): WebsocketListener {
     return new BunWebsocketListener(this.#network, serving, validate);
   }
 

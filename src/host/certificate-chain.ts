@@ -22,10 +22,10 @@ const trustedBySettings: WeakMap<TlsSettings, readonly X509Certificate[]> = new 
 
 /** The certificates that the peer sent, its own first. */
 export function presentedCertificates(
-  shown: DetailedPeerCertificate | undefined,
+  peer: DetailedPeerCertificate | undefined,
 ): readonly X509Certificate[] {
   const found: X509Certificate[] = [];
-  let last = shown;
+  let last = peer;
   while (last?.raw !== undefined && found.length < maxChainLength) {
     found.push(new X509Certificate(last.raw));
     // A self-signed certificate is its own issuer.

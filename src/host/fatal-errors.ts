@@ -2,7 +2,7 @@
 // prints the exception while a top-level await is pending.
 
 /** Rethrows the error. If there is no uncaughtException listener, also exits the process after the runtime has reported it. */
-export function throwAsLast(error: unknown): never {
+export function rethrowFatal(error: unknown): never {
   if (process.listenerCount("uncaughtException") === 0 && !isTestRun()) {
     process.nextTick(() => process.exit(1));
   }
@@ -19,6 +19,6 @@ export function exitingOnError(action: () => void): void {
   try {
     action();
   } catch (error) {
-    throwAsLast(error);
+    rethrowFatal(error);
   }
 }

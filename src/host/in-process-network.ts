@@ -19,7 +19,7 @@ type Accept = (socket: Socket) => SocketHandlers;
 export const pipeCapacity: number = 256 * 1024;
 
 const loopback = "127.0.0.1";
-const unanswered: SocketHandlers = { data() {}, drain() {}, close() {} };
+const placeholderHandlers: SocketHandlers = { data() {}, drain() {}, close() {} };
 
 class PipeEnd implements Socket {
   readonly kind = "in-process";
@@ -29,7 +29,7 @@ class PipeEnd implements Socket {
   readonly localPort: number;
   readonly #timers: Timers;
   readonly #capacity: number;
-  #handlers: SocketHandlers = unanswered;
+  #handlers: SocketHandlers = placeholderHandlers;
   #other: PipeEnd | null = null;
   /** Data written by the other end that has not been delivered yet. */
   #waiting: Uint8Array[] = [];
@@ -66,7 +66,7 @@ class PipeEnd implements Socket {
 
   answer(accept: Accept): void {
     const handlers = accept(this);
-    this.#handlers = this.#handlers === unanswered ? handlers : this.#handlers;
+    this.#handlers = this.#handlers === placeholderHandlers ? handlers : this.#handlers;
     if (this.#isClosed) {
       handlers.close(this.#failure);
     }
@@ -158,7 +158,7 @@ class PipeEnd implements Socket {
         break;
       }
       this.#waitingBytes -= chunk.length;
-      this.#other?.roomWasMade();
+      this.#other?.onDrained();
       this.#handlers.data(chunk);
     }
     if (this.#isFinished && !this.#isPaused && this.#waiting.length === 0) {
@@ -171,7 +171,7 @@ class PipeEnd implements Socket {
     return this.#waitingBytes < this.#capacity;
   }
 
-  roomWasMade(): void {
+  onDrained(): void {
     if (this.#wantsDrain) {
       this.#schedule();
     }
@@ -184,7 +184,7 @@ class PipeEnd implements Socket {
       this.#waitingBytes = 0;
       this.#failure = failure;
       const handlers = this.#handlers;
-      this.#handlers = unanswered;
+      this.#handlers = placeholderHandlers;
       handlers.close(failure);
     }
   }

@@ -48,14 +48,14 @@ export class OpenLimit {
         this.#keep();
         return opened;
       } catch (failure) {
-        if (!isReached(failure) || !this.#makePlace()) {
+        if (!isReached(failure) || !this.#evictOne()) {
           throw failure;
         }
       }
     }
   }
 
-  #makePlace(): boolean {
+  #evictOne(): boolean {
     for (const giveUp of this.#waiters) {
       if (giveUp()) {
         return true;

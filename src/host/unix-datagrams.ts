@@ -17,7 +17,7 @@ interface Calls {
   socket(family: number, type: number, protocol: number): number;
   connect(descriptor: number, address: Pointer, length: number): number;
   send(descriptor: number, bytes: Pointer, length: number, flags: number): number;
-  readonly errorPlace: Pointer;
+  readonly errnoLocation: Pointer;
 }
 
 let found: Calls | undefined;
@@ -37,8 +37,8 @@ function findCalls(): Calls {
     send: { args: [i32, pointer, u64, i32], returns: i32 },
     [errorName]: { args: [], returns: pointer },
   });
-  const errorPlace = (symbols[errorName] as unknown as () => Pointer)();
-  return { ...(symbols as unknown as Omit<Calls, "errorPlace">), errorPlace };
+  const errnoLocation = (symbols[errorName] as unknown as () => Pointer)();
+  return { ...(symbols as unknown as Omit<Calls, "errnoLocation">), errnoLocation };
 }
 
 export class UnixDatagrams implements Disposable {
@@ -46,11 +46,11 @@ export class UnixDatagrams implements Disposable {
 
   /** Throws DiskError if no datagram socket is listening at the path. */
   constructor(path: string) {
-    const { socket, connect, errorPlace } = systemCalls();
+    const { socket, connect, errnoLocation } = systemCalls();
     const address = addressOf(path);
     this.#descriptor = socket(unixFamily, datagrams, 0);
     if (this.#descriptor < 0 || connect(this.#descriptor, ptr(address), address.length) !== 0) {
-      const code = read.i32(errorPlace, 0);
+      const code = read.i32(errnoLocation, 0);
       this[Symbol.dispose]();
       throw diskFailure("connect", path, codeName(code));
     }

@@ -16,7 +16,7 @@ const shortLength = 126;
 const longLength = 127;
 const longestHead = 14;
 const maskBytes = 4;
-export const longestControl = 125;
+export const maxControlPayloadBytes = 125;
 /** Payloads up to this size are moved together, so that many small frames need one handler call. Longer ones stay in place. */
 const maxCoalescedBytes = 1024;
 /** Payloads of at least this many bytes are unmasked a word at a time. */
@@ -171,7 +171,7 @@ export class FrameReader {
       return "unknown frame opcode";
     }
     this.#control = new Uint8Array(0);
-    return !isFinal || isCompressed || this.#left > longestControl
+    return !isFinal || isCompressed || this.#left > maxControlPayloadBytes
       ? "the control frame is too long, fragmented or compressed"
       : null;
   }

@@ -5,7 +5,7 @@ import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { WebsocketRequest, Wire, WireHandlers } from "../ports/websocket.ts";
 import { exitingOnError } from "./fatal-errors.ts";
-import type { Packing } from "./websocket-wire.ts";
+import type { MessageCompression } from "./websocket-wire.ts";
 import { WebsocketWire } from "./websocket-wire.ts";
 
 /** The GUID that RFC 6455 appends to the key to compute Sec-WebSocket-Accept. */
@@ -17,24 +17,24 @@ const keyBytes = 16;
 const maxHeadBytes = 64 * 1024;
 const headEnd = "\r\n\r\n";
 
-export interface Asking {
+export interface UpgradeAttempt {
   readonly socket: Socket;
   readonly request: WebsocketRequest;
   /** Used if the server agrees to compression. */
-  readonly packing: Packing;
+  readonly packing: MessageCompression;
   readonly open: (wire: Wire) => WireHandlers;
   readonly fail: (error: NetworkError) => void;
 }
 
 export class WebsocketRequester implements SocketHandlers {
-  readonly #asking: Asking;
+  readonly #asking: UpgradeAttempt;
   readonly #key: string = randomBytes(keyBytes).toString("base64");
   readonly #deadline: ReturnType<typeof setTimeout>;
   #head: Uint8Array = new Uint8Array(0);
   #wire: WebsocketWire | null = null;
   #isOver = false;
 
-  constructor(asking: Asking) {
+  constructor(asking: UpgradeAttempt) {
     this.#asking = asking;
     const { timeoutMillis } = asking.request;
     const giveUp = (): void => this.#fail("no response to the WebSocket upgrade request");

@@ -8,7 +8,7 @@ import {
   type FrameHandlers,
   FrameReader,
   type Inflating,
-  longestControl,
+  maxControlPayloadBytes,
   opcode,
 } from "./websocket-frames.ts";
 
@@ -24,7 +24,7 @@ const goingAway = 1001;
 const ignoringHandlers: WireHandlers = { message() {}, drain() {}, close() {} };
 const encoder: TextEncoder = new TextEncoder();
 
-export interface Packing extends Inflating {
+export interface MessageCompression extends Inflating {
   deflate(bytes: Uint8Array): Uint8Array;
 }
 
@@ -43,7 +43,7 @@ const asServer: Masking = { masks: false, wantsMasks: true };
 
 export class WebsocketWire implements Wire, FrameHandlers {
   readonly #socket: Socket;
-  readonly #packing: Packing | null;
+  readonly #packing: MessageCompression | null;
   readonly #reader: FrameReader;
   readonly #masks: boolean;
   readonly #unsent: Uint8Array[] = [];
@@ -56,7 +56,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
   #ending: "shutdown" | "end" | null = null;
   #isClosed = false;
 
-  constructor(socket: Socket, packing: Packing | null, masking: Masking = asServer) {
+  constructor(socket: Socket, packing: MessageCompression | null, masking: Masking = asServer) {
     this.#socket = socket;
     this.#packing = packing;
     this.#masks = masking.masks;
@@ -195,7 +195,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
   // --- sending
 
   #sendFinalWrites(code: number, reason: string): void {
-    const body = new Uint8Array(longestControl);
+    const body = new Uint8Array(maxControlPayloadBytes);
     new DataView(body.buffer).setUint16(0, code);
     const { written } = encoder.encodeInto(reason, body.subarray(codeBytes));
     this.#sendFrame(opcode.close, body.subarray(0, codeBytes + written));

@@ -15,7 +15,7 @@ import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
-import { acceptMember, diallingMembers } from "../tls/mesh-security.ts";
+import { acceptMeshPeer, meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import type { SlotOptions } from "../wasm/fabric.ts";
 import { LinkCompression } from "./compression/link-compression.ts";
@@ -101,7 +101,7 @@ export class Cluster {
     });
     this.#missingLog = new MissingLinkLog(host, () => this.mesh.missing);
     this.#dials = new RouteDials({
-      network: diallingMembers(host, deps.tls, {
+      network: meshDialler(host, deps.tls, {
         kind: "route",
         tls: () => this.#options.tls,
         configured: deps.options().cluster?.routes ?? [],
@@ -179,7 +179,7 @@ export class Cluster {
     }
     this.#listener.warnIfInsecure([cluster]);
     this.#listener.listen(
-      acceptMember(host, this.#deps.tls.routes, "route", (socket, tls) =>
+      acceptMeshPeer(host, this.#deps.tls.routes, "route", (socket, tls) =>
         this.#open(socket, null, tls),
       ),
     );

@@ -14,7 +14,7 @@ import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls.ts";
 import { serverVersion } from "../protocol/version.ts";
-import { acceptMember, diallingMembers } from "../tls/mesh-security.ts";
+import { acceptMeshPeer, meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import type { Cluster, GatewayGossip } from "./cluster.ts";
 import { gatewayHash } from "./gateway/gateway-hash.ts";
@@ -63,7 +63,7 @@ export class Gateways implements GatewayGossip, Disposable {
         log: host.log,
         options: () => server.options,
         networkFor: (cluster, configured) =>
-          diallingMembers(host, server.tls, {
+          meshDialler(host, server.tls, {
             kind: "gateway",
             configured,
             tls: () => dialTlsOf(this.#options, cluster),
@@ -134,7 +134,7 @@ export class Gateways implements GatewayGossip, Disposable {
     log.notice(`Gateway name is ${name}`);
     try {
       this.#listener.listen(
-        acceptMember(host, tls.gateways, "gateway", (socket, session) =>
+        acceptMeshPeer(host, tls.gateways, "gateway", (socket, session) =>
           this.#open(socket, session, null),
         ),
       );

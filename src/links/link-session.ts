@@ -101,7 +101,7 @@ export abstract class LinkSession implements Link {
     return null;
   }
 
-  mayOnlyAnswer(_subject: string): boolean {
+  mayOnlyRespond(_subject: string): boolean {
     return false;
   }
 
@@ -210,7 +210,7 @@ export abstract class LinkSession implements Link {
         this.onEarly();
         return opResult.stop;
       case opKind.error:
-        this.#endByError(op);
+        this.#closeWithProtocolError(op);
         return opResult.stop;
       default:
         this.end(violation.unknownOperation);
@@ -282,7 +282,7 @@ export abstract class LinkSession implements Link {
     this.connection.closeFor(closedReason.protocolViolation);
   }
 
-  #endByError(op: PendingOp): void {
+  #closeWithProtocolError(op: PendingOp): void {
     const { maxPayload, maxControlLine } = violation;
     if (op.error === parseError.payloadTooLarge) {
       this.log("error", "maximum payload exceeded");

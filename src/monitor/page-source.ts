@@ -5,7 +5,6 @@ import { goDuration } from "../base/go-time.ts";
 import { accepted } from "../base/result.ts";
 import type { OptionReader } from "../system/option-reader.ts";
 import type { PageName, PageReply, PageSource } from "../system/page-source.ts";
-import { ipqueuesz } from "./pages/absent.ts";
 import { accountInfo, accountz } from "./pages/accountz.ts";
 import { accstatz, hasAccstatz } from "./pages/accstatz.ts";
 import {
@@ -17,7 +16,8 @@ import {
 import { expvars } from "./pages/expvarz.ts";
 import { gatewayz } from "./pages/gatewayz.ts";
 import { healthz } from "./pages/healthz.ts";
-import { type JszOptions, jsz, jszOfAccount, leadsAll } from "./pages/jsz.ts";
+import { ipqueuesz } from "./pages/ipqueuesz.ts";
+import { type JszOptions, jsz, jszOfAccount, isMetaLeader } from "./pages/jsz.ts";
 import { leafz } from "./pages/leafz.ts";
 import type { PageResult } from "./pages/page-result.ts";
 import { raftz } from "./pages/raftz.ts";
@@ -36,7 +36,7 @@ export class MonitorPages implements PageSource {
 
   constructor(view: ServerView, requests: () => RequestCounts) {
     this.#renderers = new Map<PageName, Render>([
-      ["VARZ", (): PageReply => shown(varz(view, requests()))],
+      ["VARZ", (): PageReply => pageReply(varz(view, requests()))],
       ["SUBSZ", (options, account): PageReply => of(renderSubsz(view, options, account))],
       ["CONNZ", (options, account): PageReply => of(connz(view, connzOptions(options, account)))],
       ["ROUTEZ", (options): PageReply => renderRoutez(view, options)],
@@ -45,14 +45,14 @@ export class MonitorPages implements PageSource {
       ["ACCOUNTZ", (options): PageReply => of(accountz(view, options.text("account")))],
       ["JSZ", (options, account): PageReply => renderJsz(view, options, account)],
       ["HEALTHZ", (options): PageReply => renderHealthz(view, options)],
-      ["PROFILEZ", (options): PageReply => shown(profilez(options))],
-      ["EXPVARZ", (): PageReply => shown(expvars(view))],
-      ["IPQUEUESZ", (): PageReply => shown(ipqueuesz())],
+      ["PROFILEZ", (options): PageReply => pageReply(profilez(options))],
+      ["EXPVARZ", (): PageReply => pageReply(expvars(view))],
+      ["IPQUEUESZ", (): PageReply => pageReply(ipqueuesz())],
       [
         "RAFTZ",
         (options): PageReply => {
           const [account, group] = [options.text("account"), options.text("group")];
-          return shown(raftz(view, account, group) ?? {});
+          return pageReply(raftz(view, account, group) ?? {});
         },
       ],
       ["INFO", (_options, account): PageReply => of(accountInfo(view, account ?? ""))],
@@ -65,12 +65,12 @@ export class MonitorPages implements PageSource {
   }
 }
 
-function shown(data: object): PageReply {
+function pageReply(data: object): PageReply {
   return { kind: "data", data };
 }
 
 function of(result: PageResult): PageReply {
-  return result.ok ? shown(result.value) : { kind: "refused", description: result.refusal };
+  return result.ok ? pageReply(result.value) : { kind: "refused", description: result.refusal };
 }
 
 /** A request about one account always includes the subscription list. */
@@ -114,7 +114,7 @@ export function namesIf(hasNames: boolean): "names" | "none" {
 }
 
 function renderRoutez(view: ServerView, options: OptionReader): PageReply {
-  return shown(routez(view, subscriptionsWanted(options)));
+  return pageReply(routez(view, subscriptionsWanted(options)));
 }
 
 function renderGatewayz(view: ServerView, options: OptionReader): PageReply {
@@ -122,12 +122,12 @@ function renderGatewayz(view: ServerView, options: OptionReader): PageReply {
   const showsAccounts = options.flag("accounts");
   const account = options.text("account_name");
   const subscriptions = subscriptionsWanted(options);
-  return shown(gatewayz(view, { cluster, showsAccounts, account, subscriptions }));
+  return pageReply(gatewayz(view, { cluster, showsAccounts, account, subscriptions }));
 }
 
 function renderLeafz(view: ServerView, options: OptionReader): PageReply {
   const subscriptions = namesIf(options.flag("subscriptions"));
-  return shown(leafz(view, { subscriptions, account: options.text("account") }));
+  return pageReply(leafz(view, { subscriptions, account: options.text("account") }));
 }
 
 /** With leader_only, servers other than the meta leader do not reply. */
@@ -148,7 +148,7 @@ function renderJsz(view: ServerView, options: OptionReader, account: string | nu
   if (account !== null) {
     return of(jszOfAccount(view, wanted));
   }
-  const isSilent = wanted.leaderOnly && !leadsAll(view.jetStream());
+  const isSilent = wanted.leaderOnly && !isMetaLeader(view.jetStream());
   return isSilent ? { kind: "silent" } : of(jsz(view, wanted));
 }
 
@@ -169,7 +169,7 @@ function renderHealthz(view: ServerView, options: OptionReader): PageReply {
     needsOperator: options.flag("operators-valid"),
   });
   const { status, ...rest } = body;
-  return shown({ status, status_code: code, ...rest });
+  return pageReply({ status, status_code: code, ...rest });
 }
 
 /** Go runtime profiles have no equivalent here, so this always returns one of nats-server's errors. */

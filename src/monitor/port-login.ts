@@ -59,17 +59,21 @@ export class PortLogin {
     if (this.#checks >= maxConcurrentChecks) {
       return { ...refusal, status: tooManyRequests, body: "too many concurrent logins\n" };
     }
-    const answer = this.#password?.matches(given) ?? false;
-    return answer instanceof Promise ? this.#later(answer, login, given) : answer ? null : refusal;
+    const isMatch = this.#password?.matches(given) ?? false;
+    return isMatch instanceof Promise
+      ? this.#later(isMatch, login, given)
+      : isMatch
+        ? null
+        : refusal;
   }
 
   async #later(
-    answer: Promise<boolean>,
+    isMatch: Promise<boolean>,
     login: HttpLogin,
     given: string,
   ): Promise<HttpResponse | null> {
     this.#checks += 1;
-    const isRight = await answer;
+    const isRight = await isMatch;
     this.#checks -= 1;
     if (isRight && this.#login === login) {
       this.#proven = new Password(given, this.#crypto);

@@ -5,7 +5,7 @@
 import { createInterface } from "node:readline";
 import { createServer, type EmbeddedServer, ServerError } from "../index.ts";
 
-function answer(value: object): void {
+function sendReply(value: object): void {
   process.stdout.write(`${JSON.stringify(value)}\n`);
 }
 
@@ -16,18 +16,18 @@ async function answered<T extends object>(
 ): Promise<T | null> {
   try {
     const value = await work();
-    answer(describe(value));
+    sendReply(describe(value));
     return value;
   } catch (failure) {
     if (!(failure instanceof ServerError)) {
       throw failure;
     }
-    answer({ refusal: { code: failure.code, message: failure.message } });
+    sendReply({ refusal: { code: failure.code, message: failure.message } });
     return null;
   }
 }
 
-function factsOf({ url, host, port, monitorUrl, id, name }: EmbeddedServer): object {
+function statusOf({ url, host, port, monitorUrl, id, name }: EmbeddedServer): object {
   return { url, host, port, monitorUrl, id, name };
 }
 
@@ -37,7 +37,7 @@ async function serve(): Promise<void> {
   if (first.done === true) {
     return;
   }
-  const server = await answered(() => createServer(JSON.parse(first.value)), factsOf);
+  const server = await answered(() => createServer(JSON.parse(first.value)), statusOf);
   if (server === null) {
     return;
   }

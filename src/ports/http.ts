@@ -48,5 +48,5 @@ export interface HttpAddress {
 
 export interface Http {
   /** Throws NetworkError if the address cannot be bound. */
-  serve(address: HttpAddress, answer: (request: HttpRequest) => HttpReply): HttpListener;
+  serve(address: HttpAddress, handler: (request: HttpRequest) => HttpReply): HttpListener;
 }

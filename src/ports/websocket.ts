@@ -65,7 +65,7 @@ export interface WireHandlers {
   close(error?: Error): void;
 }
 
-export interface WebsocketServing {
+export interface WebsocketServeOptions {
   readonly host: string;
   /** 0 selects a free port. */
   readonly port: number;
@@ -101,7 +101,7 @@ export interface WebsocketRequest {
   readonly path: string;
   /** Offers permessage-deflate. */
   readonly compresses: boolean;
-  /** See `WebsocketServing.maxCompressedBytes`. */
+  /** See `WebsocketServeOptions.maxCompressedBytes`. */
   readonly maxCompressedBytes: () => number;
   /** Requests permission to send unmasked frames. */
   readonly isUnmasked: boolean;
@@ -122,7 +122,7 @@ export interface Websockets {
 
   /** Throws NetworkError if the address cannot be bound. */
   serve(
-    serving: WebsocketServing,
+    serving: WebsocketServeOptions,
     validate: (request: UpgradeRequest) => UpgradeResponse,
   ): WebsocketListener;
 }

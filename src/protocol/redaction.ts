@@ -3,7 +3,7 @@
 import { goQuoteBytes } from "./go-quote.ts";
 
 const secrets: ReadonlySet<string> = new Set(["auth_token", "jwt", "nkey", "proxy_sig", "sig"]);
-const maxShownBytes = 64;
+const maxLoggedBytes = 64;
 const redacted = "[REDACTED]";
 
 /**
@@ -25,7 +25,7 @@ export function redactedConnect(json: string): string {
  * whatever follows a control character, which covers later lines and binary protocols such as MQTT.
  */
 export function redactedInput(bytes: Uint8Array): string {
-  const text = String.fromCharCode(...bytes.subarray(0, maxShownBytes));
+  const text = String.fromCharCode(...bytes.subarray(0, maxLoggedBytes));
   const found = /connect|[{"]|[^\t -\xff]/i.exec(text);
   return goQuoteBytes(bytes.subarray(0, found ? found.index + found[0].length : text.length));
 }

@@ -101,8 +101,10 @@ export function infoLine(info: ServerInfo): Uint8Array {
 }
 
 export function infoJson(info: ServerInfo): string {
-  const said = fieldsOf(info).filter(([name, value]) => alwaysThere.has(name) || !isEmpty(value));
-  return escapedForHtml(JSON.stringify(Object.fromEntries(said)));
+  const present = fieldsOf(info).filter(
+    ([name, value]) => alwaysThere.has(name) || !isEmpty(value),
+  );
+  return escapedForHtml(JSON.stringify(Object.fromEntries(present)));
 }
 
 type FieldValue = string | number | boolean | readonly string[];

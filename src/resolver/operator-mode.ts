@@ -28,7 +28,7 @@ import { Resolvers } from "./resolvers.ts";
 export interface AccountTarget {
   readonly accounts: AccountRegistry;
   /** Resolves when the account is operational, including its streams. */
-  carryOut(changes: AccountChanges): Promise<void>;
+  applyChanges(changes: AccountChanges): Promise<void>;
   /** Revalidates the account's connections after its JWT changed or expired. */
   renewUsers(account: Account): void;
   /** Requests the account's JWT from other servers through the system account. Null if no request can be sent. */
@@ -250,7 +250,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     const changes = this.#target?.accounts.remove(known.claims.subject) ?? null;
     if (changes !== null) {
       this.#forget(known);
-      await this.#target?.carryOut(changes);
+      await this.#target?.applyChanges(changes);
     }
   }
 
@@ -369,8 +369,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     for (const name of exporters) {
       const exporter = this.#known.has(name) ? null : await this.#load(name);
       if (exporter?.ok === false) {
-        const whose = `Can't locate account [${name}] for import of [${claims.subject}]`;
-        this.#host.log.error(`${whose}: ${exporter.refusal}`);
+        const prefix = `Can't locate account [${name}] for import of [${claims.subject}]`;
+        this.#host.log.error(`${prefix}: ${exporter.refusal}`);
       }
     }
     return accepted(known);
@@ -414,7 +414,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       this.#host.log.debug(text);
     }
     this.#watch(known, until);
-    const done = target.carryOut(changes.value);
+    const done = target.applyChanges(changes.value);
     const account = accounts.find(known.claims.subject);
     if (account !== null) {
       target.renewUsers(account);

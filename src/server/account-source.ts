@@ -182,7 +182,7 @@ export class AccountSource implements Service {
       this.#resources.use(this.#operators);
       this.#operators.join({
         accounts,
-        carryOut: (changes) => applyChanges(modules, changes),
+        applyChanges: (changes) => applyChanges(modules, changes),
         renewUsers: (account) => broker.applyJwts(new Set([account])),
         ask: (publicKey, timeoutMillis) =>
           modules.system?.lookUpClaims(publicKey, timeoutMillis) ?? null,

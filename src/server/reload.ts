@@ -10,9 +10,9 @@ import { ServerError } from "../base/server-error.ts";
 import type { Broker } from "../broker/broker.ts";
 import { closeUnpinned } from "../broker/reloading.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
+import { authorizationDifferences } from "../config/diff/authorization-differences.ts";
 import { type ConfigChange, changesBetween } from "../config/diff/changes.ts";
 import { sameValue } from "../config/diff/same-value.ts";
-import { tenancyDifferences } from "../config/diff/tenancy-differences.ts";
 import { sharingUnchanged } from "../config/diff/unchanged.ts";
 import type { Options } from "../config/options/options.ts";
 import { type ClusterName, clusterOfLeafnode } from "../links/route/cluster-name.ts";
@@ -82,7 +82,11 @@ interface Prepared {
 
 /** Throws ReloadRefused if a change requires a restart. */
 function* prepare(server: ReloadTarget, old: Options, next: Options): Gradual<Prepared> {
-  const { changes, unsupported } = changesBetween(old, next, yield* tenancyDifferences(old, next));
+  const { changes, unsupported } = changesBetween(
+    old,
+    next,
+    yield* authorizationDifferences(old, next),
+  );
   if (unsupported.length > 0) {
     throw new ReloadRefused("reload", unsupported.join("; "));
   }
@@ -134,7 +138,7 @@ function commit(server: ReloadTarget, prepared: Prepared, adopt: () => void): re
   if (prepared.changesLogins) {
     server.jetStream.dropAccounts(accountChanges?.removed ?? []);
     const authenticator = server.accountSource.authenticatorFor(next);
-    server.broker.applyTenancy(
+    server.broker.applyAuthentication(
       authenticator,
       accountChanges && { ...accountChanges, rerouted: [] },
     );

@@ -226,16 +226,16 @@ export class ServerStatus implements ServerView {
       return null;
     }
     const { settings, resources, counts } = engine;
-    const said = options.jetStream;
+    const configured = options.jetStream;
     return {
       maxMemory: settings.maxMemory,
       maxStore: settings.maxStore,
       storeDirectory,
-      syncIntervalMillis: said.syncIntervalMillis,
+      syncIntervalMillis: configured.syncIntervalMillis,
       domain: settings.domain,
-      uniqueTag: said.uniqueTag,
+      uniqueTag: configured.uniqueTag,
       isStrict: settings.isStrict,
-      isDynamic: !said.maxMemory || !said.maxStore,
+      isDynamic: !configured.maxMemory || !configured.maxStore,
       memory: resources.used.memory,
       storage: resources.used.file,
       reservedMemory: resources.reserved.memory,
@@ -255,7 +255,7 @@ export class ServerStatus implements ServerView {
         errors: counts.errors,
         inflight: counts.inflight,
       },
-      limits: said.limits,
+      limits: configured.limits,
     };
   }
 

@@ -9,7 +9,7 @@ import { ServerError } from "../base/server-error.ts";
 import { TurnWork } from "../base/turn-work.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
-import { closeAccountSurplus } from "../broker/reloading.ts";
+import { closeExcessAccountClients } from "../broker/reloading.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
 import { relayedRequests } from "../jetstream/api/api-router.ts";
 import { MonitorPages } from "../monitor/page-source.ts";
@@ -23,7 +23,7 @@ import { ClaimsRequests, type ClaimsStore } from "../system/claims-requests.ts";
 import { Stamps } from "../system/envelope.ts";
 import { EventIds } from "../system/event-id.ts";
 import { SystemEvents } from "../system/events.ts";
-import { Inquiries } from "../system/inquiries.ts";
+import { InfoRequests } from "../system/info-requests.ts";
 import { type OtherServer, OtherServers } from "../system/other-servers.ts";
 import { Replies } from "../system/replies.ts";
 import { SystemRequests } from "../system/requests.ts";
@@ -148,7 +148,7 @@ export class SystemService implements Service {
     );
     const systemAccount = view.systemAccount() ?? "";
     this.#claims = this.#shareClaims(channel, replies);
-    this.#resources.use(new Inquiries({ channel, replies, view, systemAccount }));
+    this.#resources.use(new InfoRequests({ channel, replies, view, systemAccount }));
     broker.listen(this.events);
     const { cluster, gateway, leafnodes } = view.options();
     if (cluster !== null || gateway !== null || leafnodes !== null) {
@@ -192,9 +192,9 @@ export class SystemService implements Service {
         isKnown: (name) => (accounts.find(name) ?? null) !== null,
         count: (name, serverId, clients, leafnodes) => {
           const account = accounts.find(name) ?? null;
-          account?.countElsewhere(serverId, clients, leafnodes);
+          account?.setRemoteCounts(serverId, clients, leafnodes);
           if (account !== null) {
-            closeAccountSurplus(broker, account);
+            closeExcessAccountClients(broker, account);
           }
         },
       },

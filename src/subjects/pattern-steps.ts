@@ -60,11 +60,11 @@ export class PatternSteps {
       return (state & 1) === 1 && next !== 0 ? next * 2 : deadState;
     }
     for (let child = nodes[at] ?? 0; child !== 0; ) {
-      const place = child * nodeWords;
-      if (((nodes[place + bitsWord] ?? 0) & byteMask) === byte) {
+      const offset = child * nodeWords;
+      if (((nodes[offset + bitsWord] ?? 0) & byteMask) === byte) {
         return child * 2;
       }
-      child = nodes[place + siblingWord] ?? 0;
+      child = nodes[offset + siblingWord] ?? 0;
     }
     return deadState;
   }

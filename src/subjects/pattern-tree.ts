@@ -124,7 +124,7 @@ export function firstCollision(patterns: readonly string[]): readonly [number, n
     }
   }
   const first = patterns[low] ?? "";
-  return [low, patterns.findIndex((other, place) => place > low && collide(first, other))];
+  return [low, patterns.findIndex((other, position) => position > low && collide(first, other))];
 }
 
 function newNode(): Node {

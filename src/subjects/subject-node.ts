@@ -87,7 +87,7 @@ export function keysAt(words: Uint32Array, at: number): number {
 }
 
 /** Returns the index of `byte` among the sorted keys, or the index at which to insert it. */
-export function placeOf(bytes: Uint8Array, keys: number, count: number, byte: number): number {
+export function keyIndexOf(bytes: Uint8Array, keys: number, count: number, byte: number): number {
   let low = 0;
   let high = count;
   while (low < high) {
@@ -102,7 +102,7 @@ export function placeOf(bytes: Uint8Array, keys: number, count: number, byte: nu
 }
 
 /** Returns the page offset of the word that references the child for `byte`, or -1 if there is no such child. */
-export function childPlace(words: Uint32Array, at: number, byte: number): number {
+export function childOffset(words: Uint32Array, at: number, byte: number): number {
   const head = words[at] ?? 0;
   const prefixEnd = at + forkWords + (((head >>> lengthShift) + 3) >>> 2);
   if ((head & kindMask) === denseKind) {
@@ -112,11 +112,11 @@ export function childPlace(words: Uint32Array, at: number, byte: number): number
   const count = counts & 0xffff;
   // Compare four keys at a time: a byte of `odd` is zero where the key matches.
   const wanted = byte * 0x01010101;
-  for (let place = 0, word = prefixEnd; place < count; place += 4, word++) {
+  for (let position = 0, word = prefixEnd; position < count; position += 4, word++) {
     const odd = (words[word] ?? 0) ^ wanted;
     const zeros = (odd - 0x01010101) & ~odd & 0x80808080;
     if (zeros !== 0) {
-      const found = place + ((31 - Math.clz32(zeros & -zeros)) >>> 3);
+      const found = position + ((31 - Math.clz32(zeros & -zeros)) >>> 3);
       return found < count ? prefixEnd + (((counts >>> 16) + 3) >>> 2) + found : -1;
     }
   }

@@ -5,13 +5,14 @@ import { WordArena } from "../base/word-arena.ts";
 import {
   capacityFor,
   capacityOf,
-  childPlace,
+  childOffset,
   childrenAt,
   countOf,
   denseKind,
   forkKind,
   forkSize,
   forkWords,
+  keyIndexOf,
   keysAt,
   kindOf,
   leafKind,
@@ -19,7 +20,6 @@ import {
   leafWords,
   lengthOf,
   lengthShift,
-  placeOf,
   terminalWord,
   wordsFor,
 } from "./subject-node.ts";
@@ -97,9 +97,9 @@ export class SubjectRecords {
     this.#arena.wordsOf(fork)[WordArena.offset(fork) + terminalWord] = leaf;
   }
 
-  childPlace(fork: number, byte: number): number {
+  childOffset(fork: number, byte: number): number {
     const words = this.#arena.wordsOf(fork);
-    return childPlace(words, WordArena.offset(fork), byte);
+    return childOffset(words, WordArena.offset(fork), byte);
   }
 
   /** Adds a child for `byte`, which must not have one yet. Returns the fork, which may have moved. */
@@ -116,11 +116,11 @@ export class SubjectRecords {
     }
     const page = this.#arena.bytesOf(roomy);
     const keys = keysAt(words, offset);
-    const place = placeOf(page, keys, count, byte);
-    page.copyWithin(keys + place + 1, keys + place, keys + count);
-    words.copyWithin(children + place + 1, children + place, children + count);
-    page[keys + place] = byte;
-    words[children + place] = child;
+    const position = keyIndexOf(page, keys, count, byte);
+    page.copyWithin(keys + position + 1, keys + position, keys + count);
+    words.copyWithin(children + position + 1, children + position, children + count);
+    page[keys + position] = byte;
+    words[children + position] = child;
     return roomy;
   }
 
@@ -136,9 +136,9 @@ export class SubjectRecords {
     } else {
       const page = this.#arena.bytesOf(fork);
       const keys = keysAt(words, offset);
-      const place = placeOf(page, keys, count + 1, byte);
-      page.copyWithin(keys + place, keys + place + 1, keys + count + 1);
-      words.copyWithin(children + place, children + place + 1, children + count + 1);
+      const position = keyIndexOf(page, keys, count + 1, byte);
+      page.copyWithin(keys + position, keys + position + 1, keys + count + 1);
+      words.copyWithin(children + position, children + position + 1, children + count + 1);
     }
     // Shrink with hysteresis, so that repeatedly adding and removing one subject does not reallocate the fork.
     const wanted = capacityFor(count + (count >>> 2) + 1);
@@ -160,7 +160,7 @@ export class SubjectRecords {
       return this.withBytes(terminal, prefix);
     }
     const byte = this.#onlyKey(fork);
-    const child = words[childPlace(words, offset, byte)] ?? 0;
+    const child = words[childOffset(words, offset, byte)] ?? 0;
     const rest = this.bytesOf(child);
     const whole = new Uint8Array(prefix.length + 1 + rest.length);
     whole.set(prefix);
@@ -213,12 +213,12 @@ export class SubjectRecords {
     }
     const children = childrenAt(from, source);
     const isDense = kindOf(from[source] ?? 0) === denseKind;
-    const places = isDense ? byteValues : countOf(from, source);
-    for (let place = 0; place < places; place++) {
-      const child = from[children + place] ?? 0;
+    const positions = isDense ? byteValues : countOf(from, source);
+    for (let position = 0; position < positions; position++) {
+      const child = from[children + position] ?? 0;
       if (child !== 0) {
         const copied = this.#copy(old, child);
-        const at = WordArena.offset(made) + children - source + place;
+        const at = WordArena.offset(made) + children - source + position;
         this.#arena.wordsOf(made)[at] = copied;
       }
     }
@@ -264,11 +264,11 @@ export class SubjectRecords {
     const isDense = kindOf(from[source] ?? 0) === denseKind;
     const page = this.#arena.bytesOf(fork);
     const keys = keysAt(from, source);
-    const places = isDense ? byteValues : countOf(from, source);
-    for (let place = 0; place < places; place++) {
-      const child = from[children + place] ?? 0;
+    const positions = isDense ? byteValues : countOf(from, source);
+    for (let position = 0; position < positions; position++) {
+      const child = from[children + position] ?? 0;
       if (child !== 0) {
-        this.addChild(made, isDense ? place : (page[keys + place] ?? 0), child);
+        this.addChild(made, isDense ? position : (page[keys + position] ?? 0), child);
       }
     }
     this.free(fork);

@@ -3,7 +3,7 @@
 
 import { WordArena } from "../base/word-arena.ts";
 import {
-  childPlace,
+  childOffset,
   firstOf,
   forkWords,
   kindOf,
@@ -234,11 +234,11 @@ export class SubjectTree {
       if (at === end) {
         return words[offset + terminalWord] ?? 0;
       }
-      const place = childPlace(words, offset, bytes[at] ?? 0);
-      if (place < 0) {
+      const linkOffset = childOffset(words, offset, bytes[at] ?? 0);
+      if (linkOffset < 0) {
         return 0;
       }
-      record = words[place] ?? 0;
+      record = words[linkOffset] ?? 0;
       at++;
     }
     return 0;
@@ -279,14 +279,14 @@ export class SubjectTree {
         return leaf;
       }
       const byte = bytes[at] ?? 0;
-      const place = records.childPlace(record, byte);
-      if (place < 0) {
+      const linkOffset = records.childOffset(record, byte);
+      if (linkOffset < 0) {
         const leaf = records.makeLeaf(bytes, at + 1, end);
         this.#relink(records.addChild(record, byte, leaf));
         return leaf;
       }
-      this.#setLink(record, place);
-      record = records.arena.wordsOf(record)[place] ?? 0;
+      this.#setLink(record, linkOffset);
+      record = records.arena.wordsOf(record)[linkOffset] ?? 0;
       at++;
     }
     this.#root = records.makeLeaf(bytes, start, end);
@@ -332,14 +332,14 @@ export class SubjectTree {
         records.setTerminal(record, 0);
         break;
       }
-      const place = records.childPlace(record, bytes[at] ?? 0);
-      const child = records.arena.wordsOf(record)[place] ?? 0;
+      const linkOffset = records.childOffset(record, bytes[at] ?? 0);
+      const child = records.arena.wordsOf(record)[linkOffset] ?? 0;
       if (child === entry) {
         record = records.dropChild(record, bytes[at] ?? 0);
         this.#relink(record);
         break;
       }
-      this.#setLink(record, place);
+      this.#setLink(record, linkOffset);
       record = child;
       at++;
     }

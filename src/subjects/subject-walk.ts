@@ -5,7 +5,7 @@ import { byteTextAt } from "../base/byte-text.ts";
 import { WordArena } from "../base/word-arena.ts";
 import { anyByte, deadState, PatternSteps } from "./pattern-steps.ts";
 import {
-  childPlace,
+  childOffset,
   childrenAt,
   countOf,
   denseKind,
@@ -140,12 +140,12 @@ function visitAll(
   const isDense = kindOf(head) === denseKind;
   const children = childrenAt(words, at);
   const keys = keysAt(words, at);
-  const places = isDense ? byteValues : countOf(words, at);
+  const positions = isDense ? byteValues : countOf(words, at);
   const length = subject.length;
-  for (let place = 0; place < places; place++) {
-    const child = words[children + place] ?? 0;
+  for (let position = 0; position < positions; position++) {
+    const child = words[children + position] ?? 0;
     if (child !== 0) {
-      subject.addByte(isDense ? place : (page[keys + place] ?? 0));
+      subject.addByte(isDense ? position : (page[keys + position] ?? 0));
       if (!visitAll(arena, child, subject, visit)) {
         return false;
       }
@@ -219,17 +219,17 @@ class MatchingWalk {
     if (to - from === 1) {
       const wanted = this.#steps.wanted(this.#states[from] ?? 0);
       if (wanted !== anyByte) {
-        const place = wanted < 0 ? -1 : childPlace(words, at, wanted);
-        return place < 0 || this.#enterChild(words[place] ?? 0, wanted, from, to);
+        const position = wanted < 0 ? -1 : childOffset(words, at, wanted);
+        return position < 0 || this.#enterChild(words[position] ?? 0, wanted, from, to);
       }
     }
     const isDense = kindOf(words[at] ?? 0) === denseKind;
     const children = childrenAt(words, at);
     const keys = keysAt(words, at);
-    const places = isDense ? byteValues : countOf(words, at);
-    for (let place = 0; place < places; place++) {
-      const child = words[children + place] ?? 0;
-      const byte = isDense ? place : (page[keys + place] ?? 0);
+    const positions = isDense ? byteValues : countOf(words, at);
+    for (let position = 0; position < positions; position++) {
+      const child = words[children + position] ?? 0;
+      const byte = isDense ? position : (page[keys + position] ?? 0);
       if (child !== 0 && !this.#enterChild(child, byte, from, to)) {
         return false;
       }

@@ -24,9 +24,9 @@ interface PendingLookup {
 /** Number of JWTs sent per turn in reply to a PACK request. */
 const packBatchSize = 100;
 /** Delay before the first sync request, because a new link needs a moment to receive the other server's interest. */
-const firstAskMillis = 100;
+const firstRetryMillis = 100;
 /** Retries stop once their delay reaches this value; the periodic sync takes over. */
-const longestAskMillis = 2000;
+const maxRetryMillis = 2000;
 /** Lower bound for the configured sync interval. */
 const shortestIntervalMillis = 100;
 const accountToken = 3;
@@ -92,14 +92,14 @@ export class ClaimsExchange implements Disposable {
   /** Called when a link to another server is established, since either side may have JWTs that the other lacks. */
   catchUpSoon(): void {
     if (this.#deps.store.knowsAll) {
-      this.#askAfter(firstAskMillis);
+      this.#askAfter(firstRetryMillis);
     }
   }
 
   #askAfter(millis: number): void {
     this.#soon?.[Symbol.dispose]();
     this.#soon = this.#deps.timers.after(millis, () => {
-      if (this.#askForAll() === 0 && millis < longestAskMillis) {
+      if (this.#askForAll() === 0 && millis < maxRetryMillis) {
         this.#askAfter(2 * millis);
       }
     });

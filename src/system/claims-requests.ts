@@ -60,11 +60,11 @@ export class ClaimsRequests implements Disposable {
       this.#answer(message, store.update(tokenOf(message, formerAccountToken), textOf(message))),
     );
     if (store.storesJwts) {
-      this.#answerQuestions(store);
+      this.#serveLookups(store);
     }
   }
 
-  #answerQuestions(store: ClaimsStore): void {
+  #serveLookups(store: ClaimsStore): void {
     this.#on("$SYS.REQ.CLAIMS.UPDATE", (message) =>
       this.#answer(message, store.update(null, textOf(message))),
     );
@@ -91,15 +91,15 @@ export class ClaimsRequests implements Disposable {
       body: new Uint8Array(0),
     };
     void answer.then(({ isDone, account, text }) => {
-      const whose = account === "" ? {} : { account };
+      const accountField = account === "" ? {} : { account };
       if (reply === "") {
         return;
       }
       this.#deps.replies.send(
         request,
         isDone
-          ? { data: { ...whose, code: done, message: text } }
-          : { error: { ...whose, code: failed, description: text } },
+          ? { data: { ...accountField, code: done, message: text } }
+          : { error: { ...accountField, code: failed, description: text } },
       );
     });
   }
@@ -111,8 +111,8 @@ export class ClaimsRequests implements Disposable {
   }
 }
 
-function tokenOf({ subject }: PassingMessage, place: number): string {
-  return readableText(subject.split(".")[place] ?? "");
+function tokenOf({ subject }: PassingMessage, position: number): string {
+  return readableText(subject.split(".")[position] ?? "");
 }
 
 function textOf({ body }: PassingMessage): string {

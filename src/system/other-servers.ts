@@ -34,7 +34,7 @@ interface TrackedServer extends OtherServer {
 }
 
 /** Receives the accounts' connection counts on other servers. */
-export interface AccountsElsewhere {
+export interface RemoteAccountCounts {
   isKnown(account: string): boolean;
   /** Records the account's current counts on that server. */
   count(account: string, serverId: string, clients: number, leafnodes: number): void;
@@ -47,7 +47,7 @@ export interface OtherServersDeps {
   readonly timers: Timers;
   readonly log: Log;
   readonly serverId: string;
-  readonly accounts: AccountsElsewhere;
+  readonly accounts: RemoteAccountCounts;
   /** Called for a newly discovered server, so that this server can announce itself to it. */
   readonly onNew: (server: OtherServer) => void;
 }

@@ -3,7 +3,7 @@
 import type { OptionReader } from "./option-reader.ts";
 import type { ServerIdentity } from "./server-stats.ts";
 
-export function concerns(identity: ServerIdentity, options: OptionReader): boolean {
+export function matchesServerFilter(identity: ServerIdentity, options: OptionReader): boolean {
   const isExact = options.flag("exact_match");
   const fits = (wanted: string, name: string): boolean =>
     wanted === "" || (isExact ? wanted === name : name.includes(wanted));

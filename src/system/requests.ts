@@ -9,7 +9,7 @@ import type { AccountCounts } from "./account-counts.ts";
 import { OptionReader } from "./option-reader.ts";
 import type { PageName, PageReply, PageSource } from "./page-source.ts";
 import type { Replies, Request } from "./replies.ts";
-import { concerns } from "./request-filter.ts";
+import { matchesServerFilter } from "./request-filter.ts";
 import type { ServerStatistics } from "./statistics.ts";
 import type { SystemChannel } from "./system-channel.ts";
 import type { SystemControls, SystemView } from "./system-view.ts";
@@ -76,39 +76,39 @@ export class SystemRequests implements Disposable {
   #listenForServer(): void {
     this.#on("$SYS.REQ.SERVER.PING", (message) => this.#deps.statistics.answer(message));
     this.#onServer("STATSZ", (message) => this.#deps.statistics.answer(message));
-    this.#onServer("IDZ", (message) => this.#answerIdentity(message));
+    this.#onServer("IDZ", (message) => this.#replyWithIdentity(message));
     for (const [page, type] of serverPages) {
-      this.#onServer(page, (message) => this.#answerPage(message, page, type, null));
+      this.#onServer(page, (message) => this.#replyWithPage(message, page, type, null));
     }
   }
 
   #listenForAccounts(): void {
     for (const [page, type] of accountPages) {
       this.#on(`$SYS.REQ.ACCOUNT.*.${page}`, (message) =>
-        this.#answerPage(message, page, type, accountOf(message)),
+        this.#replyWithPage(message, page, type, accountOf(message)),
       );
     }
     this.#on("$SYS.REQ.ACCOUNT.*.STATZ", (message) => {
       const account = accountOf(message);
-      this.#answerPage(
+      this.#replyWithPage(
         message,
         "STATZ",
         accountStatistics,
         account === everyAccount ? null : account,
       );
     });
-    this.#on("$SYS.REQ.ACCOUNT.*.CONNS", (message) => this.#answerCounts(message));
+    this.#on("$SYS.REQ.ACCOUNT.*.CONNS", (message) => this.#replyWithCounts(message));
   }
 
   #listenForControl(): void {
     const { id } = this.#deps.view.identity();
     const { controls } = this.#deps;
-    this.#on(`$SYS.REQ.SERVER.${id}.RELOAD`, (message) => this.#answerReload(message));
+    this.#on(`$SYS.REQ.SERVER.${id}.RELOAD`, (message) => this.#replyToReload(message));
     this.#on(`$SYS.REQ.SERVER.${id}.KICK`, (message) =>
-      this.#answerForConnection(message, (connection) => controls.kick(connection)),
+      this.#replyForConnection(message, (connection) => controls.kick(connection)),
     );
     this.#on(`$SYS.REQ.SERVER.${id}.LDM`, (message) =>
-      this.#answerForConnection(message, (connection) => controls.sendLameDuck(connection)),
+      this.#replyForConnection(message, (connection) => controls.sendLameDuck(connection)),
     );
   }
 
@@ -123,18 +123,18 @@ export class SystemRequests implements Disposable {
     this.#subscriptions.use(this.#deps.channel.subscribe(subject, subscriber));
   }
 
-  #answerPage(request: Request, page: PageName, type: string, account: string | null): void {
+  #replyWithPage(request: Request, page: PageName, type: string, account: string | null): void {
     this.#answer(request, type, (options) => this.#deps.pages.render(page, options, account));
   }
 
-  #answerIdentity(request: Request): void {
+  #replyWithIdentity(request: Request): void {
     if (request.reply !== "") {
       const { name, host, id } = this.#deps.view.identity();
       this.#deps.replies.sendBare(request, goJson({ name, host, id }));
     }
   }
 
-  #answerCounts(request: Request): void {
+  #replyWithCounts(request: Request): void {
     const account = accountOf(request);
     const options = new OptionReader("accNumConnsReq", request.body);
     const named = options.text("acc");
@@ -146,7 +146,7 @@ export class SystemRequests implements Disposable {
   }
 
   /** The reply is sent after the message's buffer is no longer valid, so the request is copied. */
-  #answerReload({ subject, reply, headers, body }: Request): void {
+  #replyToReload({ subject, reply, headers, body }: Request): void {
     const request = { subject, reply, headers: headers.slice(), body: body.slice() };
     this.#answer(request, filterType, () => {
       this.#deps.controls.reload((refusal) =>
@@ -157,7 +157,7 @@ export class SystemRequests implements Disposable {
   }
 
   /** A request with an empty or invalid body gets no reply. */
-  #answerForConnection(request: Request, act: (connection: number) => string | null): void {
+  #replyForConnection(request: Request, act: (connection: number) => string | null): void {
     const options = new OptionReader("KickClientReq", request.body);
     const connection = options.unsigned("cid");
     if (request.body.length > 0 && options.error === null) {
@@ -175,7 +175,7 @@ export class SystemRequests implements Disposable {
     }
     const { replies, view } = this.#deps;
     const options = new OptionReader(type, request.body);
-    const isConcerned = concerns(view.identity(), options);
+    const isConcerned = matchesServerFilter(view.identity(), options);
     const reply = options.error === null && isConcerned ? render(options) : null;
     if (options.error !== null) {
       replies.send(request, { error: { code: badRequest, description: options.error } });

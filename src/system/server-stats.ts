@@ -28,7 +28,7 @@ export interface ProcessStats {
 }
 
 /** Rounds to one decimal, as CPU usage is commonly shown. */
-export function formatPercent(percent: number): number {
+export function roundedPercent(percent: number): number {
   return Math.round(percent * 10) / 10;
 }
 

@@ -10,11 +10,11 @@ import type { ServerStamp, Stamps } from "./envelope.ts";
 import { type JetStreamStats, jetStreamBody } from "./jetstream-stats.ts";
 import { OptionReader } from "./option-reader.ts";
 import type { Replies, Request } from "./replies.ts";
-import { concerns } from "./request-filter.ts";
-import { formatPercent } from "./server-stats.ts";
+import { matchesServerFilter } from "./request-filter.ts";
+import { roundedPercent } from "./server-stats.ts";
 import type { SystemChannel } from "./system-channel.ts";
 import type { GatewayStatus, SystemView } from "./system-view.ts";
-import { formatByKind, trafficOfClients } from "./traffic-by-kind.ts";
+import { clientTraffic, countsByKind } from "./traffic-by-kind.ts";
 
 const firstMillis = 250;
 const longestMillis = 10_000;
@@ -59,7 +59,7 @@ export class ServerStatistics implements Disposable {
   answer(request: Request): void {
     const { replies, view } = this.#deps;
     const options = new OptionReader("StatszEventOptions", request.body);
-    const isConcerned = concerns(view.identity(), options);
+    const isConcerned = matchesServerFilter(view.identity(), options);
     const isBroadcast = request.reply === "";
     if (options.error !== null) {
       if (!isBroadcast) {
@@ -111,16 +111,16 @@ export class ServerStatistics implements Disposable {
 function statisticsBody(server: ServerStamp, view: SystemView, others: number): object {
   const process = view.process();
   const traffic = view.traffic();
-  const jetStreamStats = formatStats(view);
+  const jetStreamStats = withoutStoreDirectory(view);
   const { slowConsumers, staleConnections, ofLinks } = traffic;
-  const clients = trafficOfClients(traffic);
+  const clients = clientTraffic(traffic);
   return {
     server,
     statsz: {
       start: goTime(view.startNanos),
       mem: process.residentBytes,
       cores: process.cores,
-      cpu: formatPercent(process.cpuPercent),
+      cpu: roundedPercent(process.cpuPercent),
       connections: traffic.connections,
       total_connections: traffic.totalConnections,
       active_accounts: traffic.activeAccounts,
@@ -131,10 +131,10 @@ function statisticsBody(server: ServerStamp, view: SystemView, others: number): 
       received_from_clients: countOf(clients.received),
       slow_consumers: slowConsumers,
       slow_consumer_stats:
-        slowConsumers === 0 ? undefined : formatByKind(slowConsumers, ofLinks?.slow),
+        slowConsumers === 0 ? undefined : countsByKind(slowConsumers, ofLinks?.slow),
       stale_connections: omitEmpty(staleConnections),
       stale_connection_stats:
-        staleConnections === 0 ? undefined : formatByKind(staleConnections, ofLinks?.stale),
+        staleConnections === 0 ? undefined : countsByKind(staleConnections, ofLinks?.stale),
       stalled_clients: omitEmpty(traffic.stalledClients),
       routes: omitEmpty(view.routeConnections().map(routeBody)),
       gateways: omitEmpty(view.gatewayConnections().map(gatewayBody)),
@@ -168,7 +168,7 @@ function gatewayBody({ cluster, outbound, inbound }: GatewayStatus): object {
 }
 
 /** Omits the store directory, which is not disclosed in these statistics. */
-function formatStats(view: SystemView): JetStreamStats | null {
+function withoutStoreDirectory(view: SystemView): JetStreamStats | null {
   const stats = view.jetStreamStats();
   return stats === null ? null : { ...stats, storeDirectory: "" };
 }

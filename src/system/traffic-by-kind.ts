@@ -4,13 +4,13 @@ import type { LinkCounts } from "../broker/connection/link-share.ts";
 import type { TrafficStats } from "./server-stats.ts";
 
 /** The clients' count is the total minus the counts of the links. */
-export function formatByKind(total: number, links: LinkCounts | undefined): object {
+export function countsByKind(total: number, links: LinkCounts | undefined): object {
   const { route = 0, gateway = 0, leafnode = 0 } = links ?? {};
   const clients = total - route - gateway - leafnode;
   return { clients, routes: route, gateways: gateway, leafs: leafnode };
 }
 
-export function trafficOfClients({
+export function clientTraffic({
   received,
   sent,
   ofLinks,

@@ -30,7 +30,11 @@ const otherName = "ERR_TLS_CERT_ALTNAME_INVALID";
  * Wraps `open` so that it accepts only a peer with a pinned key; an empty list accepts every peer. The session keeps the check,
  * so that a reload can repeat it with the new list.
  */
-export function onlyPinned(pinnedKeys: () => readonly string[], open: Open, fail: Fail): Open {
+export function requirePinnedKey(
+  pinnedKeys: () => readonly string[],
+  open: Open,
+  fail: Fail,
+): Open {
   return (secured, session) => {
     const key = session.peerCertificate?.publicKeyDigest ?? "";
     const matchesPins = (): boolean => {
@@ -76,7 +80,7 @@ export class DialSecurity {
     return this.#tls.secure(
       socket,
       { side: "client", settings, serverName: common ?? host, received: null, timeoutMillis },
-      onlyPinned(() => this.#terms().pinnedKeys, open, fail),
+      requirePinnedKey(() => this.#terms().pinnedKeys, open, fail),
       (error) => {
         if (common !== null && error.code === otherName) {
           this.#commonName = null;

@@ -10,7 +10,7 @@ import type { Log } from "../ports/log.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls.ts";
 import { maxHelloBytes, serverNameIn } from "../protocol/client-hello.ts";
-import { onlyPinned } from "./dial-security.ts";
+import { requirePinnedKey } from "./dial-security.ts";
 import type { Credential, TlsCredentials } from "./tls-credentials.ts";
 
 const rateWindowMillis = 1000;
@@ -103,7 +103,7 @@ export class ListenerSecurity implements TransportSecurity {
     return this.#host.tls.secure(
       socket,
       { side: "server", settings, serverName: null, received: hello, timeoutMillis },
-      onlyPinned(() => this.credentials?.options.pinnedKeys ?? [], open, fail),
+      requirePinnedKey(() => this.credentials?.options.pinnedKeys ?? [], open, fail),
       fail,
     );
   }

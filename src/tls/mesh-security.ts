@@ -13,7 +13,7 @@ import type { ServerTls } from "./server-tls.ts";
 type Open = (socket: Socket, tls: TlsSession | null) => SocketHandlers;
 
 /** Returns the accept callback for a route or gateway listener. It calls `open` after the handshake, or at once without TLS. */
-export function acceptMember(
+export function acceptMeshPeer(
   { timers, log }: Pick<Host, "timers" | "log">,
   security: ListenerSecurity,
   kind: "route" | "gateway",
@@ -35,7 +35,7 @@ export interface PeerDialling {
 }
 
 /** Returns a dialler for routes or gateways that starts with a TLS handshake if TLS is configured. */
-export function diallingMembers(
+export function meshDialler(
   { network, tls: port }: Pick<Host, "network" | "tls">,
   serverTls: ServerTls,
   { kind, tls, configured }: PeerDialling,

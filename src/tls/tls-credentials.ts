@@ -75,7 +75,7 @@ export function readDialCredentials(options: Options, host: Sources): DialCreden
 
 /** Returns a key that identifies the options, ignoring their location in the configuration file. */
 export function dialKey(tls: DialTlsOptions): string {
-  return JSON.stringify({ ...tls, place: null });
+  return JSON.stringify({ ...tls, location: null });
 }
 
 function commonSettings(options: TlsOptions, host: Sources, verifiesPeer: boolean): TlsSettings {
@@ -116,17 +116,17 @@ function textOf(options: TlsOptions, { disk }: Sources, path: string, prefix: st
   }
 }
 
-function errorAt({ place }: TlsOptions, message: string): StartError {
-  return new StartError("tls", place === null ? message : `${place}: ${message}`);
+function errorAt({ location }: TlsOptions, message: string): StartError {
+  return new StartError("tls", location === null ? message : `${location}: ${message}`);
 }
 
 /** Returns whether both have the same options and file contents, ignoring their location in the configuration file. */
 export function isSameSecurity(one: TlsCredentials | null, other: TlsCredentials | null): boolean {
-  return shown(one) === shown(other);
+  return comparable(one) === comparable(other);
 }
 
-function shown(read: TlsCredentials | null): string {
+function comparable(read: TlsCredentials | null): string {
   return JSON.stringify(
-    read && [{ ...read.options, place: null }, read.credentials.map(({ settings }) => settings)],
+    read && [{ ...read.options, location: null }, read.credentials.map(({ settings }) => settings)],
   );
 }

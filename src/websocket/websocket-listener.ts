@@ -43,7 +43,7 @@ export interface WebsocketListenerDeps {
   readonly security: ListenerSecurity;
   /** Returns the current max_payload. */
   readonly maxPayload: () => number;
-  readonly accept: (socket: Socket, cameBy: ConnectionOrigin) => SocketHandlers;
+  readonly accept: (socket: Socket, origin: ConnectionOrigin) => SocketHandlers;
   readonly acceptLeafnode: (socket: Socket) => SocketHandlers;
 }
 

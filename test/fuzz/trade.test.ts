@@ -140,7 +140,7 @@ function enter(rig: Rig, { traders, rules }: World): { clients: FakeClient[]; re
     return { ...(isTaken ? defined : empty), users: [{ ...user, permissions: grants }] };
   });
   const options = { ...rig.options, accounts: all };
-  rig.broker.applyTenancy(new Authenticator(options, rig.crypto), null);
+  rig.broker.applyAuthentication(new Authenticator(options, rig.crypto), null);
   const clients = all.map((_, index) => {
     const client = rig.client();
     client.connect({ user: `user${index}`, pass: "x" });

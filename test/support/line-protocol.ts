@@ -36,7 +36,7 @@ class LineSession implements Link, Decoder, Subscriber {
     this.#greeting = greeting;
   }
 
-  mayOnlyAnswer(): boolean {
+  mayOnlyRespond(): boolean {
     return false;
   }
 

@@ -11,7 +11,7 @@ const everything: PermissionOptions = {
 };
 
 /** Adds the denials that apply to every user in the account of a callout service. */
-export function withoutAsking(identity: Identity, isService: boolean): Identity {
+export function withCalloutSubjectsDenied(identity: Identity, isService: boolean): Identity {
   const permissions = identity.permissions ?? everything;
   const publish = denying(permissions.publish, isService ? [calloutSubject] : calloutSubjects);
   const subscribe = isService

@@ -12,7 +12,7 @@ import { calloutProof, identityOfJwt } from "../jwt/jwt-identity.ts";
 import type { TransportInfo } from "../transport-info.ts";
 import { globalAccount } from "../user-list.ts";
 import type { CalloutService } from "./callout-service.ts";
-import { withoutAsking } from "./callout-subject.ts";
+import { withCalloutSubjectsDenied } from "./callout-subject.ts";
 
 export interface ConfiguredCalloutDeps {
   readonly service: CalloutService;
@@ -57,7 +57,7 @@ export class ConfiguredCallout {
     const { account, users } = this.#options;
     const { claim, token: jwt } = identity;
     const isService = jwt?.isByCallout !== true && users.includes(claim.name);
-    return identity.account === account ? withoutAsking(identity, isService) : identity;
+    return identity.account === account ? withCalloutSubjectsDenied(identity, isService) : identity;
   }
 
   /** On failure, logs a warning and returns the reason for the debug log. */
@@ -75,7 +75,7 @@ export class ConfiguredCallout {
   ): Promise<Result<Identity, string>> {
     const { account, issuer, xkey } = this.#options;
     const claimed = claimOf(request);
-    const answer = await this.#deps.service.ask({
+    const reply = await this.#deps.service.ask({
       account,
       issuer,
       xkey: xkey ?? "",
@@ -85,10 +85,10 @@ export class ConfiguredCallout {
       userName: "",
       userTags: [],
     });
-    if (!answer.ok) {
-      return answer;
+    if (!reply.ok) {
+      return reply;
     }
-    const { user } = answer.value;
+    const { user } = reply.value;
     if (user.issuer !== issuer || user.account !== issuer) {
       return refused(`wrong issuer for auth callout response on account "${account}"`);
     }

@@ -6,7 +6,7 @@ import type { Boxes } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
 import { decodePublicNkey, encodePublicNkey } from "../nkey.ts";
 
-const mark: Uint8Array = new TextEncoder().encode("xkv1");
+const versionPrefix: Uint8Array = new TextEncoder().encode("xkv1");
 const nonceBytes = 24;
 
 export class CurveBox {
@@ -35,17 +35,25 @@ export class CurveBox {
   seal(bytes: Uint8Array, recipient: string): Uint8Array | null {
     const key = curveKeyOf(recipient);
     const nonce = this.#random.bytes(nonceBytes);
-    return key && concatBytes([mark, nonce, this.#boxes.sealBox(bytes, nonce, key, this.#secret)]);
+    return (
+      key &&
+      concatBytes([versionPrefix, nonce, this.#boxes.sealBox(bytes, nonce, key, this.#secret)])
+    );
   }
 
   /** Returns null unless the sender encrypted the message for this key. */
   open(sealed: Uint8Array, sender: string): Uint8Array | null {
     const key = curveKeyOf(sender);
-    const isMarked = mark.every((byte, at) => sealed[at] === byte);
-    const nonce = sealed.subarray(mark.length, mark.length + nonceBytes);
+    const isMarked = versionPrefix.every((byte, at) => sealed[at] === byte);
+    const nonce = sealed.subarray(versionPrefix.length, versionPrefix.length + nonceBytes);
     return key === null || !isMarked || nonce.length < nonceBytes
       ? null
-      : this.#boxes.openBox(sealed.subarray(mark.length + nonceBytes), nonce, key, this.#secret);
+      : this.#boxes.openBox(
+          sealed.subarray(versionPrefix.length + nonceBytes),
+          nonce,
+          key,
+          this.#secret,
+        );
   }
 }
 

@@ -283,9 +283,9 @@ function checkOverlaps(
 
 /** Returns the first subject that another subject in the list covers. */
 function coveredAmong(subjects: readonly string[]): string | null {
-  const places = new PatternSet<number>();
+  const positions = new PatternSet<number>();
   subjects.forEach((subject, at) => {
-    places.add(subject, at);
+    positions.add(subject, at);
   });
-  return subjects.find((subject) => places.covering(subject).length > 1) ?? null;
+  return subjects.find((subject) => positions.covering(subject).length > 1) ?? null;
 }

@@ -6,7 +6,7 @@ const daySeconds = 24 * 60 * 60;
 const formats: Map<string, Intl.DateTimeFormat> = new Map();
 
 /** Returns how many more milliseconds the user may stay connected: Infinity if unrestricted, 0 if outside all ranges. */
-export function allowedFor(
+export function allowedMillisLeft(
   times: readonly TimeRange[],
   timeZone: string,
   nowMillis: number,

@@ -8,7 +8,7 @@ import { type Claim, displayUser } from "../claim.ts";
 import { type Identity, isConnectionTypeAllowed, type Proof } from "../identity.ts";
 import type { TransportInfo } from "../transport-info.ts";
 import { proxyRequired } from "../trusted-proxies.ts";
-import { allowedFor } from "./connect-times.ts";
+import { allowedMillisLeft } from "./connect-times.ts";
 import type { UserClaims } from "./user-claims.ts";
 import { permissionsOf, type UserGrants } from "./user-grants.ts";
 
@@ -51,7 +51,7 @@ export function identityOfJwt(
   if (!isFromAllowed(grants.sources, client.host)) {
     return refused(`Bad src Ip ${client.host}`);
   }
-  const left = allowedFor(grants.times, grants.timeZone, nowMillis);
+  const left = allowedMillisLeft(grants.times, grants.timeZone, nowMillis);
   if (left === 0) {
     return refused("Outside connect times");
   }

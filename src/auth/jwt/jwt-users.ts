@@ -7,7 +7,7 @@ import type { Crypto } from "../../ports/crypto.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
 import type { CalloutResponse, CalloutService } from "../callout/callout-service.ts";
-import { withoutAsking } from "../callout/callout-subject.ts";
+import { withCalloutSubjectsDenied } from "../callout/callout-subject.ts";
 import { type Claim, claimOf } from "../claim.ts";
 import type { Identity, Proof } from "../identity.ts";
 import { signatureError } from "../nkey.ts";
@@ -16,7 +16,7 @@ import type { AccountClaims, ExternalAuthorization } from "./account-claims.ts";
 import { decodeJwtOf, type Jwt, timeError } from "./jwt.ts";
 import { JwtCache } from "./jwt-cache.ts";
 import { calloutProof, identityOfJwt } from "./jwt-identity.ts";
-import { filledIn } from "./permission-template.ts";
+import { expandTemplate } from "./permission-template.ts";
 import { readUserClaims, type UserClaims } from "./user-claims.ts";
 import { isUnspecified, type UserGrants } from "./user-grants.ts";
 
@@ -113,7 +113,7 @@ export class JwtUsers {
       return error === null ? validated : denied(error);
     };
     const claim = claimOf(request);
-    const shown: Claim = claim.kind === "jwt" ? { kind: "jwt", name: subject } : claim;
+    const loggedClaim: Claim = claim.kind === "jwt" ? { kind: "jwt", name: subject } : claim;
     const authenticate = (found: Result<TrustedAccount, string>): JwtAuthResult => {
       if (!found.ok) {
         return denied(`Account JWT lookup error: ${found.refusal}`);
@@ -123,7 +123,7 @@ export class JwtUsers {
         this.#validateInAccount(
           found.value,
           user.value,
-          { claim: shown, proof: proofs.own },
+          { claim: loggedClaim, proof: proofs.own },
           client,
         ),
         (template ?? grants).isBearer,
@@ -136,7 +136,7 @@ export class JwtUsers {
       const service = found.ok ? found.value.claims.authorization : null;
       return !found.ok || !result.ok || service === null || service.users.includes(subject)
         ? result
-        : this.#askService(found.value, service, {
+        : this.#callService(found.value, service, {
             request,
             client,
             user: user.value,
@@ -160,13 +160,13 @@ export class JwtUsers {
   }
 
   /** Authenticates through the account's auth callout service. The client's own JWT only selects that service. */
-  async #askService(
+  async #callService(
     home: TrustedAccount,
     service: ExternalAuthorization,
     { request, client, user, proof }: Asked,
   ): Promise<JwtAuthResult> {
     const { claims } = home;
-    const answer = await this.#deps.callout.ask({
+    const reply = await this.#deps.callout.ask({
       account: claims.subject,
       issuer: claims.subject,
       xkey: service.xkey,
@@ -176,12 +176,12 @@ export class JwtUsers {
       userName: user.name,
       userTags: user.tags,
     });
-    const error = answer.ok ? answerError(answer.value, home, service) : answer.refusal;
-    if (error !== null || !answer.ok) {
+    const error = reply.ok ? answerError(reply.value, home, service) : reply.refusal;
+    if (error !== null || !reply.ok) {
       this.#deps.warn(error ?? "");
       return denied(error ?? "");
     }
-    const granted = answer.value.user;
+    const granted = reply.value.user;
     const target = this.#forNewLogins(await this.#deps.accounts.find(granted.account));
     if (!target.ok) {
       return denied(`no valid account for auth callout response: ${target.refusal}`);
@@ -281,7 +281,7 @@ export class JwtUsers {
       return accepted(identity.value);
     }
     const isService = !isByCallout && authorization.users.includes(user.subject);
-    return accepted(withoutAsking(identity.value, isService));
+    return accepted(withCalloutSubjectsDenied(identity.value, isService));
   }
 
   #warnOf({ subject, unknown }: UserClaims, { maxData }: UserGrants): void {
@@ -336,7 +336,7 @@ function grantedTo(
     return accepted(user.grants);
   }
   return isUnspecified(user.grants)
-    ? filledIn(template, user, account)
+    ? expandTemplate(template, user, account)
     : refused("scoped users require no permissions or limits set");
 }
 

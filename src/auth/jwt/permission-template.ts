@@ -15,7 +15,7 @@ const tagForm = /^(account-)?tag\((.*)\)$/i;
 const everything = ">";
 
 /** On failure, returns a message that says why the template could not be expanded. */
-export function filledIn(
+export function expandTemplate(
   template: UserGrants,
   user: UserClaims,
   account: AccountClaims,

@@ -27,16 +27,16 @@ export class UrlResolver implements AccountResolver {
     const { status, body } = await this.#client
       .get(`${this.#url}${publicKey}`, options)
       .catch((cause: unknown) => {
-        throw new Error(`could not fetch ${this.#shown}: ${messageOf(cause)}`, { cause });
+        throw new Error(`could not fetch ${this.#loggedUrl}: ${messageOf(cause)}`, { cause });
       });
     if (status !== found) {
-      throw new Error(`could not fetch ${this.#shown}: status ${status}`);
+      throw new Error(`could not fetch ${this.#loggedUrl}: status ${status}`);
     }
     return body.trim();
   }
 
   /** The URL for messages, without user name and password. */
-  get #shown(): string {
+  get #loggedUrl(): string {
     return withoutLogin(this.#url);
   }
 }

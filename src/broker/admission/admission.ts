@@ -23,7 +23,7 @@ import { type ClosingViolation, type Violation, violation } from "../../protocol
 import type { Fabric, SlotOptions } from "../../wasm/fabric.ts";
 import type { Connection } from "../connection/connection.ts";
 import type { LogThrottle } from "../log-throttle.ts";
-import { Joining, type JoiningState } from "./joining.ts";
+import { AuthenticationProgress, type AuthenticationState } from "./authentication-progress.ts";
 
 /** What admission needs from a session. */
 export interface AdmittedSession {
@@ -37,7 +37,7 @@ export interface AdmittedSession {
   readonly countsAgainst: "maxConnections" | "maxLeafnodes";
   /** The server's own limits do not apply, because the connection carries replication traffic. */
   readonly isExemptFromServerLimits?: boolean;
-  hasRoomIn(account: Account): boolean;
+  isBelowConnectionLimit(account: Account): boolean;
   /** Applies the current limits to the slot, and the current identity. `isChanged` says whether that is a new one. */
   renew(isChanged: boolean): void;
   /** The connection is about to be closed. `request` is null if it had been accepted before, or sent no CONNECT. */
@@ -73,7 +73,7 @@ export class Admission {
   /** The nonce sent in INFO; "" if none is needed. */
   readonly nonce: string;
   readonly #deps: AdmissionDeps;
-  readonly #joining: Joining<AuthResult> = new Joining();
+  readonly #progress: AuthenticationProgress<AuthResult> = new AuthenticationProgress();
   #identity: Identity | null = null;
   #proxy: string | null = "";
 
@@ -83,8 +83,8 @@ export class Admission {
     this.nonce = nonce;
   }
 
-  get state(): JoiningState {
-    return this.#joining.state;
+  get state(): AuthenticationState {
+    return this.#progress.state;
   }
 
   /** Null before authentication, and on a link that this server dialled. */
@@ -99,7 +99,7 @@ export class Admission {
 
   get #transport(): TransportInfo {
     const { connection, connectionType } = this.session;
-    const { cid, host, tls, cameBy } = connection;
+    const { cid, host, tls, origin } = connection;
     return {
       id: cid,
       nonce: this.nonce,
@@ -108,7 +108,7 @@ export class Admission {
       tls,
       certificate: tls?.peerCertificate ?? null,
       proxy: this.#proxy,
-      requiresSecret: cameBy?.dashboard?.requiresSecret() ?? false,
+      requiresSecret: origin?.dashboard?.requiresSecret() ?? false,
     };
   }
 
@@ -130,8 +130,8 @@ export class Admission {
         this.#refuse(error, request);
       }
     };
-    const immediate = this.#joining.ask({
-      ask: (signal) => {
+    const immediate = this.#progress.run({
+      run: (signal) => {
         const authenticator = this.#deps.authenticator();
         this.#proxy = authenticator.proxyOf(request.proxySignature, this.nonce);
         return authenticator.authenticate(request, this.#transport, signal);
@@ -174,7 +174,7 @@ export class Admission {
       return null;
     }
     this.#adopt(identity);
-    if (account !== session.account && !session.hasRoomIn(account)) {
+    if (account !== session.account && !session.isBelowConnectionLimit(account)) {
       this.exceed(account, violation.maxAccountConnections);
       return null;
     }
@@ -188,7 +188,7 @@ export class Admission {
     } else if (this.#limitsIn(account).maxSubscriptions === 0) {
       this.exceed(account, violation.maxSubscriptions);
     } else {
-      this.#joining.joined();
+      this.#progress.joined();
     }
     return !this.session.connection.isClosed;
   }
@@ -200,7 +200,7 @@ export class Admission {
 
   /** Abandons a pending authentication. */
   end(): void {
-    this.#joining.end();
+    this.#progress.end();
   }
 
   // --- limits
@@ -260,7 +260,7 @@ export class Admission {
       session.renew(false);
     }
     if (authenticator !== former) {
-      this.#joining.askAgain();
+      this.#progress.restart();
     }
   }
 
@@ -269,8 +269,8 @@ export class Admission {
     const now = this.#deps.authenticator().renewed(identity, former, this.#transport);
     if (!now.ok) {
       const { claim } = identity;
-      const whose = claim.kind === "none" ? "" : ` - ${claimText(claim)}`;
-      this.#log("error", `authentication error${whose}`);
+      const userSuffix = claim.kind === "none" ? "" : ` - ${claimText(claim)}`;
+      this.#log("error", `authentication error${userSuffix}`);
       this.#refuse(now.refusal, null);
     } else if (now.value.account !== identity.account) {
       // Subscriptions cannot move to another account, so the peer has to reconnect.

@@ -7,7 +7,7 @@ import { maxChunkBytes } from "../../wasm/ingress.ts";
 const giveBackBytes = 16 * 1024;
 
 /** Frees a chunk that the fabric has copied. The chunk may be empty afterwards. */
-export function giveBack(chunk: Uint8Array): void {
+export function freeChunk(chunk: Uint8Array): void {
   // Check the length first, because reading `buffer` of a small chunk allocates one. The fabric ingests an oversized chunk in
   // parts and may still refer to the rest.
   if (chunk.length < giveBackBytes || chunk.length > maxChunkBytes) {

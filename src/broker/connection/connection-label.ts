@@ -26,20 +26,20 @@ export function logClosing(
   if ("remoteName" in session) {
     const { remoteName } = session;
     // The remote name is untrusted, so quote it unless it is printable ASCII.
-    const shown = /^[\x21-\x7e]*$/.test(remoteName) ? remoteName : goQuote(remoteName);
-    const whose = remoteName === "" ? "" : ` - Remote: ${shown}`;
-    log.notice(`${connection.label} - ${kind} connection closed: ${reason}${whose}`);
+    const quotedName = /^[\x21-\x7e]*$/.test(remoteName) ? remoteName : goQuote(remoteName);
+    const remoteSuffix = remoteName === "" ? "" : ` - Remote: ${quotedName}`;
+    log.notice(`${connection.label} - ${kind} connection closed: ${reason}${remoteSuffix}`);
   } else if (log.isDebug) {
     log.debug(`${connection.label} - ${kind} connection closed: ${reason}`);
   }
 }
 
 export function connectionLabel(connection: Connection, session: Session | null): string {
-  const { cid, host, port, kind, cameBy } = connection;
-  const spoken = session?.kind ?? "client";
-  const forwarded = cameBy?.forwardedAddress ?? "";
+  const { cid, host, port, kind, origin } = connection;
+  const sessionKind = session?.kind ?? "client";
+  const forwarded = origin?.forwardedAddress ?? "";
   const before = forwarded === "" ? "" : `${bracketed(forwarded)}/`;
-  const idName = kind === "websocket" && spoken === "client" ? "wid" : namesOf[spoken].id;
+  const idName = kind === "websocket" && sessionKind === "client" ? "wid" : namesOf[sessionKind].id;
   return `${before}${bracketed(host)}:${port} - ${idName}:${cid}${session?.logSuffix ?? ""}`;
 }
 

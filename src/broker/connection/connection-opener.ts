@@ -41,7 +41,7 @@ export class ConnectionOpener {
   open(
     socket: Socket,
     sessions: SessionFactory,
-    cameBy: ConnectionOrigin | null = null,
+    origin: ConnectionOrigin | null = null,
   ): Connection | null {
     const { shared, connections, slotOptions } = this.#deps;
     const slot = this.#openSlot(sessions.slotOptions?.() ?? slotOptions());
@@ -52,7 +52,7 @@ export class ConnectionOpener {
       return null;
     }
     const cid = connections.nextId();
-    const connection = new Connection(shared, socket, cid, slot, cameBy);
+    const connection = new Connection(shared, socket, cid, slot, origin);
     const opened = { connection, session: sessions.open(connection) };
     connections.add(opened);
     const handshake = sessions.handshake?.(connection, opened.session) ?? null;

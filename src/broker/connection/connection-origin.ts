@@ -27,14 +27,14 @@ export function dashboardOrigin(requiresSecret: () => boolean): ConnectionOrigin
   return { credentials, forwardedAddress: "", tls: null, dashboard: { requiresSecret } };
 }
 
-export function withOffered(
+export function withOfferedCredentials(
   options: ConnectOptions,
-  cameBy: ConnectionOrigin | null,
+  origin: ConnectionOrigin | null,
 ): ConnectOptions {
-  if (cameBy === null) {
+  if (origin === null) {
     return options;
   }
-  const { jwt, user, password, token } = cameBy.credentials;
+  const { jwt, user, password, token } = origin.credentials;
   return {
     ...options,
     jwt: options.jwt || jwt,

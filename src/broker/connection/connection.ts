@@ -9,7 +9,7 @@ import { errorLine, type Violation } from "../../protocol/violation.ts";
 import { noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
 import { type OpResult, opResult, type Session } from "../session/session.ts";
-import { giveBack } from "./chunk-memory.ts";
+import { freeChunk } from "./chunk-memory.ts";
 import type { ConnectionDeps } from "./connection-deps.ts";
 import { connectionLabel } from "./connection-label.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
@@ -35,7 +35,7 @@ const laterPartRows = 1024;
 export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter, WheelItem {
   readonly cid: number;
   readonly slot: SlotIndex;
-  readonly cameBy: ConnectionOrigin | null;
+  readonly origin: ConnectionOrigin | null;
   readonly startWallMillis: number;
   readonly startMillis: number;
   /** The monotonic time of the last input. Keepalive measures silence from here. */
@@ -85,13 +85,13 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     socket: Socket,
     cid: number,
     slot: SlotIndex,
-    cameBy: ConnectionOrigin | null = null,
+    origin: ConnectionOrigin | null = null,
   ) {
     this.#deps = deps;
     this.socket = socket;
     this.#decoder = deps.fabric;
-    this.cameBy = cameBy;
-    this.tls = cameBy?.tls ?? socket.tls ?? null;
+    this.origin = origin;
+    this.tls = origin?.tls ?? socket.tls ?? null;
     this.cid = cid;
     this.slot = slot;
     this.startWallMillis = deps.clock.wallMillis();
@@ -237,7 +237,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#trace?.received(chunk);
     const first = this.#decoder.ingest(this.slot, chunk, now);
     if (this.socket.kind === "tcp" && this.#decoder.keepsChunks !== true) {
-      giveBack(chunk);
+      freeChunk(chunk);
     }
     this.#run(first);
   }
@@ -384,7 +384,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   flushTouched(): void {
     if (
       this.blockedState === null ||
-      !this.#deps.slowConsumers.isLeftAlone(this, this.blockedState)
+      !this.#deps.slowConsumers.isSkipped(this, this.blockedState)
     ) {
       this.flush();
     }

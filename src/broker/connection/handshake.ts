@@ -182,7 +182,7 @@ export class ConnectionHandshake {
     this.#hello = this.#hello.length === 0 ? chunk : concatBytes([this.#hello, chunk]);
     if (this.#hello[0] === handshakeRecord) {
       if (this.#deps.security.isEnough(this.#hello)) {
-        this.#shakeHands();
+        this.#startTls();
       }
     } else if (this.#mayStayPlain) {
       this.#connection.enter(this.#hello);
@@ -191,7 +191,7 @@ export class ConnectionHandshake {
     }
   }
 
-  #shakeHands(): void {
+  #startTls(): void {
     const { clock, security } = this.#deps;
     const connection = this.#connection;
     if (!security.mayBegin()) {

@@ -188,8 +188,8 @@ function isIpSix(text: string): boolean {
   const groups = halves.flatMap((half) => (half === "" ? [] : half.split(":")));
   const last = groups.at(-1) ?? "";
   const hasFour = last.includes(".");
-  const isEach = groups.every((group, place) =>
-    hasFour && place === groups.length - 1 ? isIpFour(group) : /^[0-9a-fA-F]{1,4}$/.test(group),
+  const isEach = groups.every((group, position) =>
+    hasFour && position === groups.length - 1 ? isIpFour(group) : /^[0-9a-fA-F]{1,4}$/.test(group),
   );
   const count = groups.length + (hasFour ? 1 : 0);
   return isEach && (halves.length === 2 ? count < 8 : count === 8);
@@ -226,7 +226,9 @@ function latin1(bytes: Uint8Array, start: number, end: number): string {
 }
 
 function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
-  return prefix.length <= bytes.length && prefix.every((byte, place) => bytes[place] === byte);
+  return (
+    prefix.length <= bytes.length && prefix.every((byte, position) => bytes[position] === byte)
+  );
 }
 
 function joined(one: Uint8Array, other: Uint8Array): Uint8Array {

@@ -51,7 +51,7 @@ export interface BlockedState {
   isFull: boolean;
   isStuck: boolean;
   /** The receiver is stuck or paused. The fabric does not report it as full, and only the periodic probe writes to it. */
-  isLeftAlone: boolean;
+  isSkipped: boolean;
   /** The start of the current period of progress without a gap longer than the grace period. */
   steadySince: number;
   /** For write_timeout: `owedBytes`, the rest of what was pending when the deadline was set, must be written by `deadlineAt`. */
@@ -142,7 +142,7 @@ export class SlowConsumers {
       graceMillis: stuckGraceMillis,
       isFull: false,
       isStuck: false,
-      isLeftAlone: false,
+      isSkipped: false,
       steadySince: now,
       deadlineAt: now + this.#writeLimits(receiver).writeDeadlineMillis,
       owedBytes: this.#fabric.pendingBytes(receiver.slot),
@@ -173,7 +173,7 @@ export class SlowConsumers {
     ) {
       blockedState.isStuck = false;
     }
-    this.#leaveAlone(receiver, blockedState, blockedState.isStuck);
+    this.#setSkipped(receiver, blockedState, blockedState.isStuck);
     blockedState.owedBytes -= bytes;
     if (blockedState.owedBytes <= 0) {
       blockedState.owedBytes = this.#fabric.pendingBytes(receiver.slot);
@@ -193,7 +193,7 @@ export class SlowConsumers {
     }
     receiver.blockedState = null;
     this.#blocked.delete(receiver);
-    this.#leaveAlone(receiver, blockedState, false);
+    this.#setSkipped(receiver, blockedState, false);
     this.#release(blockedState);
     if (this.#blocked.size === 0) {
       this.#probe?.[Symbol.dispose]();
@@ -218,20 +218,20 @@ export class SlowConsumers {
     const isPausing = this.#isPausing(receiver, blockedState);
     // A receiver that is left alone is checked once per turn, not per message. With a low max_pending, one turn could overflow
     // it.
-    this.#leaveAlone(receiver, blockedState, isPausing && this.#pauseBytes === maxPauseBytes);
+    this.#setSkipped(receiver, blockedState, isPausing && this.#pauseBytes === maxPauseBytes);
     return !isPausing;
   }
 
   /** Called when the receiver has new messages. Returns whether writing them now would be pointless. */
-  isLeftAlone(receiver: Receiver, blockedState: BlockedState): boolean {
+  isSkipped(receiver: Receiver, blockedState: BlockedState): boolean {
     if (
-      blockedState.isLeftAlone &&
+      blockedState.isSkipped &&
       !blockedState.isStuck &&
       !this.#isPausing(receiver, blockedState)
     ) {
-      this.#leaveAlone(receiver, blockedState, false);
+      this.#setSkipped(receiver, blockedState, false);
     }
-    return blockedState.isLeftAlone;
+    return blockedState.isSkipped;
   }
 
   addWaiter(receiver: Receiver, waiter: Waiter): void {
@@ -270,10 +270,10 @@ export class SlowConsumers {
     this.#ready = [];
   }
 
-  #leaveAlone(receiver: Receiver, blockedState: BlockedState, isLeftAlone: boolean): void {
-    if (blockedState.isLeftAlone !== isLeftAlone) {
-      blockedState.isLeftAlone = isLeftAlone;
-      this.#fabric.setStuck(receiver.slot, isLeftAlone);
+  #setSkipped(receiver: Receiver, blockedState: BlockedState, isSkipped: boolean): void {
+    if (blockedState.isSkipped !== isSkipped) {
+      blockedState.isSkipped = isSkipped;
+      this.#fabric.setStuck(receiver.slot, isSkipped);
     }
   }
 
@@ -302,7 +302,7 @@ export class SlowConsumers {
 
   #declareStuck(receiver: Receiver, blockedState: BlockedState): void {
     blockedState.isStuck = true;
-    this.#leaveAlone(receiver, blockedState, true);
+    this.#setSkipped(receiver, blockedState, true);
     this.#release(blockedState);
   }
 

@@ -38,7 +38,7 @@ import {
 } from "../../wasm/fabric.ts";
 import type { Admission, AdmittedSession } from "../admission/admission.ts";
 import type { Connection } from "../connection/connection.ts";
-import { withOffered } from "../connection/connection-origin.ts";
+import { withOfferedCredentials } from "../connection/connection-origin.ts";
 import {
   type ClientDetails,
   type ConnectionRecord,
@@ -50,7 +50,7 @@ import type { PublishRefusals } from "../trace/message-trace.ts";
 import type { Client } from "./client.ts";
 import type { PersonalInfo } from "./info-lines.ts";
 import type { PermissionSet } from "./permission-sets.ts";
-import { announcedSize, endByError } from "./protocol-errors.ts";
+import { announcedSize, closeWithProtocolError } from "./protocol-errors.ts";
 import { type OpResult, opResult } from "./session.ts";
 import type { SessionDeps } from "./session-deps.ts";
 
@@ -204,7 +204,7 @@ export class ClientSession implements Client, AdmittedSession {
         return this.#passOver(op);
       case opKind.error:
         traceTooLarge(this.#deps, this, op);
-        endByError(this.#deps, this.connection, op, this.#maxPayload);
+        closeWithProtocolError(this.#deps, this.connection, op, this.#maxPayload);
         return opResult.stop;
       default:
         return opResult.resume;
@@ -253,7 +253,7 @@ export class ClientSession implements Client, AdmittedSession {
       connection.sendViolation(violation.badArguments);
       return opResult.stop;
     }
-    const options = withOffered(decoded.value, connection.cameBy);
+    const options = withOfferedCredentials(decoded.value, connection.origin);
     if (hasJoined) {
       this.#dropSubscriptions();
     }
@@ -314,11 +314,11 @@ export class ClientSession implements Client, AdmittedSession {
   }
 
   get connectionType(): ConnectionType {
-    const { kind, cameBy } = this.connection;
-    return cameBy?.dashboard === undefined ? connectionTypes[kind] : "STANDARD";
+    const { kind, origin } = this.connection;
+    return origin?.dashboard === undefined ? connectionTypes[kind] : "STANDARD";
   }
 
-  hasRoomIn(account: Account): boolean {
+  isBelowConnectionLimit(account: Account): boolean {
     return account.mayConnect;
   }
 
@@ -545,8 +545,8 @@ function maySubscribe(
   const permissions = session.permissionSet?.permissions;
   if (queue === reservedQueue || permissions?.maySubscribe(subject, queue) === false) {
     connection.sendViolation(subscriptionViolation(subject, queue));
-    const shownQueue = queue === "" ? "" : `, Queue: ${goQuote(queue)}`;
-    const what = `Subject ${goQuote(subject)}${shownQueue}, SID ${sid}`;
+    const queueText = queue === "" ? "" : `, Queue: ${goQuote(queue)}`;
+    const what = `Subject ${goQuote(subject)}${queueText}, SID ${sid}`;
     deps.log.error(`${connection.label} - Subscription Violation - ${what}`);
     return false;
   }
@@ -613,10 +613,10 @@ function revoke(
   sid: string,
 ): void {
   session.connection.sendViolation(revokedSubscriptionViolation(subject, queue, sid));
-  const shownQueue = queue === "" ? "" : ` using queue ${goQuote(queue)}`;
+  const queueText = queue === "" ? "" : ` using queue ${goQuote(queue)}`;
   const user = session.identity === null ? 'User "N/A"' : claimText(session.identity.claim);
   deps.log.notice(
-    `Removed sub ${goQuote(subject)}${shownQueue} (sid ${goQuote(sid)}) for ${user} - not authorized`,
+    `Removed sub ${goQuote(subject)}${queueText} (sid ${goQuote(sid)}) for ${user} - not authorized`,
   );
 }
 

@@ -69,11 +69,11 @@ export class ClientSessions {
     this.applyInfo();
   }
 
-  accept(socket: Socket, cameBy: ConnectionOrigin | null): SocketHandlers {
+  accept(socket: Socket, origin: ConnectionOrigin | null): SocketHandlers {
     const { limits, connections } = this.#broker;
     const isFull = limits.maxConnections > 0 && connections.clientCount >= limits.maxConnections;
     const sessions = socket.kind === "websocket" ? this.#websocketSessions : this.#sessions;
-    const connection = this.#opener.open(socket, sessions, cameBy);
+    const connection = this.#opener.open(socket, sessions, origin);
     if (connection !== null && isFull) {
       if (this.#throttle.allows(violation.maxConnections.text)) {
         this.#deps.log.error(`${connection.label} - ${violation.maxConnections.text}`);

@@ -8,7 +8,7 @@ import { type PendingOp, parseError } from "../../wasm/fabric.ts";
 import type { Connection } from "../connection/connection.ts";
 import type { SessionDeps } from "./session-deps.ts";
 
-export function endByError(
+export function closeWithProtocolError(
   deps: SessionDeps,
   connection: Connection,
   op: PendingOp,

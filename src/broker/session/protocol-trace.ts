@@ -156,17 +156,17 @@ class OpStream {
 
   #tracePayload(payload: Uint8Array, headerLength: number): void {
     const { traceHeaders, maxTracedMessageLength } = this.#limits();
-    const shown = traceHeaders
+    const logged = traceHeaders
       ? payload.subarray(0, Math.max(0, headerLength - headerEndLength))
       : payload;
-    if (shown.length === 0) {
+    if (logged.length === 0) {
       return;
     }
-    if (maxTracedMessageLength > 0 && shown.length > maxTracedMessageLength) {
-      const cut = goQuoteBytes(shown.subarray(0, maxTracedMessageLength));
+    if (maxTracedMessageLength > 0 && logged.length > maxTracedMessageLength) {
+      const cut = goQuoteBytes(logged.subarray(0, maxTracedMessageLength));
       this.#write(`MSG_PAYLOAD: [${cut.slice(0, -1)}..."]`);
     } else {
-      this.#write(`MSG_PAYLOAD: [${goQuoteBytes(shown)}]`);
+      this.#write(`MSG_PAYLOAD: [${goQuoteBytes(logged)}]`);
     }
   }
 }

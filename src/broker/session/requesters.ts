@@ -55,7 +55,7 @@ export class SlotRequesters implements Requesters {
       return client.permissionSet?.permissions.mayPublish(text) === false ? "answerer" : "client";
     }
     const session = this.#connections.at(slot)?.session;
-    return session?.kind === "leafnode" && session.mayOnlyAnswer(text) ? "answerer" : "server";
+    return session?.kind === "leafnode" && session.mayOnlyRespond(text) ? "answerer" : "server";
   }
 
   wantRtt(slot: SlotIndex): void {

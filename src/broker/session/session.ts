@@ -59,7 +59,7 @@ export interface Link extends AnySession {
   /** For a leaf node link, the requester reported to services. It is the same object as long as nothing changes. */
   readonly requester: Requester | null;
   /** Whether the peer may publish to this subject only in response to a request. */
-  mayOnlyAnswer(subject: string): boolean;
+  mayOnlyRespond(subject: string): boolean;
 }
 
 export type Session = Client | Link;

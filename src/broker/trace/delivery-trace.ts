@@ -226,9 +226,11 @@ export class DeliveryTrace implements ImportTrace {
       this.#noteKept(leg, detail);
       return;
     }
-    const shown = this.#export(leg, detail);
-    if (shown !== null) {
-      const error = wasDelivered ? null : (this.#refusal(detail, shown) ?? undelivered.closed);
+    const deliveredSubject = this.#export(leg, detail);
+    if (deliveredSubject !== null) {
+      const error = wasDelivered
+        ? null
+        : (this.#refusal(detail, deliveredSubject) ?? undelivered.closed);
       this.#noteEgress(detail, error);
     }
   }
@@ -280,11 +282,11 @@ export class DeliveryTrace implements ImportTrace {
     if (detail.isShadow && leg.isImported) {
       return false;
     }
-    const shown = this.#export(leg, detail);
-    if (shown === null) {
+    const deliveredSubject = this.#export(leg, detail);
+    if (deliveredSubject === null) {
       return true;
     }
-    const error = this.#refusal(detail, shown);
+    const error = this.#refusal(detail, deliveredSubject);
     this.#noteEgress(detail, error);
     return error === null;
   }
@@ -342,13 +344,13 @@ export class DeliveryTrace implements ImportTrace {
     if (leg.isImported || shadowSpec === null || receiver === null) {
       return null;
     }
-    const shown = shownSubject(shadowSpec, leg.subject);
-    this.#record.exported(receiver.connection.account, readableText(shown));
-    return shadowSpec.allowsTrace ? shown : null;
+    const deliveredSubject = shownSubject(shadowSpec, leg.subject);
+    this.#record.exported(receiver.connection.account, readableText(deliveredSubject));
+    return shadowSpec.allowsTrace ? deliveredSubject : null;
   }
 
-  /** Returns the reason why the subscription does not receive the message under the subject `shown`, or null. */
-  #refusal({ slot, queue }: SubscriptionDetail, shown: string): Undelivered | null {
+  /** Returns the reason why the subscription does not receive the message under the subject `deliveredSubject`, or null. */
+  #refusal({ slot, queue }: SubscriptionDetail, deliveredSubject: string): Undelivered | null {
     const receiver = this.#deps.receiverAt(slot);
     if (receiver === null) {
       return undelivered.closed;
@@ -357,7 +359,7 @@ export class DeliveryTrace implements ImportTrace {
       return undelivered.noEcho;
     }
     const permissions = receiver.permissionSet?.permissions;
-    return permissions?.deniesDelivery(readableText(shown), readableText(queue))
+    return permissions?.deniesDelivery(readableText(deliveredSubject), readableText(queue))
       ? undelivered.denied
       : null;
   }

@@ -201,9 +201,9 @@ export class MessageTraces {
       ...(goesOn ? { headers: withOnlyHeader(block, traceDestination, tracingDisabled) } : {}),
     });
     if (wanted.originAccount !== "") {
-      const shown = goQuote(wanted.originAccount);
+      const printable = goQuote(wanted.originAccount);
       refusals.logError(
-        `Message tracing disabled because of header "Nats-Trace-Origin-Account" with value=${shown}`,
+        `Message tracing disabled because of header "Nats-Trace-Origin-Account" with value=${printable}`,
       );
       return wanted.isOnly ? { kind: "dropped" } : disabled();
     }
@@ -224,15 +224,15 @@ export class MessageTraces {
     destination: string,
     refusals: Refusals,
   ): TraceDecision {
-    const shown = readableText(destination);
+    const printable = readableText(destination);
     if (!isValidSubject(destination) || hasWildcard(destination)) {
       refusals.logError(
-        `Destination ${goQuote(shown)} is not valid, won't be able to trace events`,
+        `Destination ${goQuote(printable)} is not valid, won't be able to trace events`,
       );
       return wanted.isOnly ? { kind: "dropped" } : { kind: "untraced" };
     }
     if (!this.#mayPublish(sender, destination)) {
-      refusals.refusePublish(shown);
+      refusals.refusePublish(printable);
       return { kind: "dropped" };
     }
     return { kind: "traced", wanted, destination };

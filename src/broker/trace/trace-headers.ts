@@ -51,7 +51,7 @@ export function readTraceRequest(block: Uint8Array): TraceRequest | null {
     hop: firstOf(lines, traceHop),
     originAccount: readableText(firstOf(lines, originAccount)),
     encodings: firstOf(lines, acceptEncoding).toLowerCase(),
-    headers: sortedMap(shown(lines)),
+    headers: sortedMap(readableHeaders(lines)),
   };
 }
 
@@ -75,7 +75,7 @@ function linesOf(block: string): Lines {
   return lines;
 }
 
-function shown(lines: Lines): Readonly<Record<string, readonly string[]>> {
+function readableHeaders(lines: Lines): Readonly<Record<string, readonly string[]>> {
   const byKey = Map.groupBy(lines, ([key]) => readableText(key));
   const values = [...byKey].map(([key, of]) => [key, of.map(([, value]) => readableText(value))]);
   return Object.fromEntries(values);

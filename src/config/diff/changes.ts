@@ -7,10 +7,13 @@ import type { OperatorModeOptions } from "../options/operator-mode-options.ts";
 import type { ListenOptions, LogOptions, Options } from "../options/options.ts";
 import type { WebsocketOptions } from "../options/websocket-options.ts";
 import { formatDuration } from "../syntax/quantity.ts";
+import {
+  type AuthorizationDifferences,
+  authorizationDifferences,
+} from "./authorization-differences.ts";
 import { jetStreamChanges, jetStreamRefusals } from "./jetstream-changes.ts";
 import { type LinkChange, linkChanges } from "./link-changes.ts";
 import { sameValue } from "./same-value.ts";
-import { type TenancyDifferences, tenancyDifferences } from "./tenancy-differences.ts";
 import { tlsChangeTexts } from "./tls-changes.ts";
 
 /** The new values are in the new options. A change includes the old value only if that is needed to apply it. */
@@ -62,17 +65,17 @@ export interface ConfigChanges {
 
 const defaultSystemAccount = "$SYS";
 
-/** Pass `tenancy` if it has already been computed, because computing it can take a long time. */
+/** Pass `differences` if it has already been computed, because computing it can take a long time. */
 export function changesBetween(
   old: Options,
   next: Options,
-  tenancy: TenancyDifferences = atOnce(tenancyDifferences(old, next)),
+  differences: AuthorizationDifferences = atOnce(authorizationDifferences(old, next)),
 ): ConfigChanges {
   const links = linkChanges(old, next);
   return {
     changes: [
       ...logChanges(old.log, next.log),
-      ...authorizationChanges(old, next, tenancy),
+      ...authorizationChanges(old, next, differences),
       ...tlsChangeTexts(old, next).map((text): ConfigChange => ({ kind: "tls", text })),
       ...numberChanges(old, next),
       ...otherChanges(old, next),
@@ -106,7 +109,7 @@ function logChanges(old: LogOptions, next: LogOptions): readonly ConfigChange[] 
 function authorizationChanges(
   old: Options,
   next: Options,
-  tenancy: TenancyDifferences,
+  differences: AuthorizationDifferences,
 ): readonly ConfigChange[] {
   const before = old.authorization;
   const after = next.authorization;
@@ -115,13 +118,13 @@ function authorizationChanges(
     text: `Reloaded: authorization ${text}`,
   });
   const changes: ConfigChange[] = [];
-  if (tenancy.keyUsersDiffer) {
+  if (differences.keyUsersDiffer) {
     changes.push(of("nkey users"));
   }
-  if (tenancy.namedUsersDiffer) {
+  if (differences.namedUsersDiffer) {
     changes.push(of("users"));
   }
-  if (tenancy.accountsDiffer) {
+  if (differences.accountsDiffer) {
     changes.push({ kind: "accounts", text: "Reloaded: accounts" });
   }
   if (before.user !== after.user) {
@@ -262,7 +265,7 @@ function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
 /** Returns the operator mode options without the operators and without the TLS block's location in the file. */
 function resolverPart(mode: OperatorModeOptions | null): OperatorModeOptions | null {
   const tls = mode?.resolverTls ?? null;
-  return mode && { ...mode, operators: [], resolverTls: tls && { ...tls, place: null } };
+  return mode && { ...mode, operators: [], resolverTls: tls && { ...tls, location: null } };
 }
 
 /** Lists the options that cannot be reloaded, with the names and in the order that nats-server uses. */
@@ -298,7 +301,7 @@ function unsupportedChanges(old: Options, next: Options): readonly string[] {
   const parts = fixedParts(old)
     .filter(([name, value]) => !sameValue(value, after.get(name)) && !isFreePort(name, next))
     .map(([name, value]) => {
-      const values = `old=${shown(value)}, new=${shown(after.get(name))}`;
+      const values = `old=${formatSetting(value)}, new=${formatSetting(after.get(name))}`;
       return `config reload not supported for ${name}: ${values}`;
     });
   return [
@@ -354,7 +357,7 @@ function set(name: string, value: unknown): string {
   return `Reloaded: ${name} = ${String(value)}`;
 }
 
-function shown(value: unknown): string {
+function formatSetting(value: unknown): string {
   if (typeof value !== "object" || value === null) {
     return String(value);
   }

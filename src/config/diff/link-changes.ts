@@ -103,7 +103,7 @@ function leafnodeChanges(
     changes.push(of(`TLS HandshakeFirst value is: ${after.tls?.handshakeFirst ?? false}`));
   }
   if (!sameValue(before.compression, after.compression)) {
-    changes.push(of(`Compression value is: ${shown(after.compression)}`));
+    changes.push(of(`Compression value is: ${formatCompression(after.compression)}`));
   }
   return {
     changes: [...changes, ...remotes.changes],
@@ -166,7 +166,7 @@ function changesOfRemote(old: LeafnodeRemote, remote: LeafnodeRemote): readonly 
     [
       !sameValue(old.compression, remote.compression),
       "compression",
-      `Compression value is: ${shown(remote.compression)}`,
+      `Compression value is: ${formatCompression(remote.compression)}`,
     ],
     [old.isDisabled !== remote.isDisabled, "disabled", `Disabled value is: ${remote.isDisabled}`],
   ];
@@ -225,9 +225,9 @@ function changedField(
 
 /** Drops the block's location in the file, which must not count as a change. */
 function withoutLocation(tls: TlsOptions | null): TlsOptions | null {
-  return tls && { ...tls, place: null };
+  return tls && { ...tls, location: null };
 }
 
-function shown({ mode, thresholdsMillis }: CompressionOptions): string {
+function formatCompression({ mode, thresholdsMillis }: CompressionOptions): string {
   return `{${mode} [${thresholdsMillis.map(formatDuration).join(" ")}]}`;
 }

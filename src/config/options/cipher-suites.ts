@@ -9,7 +9,7 @@ const safe = (openssl: string): CipherSuite => ({ openssl, isSafe: true });
 const weak = (openssl: string | null): CipherSuite => ({ openssl, isSafe: false });
 
 /** The TLS 1.3 suites. They are always enabled and cannot be selected individually. */
-export const laterSuites: ReadonlySet<string> = new Set([
+export const tls13Suites: ReadonlySet<string> = new Set([
   "TLS_AES_128_GCM_SHA256",
   "TLS_AES_256_GCM_SHA384",
   "TLS_CHACHA20_POLY1305_SHA256",

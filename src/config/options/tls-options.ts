@@ -7,7 +7,7 @@ export interface CertificateFiles {
 
 export interface TlsOptions {
   /** file:line:column of the block, for errors found when its files are read. Null if the options came from flags. */
-  readonly place: string | null;
+  readonly location: string | null;
   /** The first certificate is used if the client sends no server name (SNI) or one that no certificate matches. */
   readonly certificates: readonly CertificateFiles[];
   /** The CA file for verifying peers. Null selects the system's trust store. */
@@ -34,7 +34,7 @@ export interface TlsOptions {
 }
 
 export const defaultTlsOptions: TlsOptions = {
-  place: null,
+  location: null,
   certificates: [],
   authorityFile: null,
   verifiesClients: false,

@@ -10,7 +10,7 @@ import { Diagnostics, type FoundError } from "../sections/diagnostics.ts";
 import type { Draft } from "../sections/draft.ts";
 import { ConfigSources } from "../syntax/include.ts";
 import { parseFile } from "../syntax/parser.ts";
-import { type ConfigEntries, type ConfigNode, placeOf } from "../syntax/tree.ts";
+import { type ConfigEntries, type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { checkImportsAndExports, errorsIn } from "../validate.ts";
 import { type ConfigDiagnostic, diagnosticAt, diagnosticIn } from "./diagnostic.ts";
 import { nodeOf } from "./nodes.ts";
@@ -61,7 +61,7 @@ function examine(
   );
   diagnostics.push(...collected.errors.map(diagnosticOf));
   // Skip the rules that depend on a value that could not be decoded, because they would report false errors.
-  const accountsLocation = draft.accountsNode && placeOf(draft.accountsNode);
+  const accountsLocation = draft.accountsNode && locationOf(draft.accountsNode);
   const unread = unreadKeys(entries, collected);
   if (collected.hasErrors && !unread.has("accounts")) {
     diagnostics.push(...importExportErrors(draft));

@@ -1,6 +1,6 @@
 // Builds and formats the errors and warnings about locations in a configuration file.
 
-import { type ConfigNode, placeOf } from "../syntax/tree.ts";
+import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 
 export interface ConfigDiagnostic {
   readonly severity: "error" | "warning";
@@ -25,7 +25,7 @@ export function diagnosticAt(
 ): ConfigDiagnostic {
   return node === null
     ? { severity, file: "", line: 0, column: 0, reason, meant }
-    : { ...diagnosticIn(severity, `${placeOf(node)}: ${reason}`, ""), meant };
+    : { ...diagnosticIn(severity, `${locationOf(node)}: ${reason}`, ""), meant };
 }
 
 /** Builds a diagnostic from a message that starts with its location or mentions a line. `file` is the default file. */
@@ -67,7 +67,7 @@ export function diagnosticText({
   reason,
   meant,
 }: ConfigDiagnostic): string {
-  const place = [file, line || "", column || ""].filter((part) => part !== "").join(":");
+  const location = [file, line || "", column || ""].filter((part) => part !== "").join(":");
   const hint = meant === null ? "" : ` (did you mean ${JSON.stringify(meant)}?)`;
-  return `${place === "" ? "" : `${place}: `}${severity}: ${reason}${hint}`;
+  return `${location === "" ? "" : `${location}: `}${severity}: ${reason}${hint}`;
 }

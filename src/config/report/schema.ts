@@ -23,7 +23,7 @@ export interface Schema {
 type KeyTable = Readonly<Record<string, unknown>>;
 
 /** The position of a value in the configuration. `around` wraps a value in an otherwise empty configuration at that position. */
-interface Place {
+interface KeyContext {
   readonly topKey: string;
   readonly key: string;
   readonly around: (content: ConfigContent) => ConfigContent;
@@ -88,8 +88,8 @@ class SchemaBuilder {
   make(): Schema {
     const keys = topLevelKeys.toSorted();
     const properties = keys.map((key) => {
-      const place: Place = { topKey: key, key, around: (content) => content };
-      return [key, this.#valueAt(place)] as const;
+      const context: KeyContext = { topKey: key, key, around: (content) => content };
+      return [key, this.#valueAt(context)] as const;
     });
     return {
       $schema: "https://json-schema.org/draft/2020-12/schema",
@@ -100,20 +100,20 @@ class SchemaBuilder {
     };
   }
 
-  #valueAt(place: Place): Schema {
-    const { takes, reason } = probe(nothing, place);
-    const notSupported = unsupported.exec(reason || probe(text("a.b"), place).reason)?.[0];
+  #valueAt(context: KeyContext): Schema {
+    const { takes, reason } = probe(nothing, context);
+    const notSupported = unsupported.exec(reason || probe(text("a.b"), context).reason)?.[0];
     if (notSupported !== undefined) {
       return { description: notSupported };
     }
-    if (isIgnored(place)) {
+    if (isIgnored(context)) {
       return {};
     }
-    const description = takes ?? probe(text("?"), place).takes ?? "";
+    const description = takes ?? probe(text("?"), context).takes ?? "";
     const forms = [
-      ...scalarsAt(place, description),
-      ...this.#blockAt(place),
-      ...this.#listAt(place),
+      ...scalarsAt(context, description),
+      ...this.#blockAt(context),
+      ...this.#listAt(context),
     ];
     const [only = { type: "string" }, ...others] = forms;
     return {
@@ -122,29 +122,29 @@ class SchemaBuilder {
     };
   }
 
-  #blockAt(place: Place): readonly Schema[] {
-    const { takes, table } = probe(block(freeKey, text("a")), place);
+  #blockAt(context: KeyContext): readonly Schema[] {
+    const { takes, table } = probe(block(freeKey, text("a")), context);
     if (takes !== null) {
       return [];
     }
     return table === null
-      ? [{ type: "object", additionalProperties: this.#valueAt(below(place, freeKey)) }]
-      : [{ $ref: `#/$defs/${this.#definitionOf(table, place)}` }];
+      ? [{ type: "object", additionalProperties: this.#valueAt(below(context, freeKey)) }]
+      : [{ $ref: `#/$defs/${this.#definitionOf(table, context)}` }];
   }
 
-  #definitionOf(table: KeyTable, place: Place): string {
+  #definitionOf(table: KeyTable, context: KeyContext): string {
     const known = this.#names.get(table);
     if (known !== undefined) {
       return known;
     }
     const taken = new Set(this.#names.values());
-    const base = place.key === freeKey ? "account" : place.key;
-    const name = taken.has(base) ? `${place.topKey}_${base}_${taken.size}` : base;
+    const base = context.key === freeKey ? "account" : context.key;
+    const name = taken.has(base) ? `${context.topKey}_${base}_${taken.size}` : base;
     this.#names.set(table, name);
     const byReader = new Map<unknown, Schema>();
     const properties: Record<string, Schema> = { include };
     for (const [key, reader] of Object.entries(table)) {
-      const schema = byReader.get(reader) ?? this.#valueAt(below(place, key));
+      const schema = byReader.get(reader) ?? this.#valueAt(below(context, key));
       byReader.set(reader, schema);
       properties[key] = schema;
     }
@@ -152,13 +152,13 @@ class SchemaBuilder {
     return name;
   }
 
-  #listAt(place: Place): readonly Schema[] {
-    if (probe(emptyList, place).takes !== null) {
+  #listAt(context: KeyContext): readonly Schema[] {
+    if (probe(emptyList, context).takes !== null) {
       return [];
     }
-    const { around, key } = place;
+    const { around, key } = context;
     const items = this.#valueAt({
-      ...place,
+      ...context,
       around: (content) =>
         around({ kind: "array", items: [nodeOf(content, source, token, key, true)] }),
     });
@@ -166,20 +166,20 @@ class SchemaBuilder {
   }
 }
 
-function below(place: Place, key: string): Place {
-  return { ...place, key, around: (content) => place.around(block(key, content)) };
+function below(context: KeyContext, key: string): KeyContext {
+  return { ...context, key, around: (content) => context.around(block(key, content)) };
 }
 
 /** Returns true if the loader accepts any value at this position. */
-function isIgnored(place: Place): boolean {
+function isIgnored(context: KeyContext): boolean {
   const samples = [scalars[0]?.[1] ?? nothing, block(freeKey, nothing), emptyList];
-  const results = samples.map((sample) => probe(sample, place));
+  const results = samples.map((sample) => probe(sample, context));
   return results.every(({ takes, table }) => takes === null && table === null);
 }
 
 /** Returns the schemas of the scalars accepted at a position. A key that accepts any string also accepts numbers. */
-function scalarsAt(place: Place, description: string): readonly Schema[] {
-  const isTaken = (content: ConfigContent): boolean => probe(content, place).takes === null;
+function scalarsAt(context: KeyContext, description: string): readonly Schema[] {
+  const isTaken = (content: ConfigContent): boolean => probe(content, context).takes === null;
   const types = scalars.filter(([, sample]) => isTaken(sample)).map(([type]) => type);
   const isText = types.includes("string") || formedTexts.some((one) => isTaken(text(one)));
   const words = isText ? [] : wordsIn(description).filter((word) => isTaken(text(word)));
@@ -198,7 +198,7 @@ function wordsIn(description: string): readonly string[] {
   return description.split(/, | or /).map((word) => word.replace(/^"(.*)"$/, "$1"));
 }
 
-function probe(content: ConfigContent, { topKey, around }: Place): ProbeResult {
+function probe(content: ConfigContent, { topKey, around }: KeyContext): ProbeResult {
   const diagnostics = new Diagnostics();
   let table: KeyTable | null = null;
   diagnostics.onKeys = (entries, keys): void => {

@@ -14,11 +14,11 @@ import {
   type ConfigContent,
   type ConfigEntries,
   type ConfigNode,
-  placeOf,
+  locationOf,
 } from "../syntax/tree.ts";
 import { validateOptions } from "../validate.ts";
 
-export interface ShownValue {
+export interface EffectiveValue {
   /** The path of the value, for example accounts.A.users[0].user. */
   readonly key: string;
   readonly value: string;
@@ -73,7 +73,7 @@ function row(names: string, flag: Row["flag"], valueIn: Row["valueIn"]): Row {
 }
 
 /** Throws ConfigError if the configuration is invalid. */
-export function formatConfig(flags: Flags, ports: ConfigPorts): readonly ShownValue[] {
+export function formatConfig(flags: Flags, ports: ConfigPorts): readonly EffectiveValue[] {
   const sources = new ConfigSources(ports.disk, ports.environment);
   const variables = new Map<ConfigContent, string>();
   sources.onVariable = (content, name): void => {
@@ -110,7 +110,7 @@ function formatRow(
   flags: Flags,
   entries: ConfigEntries,
   variables: ReadonlyMap<ConfigContent, string>,
-): readonly ShownValue[] {
+): readonly EffectiveValue[] {
   const [key = ""] = names;
   const value = valueIn(options);
   const node = entries.findLast((one) => isOneOf(names, one.key));
@@ -123,22 +123,22 @@ function formatRow(
   if (node !== undefined && isWhole && !isFlag) {
     return [...leaves(node, node.key, variables)];
   }
-  const said = isFlag ? `flag -${nameOf(flag)}` : "default";
-  const from = node === undefined || isFlag ? said : originOf(node, variables);
+  const fallbackOrigin = isFlag ? `flag -${nameOf(flag)}` : "default";
+  const from = node === undefined || isFlag ? fallbackOrigin : originOf(node, variables);
   const over = isFlag && node !== undefined ? `, overrides ${lineOf(node)}` : "";
   return [{ key, value: String(value ?? ""), from: `${from}${over}` }];
 }
 
 /** Yields the given flags that have no row in the report. */
-function* formatFlags(flags: Flags): Iterable<ShownValue> {
-  const shown = new Set<string>([
+function* formatFlags(flags: Flags): Iterable<EffectiveValue> {
+  const listed = new Set<string>([
     ...rows.flatMap(({ flag }) => flag ?? []),
     "config",
     "unsupported",
   ]);
   for (const [field, value] of Object.entries(flags)) {
     const name = field as keyof Flags;
-    if (!shown.has(field) && value !== undefined) {
+    if (!listed.has(field) && value !== undefined) {
       const text = secretFlags.has(name) ? hidden : withoutLogin(String(value));
       yield { key: `-${nameOf(name)}`, value: text, from: "command line" };
     }
@@ -155,7 +155,7 @@ function* leaves(
   node: ConfigNode,
   key: string,
   variables: ReadonlyMap<ConfigContent, string>,
-): Iterable<ShownValue> {
+): Iterable<EffectiveValue> {
   const { content } = node;
   if (content.kind === "map" && content.entries.length > 0) {
     for (const entry of content.entries) {
@@ -184,7 +184,7 @@ function textOf(node: ConfigNode): string {
 }
 
 function lineOf(node: ConfigNode): string {
-  return placeOf(node).replace(/:\d+$/, "");
+  return locationOf(node).replace(/:\d+$/, "");
 }
 
 function originOf(node: ConfigNode, variables: ReadonlyMap<ConfigContent, string>): string {

@@ -2,7 +2,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { type AuthorizationOptions, defaultOptions, type UserOptions } from "../options/options.ts";
-import { type ConfigNode, placeOf } from "../syntax/tree.ts";
+import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { refuseDuplicates } from "./accounts.ts";
 import { decodeAuthCallout } from "./auth-callout.ts";
 import { aliases, type LongBlockKeys, readLongBlock, type Writable } from "./block-keys.ts";
@@ -67,7 +67,7 @@ export function secretOf(
 ): string | null {
   const secret = stringOrNull(node);
   if (secret === null) {
-    diagnostics.warning(`${placeOf(node)}: "${node.key}" is empty: ${effect}`);
+    diagnostics.warning(`${locationOf(node)}: "${node.key}" is empty: ${effect}`);
   }
   return secret;
 }

@@ -91,12 +91,15 @@ function thresholdsOf(node: ConfigNode, diagnostics: Diagnostics): readonly numb
   const items = itemsOf(node, 'a list of durations like "10ms"');
   const thresholds = items.map((item) => Math.max(0, exactDurationOf(item)));
   const given = thresholds.filter((millis) => millis > 0);
-  const shown = `[${thresholds.map(formatDuration).join(" ")}]`;
+  const formatted = `[${thresholds.map(formatDuration).join(" ")}]`;
   const used = thresholds.slice(0, thresholds.findLastIndex((millis) => millis > 0) + 1);
   if (given.some((millis, at) => millis < (given[at - 1] ?? 0))) {
-    diagnostics.error(node, `RTT threshold values ${shown} should be in ascending order`);
+    diagnostics.error(node, `RTT threshold values ${formatted} should be in ascending order`);
   } else if (used.length > maxThresholds) {
-    diagnostics.error(node, `at most ${maxThresholds} RTT thresholds are allowed, got ${shown}`);
+    diagnostics.error(
+      node,
+      `at most ${maxThresholds} RTT thresholds are allowed, got ${formatted}`,
+    );
   } else if (used.length === 0 && items.length > 0) {
     diagnostics.error(node, "at least one RTT threshold must be above 0");
   }

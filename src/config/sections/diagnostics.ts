@@ -3,7 +3,7 @@
 import type { Gradual } from "../../base/gradual.ts";
 import { ConfigError } from "../config-error.ts";
 import { quote } from "../syntax/quote.ts";
-import { type ConfigEntries, type ConfigNode, placeOf } from "../syntax/tree.ts";
+import { type ConfigEntries, type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { wrongKind, wrongValue } from "./wrong-value.ts";
 
 /** An unrecognized word and the valid alternatives, from which a spelling is suggested. */
@@ -78,11 +78,11 @@ export class Diagnostics {
 
   /** `reason` completes the sentence `"key" has no effect: ...`. */
   noEffect(node: ConfigNode, reason: string): void {
-    this.#notes.push(`${placeOf(node)}: ${quote(node.key)} has no effect: ${reason}`);
+    this.#notes.push(`${locationOf(node)}: ${quote(node.key)} has no effect: ${reason}`);
   }
 
   warnAboutUse(node: ConfigNode, field: string, reason: string): void {
-    this.warning(`${placeOf(node)}: invalid use of field ${quote(field)}: ${reason}`);
+    this.warning(`${locationOf(node)}: invalid use of field ${quote(field)}: ${reason}`);
   }
 
   /** Reports an unknown key, unless it is used as a variable. `reason` replaces the default message. */
@@ -144,7 +144,7 @@ export class Diagnostics {
   /** Throws if there are errors. The message lists the warnings first, as nats-server does. */
   throwIfErrors(): void {
     if (this.hasErrors) {
-      const errors = this.#errors.map(({ node, reason }) => `${placeOf(node)}: ${reason}`);
+      const errors = this.#errors.map(({ node, reason }) => `${locationOf(node)}: ${reason}`);
       throw new ConfigError([...this.#warnings, ...errors].join("\n"));
     }
   }

@@ -10,7 +10,7 @@ import {
 import type { LinkUrl } from "../options/link-options.ts";
 import { isUserSeed } from "../options/public-key.ts";
 import { formatUrls, remoteIdentity, remoteName } from "../options/remote-name.ts";
-import { type ConfigNode, placeOf } from "../syntax/tree.ts";
+import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -171,7 +171,7 @@ function checkProxy(remote: LeafnodeRemote, node: ConfigNode, diagnostics: Diagn
     diagnostics.error(node, error);
   } else if (remote.proxy !== null && !remote.urls.some(isWebsocket)) {
     diagnostics.warning(
-      `${placeOf(node)}: proxy configuration will be ignored: it applies only to WebSocket URLs (ws://, wss://)`,
+      `${locationOf(node)}: proxy configuration will be ignored: it applies only to WebSocket URLs (ws://, wss://)`,
     );
   }
 }

@@ -3,7 +3,7 @@
 import { atOnce } from "../../base/gradual.ts";
 import type { MeshOptions } from "../options/link-options.ts";
 import type { PermissionOptions } from "../options/options.ts";
-import { type ConfigNode, placeOf } from "../syntax/tree.ts";
+import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { decodeAuthorization } from "./authorization.ts";
 import { type BlockKey, type BlockKeys, field, type Writable } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -34,7 +34,7 @@ export function pingInterval(
     const longestMillis = longestSeconds * 1000;
     if (millis > longestMillis) {
       diagnostics.warning(
-        `${placeOf(node)}: ${what} 'ping_interval' will reset to ${longestSeconds}s which is the max for ${links}`,
+        `${locationOf(node)}: ${what} 'ping_interval' will reset to ${longestSeconds}s which is the max for ${links}`,
       );
     }
     reading.pingIntervalMillis = Math.min(millis, longestMillis);
@@ -75,7 +75,7 @@ export function readLogin(
   }
   if (user === null && password !== null) {
     diagnostics.warning(
-      `${placeOf(node)}: "authorization" has no user, so it does not restrict access`,
+      `${locationOf(node)}: "authorization" has no user, so it does not restrict access`,
     );
   }
   for (const entry of entriesOf(node)) {

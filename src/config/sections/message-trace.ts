@@ -3,7 +3,7 @@
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import type { MessageTraceOptions } from "../options/options.ts";
 import { quote } from "../syntax/quote.ts";
-import { type ConfigEntries, type ConfigNode, placeOf } from "../syntax/tree.ts";
+import { type ConfigEntries, type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { type BlockKeys, readEntries, type Writable } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { percentOf, stringOf } from "./expect.ts";
@@ -50,7 +50,7 @@ function decodeBlock(
   }
   if (sampling !== null) {
     diagnostics.warning(
-      `${placeOf(node)}: Trace destination sampling ignored since no destination was set`,
+      `${locationOf(node)}: Trace destination sampling ignored since no destination was set`,
     );
   }
   return null;

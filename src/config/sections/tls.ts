@@ -1,6 +1,6 @@
 // Decodes a tls block. The files that it names are read later, at start-up and on each reload.
 
-import { cipherSuites, curves, laterSuites } from "../options/cipher-suites.ts";
+import { cipherSuites, curves, tls13Suites } from "../options/cipher-suites.ts";
 import type { DialTlsOptions } from "../options/link-options.ts";
 import {
   type CertificateFiles,
@@ -9,7 +9,7 @@ import {
 } from "../options/tls-options.ts";
 import { parseDuration } from "../syntax/quantity.ts";
 import { quote } from "../syntax/quote.ts";
-import { type ConfigNode, placeOf } from "../syntax/tree.ts";
+import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import {
   type BlockKey,
   type BlockKeys,
@@ -174,7 +174,7 @@ export function decodeLinkTls(
 function readTls(node: ConfigNode, peers: TlsPeers, diagnostics: Diagnostics): Reading | null {
   const reading: Reading = {
     ...defaultTlsOptions,
-    place: placeOf(node),
+    location: locationOf(node),
     peers,
     isInsecure: false,
     checksKnownUrls: false,
@@ -238,7 +238,7 @@ function readCiphers(reading: Reading, node: ConfigNode, diagnostics: Diagnostic
   const names = namesIn(node, diagnostics).map((item) => {
     const name = stringOf(item);
     const suite = cipherSuites.get(name);
-    if (suite === undefined && !laterSuites.has(name)) {
+    if (suite === undefined && !tls13Suites.has(name)) {
       diagnostics.error(item, `unrecognized cipher ${name}`);
     } else if (suite?.openssl === null) {
       diagnostics.error(item, `cipher ${name} is not supported by this runtime`);

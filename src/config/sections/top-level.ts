@@ -25,7 +25,7 @@ import { networkKeys } from "./network.ts";
 import { operatorModeKeys } from "./operator-mode.ts";
 import { readProxies } from "./proxies.ts";
 import { identityKeys } from "./server-identity.ts";
-import { unbuiltTopKeys } from "./unbuilt.ts";
+import { unimplementedTopKeys } from "./unimplemented-keys.ts";
 import { refuseUnlessOff } from "./unsupported.ts";
 import { readWebsocket } from "./websocket.ts";
 
@@ -33,7 +33,7 @@ const systemAccount: KeyReader = (node, draft) => {
   draft.systemAccount = stringOrNull(node);
 };
 
-const tenancyKeys: KeyTable = {
+const authorizationKeys: KeyTable = {
   ...named(["mappings", "maps"], (node, draft, diagnostics) => {
     draft.mappings = [...draft.mappings, ...decodeMappings(node, diagnostics)];
   }),
@@ -68,7 +68,7 @@ const tables: readonly KeyTable[] = [
   loggingKeys,
   limitKeys,
   identityKeys,
-  tenancyKeys,
+  authorizationKeys,
   operatorModeKeys,
   websocketKeys,
   linkKeys,
@@ -87,7 +87,7 @@ const longReaders: ReadonlyMap<string, LongKeyReader> = new Map([
 export const topLevelKeys: readonly string[] = [
   ...readers.keys(),
   ...longReaders.keys(),
-  ...unbuiltTopKeys.keys(),
+  ...unimplementedTopKeys.keys(),
 ];
 
 /** Decodes every key that it can, and records the errors in `diagnostics`. */
@@ -108,7 +108,7 @@ export function* decodeTopLevel(entries: ConfigEntries, diagnostics: Diagnostics
 function readKey(key: string, node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const name = key.toLowerCase();
   const reader = readers.get(name);
-  const unbuilt = unbuiltTopKeys.get(name);
+  const unbuilt = unimplementedTopKeys.get(name);
   if (reader !== undefined) {
     reader(node, draft, diagnostics, key);
   } else if (unbuilt === undefined) {

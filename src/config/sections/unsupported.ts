@@ -3,7 +3,7 @@
 
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import type { UnbuiltKey } from "./unbuilt.ts";
+import type { UnimplementedKey } from "./unimplemented-keys.ts";
 
 const offWord = /^(?:|disabled?)$/i;
 const switchName = /^enabled?$/i;
@@ -11,7 +11,7 @@ const switchName = /^enabled?$/i;
 export function refuseUnlessOff(
   node: ConfigNode,
   key: string,
-  unbuilt: UnbuiltKey,
+  unbuilt: UnimplementedKey,
   diagnostics: Diagnostics,
 ): void {
   if (node.content.kind === "map" && unbuilt.blockKeys !== null) {
@@ -35,7 +35,7 @@ function refuseUnknown(
   }
 }
 
-export function isOff(node: ConfigNode, unbuilt: UnbuiltKey): boolean {
+export function isOff(node: ConfigNode, unbuilt: UnimplementedKey): boolean {
   const content = node.content;
   switch (content.kind) {
     case "null":

@@ -15,7 +15,7 @@ const kinds: Readonly<Record<ConfigContent["kind"], string>> = {
   array: "a list",
   map: "a block",
 };
-const longestShown = 60;
+const maxPrintedLength = 60;
 const booleanWord = /^(?:true|false|on|off|yes|no)$/i;
 
 /** `takes` completes the sentence `"port" takes ...`. The value is shown, so do not use this for keys that may hold a secret. */
@@ -55,8 +55,8 @@ function valueIn(content: ConfigContent): string {
 
 /** A string that looks like a number or a boolean must have been quoted, so the message suggests removing the quotes. */
 function textOf(text: string): string {
-  if (text.length > longestShown) {
-    return `${quote(text.slice(0, longestShown).toWellFormed())}...`;
+  if (text.length > maxPrintedLength) {
+    return `${quote(text.slice(0, maxPrintedLength).toWellFormed())}...`;
   }
   const isQuoted = booleanWord.test(text) || parseInteger(text).ok || /^-?[0-9.]+$/.test(text);
   return isQuoted ? `${quote(text)} in quotes: remove the quotes` : quote(text);

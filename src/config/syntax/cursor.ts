@@ -105,7 +105,7 @@ export class Cursor {
 }
 
 /** Formats a character for an error message. */
-export function shown(char: string): string {
+export function formatCharacter(char: string): string {
   return char === "\n" ? "\\n" : char;
 }
 

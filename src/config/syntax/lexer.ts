@@ -1,6 +1,6 @@
 // Splits configuration text into tokens. Variables and included files are resolved by the parser.
 
-import { Cursor, isBreak, isDigit, isSpace, nothing, shown } from "./cursor.ts";
+import { Cursor, formatCharacter, isBreak, isDigit, isSpace, nothing } from "./cursor.ts";
 import { readScalar } from "./scalars.ts";
 import type { SourceLines, Token, TokenKind } from "./token.ts";
 
@@ -268,7 +268,7 @@ export class Lexer {
     }
     const level = inside === "top" ? "top-level" : "block-level";
     return this.#cursor.fail(
-      `Expected a ${level} value to end with a new line, comment or EOF, but got '${shown(char)}' instead.`,
+      `Expected a ${level} value to end with a new line, comment or EOF, but got '${formatCharacter(char)}' instead.`,
     );
   }
 
@@ -284,7 +284,7 @@ export class Lexer {
     }
     const article = inside === "map" ? "a" : "an";
     return this.#cursor.fail(
-      `Expected ${article} ${inside} value terminator "," or ${article} ${inside} terminator "${end}", but got '${shown(char)}' instead.`,
+      `Expected ${article} ${inside} value terminator "," or ${article} ${inside} terminator "${end}", but got '${formatCharacter(char)}' instead.`,
     );
   }
 
@@ -310,7 +310,7 @@ export class Lexer {
         return null;
       default:
         return this.#cursor.fail(
-          `Expected a block-level to end with a '}', but got '${shown(char)}' instead.`,
+          `Expected a block-level to end with a '}', but got '${formatCharacter(char)}' instead.`,
         );
     }
   }

@@ -13,8 +13,8 @@ import {
   type ConfigContent,
   type ConfigEntries,
   type ConfigNode,
+  locationOf,
   nodeOf,
-  placeOf,
   type Source,
   valueUnder,
 } from "./tree.ts";
@@ -103,16 +103,16 @@ class Parser {
 
   /** Rejects invalid UTF-8 in a token; comments may contain it. The message omits the text, which may be a secret. */
   #refuseEncoding(token: Token): never {
-    const place = placeOf({ source: this.#source, token });
-    throw new ConfigError(`${place}: invalid UTF-8: save the file with UTF-8 encoding`);
+    const location = locationOf({ source: this.#source, token });
+    throw new ConfigError(`${location}: invalid UTF-8: save the file with UTF-8 encoding`);
   }
 
   /** Rejects a final key without a value. A stray closing brace at the end of the file is lexed as a key, and is tolerated. */
   #refuseLeftOverKey(): void {
     const key = this.#keys.at(-1);
     if (key !== undefined && key.text !== "}") {
-      const place = placeOf({ source: this.#source, token: this.#lexer.next() });
-      throw new ConfigError(`config is invalid (${place})`);
+      const location = locationOf({ source: this.#source, token: this.#lexer.next() });
+      throw new ConfigError(`config is invalid (${location})`);
     }
   }
 

@@ -1,6 +1,6 @@
 // Reads one scalar for the lexer: a quoted, block or bare string, a number, a date, a boolean or a variable reference.
 
-import { Cursor, isBreak, isDigit, nothing, shown } from "./cursor.ts";
+import { Cursor, formatCharacter, isBreak, isDigit, nothing } from "./cursor.ts";
 import { StringParts } from "./string-parts.ts";
 import type { Token, TokenKind } from "./token.ts";
 
@@ -194,7 +194,7 @@ function readEscape(cursor: Cursor, parts: StringParts): void {
     parts.addByte(byte(cursor));
   } else {
     cursor.fail(
-      `Invalid escape character '${shown(char)}'. Only the following escape characters are allowed: \\xXX, \\uXXXX, \\t, \\n, \\r, \\b, \\f, \\", \\/, \\\\.`,
+      `Invalid escape character '${formatCharacter(char)}'. Only the following escape characters are allowed: \\xXX, \\uXXXX, \\t, \\n, \\r, \\b, \\f, \\", \\/, \\\\.`,
     );
   }
 }

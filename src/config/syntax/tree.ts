@@ -84,7 +84,7 @@ export function valueUnder(key: string, entries: ConfigEntries): ConfigNode | un
 }
 
 /** Returns file:line:column. As in nats-server, columns count bytes, from 0 on the first line and from 1 on all others. */
-export function placeOf({ source, token }: Pick<ConfigNode, "source" | "token">): string {
+export function locationOf({ source, token }: Pick<ConfigNode, "source" | "token">): string {
   const { line, column } = source.lines.positionOf(token);
   return `${source.path}:${line}:${column}`;
 }

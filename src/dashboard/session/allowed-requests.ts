@@ -3,7 +3,7 @@
 import { splitHostPort } from "../../base/http-origin.ts";
 import type { HttpRequest } from "../../ports/http.ts";
 
-type Asking = Pick<HttpRequest, "header" | "remoteAddress">;
+type CheckedRequest = Pick<HttpRequest, "header" | "remoteAddress">;
 
 const loopback = /^(?:127\.|::1$|::ffff:127\.|localhost$)/;
 const address = /^[\d.]+$|:/;
@@ -12,7 +12,7 @@ const address = /^[\d.]+$|:/;
  * Returns why a request is rejected as cross-site, or null if it is allowed. Browsers cannot send JSON cross-origin without a
  * preflight, and they report the page's origin in headers.
  */
-export function foreignRefusal(request: Asking): string | null {
+export function crossSiteRefusal(request: CheckedRequest): string | null {
   if (!request.header("content-type").startsWith("application/json")) {
     return "the request must be JSON";
   }
@@ -30,7 +30,7 @@ export function foreignRefusal(request: Asking): string | null {
  * depends on reaching the client port, and the dashboard must not widen that: not for remote users of a server that listens on
  * loopback, not through a proxy, and not through DNS rebinding.
  */
-export function openRefusal(request: Asking, clientHost: string): string | null {
+export function openRefusal(request: CheckedRequest, clientHost: string): string | null {
   const host = splitHostPort(request.header("host"), false)?.host ?? "";
   const isPlainHost = address.test(host) || !host.includes(".") || host.endsWith(".localhost");
   const isProxied = ["forwarded", "x-forwarded-for", "via"].some(

@@ -11,15 +11,15 @@ import { headerBlock, headerEntries, statusOf } from "../../protocol/headers.ts"
 import { type ServerLine, WireReader } from "./wire-reader.ts";
 
 /** Size limit of one reply. */
-const maxAnswerBytes: number = 16 * 1024 * 1024;
+const maxReplyBytes: number = 16 * 1024 * 1024;
 const maxPending = 32;
-const maxAnswers = 1000;
+const maxReplies = 1000;
 /** One PONG follows CONNECT, and one follows the inbox subscription. */
 const pongsToJoin = 2;
 const tokenBytes = 12;
 const noResponders = 503;
 /** This also happens during a stream leader change, so a retry may reach the new leader. */
-export const unanswered = "the request timed out";
+export const timeoutError = "the request timed out";
 
 export interface ClientDeps {
   /** Opens a client session. It is refused anonymous logins while `requiresSecret` returns true. */
@@ -64,7 +64,7 @@ export class SessionClient {
   #info: JsonObject | undefined;
   readonly #deps: ClientDeps;
   readonly #socket: Socket;
-  readonly #reader: WireReader = new WireReader(maxAnswerBytes);
+  readonly #reader: WireReader = new WireReader(maxReplyBytes);
   readonly #pending: Map<string, Pending> = new Map();
   readonly #greeted: PromiseWithResolvers<void> = Promise.withResolvers();
   readonly #onClosed: () => void;
@@ -148,7 +148,7 @@ export class SessionClient {
     const answers: Answer[] = [];
     const timer = this.#deps.timers.after(timeoutMillis, () => {
       const isAnswered = answers.length > 0;
-      pending.finish(isAnswered ? accepted(answers) : refused(unanswered));
+      pending.finish(isAnswered ? accepted(answers) : refused(timeoutError));
     });
     const pending: Pending = {
       subject: wanted.subject,
@@ -262,7 +262,7 @@ export class SessionClient {
     }
     const headers = header.length === 0 ? [] : headerEntries(header);
     pending.answers.push({ status, headers, payload });
-    if (!pending.isForAll || pending.answers.length >= maxAnswers) {
+    if (!pending.isForAll || pending.answers.length >= maxReplies) {
       pending.finish(accepted(pending.answers));
     }
   }

@@ -6,10 +6,10 @@ import { Fields, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { HttpRequest, HttpResponse } from "../../ports/http.ts";
 import { violation } from "../../protocol/violation.ts";
-import { jsonAnswer } from "../json-answer.ts";
-import { foreignRefusal, openRefusal } from "./allowed-requests.ts";
+import { jsonResponse } from "../json-response.ts";
+import { crossSiteRefusal, openRefusal } from "./allowed-requests.ts";
 import type { SessionClient } from "./session-client.ts";
-import { Sessions, type SessionsDeps, tooMany } from "./sessions.ts";
+import { Sessions, type SessionsDeps, tooManyLogins } from "./sessions.ts";
 import { StoredMessages } from "./stored-messages.ts";
 
 const maxBodyBytes: number = 2 * 1024 * 1024;
@@ -75,7 +75,7 @@ export class SessionPages implements Disposable {
   }
 
   async #validated(answer: Answer, request: HttpRequest): Promise<HttpResponse> {
-    const foreign = foreignRefusal(request);
+    const foreign = crossSiteRefusal(request);
     if (foreign !== null) {
       return refusal(forbidden, foreign);
     }
@@ -101,7 +101,7 @@ export class SessionPages implements Disposable {
     const login = fields.string("login", "");
     if (login === "") {
       const begun = await this.#sessions.begin(request.remoteAddress);
-      return begun.ok ? jsonAnswer(begun.value) : refusal(tooManyRequests, begun.refusal);
+      return begun.ok ? jsonResponse(begun.value) : refusal(tooManyRequests, begun.refusal);
     }
     const credentials = credentialsIn(fields);
     const inboxPrefix = fields.string("inbox", "") || usualInbox;
@@ -120,17 +120,17 @@ export class SessionPages implements Disposable {
       requiresSecret,
     });
     if (found.ok) {
-      return jsonAnswer(found.value);
+      return jsonResponse(found.value);
     }
     if (anonymousError !== null && found.refusal === violation.secretRequired.text) {
       return refusal(forbidden, anonymousError);
     }
-    return refusal(found.refusal === tooMany ? tooManyRequests : unauthorized, found.refusal);
+    return refusal(found.refusal === tooManyLogins ? tooManyRequests : unauthorized, found.refusal);
   }
 
   async #logout(request: HttpRequest): Promise<HttpResponse> {
     this.#sessions.end(request.header("midge-session"));
-    return jsonAnswer({});
+    return jsonResponse({});
   }
 
   async #request(fields: Fields, client: SessionClient): Promise<HttpResponse> {
@@ -150,7 +150,7 @@ export class SessionPages implements Disposable {
     const timeoutMillis = isForAll ? gatherMillis : requestMillis;
     const outcome = await client.request({ subject, payload, headers, timeoutMillis, isForAll });
     return outcome.ok
-      ? jsonAnswer({
+      ? jsonResponse({
           answers: outcome.value.map((answer) => ({
             status: answer.status,
             headers: answer.headers,
@@ -176,7 +176,7 @@ export class SessionPages implements Disposable {
       return refusal(badRequest, fields.problem ?? "invalid stream name or API prefix");
     }
     const found = await new StoredMessages(client, this.#deps.clock, wanted).read();
-    return found.ok ? jsonAnswer({ messages: found.value }) : refusal(badGateway, found.refusal);
+    return found.ok ? jsonResponse({ messages: found.value }) : refusal(badGateway, found.refusal);
   }
 }
 
@@ -202,5 +202,5 @@ function bytesOf(base64: string): Uint8Array | null {
 }
 
 function refusal(status: number, error: string): HttpResponse {
-  return jsonAnswer({ error }, status);
+  return jsonResponse({ error }, status);
 }

@@ -17,7 +17,7 @@ const secretBytes = 32;
 /** Failed logins allowed per address per minute. */
 const maxFailures = 10;
 const failureMillis = 60_000;
-export const tooMany = "too many login attempts: try again in a minute";
+export const tooManyLogins = "too many login attempts: try again in a minute";
 
 interface Held {
   readonly client: SessionClient;
@@ -67,9 +67,9 @@ export class Sessions implements Disposable {
   /** Opens a connection that waits for credentials. */
   async begin(address: string): Promise<Result<PendingLogin, string>> {
     const ofOne = [...this.#begun.values()].filter((held) => held.address === address).length;
-    const isFull = this.#begun.size >= maxPendingLogins || this.#hasNoRoom;
+    const isFull = this.#begun.size >= maxPendingLogins || this.#isAtLimit;
     if (isFull || ofOne >= maxPendingLoginsPerAddress || !this.#mayTry(address)) {
-      return refused(tooMany);
+      return refused(tooManyLogins);
     }
     const login = this.#newSecret();
     const client = new SessionClient(this.#deps, address, () => this.#forget(client));
@@ -88,9 +88,9 @@ export class Sessions implements Disposable {
       return refused("the login timed out: try again");
     }
     const { client, address } = begun;
-    if (this.#hasNoRoom || !this.#mayTry(address)) {
+    if (this.#isAtLimit || !this.#mayTry(address)) {
       client.close();
-      return refused(tooMany);
+      return refused(tooManyLogins);
     }
     this.#checking.set(client, address);
     const joined = await client.join(fields, inboxPrefix, requiresSecret);
@@ -169,7 +169,7 @@ export class Sessions implements Disposable {
     return (this.#failures.get(address) ?? 0) + checking < maxFailures;
   }
 
-  get #hasNoRoom(): boolean {
+  get #isAtLimit(): boolean {
     return this.#sessions.size + this.#checking.size >= maxSessions;
   }
 

@@ -5,12 +5,12 @@ import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../../ba
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { trimEnd } from "../../base/trim.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { type SessionClient, unanswered } from "./session-client.ts";
+import { type SessionClient, timeoutError } from "./session-client.ts";
 
 /** Limits on the number of reads, and on the time spent, for one response. */
 const maxReads = 1000;
 const readingMillis = 6000;
-const answerMillis = 1000;
+const replyTimeoutMillis = 1000;
 const maxMessages = 100;
 const noMessageFound = 10_037;
 /** In base64 characters, which is 48 KiB of data. */
@@ -162,9 +162,9 @@ export class StoredMessages {
   async #forward(first: JsonObject): Promise<Messages> {
     const found: StoredMessage[] = [];
     const next = { next_by_subj: this.#wanted.subject || ">" };
-    let place = first;
+    let position = first;
     while (found.length < this.#count && !this.#isOver) {
-      const message = await this.#get({ ...next, ...place });
+      const message = await this.#get({ ...next, ...position });
       if (!message.ok) {
         return message;
       }
@@ -172,7 +172,7 @@ export class StoredMessages {
         break;
       }
       found.push(message.value);
-      place = { seq: message.value.seq + 1 };
+      position = { seq: message.value.seq + 1 };
     }
     return accepted(found);
   }
@@ -185,13 +185,13 @@ export class StoredMessages {
     for (;;) {
       const timeoutMillis = Math.max(
         1,
-        Math.min(answerMillis, this.#end - this.#clock.monotonicMillis()),
+        Math.min(replyTimeoutMillis, this.#end - this.#clock.monotonicMillis()),
       );
       const outcome = await this.#client.request({ subject, payload, timeoutMillis });
       if (outcome.ok) {
         return this.#messageIn(utf8Text(outcome.value[0]?.payload ?? utf8Bytes("")));
       }
-      if (outcome.refusal !== unanswered || this.#isOver) {
+      if (outcome.refusal !== timeoutError || this.#isOver) {
         return outcome;
       }
     }

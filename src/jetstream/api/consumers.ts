@@ -35,7 +35,7 @@ export function consumerInfo(call: ApiCall): void {
 
 /** `CONSUMER.NAMES.<stream>` */
 export function consumerNames(call: ApiCall): void {
-  answerPage(call, (_stream, consumers) => ({
+  replyWithPage(call, (_stream, consumers) => ({
     limit: namesLimit,
     consumers: consumers.slice(0, namesLimit).map(({ name }) => readableText(name)),
   }));
@@ -43,7 +43,7 @@ export function consumerNames(call: ApiCall): void {
 
 /** `CONSUMER.LIST.<stream>` */
 export function consumerList(call: ApiCall): void {
-  answerPage(call, (stream, consumers) => {
+  replyWithPage(call, (stream, consumers) => {
     const { online, missing, offline } = pageOf(consumers, listLimit, ({ name }) => name);
     return {
       limit: listLimit,
@@ -60,7 +60,7 @@ export function consumerList(call: ApiCall): void {
 }
 
 /** `fieldsOf` gets the stream's consumers sorted by name, from the requested offset on. */
-function answerPage(
+function replyWithPage(
   call: ApiCall,
   fieldsOf: (stream: ApiStream, consumers: readonly ApiConsumer[]) => object,
 ): void {

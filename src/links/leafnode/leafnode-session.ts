@@ -136,8 +136,8 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return account !== null && this.own.isSystemAccount(account) && this.extension !== "apart";
   }
 
-  hasRoomIn(account: Account): boolean {
-    const count = this.own.leafnodes.countOf(account) + account.leafnodesElsewhere;
+  isBelowConnectionLimit(account: Account): boolean {
+    const count = this.own.leafnodes.countOf(account) + account.remoteLeafnodes;
     return !isLimitReached(account.limits.maxLeafnodes, count);
   }
 
@@ -433,7 +433,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return mayCome(this.#inForce, subject);
   }
 
-  override mayOnlyAnswer(subject: string): boolean {
+  override mayOnlyRespond(subject: string): boolean {
     return !this.isSpoke && this.#inForce.responses !== null && !this.mayAskFor(subject);
   }
 

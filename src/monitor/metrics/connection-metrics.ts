@@ -38,7 +38,7 @@ function* clientMetrics(scrape: Scrape): Generator<string> {
     const now = view.nowNanos();
     yield* exposition.table(
       [...stats(`${core}_connz_`), ...times(`${core}_connz_`, now)],
-      scrape.atMost("connections", view.openConnections()),
+      scrape.limited("connections", view.openConnections()),
       (client) => clientLabels(serverLabel, client),
     );
   }
@@ -149,7 +149,7 @@ function* accountMetrics(scrape: Scrape): Generator<string> {
         (one) => one.slowConsumers,
       ),
     ],
-    scrape.atMost("accounts", accounts),
+    scrape.limited("accounts", accounts),
     ({ name }) => `${serverLabel},${scrape.accountLabels(name)}`,
   );
 }
@@ -201,7 +201,7 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
           Math.max(...connections.map(({ rttNanos }) => rttNanos)) / nanosPerSecond,
       },
     ],
-    scrape.atMost("routes", rows),
+    scrape.limited("routes", rows),
     ({ name, serverId }) => `${serverLabel},${labelled({ remote_name: name || serverId })}`,
   );
 }
@@ -234,10 +234,10 @@ function* leafnodeMetrics(scrape: Scrape): Generator<string> {
         value: ({ connection }) => connection.subscriptions,
       },
     ],
-    scrape.atMost("leafnodes", leafnodes),
+    scrape.limited("leafnodes", leafnodes),
     ({ connection: { account, address: ip, port, name } }) => {
-      const place = { ip, port: String(port), name: readableText(name) };
-      return `${serverLabel},${labelled({ account, account_id: account, ...place })}`;
+      const peerLabels = { ip, port: String(port), name: readableText(name) };
+      return `${serverLabel},${labelled({ account, account_id: account, ...peerLabels })}`;
     },
   );
 }
@@ -306,7 +306,7 @@ function* gatewaysOf(
       seconds("rtt", "Round-trip time in seconds", ({ rttNanos }) => rttNanos),
       ...stats(`${prefix}conn_`).map(ofLink),
     ],
-    scrape.atMost(`${direction} gateways`, gateways),
+    scrape.limited(`${direction} gateways`, gateways),
     ({ connection, cluster: remote }) => {
       const names = { gateway_name: ownName, remote_gateway_name: remote };
       return `${serverLabel},${labelled({ cid: String(connection.id), ...names })}`;

@@ -60,14 +60,14 @@ export function* jetStreamMetrics(scrape: Scrape): Generator<string> {
   const status = jetStream?.context.cluster?.status ?? null;
   const meta = (status?.meta() ?? {}) as GroupStatus;
   const { name, domain } = view.identity();
-  const place = labelled({
+  const streamLabels = labelled({
     server_name: name,
     cluster: meta.name ?? "",
     domain,
     meta_leader: meta.leader ?? "",
     is_meta_leader: String(status?.isLeading ?? true),
   });
-  const labels = `${scrape.serverLabel},${place}`;
+  const labels = `${scrape.serverLabel},${streamLabels}`;
   const disabled = named(
     `${scrape.jetStream}_server_`,
     "jetstream_disabled",
@@ -90,7 +90,7 @@ export function* jetStreamMetrics(scrape: Scrape): Generator<string> {
   }
   if (options.streams || options.consumers) {
     const rows: StreamRow[] = [];
-    for (const stream of scrape.atMost("streams", streamsOf(enabled))) {
+    for (const stream of scrape.limited("streams", streamsOf(enabled))) {
       if (stream !== null) {
         rows.push(rowOf(scrape, jetStream, stream, labels));
       }
@@ -217,7 +217,7 @@ function* accountMetrics(
   ];
   yield* scrape.exposition.table(
     columns,
-    scrape.atMost("JetStream accounts", accounts),
+    scrape.limited("JetStream accounts", accounts),
     (one) => `${labels},${scrape.accountLabels(one.name)}`,
   );
 }
@@ -330,7 +330,7 @@ function* originMetrics(
     },
   ];
   const origins = below(rows, (row) => statusOf(row.stream).map((status): Origin => [status, row]));
-  yield* scrape.exposition.table(columns, scrape.atMost(`${kind}s`, origins), ([status, row]) => {
+  yield* scrape.exposition.table(columns, scrape.limited(`${kind}s`, origins), ([status, row]) => {
     const origin = labelled({
       [`${kind}_name`]: readableText(status.name),
       [`${kind}_api`]: status.external?.api ?? "",
@@ -378,7 +378,7 @@ function* replicaMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<
   const replicas = below(rows, (row) =>
     row.replicas.map((replica): Replica => [replica, row.labels]),
   );
-  yield* replicaTable(scrape, "midge_raft_replica_", scrape.atMost("replicas", replicas));
+  yield* replicaTable(scrape, "midge_raft_replica_", scrape.limited("replicas", replicas));
 }
 
 function replicaTable(
@@ -455,12 +455,12 @@ function* consumerMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator
   const consumers = below(rows, (row) =>
     Iterator.from(row.stream.consumers()).map((consumer) => ({ consumer, of: row })),
   );
-  const shown = Iterator.from(scrape.atMost("consumers", consumers)).map(
+  const listed = Iterator.from(scrape.limited("consumers", consumers)).map(
     (one): ConsumerRow | null => one && { ...one, status: one.consumer.status() },
   );
   yield* scrape.exposition.table(
     columns,
-    shown,
+    listed,
     ({ consumer, of: { labels, leader, isLeader } }) => {
       const names = labelled({
         consumer_name: readableText(consumer.name),

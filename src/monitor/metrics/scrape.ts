@@ -72,7 +72,7 @@ export class Scrape {
   }
 
   /** Rows beyond the limit are counted and replaced by null. */
-  *atMost<Row extends object>(kind: string, rows: Iterable<Row | null>): Generator<Row | null> {
+  *limited<Row extends object>(kind: string, rows: Iterable<Row | null>): Generator<Row | null> {
     let count = 0;
     for (const row of rows) {
       count += row === null ? 0 : 1;

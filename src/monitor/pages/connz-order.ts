@@ -51,7 +51,7 @@ const orders: ReadonlyMap<string, OrderAt> = new Map([
 ]);
 
 /** Whether this sort order applies only to closed connections. */
-export function isOfClosed(order: string): boolean {
+export function needsClosedConnections(order: string): boolean {
   return order === "stop" || order === "reason";
 }
 

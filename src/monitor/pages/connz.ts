@@ -17,7 +17,7 @@ import type {
 import { collide } from "../../subjects/overlap.ts";
 import { roundedRttNanos } from "../../system/round-trip.ts";
 import type { ServerView } from "../server-view.ts";
-import { compareBy, isOfClosed, isOrder, type Listed } from "./connz-order.ts";
+import { compareBy, isOrder, type Listed, needsClosedConnections } from "./connz-order.ts";
 import type { PageResult } from "./page-result.ts";
 import { type Window, windowOf } from "./window.ts";
 
@@ -89,11 +89,11 @@ function* pageOf(
   };
 }
 
-function page(id: string, now: bigint, total: number, window: Window, shown: number): object {
+function page(id: string, now: bigint, total: number, window: Window, listed: number): object {
   return {
     server_id: id,
     now: goTime(now),
-    num_connections: shown,
+    num_connections: listed,
     total,
     offset: window.offset,
     limit: window.limit,
@@ -108,7 +108,7 @@ function refusalOf({ sort, state, filterSubject, account }: ConnzOptions): strin
   if (sort !== "" && !isOrder(sort)) {
     return `invalid sorting option: ${sort}`;
   }
-  if (isOfClosed(sort) && state !== "closed") {
+  if (needsClosedConnections(sort) && state !== "closed") {
     return `sort by ${sort} only valid on closed connections`;
   }
   if (filterSubject !== "" && filterSubject !== everySubject && account === "") {
@@ -154,7 +154,7 @@ function connectionBody(
 ): object {
   const end = isClosed(connection) ? connection.stopNanos : now;
   const { account } = connection;
-  const isAccountShown = options.auth && account !== globalAccountName && account !== "";
+  const includesAccount = options.auth && account !== globalAccountName && account !== "";
   return {
     cid: connection.id,
     kind: connection.kind ?? "Client",
@@ -171,11 +171,11 @@ function connectionBody(
     ...connectionStats(connection),
     ...security(connection, options.auth && !isClosed(connection)),
     authorized_user: options.auth ? omitEmpty(connection.user) : undefined,
-    account: isAccountShown ? account : undefined,
+    account: includesAccount ? account : undefined,
     ...subscriptionLists(view, options.subscriptions, connection),
     issuer_key: options.auth ? omitEmpty(connection.token?.issuer) : undefined,
     name_tag:
-      isAccountShown || (options.auth && !isClosed(connection))
+      includesAccount || (options.auth && !isClosed(connection))
         ? connection.token?.accountName || account
         : undefined,
     tags: options.auth ? omitEmpty(connection.token?.tags) : undefined,
@@ -199,8 +199,8 @@ export function connectionStats(connection: ConnectionRecord): object {
   };
 }
 
-function security({ tls }: ConnectionRecord, isAuthShown: boolean): object {
-  const certificate = isAuthShown ? tls?.peerCertificate : null;
+function security({ tls }: ConnectionRecord, includesAuth: boolean): object {
+  const certificate = includesAuth ? tls?.peerCertificate : null;
   return {
     tls_version: tls?.version,
     tls_cipher_suite: tls?.cipher,
@@ -219,10 +219,10 @@ function security({ tls }: ConnectionRecord, isAuthShown: boolean): object {
 
 export function subscriptionLists(
   view: ServerView,
-  shown: SubscriptionListing,
+  listed: SubscriptionListing,
   connection: Listed,
 ): object {
-  if (shown === "none") {
+  if (listed === "none") {
     return {};
   }
   const list = view.subscriptionsOf(connection);
@@ -230,7 +230,7 @@ export function subscriptionLists(
     ? connection.subscriptionList.length
     : connection.subscriptions;
   const isLong = count > gradualFrom;
-  if (shown === "names") {
+  if (listed === "names") {
     return { subscriptions_list: formatList(list, isLong, ({ subject }) => readableText(subject)) };
   }
   const account = isClosed(connection) ? connection.account : "";

@@ -31,7 +31,7 @@ export function gatewayz(view: ServerView, options: GatewayzOptions): object {
   const outbound = gateways.outbound.filter(isWanted);
   const inbound = gateways.inbound.filter(isWanted);
   const names = [...new Set(inbound.map(({ cluster }) => cluster))];
-  const shown = (gateway: GatewayRecord): object => gatewayBody(view, gateway, options);
+  const toBody = (gateway: GatewayRecord): object => gatewayBody(view, gateway, options);
   return {
     ...head,
     name: gateways.name,
@@ -40,9 +40,9 @@ export function gatewayz(view: ServerView, options: GatewayzOptions): object {
     outbound_gateways:
       wanted !== "" && outbound.length === 0
         ? null
-        : Object.fromEntries(outbound.map((gateway) => [gateway.cluster, shown(gateway)])),
+        : Object.fromEntries(outbound.map((gateway) => [gateway.cluster, toBody(gateway)])),
     inbound_gateways: Object.fromEntries(
-      names.map((name) => [name, inbound.filter(({ cluster }) => cluster === name).map(shown)]),
+      names.map((name) => [name, inbound.filter(({ cluster }) => cluster === name).map(toBody)]),
     ),
   };
 }
@@ -73,7 +73,7 @@ function gatewayBody(view: ServerView, gateway: GatewayRecord, options: Gatewayz
 function accountBody(
   { name, subscriptions }: AccountInterest,
   connectionId: number,
-  { subscriptions: shown }: GatewayzOptions,
+  { subscriptions: toBody }: GatewayzOptions,
 ): object {
   return {
     name,
@@ -81,11 +81,11 @@ function accountBody(
     num_subs: omitEmpty(subscriptions.length),
     num_queue_subs: omitEmpty(subscriptions.filter(({ queue }) => queue !== "").length),
     subscriptions_list:
-      shown === "names"
+      toBody === "names"
         ? omitEmpty(subscriptions.map(({ subject }) => readableText(subject)))
         : undefined,
     subscriptions_list_detail:
-      shown === "detail"
+      toBody === "detail"
         ? omitEmpty(
             subscriptions.map((one) => subscriptionBody({ ...one, max: 0 }, "", connectionId)),
           )

@@ -108,9 +108,11 @@ function localHealth(view: ServerView, options: HealthzOptions): Health {
 
 /** Omits user names, passwords and file paths, because /healthz may be public. */
 function missedHub({ account, urls }: LeafnodeRemote): Problem {
-  const shown = urls.map((url) => JSON.stringify(`${url.scheme}://${hostAndPort(url)}`)).join(" ");
-  const whose = `account ${JSON.stringify(account ?? globalAccountName)} (urls=[${shown}])`;
-  return { type: "CONNECTION", error: `leafnode remote for ${whose} is not connected` };
+  const urlList = urls
+    .map((url) => JSON.stringify(`${url.scheme}://${hostAndPort(url)}`))
+    .join(" ");
+  const hubLabel = `account ${JSON.stringify(account ?? globalAccountName)} (urls=[${urlList}])`;
+  return { type: "CONNECTION", error: `leafnode remote for ${hubLabel} is not connected` };
 }
 
 /** No clients are served until JetStream recovery is complete. */

@@ -16,10 +16,10 @@ import {
   jetStreamLimitsBody,
   jetStreamStatsBody,
 } from "../../system/jetstream-stats.ts";
-import { formatStats } from "../format-stats.ts";
+import { reportedJetStreamStats } from "../reported-jetstream-stats.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";
 import type { PageResult } from "./page-result.ts";
-import { cut, windowOf } from "./window.ts";
+import { sliceWindow, windowOf } from "./window.ts";
 
 /** "No limit" (-1) as an unsigned 64-bit number. */
 const unlimited = 2n ** 64n - 1n;
@@ -41,14 +41,14 @@ export interface JszOptions {
 }
 
 /** Whether this server is the meta leader. A standalone server counts as one. */
-export function leadsAll(jetStream: JetStreamView | null): boolean {
+export function isMetaLeader(jetStream: JetStreamView | null): boolean {
   return jetStream !== null && (jetStream.context.cluster?.status.isLeading ?? true);
 }
 
 export function jsz(view: ServerView, options: JszOptions): PageResult {
   const jetStream = view.jetStream();
-  const stats = formatStats(view);
-  if (options.leaderOnly && !leadsAll(jetStream)) {
+  const stats = reportedJetStreamStats(view);
+  if (options.leaderOnly && !isMetaLeader(jetStream)) {
     return refused("filtered response: not leader");
   }
   if (jetStream === null || stats === null) {
@@ -121,7 +121,7 @@ function isLocalLeader({ context }: JetStreamView, { access }: ApiStream): boole
 function* sums(
   jetStream: JetStreamView,
   accounts: readonly ApiAccount[],
-  areLeadersShown: boolean,
+  includesLeaders: boolean,
 ): Gradual<object> {
   const led = { streams: 0, consumers: 0 };
   let streams = 0;
@@ -131,7 +131,7 @@ function* sums(
   for (const account of accounts) {
     for (const stream of account.streams()) {
       const { access, consumerCount } = stream;
-      const isLeader = areLeadersShown && isLocalLeader(jetStream, stream);
+      const isLeader = includesLeaders && isLocalLeader(jetStream, stream);
       led.streams += isLeader ? 1 : 0;
       led.consumers += isLeader ? consumerCount : 0;
       streams += 1;
@@ -145,9 +145,9 @@ function* sums(
   }
   return {
     streams,
-    streams_leader: areLeadersShown ? omitEmpty(led.streams) : undefined,
+    streams_leader: includesLeaders ? omitEmpty(led.streams) : undefined,
     consumers,
-    consumers_leader: areLeadersShown ? omitEmpty(led.consumers) : undefined,
+    consumers_leader: includesLeaders ? omitEmpty(led.consumers) : undefined,
     messages,
     bytes,
   };
@@ -163,7 +163,9 @@ function selected(accounts: readonly ApiAccount[], options: JszOptions): readonl
     return [];
   }
   const inOrder = accounts.toSorted((one, other) => (one.name < other.name ? -1 : 1));
-  return options.limit < 0 ? inOrder : cut(inOrder, windowOf(options.offset, options.limit));
+  return options.limit < 0
+    ? inOrder
+    : sliceWindow(inOrder, windowOf(options.offset, options.limit));
 }
 
 function accountBody(
@@ -174,8 +176,8 @@ function accountBody(
 ): object {
   const { memory, storage, limits } = account.bytesUsed();
   const { total, errors, inflight } = account.counts;
-  const areStreamsShown = options.streams || options.consumers;
-  const streams = areStreamsShown
+  const includesStreams = options.streams || options.consumers;
+  const streams = includesStreams
     ? [...account.streams()].filter(
         (one) => !options.streamLeaderOnly || isLocalLeader(jetStream, one),
       )
@@ -247,9 +249,9 @@ function streamBody(
     const { config, ...rest } = consumerInfoJson(jetStream.context, stream, consumer, true);
     return options.config ? { ...rest, config } : rest;
   };
-  const shown = options.consumers ? [...stream.consumers()] : [];
-  const areDirectShown = options.consumers && options.directConsumers;
-  const direct = areDirectShown ? [...jetStream.directConsumersOf(stream)] : [];
+  const listed = options.consumers ? [...stream.consumers()] : [];
+  const includesDirect = options.consumers && options.directConsumers;
+  const direct = includesDirect ? [...jetStream.directConsumersOf(stream)] : [];
   const { status = null } = jetStream.context.cluster ?? {};
   const group = options.raft ? status?.groupOf(access.account, access.name) : undefined;
   return {
@@ -259,7 +261,7 @@ function streamBody(
     config: options.config ? streamConfigJson(access.config) : undefined,
     state: stateJson(stream),
     integrity: integrityBody(stream),
-    consumer_detail: listUnlessEmpty(shown, body),
+    consumer_detail: listUnlessEmpty(listed, body),
     direct_consumer_detail: listUnlessEmpty(direct, body),
     mirror: mirror === null ? undefined : sourceStatusJson(mirror),
     sources: omitEmpty(sources.map(sourceStatusJson)),
@@ -267,6 +269,6 @@ function streamBody(
     consumer_raft_groups:
       group === undefined
         ? undefined
-        : omitEmpty(shown.map(({ name }) => ({ name, raft_group: group }))),
+        : omitEmpty(listed.map(({ name }) => ({ name, raft_group: group }))),
   };
 }

@@ -13,14 +13,14 @@ export interface LeafzOptions {
 
 export function leafz(view: ServerView, options: LeafzOptions): object {
   const { account } = options;
-  const shown = view
+  const listed = view
     .leafnodes()
     .filter(({ connection }) => account === "" || connection.account === account);
   return {
     server_id: view.identity().id,
     now: goTime(view.nowNanos()),
-    leafnodes: shown.length,
-    leafs: shown.map((leafnode) => leafnodeBody(view, leafnode, options)),
+    leafnodes: listed.length,
+    leafs: listed.map((leafnode) => leafnodeBody(view, leafnode, options)),
   };
 }
 

@@ -24,14 +24,14 @@ const style =
   "code{color:#999;font-size:12px}";
 
 /** Links are relative so that they work behind a proxy. A browser resolves them against the parent of `basePath`. */
-export function wayFromRoot(basePath: string): string {
+export function relativeRootPath(basePath: string): string {
   const directory = basePath.slice(basePath.lastIndexOf("/") + 1);
   return directory === "" ? "." : `./${directory}`;
 }
 
 export function rootPage(view: ServerView, basePath: string): string {
   const { name, version } = view.identity();
-  const prefix = wayFromRoot(basePath);
+  const prefix = relativeRootPath(basePath);
   const lines = links.map(
     ([path, label]) => `<a href="${escaped(prefix + path)}">${label} <code>${path}</code></a>`,
   );

@@ -10,7 +10,7 @@ import type { InterestStats } from "../../system/server-stats.ts";
 import type { ServerView, SublistStats } from "../server-view.ts";
 import { subscriptionBody } from "./connz.ts";
 import type { PageResult } from "./page-result.ts";
-import { cut, type Window, windowOf } from "./window.ts";
+import { sliceWindow, type Window, windowOf } from "./window.ts";
 
 export interface SubszOptions {
   readonly subscriptions: boolean;
@@ -38,8 +38,8 @@ function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradu
   const found = options.subscriptions
     ? yield* subscriptionsFound(view, accounts, test, window.offset + window.limit)
     : { total: 0, list: [] };
-  const list = cut(found.list, window);
-  const shown = new GradualList(list, (one) =>
+  const list = sliceWindow(found.list, window);
+  const listed = new GradualList(list, (one) =>
     subscriptionBody(one, one.account, one.connectionId),
   );
   return {
@@ -49,7 +49,7 @@ function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradu
     total: found.total,
     offset: window.offset,
     limit: window.limit,
-    subscriptions_list: list.length === 0 ? undefined : shown,
+    subscriptions_list: list.length === 0 ? undefined : listed,
   };
 }
 

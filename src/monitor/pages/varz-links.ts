@@ -65,7 +65,7 @@ export function leafnodesJson(view: ServerView): object {
           auth_timeout: seconds(loginTimeoutMillis(authTimeoutMillis, tls)),
           ...tlsJson(tls, tls?.verifiesClients ?? false),
         };
-  const shownRemotes = remotes.map(({ account, denyExports, denyImports, ...remote }) => ({
+  const reportedRemotes = remotes.map(({ account, denyExports, denyImports, ...remote }) => ({
     local_account: account ?? "$G",
     ...remoteJson(remote),
     deny:
@@ -73,7 +73,7 @@ export function leafnodesJson(view: ServerView): object {
         ? undefined
         : { exports: omitEmpty(denyExports), imports: omitEmpty(denyImports) },
   }));
-  return { ...listener, remotes: omitEmpty(shownRemotes), ...writeLimitsJson(leafnodes) };
+  return { ...listener, remotes: omitEmpty(reportedRemotes), ...writeLimitsJson(leafnodes) };
 }
 
 function remoteJson(remote: {

@@ -6,9 +6,9 @@ import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
 import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
 import { tlsTimeoutMillis } from "../../config/options/tls-options.ts";
 import { type JetStreamStats, jetStreamBody } from "../../system/jetstream-stats.ts";
-import { formatPercent } from "../../system/server-stats.ts";
-import { formatByKind, trafficOfClients } from "../../system/traffic-by-kind.ts";
-import { formatStats } from "../format-stats.ts";
+import { roundedPercent } from "../../system/server-stats.ts";
+import { clientTraffic, countsByKind } from "../../system/traffic-by-kind.ts";
+import { reportedJetStreamStats } from "../reported-jetstream-stats.ts";
 import type { ServerView } from "../server-view.ts";
 import { clusterJson, gatewayJson, leafnodesJson } from "./varz-links.ts";
 
@@ -59,7 +59,7 @@ function limits(view: ServerView): object {
     leaf: leafnodesJson(view),
     mqtt: {},
     websocket: websocket(view),
-    jetstream: jetStreamBody(formatStats(view)),
+    jetstream: jetStreamBody(reportedJetStreamStats(view)),
     tls_timeout: tlsTimeoutMillis(options.tls) / millisPerSecond,
     write_deadline: options.writeDeadlineMillis * nanosPerMilli,
     write_timeout: options.writeTimeout === "default" ? undefined : options.writeTimeout,
@@ -93,7 +93,7 @@ function running(view: ServerView): object {
   const process = view.process();
   const traffic = view.traffic();
   const { received, sent } = traffic;
-  const clients = trafficOfClients(traffic);
+  const clients = clientTraffic(traffic);
   const routes = view.routes();
   return {
     start: goTime(view.startNanos),
@@ -102,7 +102,7 @@ function running(view: ServerView): object {
     mem: process.residentBytes,
     cores: process.cores,
     gomaxprocs: process.cores,
-    cpu: formatPercent(process.cpuPercent),
+    cpu: roundedPercent(process.cpuPercent),
     connections: traffic.connections,
     total_connections: traffic.totalConnections,
     routes: routes.length,
@@ -136,8 +136,8 @@ function configured(view: ServerView, requests: RequestCounts): object {
     feature_flags: omitEmpty(sortedMap(identity.featureFlags)),
     system_account: omitEmpty(view.systemAccount() ?? ""),
     pinned_account_fails: omitEmpty(pinnedFailures),
-    slow_consumer_stats: formatByKind(slowConsumers, ofLinks?.slow),
-    stale_connection_stats: formatByKind(staleConnections, ofLinks?.stale),
+    slow_consumer_stats: countsByKind(slowConsumers, ofLinks?.slow),
+    stale_connection_stats: countsByKind(staleConnections, ofLinks?.stale),
     disk_io_wait_stats: diskWaits(view.jetStreamStats()),
     proxies:
       trustedProxies.length === 0 ? undefined : { trusted: trustedProxies.map((key) => ({ key })) },

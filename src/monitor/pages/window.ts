@@ -12,6 +12,6 @@ export function windowOf(offset: number, limit: number): Window {
   return { offset: Math.max(offset, 0), limit: limit <= 0 ? defaultLimit : limit };
 }
 
-export function cut<T>(list: readonly T[], { offset, limit }: Window): readonly T[] {
+export function sliceWindow<T>(list: readonly T[], { offset, limit }: Window): readonly T[] {
   return list.slice(offset, offset + limit);
 }

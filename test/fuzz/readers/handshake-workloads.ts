@@ -68,7 +68,7 @@ function inspect({ peerCertificate, verifiedChain }: TlsSession): void {
 }
 
 /** Both sides present the certificate and verify it. Returns the sessions and error messages. */
-async function shakeHands(settings: TlsSettings): Promise<readonly string[]> {
+async function startTls(settings: TlsSettings): Promise<readonly string[]> {
   const network = new BunNetwork();
   const sockets: Socket[] = [];
   const side = (name: Handshake["side"]) => {
@@ -113,7 +113,7 @@ export async function certificateWorkload(world: World): Promise<void> {
       minVersion: "1.2",
     };
     if (new BunTls().examine(settings).ok) {
-      outcomes.push(...(await shakeHands(settings)));
+      outcomes.push(...(await startTls(settings)));
     }
   }
   const contained = outcomes.find((text) => /TypeError|\p{Cc}/u.test(text));

@@ -228,11 +228,11 @@ export class FakeClient {
     broker: Broker,
     time: SimulatedTime,
     socket: FakeSocket,
-    cameBy: ConnectionOrigin | null = null,
+    origin: ConnectionOrigin | null = null,
   ) {
     this.socket = socket;
     this.#time = time;
-    socket.handlers = broker.accept(socket, cameBy);
+    socket.handlers = broker.accept(socket, origin);
     time.turn();
     this.info = socket.take();
   }
@@ -276,7 +276,7 @@ export interface Rig {
   readonly serverInfo: ServerInfo;
   readonly security: PlayedSecurity;
   /** A socket that was accepted and greeted. */
-  client(kind?: Socket["kind"], cameBy?: ConnectionOrigin): FakeClient;
+  client(kind?: Socket["kind"], origin?: ConnectionOrigin): FakeClient;
 }
 
 export function openRig(makeFabric: () => Fabric, changes: Partial<Options> = {}): Rig {
@@ -323,6 +323,6 @@ export function openRig(makeFabric: () => Fabric, changes: Partial<Options> = {}
     accounts,
     serverInfo,
     security,
-    client: (kind, cameBy) => new FakeClient(broker, time, new FakeSocket(kind), cameBy),
+    client: (kind, origin) => new FakeClient(broker, time, new FakeSocket(kind), origin),
   };
 }

@@ -46,7 +46,7 @@ function reload(rig: Rig, changes: Partial<Options>): void {
     throw new Error(replaced.refusal.join("; "));
   }
   rig.broker.applyLimits(brokerLimitsOf(next));
-  rig.broker.applyTenancy(new Authenticator(next, rig.crypto), replaced.value);
+  rig.broker.applyAuthentication(new Authenticator(next, rig.crypto), replaced.value);
   rig.time.turn();
 }
 

@@ -13,7 +13,7 @@ import {
 import { closedReason } from "../../../src/protocol/closed-reason.ts";
 import { fabrics, openRig } from "./broker-rig.ts";
 
-function cameBy(
+function origin(
   given: Partial<ConnectionOrigin["credentials"]> = {},
   forwardedAddress = "",
 ): ConnectionOrigin {
@@ -54,7 +54,7 @@ describe.each(fabrics)("websocket clients over %s", (_name, makeFabric) => {
     const forWebsockets = { ...rig.serverInfo, host: "10.9.9.9", port: 8080 };
     rig.broker.applyServerInfo(rig.serverInfo, forWebsockets);
     expect(rig.client().info).toContain('"host":"0.0.0.0","port":4222');
-    const near = rig.client("websocket", cameBy({}, "fe80::1"));
+    const near = rig.client("websocket", origin({}, "fe80::1"));
     expect(near.info).toContain('"host":"10.9.9.9","port":8080');
     const from = `[fe80::1]/127.0.0.1:${near.socket.remotePort} - wid:2`;
     expect(rig.log.has(`${from} - Client connection created`)).toBe(true);
@@ -64,11 +64,11 @@ describe.each(fabrics)("websocket clients over %s", (_name, makeFabric) => {
 
   test("can bring credentials with the upgrade, which CONNECT overrides", () => {
     const rig = openRig(makeFabric, withUsers(user("ann"), user("bob")));
-    const ann = cameBy({ user: "ann", password: "ann" });
+    const ann = origin({ user: "ann", password: "ann" });
     expect(rig.client("websocket", ann).connect()).toBe("");
     expect(rig.client("websocket", ann).connect({ user: "bob", pass: "bob" })).toBe("");
     expect(rig.client("websocket", ann).connect({ user: "bob" })).toBe(violation);
-    expect(rig.client("websocket", cameBy()).connect()).toBe(violation);
+    expect(rig.client("websocket", origin()).connect()).toBe(violation);
     const users = Array.from(rig.broker.connections.open, (one) => one.session.record().user);
     expect(users).toEqual(["ann", "bob"]);
   });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { foreignRefusal, openRefusal } from "../../../src/dashboard/session/allowed-requests.ts";
+import { crossSiteRefusal, openRefusal } from "../../../src/dashboard/session/allowed-requests.ts";
 
 type Headers = Readonly<Record<string, string>>;
 
@@ -29,7 +29,7 @@ describe("which requests may perform actions", () => {
     ["a sandboxed page", { ...json, origin: "null" }, false],
     ["a form", { ...json, "content-type": "application/x-www-form-urlencoded" }, false],
   ])("%s", (_, headers, isAllowed) => {
-    expect(foreignRefusal(from(headers)) === null).toBe(isAllowed);
+    expect(crossSiteRefusal(from(headers)) === null).toBe(isAllowed);
   });
 });
 

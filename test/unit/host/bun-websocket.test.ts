@@ -6,14 +6,14 @@ import type {
   UpgradeRequest,
   UpgradeResponse,
   WebsocketListener,
-  WebsocketServing,
+  WebsocketServeOptions,
   Wire,
   WireHandlers,
 } from "../../../src/ports/websocket.ts";
 import { frame, handshake, opcode, RawWebsocket, sampleKey } from "../../support/raw-websocket.ts";
 import { waitUntil } from "../../support/wait-until.ts";
 
-const serving: WebsocketServing = {
+const serving: WebsocketServeOptions = {
   host: "127.0.0.1",
   port: 0,
   compresses: false,
@@ -65,7 +65,7 @@ afterEach(() => {
 });
 
 function serve(
-  more: Partial<WebsocketServing> = {},
+  more: Partial<WebsocketServeOptions> = {},
   judge: ((request: UpgradeRequest) => UpgradeResponse) | null = null,
 ): Served {
   const kept = new Kept();
@@ -87,7 +87,7 @@ function serve(
 }
 
 async function join(
-  more: Partial<WebsocketServing> = {},
+  more: Partial<WebsocketServeOptions> = {},
 ): Promise<Served & { peer: RawWebsocket }> {
   const served = serve(more);
   const headers = { "sec-websocket-extensions": "permessage-deflate; client_max_window_bits" };

@@ -36,7 +36,7 @@ test("route certificates renewed on disk are presented on inbound and outbound c
   const serverTls = new ServerTls({ ...defaultOptions, cluster }, new BunHost());
   const shown = (): readonly unknown[] => [
     serverTls.routes.credentials?.credentials[0]?.settings.certificate,
-    serverTls.dialTlsSettings({ ...tls, place: "elsewhere" }).settings.certificate,
+    serverTls.dialTlsSettings({ ...tls, location: "elsewhere" }).settings.certificate,
   ];
   expect(serverTls.renew()).toBe(false);
   expect(shown()).toEqual([meshFiles["member.pem"], meshFiles["member.pem"]]);

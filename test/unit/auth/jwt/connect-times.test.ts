@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { allowedFor } from "../../../../src/auth/jwt/connect-times.ts";
+import { allowedMillisLeft } from "../../../../src/auth/jwt/connect-times.ts";
 
 const hour = 3600;
 const at = (text: string): number => Date.parse(text);
@@ -48,11 +48,11 @@ test.each([
     2 * hour,
   ],
 ] as const)("the remaining connection time is computed: %s", (_, times, zone, now, seconds) => {
-  expect(allowedFor(times, zone, at(now))).toBe(seconds * 1000);
+  expect(allowedMillisLeft(times, zone, at(now))).toBe(seconds * 1000);
 });
 
 test("without time ranges a user may stay connected indefinitely", () => {
-  expect(allowedFor([], "", 0)).toBe(Number.POSITIVE_INFINITY);
+  expect(allowedMillisLeft([], "", 0)).toBe(Number.POSITIVE_INFINITY);
 });
 
 test('the time zone "Local" is that of the server', () => {
@@ -61,6 +61,6 @@ test('the time zone "Local" is that of the server', () => {
     { start: 0, end: 12 * hour },
     { start: 12 * hour, end: 0 },
   ];
-  expect(allowedFor(halves, "Local", now)).toBeGreaterThan(0);
-  expect(allowedFor(halves, "Local", now)).toBe(allowedFor(halves, "", now));
+  expect(allowedMillisLeft(halves, "Local", now)).toBeGreaterThan(0);
+  expect(allowedMillisLeft(halves, "Local", now)).toBe(allowedMillisLeft(halves, "", now));
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { AccountClaims } from "../../../../src/auth/jwt/account-claims.ts";
 import { ClaimDiagnostics } from "../../../../src/auth/jwt/claim-reader.ts";
-import { filledIn, maxExpansion } from "../../../../src/auth/jwt/permission-template.ts";
+import { expandTemplate, maxExpansion } from "../../../../src/auth/jwt/permission-template.ts";
 import type { UserClaims } from "../../../../src/auth/jwt/user-claims.ts";
 import { readGrants } from "../../../../src/auth/jwt/user-grants.ts";
 
@@ -44,7 +44,7 @@ const account: AccountClaims = {
 };
 
 function publishing(allow: readonly string[], deny: readonly string[] = []): unknown {
-  const filled = filledIn({ ...empty, publish: { allow, deny } }, user, account);
+  const filled = expandTemplate({ ...empty, publish: { allow, deny } }, user, account);
   return filled.ok ? filled.value.publish : filled.refusal;
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { atOnce } from "../../../../src/base/gradual.ts";
-import { tenancyDifferences } from "../../../../src/config/diff/tenancy-differences.ts";
+import { authorizationDifferences } from "../../../../src/config/diff/authorization-differences.ts";
 import { sharingUnchanged } from "../../../../src/config/diff/unchanged.ts";
 import { optionsOf } from "../loading.ts";
 
@@ -37,6 +37,6 @@ describe("reloaded options", () => {
     const long = optionsOf(`accounts { A { users: [${users.join("\n")}] } }`);
     const again = structuredClone(long);
     expect([...sharingUnchanged(long, again)].length).toBeGreaterThanOrEqual(300);
-    expect([...tenancyDifferences(long, again)].length).toBeGreaterThanOrEqual(300);
+    expect([...authorizationDifferences(long, again)].length).toBeGreaterThanOrEqual(300);
   });
 });

@@ -151,7 +151,7 @@ export function decode(text: string): Decoded {
     }
     for (const [name, inner] of Object.entries(value)) {
       // These only say where in the file something was written.
-      if (!name.endsWith("Node") && name !== "place") {
+      if (!name.endsWith("Node") && name !== "location") {
         collect(inner, `${path}.${name}`);
       }
     }

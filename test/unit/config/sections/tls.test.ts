@@ -6,7 +6,7 @@ import { configured, errorOf, messageOf, optionsOf } from "../loading.ts";
 const files = "cert_file: a.pem, key_file: a.key";
 const plain: TlsOptions = {
   ...defaultTlsOptions,
-  place: "t.conf:1:0",
+  location: "t.conf:1:0",
   certificates: [{ certificate: "a.pem", key: "a.key" }],
 };
 

@@ -5,7 +5,7 @@ import { parseFile } from "../../../../src/config/syntax/parser.ts";
 import {
   type ConfigEntries,
   type ConfigNode,
-  placeOf,
+  locationOf,
   valueUnder,
 } from "../../../../src/config/syntax/tree.ts";
 import { fileName, memoryDisk, messageOf } from "../loading.ts";
@@ -124,7 +124,7 @@ describe("the parser", () => {
     const map = valueUnder("a", entries)?.content;
     const list = map?.kind === "map" ? valueUnder("b", map.entries) : undefined;
     const items = list?.content.kind === "array" ? list.content.items : [];
-    expect([list, ...items].map((node) => node && placeOf(node))).toEqual([
+    expect([list, ...items].map((node) => node && locationOf(node))).toEqual([
       "t.conf:2:3",
       "t.conf:2:8",
       "t.conf:3:5",

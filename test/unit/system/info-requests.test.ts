@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { headerBlock } from "../../../src/protocol/headers.ts";
-import { Inquiries } from "../../../src/system/inquiries.ts";
+import { InfoRequests } from "../../../src/system/info-requests.ts";
 import type { InterestStats } from "../../../src/system/server-stats.ts";
 import { SystemRig, stampOf, trafficOf } from "./system-rig.ts";
 
@@ -8,7 +8,7 @@ let rig: SystemRig;
 
 beforeEach(() => {
   rig = new SystemRig();
-  new Inquiries({ ...rig, systemAccount: "$SYS" });
+  new InfoRequests({ ...rig, systemAccount: "$SYS" });
 });
 
 function interest(subject: string, queue: string, connectionId: number): InterestStats {

@@ -2,40 +2,40 @@
 // latest check, and none after the connection has closed.
 
 /** A second CONNECT takes a joined connection back to "judging". */
-export type JoiningState = "greeted" | "judging" | "joined";
+export type AuthenticationState = "greeted" | "judging" | "joined";
 
 /** A check that must complete before the connection continues. */
-export interface Inquiry<Answer> {
+export interface AuthenticationCheck<Outcome> {
   /** `signal` is aborted when the result is no longer needed. */
-  ask(signal: AbortSignal): Answer | Promise<Answer>;
+  run(signal: AbortSignal): Outcome | Promise<Outcome>;
   /** Receives a result that was not available at once. */
-  onResult(answer: Answer): void;
+  onResult(outcome: Outcome): void;
   /** The check was rejected with an exception. */
   failed(failure: unknown): void;
 }
 
-interface OpenInquiry<Answer> {
-  readonly inquiry: Inquiry<Answer>;
+interface PendingCheck<Outcome> {
+  readonly check: AuthenticationCheck<Outcome>;
   readonly waiting: AbortController;
 }
 
-export class Joining<Answer> {
-  #state: JoiningState = "greeted";
-  #open: OpenInquiry<Answer> | null = null;
+export class AuthenticationProgress<Outcome> {
+  #state: AuthenticationState = "greeted";
+  #open: PendingCheck<Outcome> | null = null;
 
-  get state(): JoiningState {
+  get state(): AuthenticationState {
     return this.#state;
   }
 
   /** Returns an immediate result. Null means that `onResult` or `failed` will be called later. */
-  ask(inquiry: Inquiry<Answer>): Answer | null {
+  run(check: AuthenticationCheck<Outcome>): Outcome | null {
     const waiting = new AbortController();
-    const answer = inquiry.ask(waiting.signal);
-    if (!(answer instanceof Promise)) {
-      return answer;
+    const outcome = check.run(waiting.signal);
+    if (!(outcome instanceof Promise)) {
+      return outcome;
     }
     this.#state = "judging";
-    this.#await({ inquiry, waiting }, answer);
+    this.#await({ check, waiting }, outcome);
     return null;
   }
 
@@ -43,14 +43,14 @@ export class Joining<Answer> {
    * Restarts a pending check after a reload and discards the earlier result. The new check starts in a microtask, so that it
    * sees the complete reload.
    */
-  askAgain(): void {
+  restart(): void {
     if (this.#open === null) {
       return;
     }
-    const { inquiry, waiting: former } = this.#open;
+    const { check, waiting: former } = this.#open;
     const waiting = new AbortController();
-    const answer = Promise.resolve().then(() => inquiry.ask(waiting.signal));
-    this.#await({ inquiry, waiting }, answer);
+    const outcome = Promise.resolve().then(() => check.run(waiting.signal));
+    this.#await({ check, waiting }, outcome);
     former.abort();
   }
 
@@ -65,17 +65,17 @@ export class Joining<Answer> {
     former?.waiting.abort();
   }
 
-  #await(asked: OpenInquiry<Answer>, answer: Promise<Answer>): void {
-    this.#open = asked;
+  #await(pending: PendingCheck<Outcome>, outcome: Promise<Outcome>): void {
+    this.#open = pending;
     const onResult = (notify: () => void): void => {
-      if (this.#open === asked) {
+      if (this.#open === pending) {
         this.#open = null;
         notify();
       }
     };
-    answer.then(
-      (value) => onResult(() => asked.inquiry.onResult(value)),
-      (failure: unknown) => onResult(() => asked.inquiry.failed(failure)),
+    outcome.then(
+      (value) => onResult(() => pending.check.onResult(value)),
+      (failure: unknown) => onResult(() => pending.check.failed(failure)),
     );
   }
 }

@@ -1,6 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { Authenticator } from "../../../../src/auth/authenticator.ts";
-import { type Inquiry, Joining } from "../../../../src/broker/admission/joining.ts";
+import {
+  type AuthenticationCheck,
+  AuthenticationProgress,
+} from "../../../../src/broker/admission/authentication-progress.ts";
 import { authTimeoutMillis } from "../../../../src/config/options/auth-timeout.ts";
 import {
   defaultOptions,
@@ -28,7 +31,7 @@ function withUsers(...users: readonly UserOptions[]): Partial<Options> {
 /** The users of the server are these from now on. */
 function reload(rig: Rig, ...users: readonly UserOptions[]): void {
   const next = { ...rig.options, ...withUsers(...users) };
-  rig.broker.applyTenancy(new Authenticator(next, rig.crypto), null);
+  rig.broker.applyAuthentication(new Authenticator(next, rig.crypto), null);
 }
 
 /** Its password is being checked. */
@@ -120,19 +123,19 @@ test("a client behind a proxy gets the full authentication timeout, and no more"
 });
 
 /** Answers when told; keeps what was asked and heard. */
-class PlayedInquiry implements Inquiry<string> {
-  readonly asked: PromiseWithResolvers<string>[] = [];
+class PlayedInquiry implements AuthenticationCheck<string> {
+  readonly pending: PromiseWithResolvers<string>[] = [];
   readonly signals: AbortSignal[] = [];
   readonly answers: string[] = [];
 
-  ask(signal: AbortSignal): Promise<string> {
-    const answer = Promise.withResolvers<string>();
-    this.asked.push(answer);
+  run(signal: AbortSignal): Promise<string> {
+    const outcome = Promise.withResolvers<string>();
+    this.pending.push(outcome);
     this.signals.push(signal);
-    return answer.promise;
+    return outcome.promise;
   }
-  onResult(answer: string): void {
-    this.answers.push(answer);
+  onResult(outcome: string): void {
+    this.answers.push(outcome);
   }
   failed(failure: unknown): void {
     this.answers.push(`failed: ${String(failure)}`);
@@ -147,56 +150,56 @@ async function settled(): Promise<void> {
 
 describe("joining", () => {
   test("moves from greeted through judging to joined", async () => {
-    const joining = new Joining<string>();
-    const inquiry = new PlayedInquiry();
-    expect(joining.state).toBe("greeted");
-    expect(joining.ask(inquiry)).toBeNull();
-    expect(joining.state).toBe("judging");
-    inquiry.asked[0]?.resolve("yes");
+    const progress = new AuthenticationProgress<string>();
+    const check = new PlayedInquiry();
+    expect(progress.state).toBe("greeted");
+    expect(progress.run(check)).toBeNull();
+    expect(progress.state).toBe("judging");
+    check.pending[0]?.resolve("yes");
     await settled();
-    expect(inquiry.answers).toEqual(["yes"]);
-    joining.joined();
-    expect(joining.state).toBe("joined");
+    expect(check.answers).toEqual(["yes"]);
+    progress.joined();
+    expect(progress.state).toBe("joined");
   });
 
   test("returns a synchronous result without entering the judging state", () => {
-    const joining = new Joining<string>();
+    const progress = new AuthenticationProgress<string>();
     const onResult = (): never => expect.unreachable();
-    expect(joining.ask({ ask: () => "yes", onResult, failed: onResult })).toBe("yes");
-    expect(joining.state).toBe("greeted");
+    expect(progress.run({ run: () => "yes", onResult, failed: onResult })).toBe("yes");
+    expect(progress.state).toBe("greeted");
   });
 
   test("aborts the earlier check when asked again, and uses only the last result", async () => {
-    const joining = new Joining<string>();
-    const inquiry = new PlayedInquiry();
-    joining.ask(inquiry);
-    joining.askAgain();
-    inquiry.asked[0]?.resolve("old");
+    const progress = new AuthenticationProgress<string>();
+    const check = new PlayedInquiry();
+    progress.run(check);
+    progress.restart();
+    check.pending[0]?.resolve("old");
     await settled();
-    expect(inquiry.signals.map(({ aborted }) => aborted)).toEqual([true, false]);
-    expect(inquiry.answers).toEqual([]);
-    inquiry.asked[1]?.resolve("new");
+    expect(check.signals.map(({ aborted }) => aborted)).toEqual([true, false]);
+    expect(check.answers).toEqual([]);
+    check.pending[1]?.resolve("new");
     await settled();
-    expect(inquiry.answers).toEqual(["new"]);
+    expect(check.answers).toEqual(["new"]);
   });
 
   test("aborts the check when it ends, and ignores a late result", async () => {
-    const joining = new Joining<string>();
-    const inquiry = new PlayedInquiry();
-    joining.ask(inquiry);
-    joining.end();
-    inquiry.asked[0]?.resolve("late");
+    const progress = new AuthenticationProgress<string>();
+    const check = new PlayedInquiry();
+    progress.run(check);
+    progress.end();
+    check.pending[0]?.resolve("late");
     await settled();
-    expect(inquiry.signals[0]?.aborted).toBeTrue();
-    expect(inquiry.answers).toEqual([]);
+    expect(check.signals[0]?.aborted).toBeTrue();
+    expect(check.answers).toEqual([]);
   });
 
   test("reports a check that fails", async () => {
-    const joining = new Joining<string>();
-    const inquiry = new PlayedInquiry();
-    joining.ask(inquiry);
-    inquiry.asked[0]?.reject("nobody there");
+    const progress = new AuthenticationProgress<string>();
+    const check = new PlayedInquiry();
+    progress.run(check);
+    check.pending[0]?.reject("nobody there");
     await settled();
-    expect(inquiry.answers).toEqual(["failed: nobody there"]);
+    expect(check.answers).toEqual(["failed: nobody there"]);
   });
 });

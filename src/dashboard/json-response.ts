@@ -4,7 +4,7 @@ import { goJson } from "../base/go-json.ts";
 import { isGradual, jsonPieces } from "../base/gradual-json.ts";
 import type { HttpResponse } from "../ports/http.ts";
 
-export function jsonAnswer(body: object, status = 200): HttpResponse {
+export function jsonResponse(body: object, status = 200): HttpResponse {
   return {
     status,
     contentType: "application/json",

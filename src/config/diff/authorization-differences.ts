@@ -5,7 +5,7 @@ import { type Gradual, mapBy } from "../../base/gradual.ts";
 import type { AccountOptions, Options, UserOptions } from "../options/options.ts";
 import { sameValue } from "./same-value.ts";
 
-export interface TenancyDifferences {
+export interface AuthorizationDifferences {
   readonly keyUsersDiffer: boolean;
   readonly namedUsersDiffer: boolean;
   /** True if account settings other than users differ, or the mappings of the global account do. */
@@ -20,12 +20,15 @@ interface BoundUser {
 
 type Kind = "byKey" | "byName";
 
-export function* tenancyDifferences(old: Options, next: Options): Gradual<TenancyDifferences> {
+export function* authorizationDifferences(
+  old: Options,
+  next: Options,
+): Gradual<AuthorizationDifferences> {
   const before = yield* usersNotIn(old, next);
   const after = yield* usersNotIn(next, old);
   const accountsDiffer =
     !sameValue(old.mappings, next.mappings) ||
-    (yield* differ(old.accounts, next.accounts, ({ name }) => name, isSameButForUsers));
+    (yield* differ(old.accounts, next.accounts, ({ name }) => name, isSameExceptForUsers));
   return {
     keyUsersDiffer: yield* differ(before.byKey, after.byKey, nameOf, isSameUser),
     namedUsersDiffer: yield* differ(before.byName, after.byName, nameOf, isSameUser),
@@ -81,6 +84,6 @@ function isSameUser(one: BoundUser, other: BoundUser): boolean {
   return one.account === other.account && sameValue(one.user, other.user);
 }
 
-export function isSameButForUsers(one: AccountOptions, other: AccountOptions): boolean {
+export function isSameExceptForUsers(one: AccountOptions, other: AccountOptions): boolean {
   return one === other || sameValue({ ...one, users: [] }, { ...other, users: [] });
 }

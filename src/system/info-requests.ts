@@ -22,25 +22,30 @@ const accountToken = 3;
 const badRequest = 400;
 const noOrigin = 0;
 
-export interface InquiryDeps {
+export interface InfoRequestDeps {
   readonly channel: SystemChannel;
   readonly replies: Replies;
   readonly view: SystemView;
   readonly systemAccount: string;
 }
 
-export class Inquiries implements Disposable {
-  readonly #deps: InquiryDeps;
+export class InfoRequests implements Disposable {
+  readonly #deps: InfoRequestDeps;
   readonly #subscriptions: DisposableStack = new DisposableStack();
 
-  constructor(deps: InquiryDeps) {
+  constructor(deps: InfoRequestDeps) {
     this.#deps = deps;
     this.#onHere("$SYS.REQ.USER.*.INFO", (message) =>
-      this.#answerUser(message, readableText(message.subject.split(".")[accountToken] ?? "")),
+      this.#replyWithUserInfo(
+        message,
+        readableText(message.subject.split(".")[accountToken] ?? ""),
+      ),
     );
-    this.#onHere("$SYS.REQ.USER.INFO", (message) => this.#answerUser(message, deps.systemAccount));
-    this.#onHere("$SYS.DEBUG.SUBSCRIBERS", (message) => this.#answerSubscribers(message));
-    this.#on("$SYS.REQ.ACCOUNT.NSUBS", (message) => this.#answerCount(message));
+    this.#onHere("$SYS.REQ.USER.INFO", (message) =>
+      this.#replyWithUserInfo(message, deps.systemAccount),
+    );
+    this.#onHere("$SYS.DEBUG.SUBSCRIBERS", (message) => this.#replyWithSubscribers(message));
+    this.#on("$SYS.REQ.ACCOUNT.NSUBS", (message) => this.#replyWithCount(message));
   }
 
   [Symbol.dispose](): void {
@@ -56,7 +61,7 @@ export class Inquiries implements Disposable {
     this.#subscriptions.use(this.#deps.channel.subscribeHere(subject, { deliver: handle }));
   }
 
-  #answerUser(message: PassingMessage, account: string): void {
+  #replyWithUserInfo(message: PassingMessage, account: string): void {
     const { replies, view } = this.#deps;
     if (message.reply === "") {
       return;
@@ -88,7 +93,7 @@ export class Inquiries implements Disposable {
   }
 
   /** The body is a subject, optionally followed by a queue group. */
-  #answerSubscribers(message: PassingMessage): void {
+  #replyWithSubscribers(message: PassingMessage): void {
     if (message.reply === "") {
       return;
     }
@@ -98,7 +103,7 @@ export class Inquiries implements Disposable {
     this.#sendCount(message, account, subject, queue);
   }
 
-  #answerCount(message: PassingMessage): void {
+  #replyWithCount(message: PassingMessage): void {
     const options = new OptionReader("accNumSubsReq", message.body);
     const account = options.text("acc");
     const traffic = this.#deps.view.accountTraffic(account);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { formatStats } from "../../../src/monitor/format-stats.ts";
+import { reportedJetStreamStats } from "../../../src/monitor/reported-jetstream-stats.ts";
 import type { JetStreamStats } from "../../../src/system/jetstream-stats.ts";
 import { FakeView } from "./fake-view.ts";
 
@@ -7,7 +7,7 @@ function shownDirectory(storeDir: string | null, storeDirectory: string): string
   const view = new FakeView();
   view.settings = { ...view.settings, jetStream: { ...view.settings.jetStream, storeDir } };
   view.jetStreamStatus = { storeDirectory } as JetStreamStats;
-  return formatStats(view)?.storeDirectory;
+  return reportedJetStreamStats(view)?.storeDirectory;
 }
 
 test("a directory that was configured as a relative path is shown as relative", () => {
@@ -22,5 +22,5 @@ test("any other directory is shown unchanged", () => {
   expect(shownDirectory("/var/js", "/var/js/jetstream")).toBe("/var/js/jetstream");
   expect(shownDirectory(null, "/tmp/nats/jetstream")).toBe("/tmp/nats/jetstream");
   expect(shownDirectory("js", "")).toBe("");
-  expect(formatStats(new FakeView())).toBeNull();
+  expect(reportedJetStreamStats(new FakeView())).toBeNull();
 });

@@ -4,7 +4,7 @@ import type { JetStreamStats } from "../system/jetstream-stats.ts";
 import type { ServerView } from "./server-view.ts";
 
 /** Returns null if JetStream is disabled. */
-export function formatStats(view: ServerView): JetStreamStats | null {
+export function reportedJetStreamStats(view: ServerView): JetStreamStats | null {
   const stats = view.jetStreamStats();
   const { storeDir } = view.options().jetStream;
   if (stats === null || stats.storeDirectory === "" || storeDir === null) {

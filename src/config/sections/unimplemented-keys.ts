@@ -1,7 +1,7 @@
 // Lists the nats-server configuration keys for features that Midge does not implement, with the keys of their blocks. When a
 // feature is implemented, its row is replaced by a decoder.
 
-export interface UnbuiltKey {
+export interface UnimplementedKey {
   /** The valid keys of its block. Null if the value is not a block, or is a block with arbitrary keys. */
   readonly blockKeys: ReadonlySet<string> | null;
   /** Whether an empty block leaves the feature disabled. */
@@ -17,17 +17,17 @@ const mqtt = block(
   true,
 );
 
-const value: UnbuiltKey = { blockKeys: null, isOffWhenEmpty: false };
+const value: UnimplementedKey = { blockKeys: null, isOffWhenEmpty: false };
 
-export const unbuiltTopKeys: ReadonlyMap<string, UnbuiltKey> = new Map([
+export const unimplementedTopKeys: ReadonlyMap<string, UnimplementedKey> = new Map([
   ...rows(value, "prof_port prof_block_rate max_connect_line allowed_algorithms"),
   ...rows(mqtt, "mqtt"),
 ]);
 
-function block(keys: string, isOffWhenEmpty: boolean): UnbuiltKey {
+function block(keys: string, isOffWhenEmpty: boolean): UnimplementedKey {
   return { blockKeys: new Set(keys.split(/\s+/)), isOffWhenEmpty };
 }
 
-function rows(key: UnbuiltKey, names: string): readonly [string, UnbuiltKey][] {
+function rows(key: UnimplementedKey, names: string): readonly [string, UnimplementedKey][] {
   return names.split(" ").map((name) => [name, key]);
 }
