@@ -3,11 +3,8 @@
 
 import { assert } from "../base/assert.ts";
 import type { Brand } from "../base/brand.ts";
-import type {
-  AccountLimits,
-  AccountOptions,
-  PermissionOptions,
-} from "../config/options/options.ts";
+import type { AccountLimits, AccountOptions } from "../config/options/options.ts";
+import type { PermissionOptions } from "../config/options/user-options.ts";
 import type { ImportsAndExports, StreamImport } from "./imports.ts";
 import { isLimitReached } from "./limits.ts";
 import { mappedImports } from "./mapped-imports.ts";

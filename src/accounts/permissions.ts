@@ -1,7 +1,7 @@
 // Compiles the publish and subscribe permissions of one identity. Subscriptions are checked here; for publishes it produces the
 // lists that the fast path enforces.
 
-import type { PermissionOptions } from "../config/options/options.ts";
+import type { PermissionOptions } from "../config/options/user-options.ts";
 import { matches } from "../subjects/overlap.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { parseQueuePattern, SubscribeRules } from "../subjects/subscribe-rules.ts";

@@ -2,7 +2,8 @@
 // when a reload changes users or accounts. Its texts for the log contain no secrets.
 
 import { accepted, type Result, refused } from "../base/result.ts";
-import type { ConnectionType, Options } from "../config/options/options.ts";
+import type { Options } from "../config/options/options.ts";
+import type { ConnectionType } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { Random } from "../ports/random.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";

@@ -2,7 +2,7 @@
 // else by its subject. The first match wins.
 
 import { compareNames, domainText, parseName, standardText } from "../base/distinguished-name.ts";
-import type { PeerCertificate } from "../ports/tls.ts";
+import type { PeerCertificate } from "../ports/tls-session.ts";
 
 const kinds = ["email", "DNS", "URI"] as const;
 

@@ -1,10 +1,7 @@
 // The result of authentication: the account of a connection, its user, and the permissions, limits and expiry that apply to it.
 
-import type {
-  AccountLimits,
-  ConnectionType,
-  PermissionOptions,
-} from "../config/options/options.ts";
+import type { AccountLimits } from "../config/options/options.ts";
+import type { ConnectionType, PermissionOptions } from "../config/options/user-options.ts";
 import type { Claim } from "./claim.ts";
 import type { UserClaims } from "./jwt/user-claims.ts";
 

@@ -1,6 +1,6 @@
 // Caches the passwords of configured users, so that each is hashed once and not again on every reload.
 
-import type { UserOptions } from "../config/options/options.ts";
+import type { UserOptions } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { Password } from "./password.ts";
 

@@ -2,7 +2,8 @@
 // websocket block can replace the single user, the token and no_auth_user, the leafnodes block can replace all users, and each
 // listener has its own verify_and_map.
 
-import type { ConnectionType, Options } from "../config/options/options.ts";
+import type { Options } from "../config/options/options.ts";
+import type { ConnectionType } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { allowsAnonymousGlobal } from "./anonymous-global.ts";
 import type { KnownUsers } from "./known-users.ts";

@@ -1,7 +1,7 @@
 // Describes a connection apart from its credentials. Every kind of session supplies the same fields for authentication.
 
-import type { ConnectionType } from "../config/options/options.ts";
-import type { PeerCertificate, TlsSession } from "../ports/tls.ts";
+import type { ConnectionType } from "../config/options/user-options.ts";
+import type { PeerCertificate, TlsSession } from "../ports/tls-session.ts";
 
 export interface TransportInfo {
   readonly id: number;

@@ -1,13 +1,12 @@
 // Lists the configured users by name and by public key, with their permissions and passwords.
 
 import { atOnce, type Gradual } from "../base/gradual.ts";
+import type { AccountOptions, Options } from "../config/options/options.ts";
 import type {
-  AccountOptions,
   ConnectionType,
-  Options,
   PermissionOptions,
   UserOptions,
-} from "../config/options/options.ts";
+} from "../config/options/user-options.ts";
 import { isConnectionTypeAllowed } from "./identity.ts";
 import type { Password } from "./password.ts";
 import type { Passwords } from "./passwords.ts";

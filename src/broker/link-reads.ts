@@ -2,7 +2,7 @@
 // this server can have learned anything from another server, such as the acknowledgement of a write.
 
 import type { AccountIndex } from "../wasm/fabric.ts";
-import type { Session } from "./session/session.ts";
+import type { ConnectionSession } from "./connection/connection-session.ts";
 
 export class LinkReads {
   /** The count for links that carry all accounts. */
@@ -10,7 +10,7 @@ export class LinkReads {
   readonly #byAccount: number[] = [];
 
   /** Called before the input of any connection is processed. */
-  note(session: Session | null): void {
+  note(session: ConnectionSession | null): void {
     if (session === null || session.kind === "client" || session.kind === "mqtt") {
       return;
     }

@@ -6,15 +6,29 @@ import type { AccountChanges } from "../accounts/account-registry.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
 import { violation } from "../protocol/violation.ts";
-import type { Broker } from "./broker.ts";
-import type { OpenConnection } from "./connection/connection-registry.ts";
+import type { Admissions } from "./admission/admissions.ts";
+import type { ConnectionRegistry, OpenConnection } from "./connection/connection-registry.ts";
+import type { AccountImports } from "./imports/account-imports.ts";
+import type { InternalClients } from "./internal-clients.ts";
+import type { BrokerLimits } from "./session/session-deps.ts";
+
+/** The parts of the broker that these functions use. */
+export interface ReloadingDeps {
+  readonly limits: BrokerLimits;
+  readonly connections: ConnectionRegistry;
+  readonly admissions: Admissions;
+  readonly imports: AccountImports;
+  readonly internals: InternalClients;
+  openAccount(account: Account): void;
+  closeAccount(account: Account): void;
+}
 
 /**
  * Checks the open connections again after credentials or accounts have changed. `former` is the authenticator that accepted
  * them; the broker already has the new one.
  */
 export function renewAuthentication(
-  broker: Broker,
+  broker: ReloadingDeps,
   former: Authenticator,
   changes: AccountChanges | null,
 ): void {
@@ -26,7 +40,7 @@ export function renewAuthentication(
 }
 
 /** Accounts were added, changed or removed, while all credentials stay valid. */
-export function renewAccounts(broker: Broker, changes: AccountChanges): void {
+export function renewAccounts(broker: ReloadingDeps, changes: AccountChanges): void {
   openAdded(broker, changes);
   expire(broker, changes);
   const changed = new Set([...changes.changed, ...changes.rerouted]);
@@ -39,21 +53,21 @@ export function renewAccounts(broker: Broker, changes: AccountChanges): void {
   }
 }
 
-function openAdded(broker: Broker, changes: AccountChanges | null): void {
+function openAdded(broker: ReloadingDeps, changes: AccountChanges | null): void {
   for (const account of changes?.added ?? []) {
     broker.openAccount(account);
   }
 }
 
 /** Disconnects all sessions of removed accounts. */
-function expire(broker: Broker, changes: AccountChanges | null): void {
+function expire(broker: ReloadingDeps, changes: AccountChanges | null): void {
   for (const { connection } of sessionsIn(broker, changes?.removed ?? [])) {
     connection.sendViolation(violation.accountExpired);
   }
 }
 
 /** Rebuilds imports and shadow subscriptions, and closes removed accounts in the fabric. */
-function reroute(broker: Broker, changes: AccountChanges | null): void {
+function reroute(broker: ReloadingDeps, changes: AccountChanges | null): void {
   if (changes === null) {
     return;
   }
@@ -69,7 +83,7 @@ function reroute(broker: Broker, changes: AccountChanges | null): void {
 }
 
 /** Closes the connections of every kind whose peer's key is no longer in `pinned_certs`. Returns how many were closed. */
-export function closeUnpinned(broker: Broker): number {
+export function closeUnpinned(broker: ReloadingDeps): number {
   const unpinned = [...broker.connections.open].filter(
     ({ connection }) => connection.tls?.matchesPins?.() === false,
   );
@@ -80,7 +94,7 @@ export function closeUnpinned(broker: Broker): number {
 }
 
 /** Closes the clients in excess of max_connections, newest first. */
-export function closeExcessClients(broker: Broker): void {
+export function closeExcessClients(broker: ReloadingDeps): void {
   const { maxConnections } = broker.limits;
   const surplus = maxConnections > 0 ? broker.connections.clientCount - maxConnections : 0;
   if (surplus > 0) {
@@ -91,7 +105,7 @@ export function closeExcessClients(broker: Broker): void {
 }
 
 /** Closes the newest local clients of an account that exceeds its connection limit, counting its clients on other servers too. */
-export function closeExcessAccountClients(broker: Broker, account: Account): void {
+export function closeExcessAccountClients(broker: ReloadingDeps, account: Account): void {
   const { maxConnections } = account.limits;
   const surplus = account.connections + account.remoteClients - maxConnections;
   if (maxConnections < 0 || surplus <= 0) {
@@ -106,7 +120,10 @@ export function closeExcessAccountClients(broker: Broker, account: Account): voi
 }
 
 /** Returns the sessions of every kind in these accounts. The list of accounts is usually empty, and then the scan is skipped. */
-function sessionsIn(broker: Broker, accounts: readonly Account[]): readonly OpenConnection[] {
+function sessionsIn(
+  broker: ReloadingDeps,
+  accounts: readonly Account[],
+): readonly OpenConnection[] {
   const wanted = new Set<Account | null>(accounts);
   return wanted.size === 0
     ? []

@@ -8,7 +8,8 @@ import {
 } from "./options/cluster-options.ts";
 import type { LinkLogin, LinkUrl } from "./options/link-options.ts";
 import { parseLinkUrl } from "./options/link-url.ts";
-import { defaultOptions, type ListenOptions } from "./options/options.ts";
+import type { ListenOptions } from "./options/listen-options.ts";
+import { defaultOptions } from "./options/options.ts";
 
 export interface ClusterFlags {
   /** --cluster or --cluster_listen: a URL. An empty value disables the cluster configured in the file. */

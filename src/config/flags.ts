@@ -3,12 +3,8 @@
 import { parseSyslogAddress, syslogForm } from "../base/syslog-address.ts";
 import { type ClusterFlags, clusterOf } from "./cluster-flags.ts";
 import { ConfigError } from "./config-error.ts";
-import {
-  defaultOptions,
-  type ListenOptions,
-  type LogOptions,
-  type Options,
-} from "./options/options.ts";
+import type { ListenOptions } from "./options/listen-options.ts";
+import { defaultOptions, type LogOptions, type Options } from "./options/options.ts";
 import { defaultTlsOptions, type TlsOptions } from "./options/tls-options.ts";
 
 /** Only what was given on the command line is present. Combined flags (-DV, -VV, -DVV) are given as their parts. */

@@ -11,7 +11,7 @@ import type {
   Socket,
   SocketHandlers,
 } from "../ports/network.ts";
-import { type Accept, type BunSocket, sharedHandlers, placeholderHandlers } from "./bun-socket.ts";
+import { type Accept, type BunSocket, placeholderHandlers, sharedHandlers } from "./bun-socket.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { listenOn } from "./listening.ts";
 import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";

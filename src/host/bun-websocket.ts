@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { constants, inflateRawSync } from "node:zlib";
 import type { NetworkError } from "../base/server-error.ts";
 import type { Listener, Network, Socket, SocketHandlers } from "../ports/network.ts";
-import type { TlsSession } from "../ports/tls.ts";
+import type { TlsSession } from "../ports/tls-session.ts";
 import type {
   UpgradeRequest,
   UpgradeResponse,

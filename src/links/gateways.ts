@@ -12,7 +12,7 @@ import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
-import type { TlsSession } from "../ports/tls.ts";
+import type { TlsSession } from "../ports/tls-session.ts";
 import { serverVersion } from "../protocol/version.ts";
 import { acceptMeshPeer, meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";

@@ -3,7 +3,7 @@
 
 import { alternativeNames, userOfCertificate } from "../auth/certificate-user.ts";
 import type { LinkUrl, MeshOptions } from "../config/options/link-options.ts";
-import type { PeerCertificate } from "../ports/tls.ts";
+import type { PeerCertificate } from "../ports/tls-session.ts";
 
 /**
  * Returns null if certificate authentication is not configured, so that a password may apply. `urls` are the configured peer

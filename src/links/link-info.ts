@@ -2,7 +2,7 @@
 
 import type { JsonObject } from "../base/decode.ts";
 import type { Result } from "../base/result.ts";
-import type { SubjectLists } from "../config/options/options.ts";
+import type { SubjectLists } from "../config/options/user-options.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
 
 /** The protocol version between servers: 2 has per-account interest, and 3 adds message tracing. */

@@ -3,7 +3,7 @@
 import { isSameText, Password } from "../auth/password.ts";
 import type { LinkUrl, MeshOptions } from "../config/options/link-options.ts";
 import type { Host } from "../ports/host.ts";
-import type { PeerCertificate } from "../ports/tls.ts";
+import type { PeerCertificate } from "../ports/tls-session.ts";
 import { isKnownCertificate } from "./known-certificate.ts";
 import type { LinkConnect } from "./link-connect.ts";
 

@@ -17,7 +17,7 @@ import { expvars } from "./pages/expvarz.ts";
 import { gatewayz } from "./pages/gatewayz.ts";
 import { healthz } from "./pages/healthz.ts";
 import { ipqueuesz } from "./pages/ipqueuesz.ts";
-import { type JszOptions, jsz, jszOfAccount, isMetaLeader } from "./pages/jsz.ts";
+import { isMetaLeader, type JszOptions, jsz, jszOfAccount } from "./pages/jsz.ts";
 import { leafz } from "./pages/leafz.ts";
 import type { PageResult } from "./pages/page-result.ts";
 import { raftz } from "./pages/raftz.ts";

@@ -2,7 +2,7 @@
 // not accept.
 
 import type { NetworkError } from "../base/server-error.ts";
-import type { TlsSession } from "./tls.ts";
+import type { TlsSession } from "./tls-session.ts";
 
 export interface SocketHandlers {
   /** The chunk belongs to the receiver and may be kept. */

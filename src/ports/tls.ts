@@ -3,6 +3,7 @@
 import type { Result } from "../base/result.ts";
 import type { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "./network.ts";
+import type { TlsSession } from "./tls-session.ts";
 
 /** One side's own certificate and its requirements for the peer. Certificates and keys are PEM-encoded. */
 export interface TlsSettings {
@@ -34,35 +35,6 @@ export interface Handshake {
   /** Bytes of the handshake that were read from the socket already. */
   readonly received: Uint8Array | null;
   readonly timeoutMillis: number;
-}
-
-export interface PeerCertificate {
-  readonly der: Uint8Array;
-  /** Hex SHA-256 digests of the whole certificate and of its SubjectPublicKeyInfo. */
-  readonly digest: string;
-  readonly publicKeyDigest: string;
-  /** The subject's RDNs, such as "CN=ann", in certificate order. */
-  readonly subject: readonly string[];
-  /** The subject alternative names in OpenSSL's format, "DNS:a.example, email:ann@example.com", or "" if there are none. */
-  readonly alternativeNames: string;
-}
-
-export interface TlsSession {
-  /** For example "1.3". */
-  readonly version: string;
-  /** The IANA name, for example "TLS_AES_128_GCM_SHA256". */
-  readonly cipher: string;
-  /** The server name (SNI) that the client sent, if any. */
-  readonly serverName: string | null;
-  /** Null if no certificate was requested or presented. */
-  readonly peerCertificate: PeerCertificate | null;
-  /**
-   * Returns the DER certificates from the peer's up to a trusted CA. The result is empty if no certificate was verified or the
-   * connection has closed.
-   */
-  readonly verifiedChain: () => readonly Uint8Array[];
-  /** Whether the current `pinned_certs` of the listener or remote still allow the peer. Added after the handshake. */
-  readonly matchesPins?: () => boolean;
 }
 
 export interface Tls {

@@ -3,7 +3,7 @@
 
 import type { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "./network.ts";
-import type { TlsSession } from "./tls.ts";
+import type { TlsSession } from "./tls-session.ts";
 
 export interface UpgradeRequest {
   readonly method: string;

@@ -4,14 +4,14 @@ import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import type { ResolverOptions } from "../config/options/operator-mode-options.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";
-import type { ResolverDeps } from "./resolvers.ts";
+import type { JwtLookup } from "./jwt-lookup.ts";
 
 type CacheOptions = Extract<ResolverOptions, { readonly kind: "cache" }>;
 
 export class CacheResolver implements AccountResolver {
   readonly #directory: JwtDirectory;
   readonly #options: CacheOptions;
-  readonly #others: Pick<ResolverDeps, "ask" | "isGood">;
+  readonly #others: JwtLookup;
   readonly #clock: Pick<Clock, "monotonicMillis">;
   /** The time each JWT was fetched, least recently used first. JWTs found at startup count as just fetched. */
   readonly #had: Map<string, number>;
@@ -19,7 +19,7 @@ export class CacheResolver implements AccountResolver {
   constructor(
     directory: JwtDirectory,
     options: CacheOptions,
-    others: Pick<ResolverDeps, "ask" | "isGood">,
+    others: JwtLookup,
     clock: Pick<Clock, "monotonicMillis">,
   ) {
     this.#directory = directory;

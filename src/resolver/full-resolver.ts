@@ -3,18 +3,14 @@
 
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";
-import type { ResolverDeps } from "./resolvers.ts";
+import type { JwtLookup } from "./jwt-lookup.ts";
 
 export class FullResolver implements AccountResolver {
   readonly #directory: JwtDirectory;
   readonly #timeoutMillis: number;
-  readonly #others: Pick<ResolverDeps, "ask" | "isGood">;
+  readonly #others: JwtLookup;
 
-  constructor(
-    directory: JwtDirectory,
-    timeoutMillis: number,
-    others: Pick<ResolverDeps, "ask" | "isGood">,
-  ) {
+  constructor(directory: JwtDirectory, timeoutMillis: number, others: JwtLookup) {
     this.#directory = directory;
     this.#timeoutMillis = timeoutMillis;
     this.#others = others;

@@ -10,15 +10,12 @@ import type { TlsSettings } from "../ports/tls.ts";
 import { CacheResolver } from "./cache-resolver.ts";
 import { FullResolver } from "./full-resolver.ts";
 import { JwtDirectory } from "./jwt-directory.ts";
+import type { JwtLookup } from "./jwt-lookup.ts";
 
-export interface ResolverDeps {
+export interface ResolverDeps extends JwtLookup {
   readonly resolver: ResolverOptions;
   /** The TLS settings for requests to an account server. */
   readonly tls: () => TlsSettings | null;
-  /** Whether a JWT is valid and may be stored. */
-  isGood(publicKey: string, text: string): boolean;
-  /** Requests a JWT from other servers. Null if none has it or no request can be sent. */
-  ask(publicKey: string, timeoutMillis: number): Promise<string | null> | null;
 }
 
 export class Resolvers {

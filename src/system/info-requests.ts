@@ -4,7 +4,7 @@ import { byteTextOf, readableText } from "../base/byte-text.ts";
 import { omitEmpty } from "../base/go-json.ts";
 import { nanosPerMilli, nanosPerSecond } from "../base/time-units.ts";
 import type { PassingMessage } from "../broker/message.ts";
-import type { PermissionOptions } from "../config/options/options.ts";
+import type { PermissionOptions } from "../config/options/user-options.ts";
 import { headerValue } from "../protocol/headers.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { hasWildcard } from "../subjects/subject.ts";

@@ -3,7 +3,7 @@
 
 import type { MessageCount, SubscriptionRecord } from "../broker/connection/connection-record.ts";
 import type { LinkShare } from "../broker/connection/link-share.ts";
-import type { PermissionOptions } from "../config/options/options.ts";
+import type { PermissionOptions } from "../config/options/user-options.ts";
 
 /** The `server` part of every event and reply. */
 export interface ServerIdentity {

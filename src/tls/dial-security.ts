@@ -4,7 +4,8 @@
 import { NetworkError } from "../base/server-error.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
-import type { Tls, TlsSession, TlsSettings } from "../ports/tls.ts";
+import type { Tls, TlsSettings } from "../ports/tls.ts";
+import type { TlsSession } from "../ports/tls-session.ts";
 
 export interface DialTlsSettings {
   readonly settings: TlsSettings;

@@ -8,7 +8,7 @@ import { tlsTimeoutMillis } from "../config/options/tls-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { Log } from "../ports/log.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
-import type { TlsSession } from "../ports/tls.ts";
+import type { TlsSession } from "../ports/tls-session.ts";
 import { maxHelloBytes, serverNameIn } from "../protocol/client-hello.ts";
 import { requirePinnedKey } from "./dial-security.ts";
 import type { Credential, TlsCredentials } from "./tls-credentials.ts";

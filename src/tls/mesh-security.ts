@@ -4,7 +4,7 @@
 import type { DialTlsOptions, LinkUrl } from "../config/options/link-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
-import type { TlsSession } from "../ports/tls.ts";
+import type { TlsSession } from "../ports/tls-session.ts";
 import { DialSecurity, securedDialling } from "./dial-security.ts";
 import type { ListenerSecurity } from "./listener-security.ts";
 import { SecuredSocket } from "./secured-socket.ts";

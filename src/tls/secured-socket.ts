@@ -3,7 +3,7 @@
 import { concatBytes } from "../base/bytes.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
-import type { TlsSession } from "../ports/tls.ts";
+import type { TlsSession } from "../ports/tls-session.ts";
 import type { ListenerSecurity } from "./listener-security.ts";
 
 export interface SecuringDeps {

@@ -2,7 +2,7 @@
 // stream.
 
 import type { Socket, SocketHandlers } from "../ports/network.ts";
-import type { TlsSession } from "../ports/tls.ts";
+import type { TlsSession } from "../ports/tls-session.ts";
 import type { Wire, WireHandlers } from "../ports/websocket.ts";
 
 /** Browsers handle many small frames better than one large frame. */

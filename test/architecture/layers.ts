@@ -266,44 +266,12 @@ export const jetStreamAssembly: readonly string[] = [
  * cycles of value imports. Remove entries as the cycles are broken; do not add any.
  */
 export const knownCycles: readonly (readonly string[])[] = [
-  ["broker/broker.ts", "broker/reloading.ts", "broker/session/client-sessions.ts"],
-  [
-    "broker/connection/connection-deps.ts",
-    "broker/connection/connection-label.ts",
-    "broker/connection/connection-record.ts",
-    "broker/connection/connection-registry.ts",
-    "broker/connection/connection.ts",
-    "broker/connection/flush-list.ts",
-    "broker/connection/handshake.ts",
-    "broker/link-reads.ts",
-    "broker/router.ts",
-    "broker/session/client.ts",
-    "broker/session/session.ts",
-  ],
-  [
-    "broker/connection/slot-options.ts",
-    "broker/session/client-session.ts",
-    "broker/session/protocol-errors.ts",
-    "broker/session/session-deps.ts",
-    "broker/trace/message-trace.ts",
-  ],
-  ["config/diff/changes.ts", "config/diff/jetstream-changes.ts"],
-  [
-    "config/options/cluster-options.ts",
-    "config/options/gateway-options.ts",
-    "config/options/leafnode-options.ts",
-    "config/options/link-options.ts",
-    "config/options/operator-mode-options.ts",
-    "config/options/options.ts",
-  ],
   [
     "jetstream/api/api-context.ts",
     "jetstream/api/backup/stream-restore.ts",
     "jetstream/api/stream-catalog.ts",
   ],
   ["links/leafnode/leafnode-session.ts", "links/leafnode/leafnodes.ts"],
-  ["ports/network.ts", "ports/tls.ts"],
   ["replication/read-index.ts", "replication/replica-group.ts"],
-  ["resolver/cache-resolver.ts", "resolver/full-resolver.ts", "resolver/resolvers.ts"],
   ["wasm/fabric.ts", "wasm/links.ts"],
 ];

@@ -1,6 +1,6 @@
 // Keeps auth callout traffic private: only the server may send requests, and only the service may receive them and reply.
 
-import type { PermissionOptions, SubjectLists } from "../../config/options/options.ts";
+import type { PermissionOptions, SubjectLists } from "../../config/options/user-options.ts";
 import { calloutSubject, calloutSubjects } from "../../subjects/reserved.ts";
 import type { Identity } from "../identity.ts";
 

@@ -2,7 +2,7 @@
 
 import { isInRange, parseAddressRange } from "../../base/address-range.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
-import type { ConnectionType, PermissionOptions } from "../../config/options/options.ts";
+import type { ConnectionType, PermissionOptions } from "../../config/options/user-options.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type Claim, displayUser } from "../claim.ts";
 import { type Identity, isConnectionTypeAllowed, type Proof } from "../identity.ts";

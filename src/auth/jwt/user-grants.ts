@@ -3,7 +3,7 @@
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
-import type { PermissionOptions } from "../../config/options/options.ts";
+import type { PermissionOptions } from "../../config/options/user-options.ts";
 import { type ClaimDiagnostics, nameSet } from "./claim-reader.ts";
 
 export interface TimeRange {

@@ -1,11 +1,11 @@
 // Formats the label of a connection in log messages: its remote address, its ID, and the client details known to its session.
 
 import type { Log } from "../../ports/log.ts";
+import type { Socket } from "../../ports/network.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
-import type { Session, SessionKind } from "../session/session.ts";
-import type { Connection } from "./connection.ts";
-import type { OpenConnection } from "./connection-registry.ts";
+import type { ConnectionOrigin } from "./connection-origin.ts";
+import type { ConnectionSession, SessionKind } from "./connection-session.ts";
 
 /** For each session kind, the log names of its connection ID and of the kind. */
 const namesOf: Readonly<Record<SessionKind, { readonly id: string; readonly kind: string }>> = {
@@ -16,15 +16,25 @@ const namesOf: Readonly<Record<SessionKind, { readonly id: string; readonly kind
   leafnode: { id: "lid", kind: "Leafnode" },
 };
 
+interface Endpoint {
+  readonly cid: number;
+  readonly host: string;
+  readonly port: number;
+  readonly kind: Socket["kind"];
+  readonly origin: ConnectionOrigin | null;
+}
+
+interface Closing {
+  readonly connection: { readonly label: string };
+  /** Only a link has a remote name. */
+  readonly session: { readonly kind: SessionKind; readonly remoteName?: string };
+}
+
 /** Links to other servers are logged at notice level, clients at debug level. */
-export function logClosing(
-  log: Log,
-  { connection, session }: OpenConnection,
-  reason: ClosedReason,
-): void {
+export function logClosing(log: Log, { connection, session }: Closing, reason: ClosedReason): void {
   const { kind } = namesOf[session.kind];
-  if ("remoteName" in session) {
-    const { remoteName } = session;
+  const { remoteName } = session;
+  if (remoteName !== undefined) {
     // The remote name is untrusted, so quote it unless it is printable ASCII.
     const quotedName = /^[\x21-\x7e]*$/.test(remoteName) ? remoteName : goQuote(remoteName);
     const remoteSuffix = remoteName === "" ? "" : ` - Remote: ${quotedName}`;
@@ -34,7 +44,7 @@ export function logClosing(
   }
 }
 
-export function connectionLabel(connection: Connection, session: Session | null): string {
+export function connectionLabel(connection: Endpoint, session: ConnectionSession | null): string {
   const { cid, host, port, kind, origin } = connection;
   const sessionKind = session?.kind ?? "client";
   const forwarded = origin?.forwardedAddress ?? "";

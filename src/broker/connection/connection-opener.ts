@@ -7,8 +7,8 @@ import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { SlotIndex, SlotOptions } from "../../wasm/fabric.ts";
 import { ProtocolTrace, type TraceLimits } from "../session/protocol-trace.ts";
 import type { SessionFactory } from "../session/session.ts";
+import type { ConnectionDeps } from "./connection.ts";
 import { Connection } from "./connection.ts";
-import type { ConnectionDeps } from "./connection-deps.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
 import type { ConnectionRegistry, OpenConnection } from "./connection-registry.ts";
 

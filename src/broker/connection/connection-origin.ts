@@ -1,6 +1,6 @@
 // Describes how a client connected if not by plain TCP, and any credentials that its transport supplied before CONNECT.
 
-import type { TlsSession } from "../../ports/tls.ts";
+import type { TlsSession } from "../../ports/tls-session.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 
 /** "" means not supplied. */

@@ -1,7 +1,7 @@
 // Defines the records that describe open and closed connections in monitoring and events. They contain no secrets.
 
 import type { Identity } from "../../auth/identity.ts";
-import type { TlsSession } from "../../ports/tls.ts";
+import type { TlsSession } from "../../ports/tls-session.ts";
 import type { SubscriptionDetail } from "../../wasm/fabric.ts";
 import type { Connection } from "./connection.ts";
 

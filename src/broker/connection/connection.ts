@@ -2,24 +2,36 @@
 // final bytes on close. It acts only on the fabric's outcomes; the session implements the protocol.
 
 import { containedError } from "../../base/input-guard.ts";
+import type { TurnWork } from "../../base/turn-work.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import type { TlsSession } from "../../ports/tls.ts";
+import type { TlsSession } from "../../ports/tls-session.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { errorLine, type Violation } from "../../protocol/violation.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
 import { noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
+import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
-import { type OpResult, opResult, type Session } from "../session/session.ts";
 import { freeChunk } from "./chunk-memory.ts";
-import type { ConnectionDeps } from "./connection-deps.ts";
+import type { ClosingSlots } from "./closing-slots.ts";
 import { connectionLabel } from "./connection-label.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
-import type { WheelItem } from "./deadline-wheel.ts";
+import type { ConnectionSession, PendingHandshake } from "./connection-session.ts";
+import { type OpResult, opResult } from "./connection-session.ts";
+import type { DeadlineWheel, WheelItem } from "./deadline-wheel.ts";
 import type { Decoder } from "./decoder.ts";
 import { FinalWrites, takeFinalWrites, withoutFinalWrites } from "./final-writes.ts";
-import type { FlushTarget } from "./flush-list.ts";
-import type { ConnectionHandshake } from "./handshake.ts";
+import type { FlushList, FlushTarget } from "./flush-list.ts";
+import type { Lingering } from "./lingering.ts";
 import type { ProxyAddress } from "./proxy-protocol.ts";
-import type { BlockedState, Receiver, Waiter, WriteLimits } from "./slow-consumer.ts";
+import type {
+  BlockedState,
+  Receiver,
+  SlowConsumers,
+  Waiter,
+  WriteLimits,
+} from "./slow-consumer.ts";
 
 /** A chunk no longer than a PING postpones the next keepalive PING but does not count as activity. A PONG does neither. */
 const pingLength = 6;
@@ -31,6 +43,29 @@ const letterO = 0x4f;
  */
 const firstPartRows = 128;
 const laterPartRows = 1024;
+
+/** The dependencies shared by all connections of a broker. */
+export interface ConnectionDeps {
+  readonly fabric: Fabric;
+  readonly router: Router;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly flushList: FlushList;
+  readonly slowConsumers: SlowConsumers;
+  readonly lingering: Lingering;
+  readonly closingSlots: ClosingSlots;
+  readonly wheel: DeadlineWheel<Connection>;
+  /** Shares the time of a turn among publishers whose messages cause much work. */
+  readonly publishing: TurnWork;
+  connectionOf(slot: SlotIndex): Connection | undefined;
+  /**
+   * Called while the slot is still open, so that its counters can be read. Returns a callback to run after the slot is closed.
+   */
+  onClosing(connection: Connection, reason: ClosedReason): () => void;
+  onSlowConsumer(connection: Connection, reason: ClosedReason): void;
+  /** Called when a publisher is stalled. */
+  onStall(): void;
+}
 
 export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter, WheelItem {
   readonly cid: number;
@@ -66,7 +101,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   pingsOut = 0;
   readonly #deps: ConnectionDeps;
   #decoder: Decoder;
-  #session: Session | null = null;
+  #session: ConnectionSession | null = null;
   /** While held, input stays in the slot or in `#waiting` until goOn(). */
   #isHeld = false;
   #isPutOff = false;
@@ -78,7 +113,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #finalWrites: FinalWrites | null = null;
   #trace: ProtocolTrace | null = null;
   /** Set until the PROXY and TLS phases are complete. */
-  #handshake: ConnectionHandshake | null = null;
+  #handshake: PendingHandshake | null = null;
 
   constructor(
     deps: ConnectionDeps,
@@ -102,8 +137,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** To be called once, right after construction. */
   begin(
-    session: Session,
-    handshake: ConnectionHandshake | null = null,
+    session: ConnectionSession,
+    handshake: PendingHandshake | null = null,
     trace: ProtocolTrace | null = null,
   ): void {
     this.#session = session;

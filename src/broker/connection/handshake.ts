@@ -4,11 +4,11 @@
 import { concatBytes } from "../../base/bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
-import type { TlsSession } from "../../ports/tls.ts";
+import type { TlsSession } from "../../ports/tls-session.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { violation } from "../../protocol/violation.ts";
-import type { Session } from "../session/session.ts";
 import type { Connection } from "./connection.ts";
+import type { ConnectionSession, PendingHandshake } from "./connection-session.ts";
 import { ProxyHeaderReader, proxyHeaderTimeoutMillis, proxyOutcome } from "./proxy-protocol.ts";
 import type { TlsPolicy, TransportSecurity } from "./transport-security.ts";
 
@@ -32,7 +32,7 @@ const notTls = "tls: first record does not look like a TLS handshake";
 export function startHandshake(
   deps: ConnectionHandshakeDeps,
   connection: Connection,
-  session: Session,
+  session: ConnectionSession,
   takesProxies: boolean,
 ): ConnectionHandshake | null {
   const hasProxy = takesProxies && connection.kind === "tcp";
@@ -42,10 +42,10 @@ export function startHandshake(
     : null;
 }
 
-export class ConnectionHandshake {
+export class ConnectionHandshake implements PendingHandshake {
   readonly #deps: ConnectionHandshakeDeps;
   readonly #connection: Connection;
-  readonly #session: Session;
+  readonly #session: ConnectionSession;
   readonly #policy: TlsPolicy | null;
   #proxy: ProxyHeaderReader | null;
   #phase: Phase = "anything";
@@ -58,7 +58,7 @@ export class ConnectionHandshake {
   constructor(
     deps: ConnectionHandshakeDeps,
     connection: Connection,
-    session: Session,
+    session: ConnectionSession,
     policy: TlsPolicy | null,
     hasProxy: boolean,
   ) {

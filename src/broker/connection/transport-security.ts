@@ -3,7 +3,7 @@
 
 import type { NetworkError } from "../../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import type { TlsSession } from "../../ports/tls.ts";
+import type { TlsSession } from "../../ports/tls-session.ts";
 
 export interface TlsPolicy {
   /** Clients start with the TLS handshake and receive INFO afterwards. */

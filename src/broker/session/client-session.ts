@@ -7,7 +7,7 @@ import { claimLabel, claimOf, claimText, displayUser } from "../../auth/claim.ts
 import type { Identity } from "../../auth/identity.ts";
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { parseJsonObject } from "../../base/decode.ts";
-import type { ConnectionType } from "../../config/options/options.ts";
+import type { ConnectionType } from "../../config/options/user-options.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import {
   type ConnectOptions,
@@ -45,13 +45,13 @@ import {
   jwtDetailsOf,
   recordOf,
 } from "../connection/connection-record.ts";
+import { type OpResult, opResult } from "../connection/connection-session.ts";
 import { connectedSlotOptions } from "../connection/slot-options.ts";
 import type { PublishRefusals } from "../trace/message-trace.ts";
 import type { Client } from "./client.ts";
 import type { PersonalInfo } from "./info-lines.ts";
 import type { PermissionSet } from "./permission-sets.ts";
 import { announcedSize, closeWithProtocolError } from "./protocol-errors.ts";
-import { type OpResult, opResult } from "./session.ts";
 import type { SessionDeps } from "./session-deps.ts";
 
 const decoder: TextDecoder = new TextDecoder();

@@ -2,7 +2,7 @@
 // listeners of connects and disconnects.
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
-import { type LoginRequirements, makeNonce } from "../../auth/authenticator.ts";
+import { type Authenticator, type LoginRequirements, makeNonce } from "../../auth/authenticator.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
@@ -10,11 +10,14 @@ import type { Random } from "../../ports/random.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import type { ServerInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
-import type { Broker } from "../broker.ts";
 import { type ConnectionOpener, ignoringHandlers } from "../connection/connection-opener.ts";
 import type { ConnectionOrigin } from "../connection/connection-origin.ts";
 import { closedRecordOf, wallNanos } from "../connection/connection-record.ts";
-import type { ConnectionListener, OpenClient } from "../connection/connection-registry.ts";
+import type {
+  ConnectionListener,
+  ConnectionRegistry,
+  OpenClient,
+} from "../connection/connection-registry.ts";
 import { startHandshake } from "../connection/handshake.ts";
 import { openingSlotOptions } from "../connection/slot-options.ts";
 import type { TransportSecurity } from "../connection/transport-security.ts";
@@ -30,6 +33,16 @@ import type { BrokerLimits, SessionDeps } from "./session-deps.ts";
 /** The record of a closed connection omits its subscriptions if there were more than this. */
 const maxClosedSubscriptions = 10_000;
 
+/** The parts of the broker that sessions use. They are read on each use, because a reload replaces some of them. */
+interface SessionBroker
+  extends Pick<
+    SessionDeps,
+    "fabric" | "limits" | "keepalive" | "admissions" | "imports" | "traces"
+  > {
+  readonly connections: ConnectionRegistry;
+  readonly authenticator: Authenticator;
+}
+
 export interface ClientSessionsDeps {
   readonly clock: Clock;
   readonly random: Random;
@@ -41,7 +54,7 @@ export interface ClientSessionsDeps {
 }
 
 export class ClientSessions {
-  readonly #broker: Broker;
+  readonly #broker: SessionBroker;
   readonly #opener: ConnectionOpener;
   readonly #deps: ClientSessionsDeps;
   readonly #permissionSets: PermissionSets;
@@ -54,7 +67,7 @@ export class ClientSessions {
   #serverInfo: ServerInfo;
   #websocketInfo: ServerInfo;
 
-  constructor(broker: Broker, opener: ConnectionOpener, deps: ClientSessionsDeps) {
+  constructor(broker: SessionBroker, opener: ConnectionOpener, deps: ClientSessionsDeps) {
     this.#broker = broker;
     this.#opener = opener;
     this.#deps = deps;

@@ -3,11 +3,11 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Identity } from "../../auth/identity.ts";
-import type { ClientDetails } from "../connection/connection-record.ts";
+import type { ClientDetails, ConnectionRecord } from "../connection/connection-record.ts";
+import type { ConnectionSession } from "../connection/connection-session.ts";
 import type { PermissionSet } from "./permission-sets.ts";
-import type { AnySession } from "./session.ts";
 
-export interface Client extends AnySession {
+export interface Client extends ConnectionSession {
   readonly kind: "client" | "mqtt";
   readonly account: Account;
   readonly details: ClientDetails;
@@ -18,6 +18,8 @@ export interface Client extends AnySession {
   readonly isAnnounced: boolean;
   /** Whether the client receives its own publishes on matching subscriptions. */
   readonly hasEcho: boolean;
+  /** Must be called while the slot is open. */
+  record(): ConnectionRecord;
   /** Sends an updated INFO. Returns false if the client does not accept asynchronous INFO. */
   sendInfo(isLameDuck: boolean): boolean;
 }

@@ -4,7 +4,7 @@
 import { type PermissionLists, Permissions } from "../../accounts/permissions.ts";
 import { assert } from "../../base/assert.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
-import type { PermissionOptions } from "../../config/options/options.ts";
+import type { PermissionOptions } from "../../config/options/user-options.ts";
 import type { Fabric, PermissionsRef, PermissionsSpec } from "../../wasm/fabric.ts";
 
 export interface PermissionSet {

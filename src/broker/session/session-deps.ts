@@ -10,7 +10,7 @@ import type { Admissions } from "../admission/admissions.ts";
 import type { Keepalive } from "../connection/keepalive.ts";
 import type { ImportRouting } from "../imports/import-routing.ts";
 import type { MessageTraces } from "../trace/message-trace.ts";
-import type { ClientSession } from "./client-session.ts";
+import type { Client } from "./client.ts";
 import type { InfoLines } from "./info-lines.ts";
 import type { PermissionSets } from "./permission-sets.ts";
 
@@ -80,6 +80,6 @@ export interface SessionDeps {
   readonly admissions: Admissions;
   makeNonce(): string;
   isSystemAccount(account: Account): boolean;
-  onConnected(session: ClientSession): void;
-  onAuthenticationFailed(session: ClientSession, reason: string): void;
+  onConnected(session: Client): void;
+  onAuthenticationFailed(session: Client, reason: string): void;
 }

@@ -11,8 +11,9 @@ import { isReservedForPublish, oldGatewayReplyPrefix } from "../../subjects/rese
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { noSlot, type PendingOp } from "../../wasm/fabric.ts";
 import type { LinkMessage } from "../../wasm/links.ts";
+import type { Connection } from "../connection/connection.ts";
 import type { InternalDelivery } from "../internal-client.ts";
-import type { ClientSession } from "../session/client-session.ts";
+import type { Client } from "../session/client.ts";
 import type { Link } from "../session/session.ts";
 import { DeliveryTrace, type TraceDeps, tracedLink } from "./delivery-trace.ts";
 import {
@@ -22,6 +23,10 @@ import {
   tracingDisabled,
 } from "./trace-headers.ts";
 import { connectionKind, type TracedConnection, TraceRecord } from "./trace-record.ts";
+
+interface PublishingClient extends Client {
+  readonly connection: Connection;
+}
 
 /** Supplies the server identity and compression for traces. Without it, no traces are sent. */
 export interface TracePublisher {
@@ -103,7 +108,7 @@ export class MessageTraces {
   }
 
   /** Performs a client's opKind.traced publish, whether or not it ends up being traced. */
-  publish(session: ClientSession, op: PendingOp, refusals: PublishRefusals): void {
+  publish(session: PublishingClient, op: PendingOp, refusals: PublishRefusals): void {
     const block = op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
     const validated = this.#validate(this.#senderOf(session), block, refusals, true);
     const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
@@ -133,7 +138,12 @@ export class MessageTraces {
   }
 
   /** Traces an oversized publish, using the part of its header block that has arrived. */
-  tooLarge(session: ClientSession, op: PendingOp, size: number, refusals: PublishRefusals): void {
+  tooLarge(
+    session: PublishingClient,
+    op: PendingOp,
+    size: number,
+    refusals: PublishRefusals,
+  ): void {
     const block = op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
     const validated = this.#validate(this.#senderOf(session), block, refusals, false);
     if (validated.kind === "traced") {
@@ -182,7 +192,7 @@ export class MessageTraces {
 
   // --- deciding whether to trace
 
-  #senderOf(session: ClientSession): Sender {
+  #senderOf(session: PublishingClient): Sender {
     const { account, permissionSet } = session;
     return {
       account,
@@ -263,7 +273,7 @@ export class MessageTraces {
   }
 
   #follow(
-    session: ClientSession,
+    session: PublishingClient,
     record: TraceRecord,
     { wanted: { isOnly }, destination }: Traced,
     op: PendingOp,
@@ -338,7 +348,7 @@ export class MessageTraces {
   }
 }
 
-function tracedClient({ connection, details, account }: ClientSession): TracedConnection {
+function tracedClient({ connection, details, account }: PublishingClient): TracedConnection {
   const { cid } = connection;
   return { kind: connectionKind.client, cid, name: details.name, account: account.name };
 }

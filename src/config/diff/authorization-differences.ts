@@ -2,7 +2,8 @@
 // there may be very many.
 
 import { type Gradual, mapBy } from "../../base/gradual.ts";
-import type { AccountOptions, Options, UserOptions } from "../options/options.ts";
+import type { AccountOptions, Options } from "../options/options.ts";
+import type { UserOptions } from "../options/user-options.ts";
 import { sameValue } from "./same-value.ts";
 
 export interface AuthorizationDifferences {

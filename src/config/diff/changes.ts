@@ -3,21 +3,22 @@
 
 import { atOnce } from "../../base/gradual.ts";
 import { authTimeoutMillis } from "../options/auth-timeout.ts";
+import type { ListenOptions } from "../options/listen-options.ts";
 import type { OperatorModeOptions } from "../options/operator-mode-options.ts";
-import type { ListenOptions, LogOptions, Options } from "../options/options.ts";
+import type { LogOptions, Options } from "../options/options.ts";
 import type { WebsocketOptions } from "../options/websocket-options.ts";
 import { formatDuration } from "../syntax/quantity.ts";
 import {
   type AuthorizationDifferences,
   authorizationDifferences,
 } from "./authorization-differences.ts";
-import { jetStreamChanges, jetStreamRefusals } from "./jetstream-changes.ts";
+import { type JetStreamChange, jetStreamChanges, jetStreamRefusals } from "./jetstream-changes.ts";
 import { type LinkChange, linkChanges } from "./link-changes.ts";
 import { sameValue } from "./same-value.ts";
 import { tlsChangeTexts } from "./tls-changes.ts";
 
 /** The new values are in the new options. A change includes the old value only if that is needed to apply it. */
-export type ConfigChange = LinkChange | OwnChange;
+export type ConfigChange = JetStreamChange | LinkChange | OwnChange;
 
 type OwnChange = {
   /** The log line, or null if nats-server logs nothing for this change. */
@@ -40,8 +41,6 @@ type SimpleKind =
   | "connect-error-reports"
   | "fast-producer-stall"
   | "http-auth"
-  | "jetstream"
-  | "jetstream-limits"
   | "lame-duck"
   | "max-connections"
   | "max-control-line"

@@ -3,8 +3,13 @@
 
 import type { JetStreamOptions } from "../options/options.ts";
 import { friendlyBytes } from "../syntax/quantity.ts";
-import type { ConfigChange } from "./changes.ts";
 import { sameValue } from "./same-value.ts";
+
+export interface JetStreamChange {
+  readonly kind: "jetstream" | "jetstream-limits";
+  /** The log line. */
+  readonly text: string;
+}
 
 type SizeField = "maxMemory" | "maxStore";
 
@@ -16,8 +21,8 @@ const sizes: readonly (readonly [SizeField, string])[] = [
 export function jetStreamChanges(
   old: JetStreamOptions,
   next: JetStreamOptions,
-): readonly ConfigChange[] {
-  const changes: ConfigChange[] = [];
+): readonly JetStreamChange[] {
+  const changes: JetStreamChange[] = [];
   if (old.isEnabled !== next.isEnabled) {
     changes.push({ kind: "jetstream", text: "Reloaded: JetStream" });
   }

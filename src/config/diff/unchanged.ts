@@ -2,7 +2,8 @@
 // object identity, which is fast even with very many accounts and users.
 
 import { type Gradual, mapBy } from "../../base/gradual.ts";
-import type { AccountOptions, Options, UserOptions } from "../options/options.ts";
+import type { AccountOptions, Options } from "../options/options.ts";
+import type { UserOptions } from "../options/user-options.ts";
 import { sameValue } from "./same-value.ts";
 
 /** Returns `next`, with its unchanged accounts and users shared with `old`. */

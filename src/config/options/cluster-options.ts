@@ -6,7 +6,7 @@ import {
   type LinkUrl,
   type MeshOptions,
 } from "./link-options.ts";
-import type { SubjectLists } from "./options.ts";
+import type { SubjectLists } from "./user-options.ts";
 
 export const defaultRoutePort = 6222;
 

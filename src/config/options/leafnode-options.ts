@@ -6,8 +6,9 @@ import {
   defaultThresholdsMillis,
   type LinkUrl,
 } from "./link-options.ts";
-import type { ListenOptions, UserOptions } from "./options.ts";
+import type { ListenOptions } from "./listen-options.ts";
 import type { TlsOptions } from "./tls-options.ts";
+import type { UserOptions } from "./user-options.ts";
 
 /** A user that may connect as a leaf node, and the account that it is bound to. */
 export interface LeafnodeUser extends UserOptions {

@@ -1,6 +1,6 @@
 // Defines the options shared by routes, gateways and leaf nodes: URLs, credentials, TLS and compression.
 
-import type { ListenOptions } from "./options.ts";
+import type { ListenOptions } from "./listen-options.ts";
 import type { TlsOptions } from "./tls-options.ts";
 
 /** The address of another server and the credentials to present to it. Absent parts are "". */

@@ -5,43 +5,11 @@ import type { AuthCalloutOptions } from "./auth-callout-options.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
 import type { GatewayOptions } from "./gateway-options.ts";
 import type { LeafnodeOptions } from "./leafnode-options.ts";
+import type { ListenOptions } from "./listen-options.ts";
 import type { OperatorModeOptions } from "./operator-mode-options.ts";
 import type { TlsOptions } from "./tls-options.ts";
+import type { PermissionOptions, UserOptions } from "./user-options.ts";
 import type { WebsocketOptions } from "./websocket-options.ts";
-
-/** The permissions of a user. A subscribe entry may name a queue: "foo q1". A null allow list allows everything. */
-export interface PermissionOptions {
-  readonly publish: SubjectLists;
-  readonly subscribe: SubjectLists;
-  /** allow_responses. For both `max` and `millis`, -1 means no limit. */
-  readonly responses: { readonly max: number; readonly millis: number } | null;
-}
-
-export interface SubjectLists {
-  readonly allow: readonly string[] | null;
-  readonly deny: readonly string[];
-}
-
-export type ConnectionType =
-  | "STANDARD"
-  | "WEBSOCKET"
-  | "LEAFNODE"
-  | "LEAFNODE_WS"
-  | "MQTT"
-  | "MQTT_WS"
-  | "IN_PROCESS";
-
-export interface UserOptions {
-  /** Exactly one of name and nkey is given. */
-  readonly name: string | null;
-  readonly password: string | null;
-  readonly nkey: string | null;
-  readonly permissions: PermissionOptions | null;
-  /** Empty allows every type. */
-  readonly allowedConnectionTypes: readonly ConnectionType[];
-  /** The user may connect only through a trusted proxy. */
-  readonly needsProxy?: boolean;
-}
 
 /** One weighted destination of a mapping. */
 export interface MappingDestination {
@@ -229,12 +197,6 @@ export interface HttpLogin {
   readonly user: string;
   /** Plaintext or a bcrypt hash. */
   readonly password: string;
-}
-
-export interface ListenOptions {
-  readonly host: string;
-  /** 0 means any free port, which the configuration file writes as -1. */
-  readonly port: number;
 }
 
 export interface LogOptions {

@@ -3,13 +3,9 @@
 
 import { isSubset } from "../../subjects/overlap.ts";
 import { anyTail, anyToken, tokensOf } from "../../subjects/tokens.ts";
-import type {
-  AccountOptions,
-  ListenOptions,
-  Options,
-  SubjectLists,
-  UserOptions,
-} from "../options/options.ts";
+import type { ListenOptions } from "../options/listen-options.ts";
+import type { AccountOptions, Options } from "../options/options.ts";
+import type { SubjectLists, UserOptions } from "../options/user-options.ts";
 import { quote } from "../syntax/quote.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { type ConfigDiagnostic, diagnosticAt } from "./diagnostic.ts";

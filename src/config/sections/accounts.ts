@@ -6,8 +6,8 @@ import {
   type AccountOptions,
   emptyAccount,
   noLimits,
-  type UserOptions,
 } from "../options/options.ts";
+import type { UserOptions } from "../options/user-options.ts";
 import { quote } from "../syntax/quote.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { decodeAccountJetStream } from "./account-jetstream.ts";

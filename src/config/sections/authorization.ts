@@ -1,7 +1,8 @@
 // Decodes the authorization block: a single user, a token or the users of the global account, and the authentication timeout.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { type AuthorizationOptions, defaultOptions, type UserOptions } from "../options/options.ts";
+import { type AuthorizationOptions, defaultOptions } from "../options/options.ts";
+import type { UserOptions } from "../options/user-options.ts";
 import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { refuseDuplicates } from "./accounts.ts";
 import { decodeAuthCallout } from "./auth-callout.ts";

@@ -5,7 +5,7 @@ import {
   defaultClusterOptions,
   defaultRoutePort,
 } from "../options/cluster-options.ts";
-import type { PermissionOptions } from "../options/options.ts";
+import type { PermissionOptions } from "../options/user-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";

@@ -1,12 +1,8 @@
 // Defines the draft (mutable options under construction) and the decoders of top-level keys. Unset fields keep their defaults.
 
 import type { Gradual } from "../../base/gradual.ts";
-import {
-  type AccountOptions,
-  defaultOptions,
-  type ListenOptions,
-  type Options,
-} from "../options/options.ts";
+import type { ListenOptions } from "../options/listen-options.ts";
+import { type AccountOptions, defaultOptions, type Options } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 

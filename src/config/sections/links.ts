@@ -2,7 +2,8 @@
 
 import type { LinkUrl, MeshOptions } from "../options/link-options.ts";
 import { parseLinkUrl, withoutLogin } from "../options/link-url.ts";
-import { defaultOptions, type ListenOptions } from "../options/options.ts";
+import type { ListenOptions } from "../options/listen-options.ts";
+import { defaultOptions } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { type BlockKey, type BlockKeys, field } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";

@@ -2,7 +2,7 @@
 
 import { atOnce } from "../../base/gradual.ts";
 import type { MeshOptions } from "../options/link-options.ts";
-import type { PermissionOptions } from "../options/options.ts";
+import type { PermissionOptions } from "../options/user-options.ts";
 import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { decodeAuthorization } from "./authorization.ts";
 import { type BlockKey, type BlockKeys, field, type Writable } from "./block-keys.ts";

@@ -1,7 +1,7 @@
 // Decodes the publish, subscribe and response permissions of a user, an account or the authorization block.
 
 import { isValidSubject } from "../../subjects/subject.ts";
-import type { PermissionOptions, SubjectLists } from "../options/options.ts";
+import type { PermissionOptions, SubjectLists } from "../options/user-options.ts";
 import { quote } from "../syntax/quote.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import {

@@ -1,7 +1,7 @@
 // Decodes the users of an account or of the authorization block. A user has either a name and password or an nkey.
 
 import type { Gradual } from "../../base/gradual.ts";
-import type { ConnectionType, PermissionOptions, UserOptions } from "../options/options.ts";
+import type { ConnectionType, PermissionOptions, UserOptions } from "../options/user-options.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,

@@ -6,7 +6,7 @@ import type { Identity } from "../../auth/identity.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
-import type { PermissionOptions } from "../../config/options/options.ts";
+import type { PermissionOptions } from "../../config/options/user-options.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import { goQuote } from "../../protocol/go-quote.ts";

@@ -3,7 +3,7 @@
 
 import { byteTextOf } from "../../base/byte-text.ts";
 import { Fields, type JsonObject } from "../../base/decode.ts";
-import type { PermissionOptions } from "../../config/options/options.ts";
+import type { PermissionOptions } from "../../config/options/user-options.ts";
 import { collide, isSubset, matches } from "../../subjects/overlap.ts";
 import { parseQueuePattern } from "../../subjects/subscribe-rules.ts";
 import type { PermissionsSpec } from "../../wasm/fabric.ts";

@@ -10,7 +10,7 @@ import type { Connection } from "../../broker/connection/connection.ts";
 import { type ConnectionRecord, wallNanos } from "../../broker/connection/connection-record.ts";
 import type { Requester } from "../../broker/imports/request-info.ts";
 import { mappedSubject } from "../../broker/session/mapped-publish.ts";
-import type { ConnectionType } from "../../config/options/options.ts";
+import type { ConnectionType } from "../../config/options/user-options.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";

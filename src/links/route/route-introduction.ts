@@ -1,7 +1,7 @@
 // Builds the CONNECT of a dialled route, and checks the credentials and cluster name of an accepted one. RouteMesh handles
 // everything after that.
 
-import type { PeerCertificate } from "../../ports/tls.ts";
+import type { PeerCertificate } from "../../ports/tls-session.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
 import { violation } from "../../protocol/violation.ts";

@@ -1,7 +1,7 @@
 // Every kind of session behind one interface, so that one test can run against all of them. Each kind speaks its real protocol
 // over its real transport.
 
-import type { ConnectionType } from "../../../src/config/options/options.ts";
+import type { ConnectionType } from "../../../src/config/options/user-options.ts";
 import type { Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import { WebsocketSocket } from "../../../src/websocket/websocket-socket.ts";
 import { authority, type Certified } from "../host/certificates.ts";

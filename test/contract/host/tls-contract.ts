@@ -4,7 +4,8 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type { Listener, Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
-import type { Handshake, Tls, TlsSession, TlsSettings } from "../../../src/ports/tls.ts";
+import type { Handshake, Tls, TlsSettings } from "../../../src/ports/tls.ts";
+import type { TlsSession } from "../../../src/ports/tls-session.ts";
 import { authority, client, early, expired, selfSigned, server, stranger } from "./certificates.ts";
 import { Recorder } from "./test-client.ts";
 

@@ -4,11 +4,12 @@
 import { userOfCertificate } from "../../../src/auth/certificate-user.ts";
 import { subjectText } from "../../../src/base/distinguished-name.ts";
 import { BunNetwork } from "../../../src/host/bun-network.ts";
-import { unanswered } from "../../../src/host/bun-socket.ts";
+import { placeholderHandlers } from "../../../src/host/bun-socket.ts";
 import { BunTls } from "../../../src/host/bun-tls.ts";
 import { HeadReader } from "../../../src/host/upgrade-head.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
-import type { Handshake, TlsSession, TlsSettings } from "../../../src/ports/tls.ts";
+import type { Handshake, TlsSettings } from "../../../src/ports/tls.ts";
+import type { TlsSession } from "../../../src/ports/tls-session.ts";
 import { validateUpgrade } from "../../../src/websocket/upgrade.ts";
 import {
   type CertificateRequest,
@@ -76,13 +77,13 @@ async function startTls(settings: TlsSettings): Promise<readonly string[]> {
     const open = (socket: Socket, session: TlsSession): SocketHandlers => {
       sockets.push(socket);
       Promise.try(() => inspect(session)).then(() => resolve("accepted"), reject);
-      return unanswered;
+      return placeholderHandlers;
     };
     const serverName = name === "client" ? "localhost" : null;
     const handshake = { side: name, settings, serverName, received: null, timeoutMillis: 15_000 };
     const accept = (socket: Socket): SocketHandlers => {
       new BunTls().secure(socket, handshake, open, ({ message }) => resolve(message));
-      return unanswered;
+      return placeholderHandlers;
     };
     return { promise, accept, reject };
   };

@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { isLimitReached, payloadLimit, subscriptionLimit } from "../../../src/accounts/limits.ts";
 import { Permissions } from "../../../src/accounts/permissions.ts";
-import { noLimits, type PermissionOptions } from "../../../src/config/options/options.ts";
+import { noLimits } from "../../../src/config/options/options.ts";
+import type { PermissionOptions } from "../../../src/config/options/user-options.ts";
 
 function permissions(parts: Partial<PermissionOptions>): Permissions {
   return new Permissions({

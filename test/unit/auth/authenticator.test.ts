@@ -9,9 +9,8 @@ import {
   defaultOptions,
   emptyAccount,
   type Options,
-  type PermissionOptions,
-  type UserOptions,
 } from "../../../src/config/options/options.ts";
+import type { PermissionOptions, UserOptions } from "../../../src/config/options/user-options.ts";
 import { type ConnectOptions, connectDefaults } from "../../../src/protocol/connect-options.ts";
 import { TestCrypto } from "./test-crypto.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { userOfCertificate } from "../../../src/auth/certificate-user.ts";
 import type { ConfiguredUser } from "../../../src/auth/user-list.ts";
-import type { PeerCertificate } from "../../../src/ports/tls.ts";
+import type { PeerCertificate } from "../../../src/ports/tls-session.ts";
 
 const certificate: PeerCertificate = {
   der: new Uint8Array(0),

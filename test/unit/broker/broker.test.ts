@@ -11,9 +11,8 @@ import {
   defaultOptions,
   noLimits,
   type Options,
-  type PermissionOptions,
-  type UserOptions,
 } from "../../../src/config/options/options.ts";
+import type { PermissionOptions, UserOptions } from "../../../src/config/options/user-options.ts";
 import { stream, takesStream } from "../accounts/account-options.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "./broker-rig.ts";
 

@@ -6,7 +6,7 @@ import type {
   TransportSecurity,
 } from "../../../src/broker/connection/transport-security.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
-import type { TlsSession } from "../../../src/ports/tls.ts";
+import type { TlsSession } from "../../../src/ports/tls-session.ts";
 
 export const plainSession: TlsSession = {
   version: "1.3",

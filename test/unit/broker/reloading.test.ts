@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { AccountChanges } from "../../../src/accounts/account-registry.ts";
-import type { AccountOptions, UserOptions } from "../../../src/config/options/options.ts";
+import type { AccountOptions } from "../../../src/config/options/options.ts";
+import type { UserOptions } from "../../../src/config/options/user-options.ts";
 import { emptyServerInfo } from "../../../src/protocol/server-info.ts";
 import {
   account,

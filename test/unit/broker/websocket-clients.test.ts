@@ -1,11 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type { ConnectionOrigin } from "../../../src/broker/connection/connection-origin.ts";
-import {
-  defaultOptions,
-  type Options,
-  type UserOptions,
-} from "../../../src/config/options/options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
+import type { UserOptions } from "../../../src/config/options/user-options.ts";
 import {
   defaultWebsocketOptions,
   type WebsocketOptions,

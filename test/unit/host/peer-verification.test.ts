@@ -10,10 +10,11 @@ import { type ConnectionOptions, connect, createServer } from "node:tls";
 import { NetworkError } from "../../../src/base/server-error.ts";
 import { BunHttpClient } from "../../../src/host/bun-http-client.ts";
 import { BunNetwork } from "../../../src/host/bun-network.ts";
-import { unanswered } from "../../../src/host/bun-socket.ts";
+import { placeholderHandlers } from "../../../src/host/bun-socket.ts";
 import { BunTls } from "../../../src/host/bun-tls.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
-import type { Handshake, TlsSession, TlsSettings } from "../../../src/ports/tls.ts";
+import type { Handshake, TlsSettings } from "../../../src/ports/tls.ts";
+import type { TlsSession } from "../../../src/ports/tls-session.ts";
 import {
   type CertificateRequest,
   der,
@@ -57,10 +58,10 @@ function secure(
     secured.write(Buffer.from("hello"), 0, 5);
     cleanups.push(() => secured.terminate());
     done(session);
-    return unanswered;
+    return placeholderHandlers;
   };
   new BunTls().secure(socket, { ...handshake, received: null, timeoutMillis: 15_000 }, open, done);
-  return unanswered;
+  return placeholderHandlers;
 }
 
 /** A client with these options connects to a port that verifies certificates. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { TlsSession } from "../../../src/ports/tls.ts";
+import type { TlsSession } from "../../../src/ports/tls-session.ts";
 import type { UpgradeRequest } from "../../../src/ports/websocket.ts";
 import {
   cookieValues,

@@ -5,11 +5,8 @@ import {
   AuthenticationProgress,
 } from "../../../../src/broker/admission/authentication-progress.ts";
 import { authTimeoutMillis } from "../../../../src/config/options/auth-timeout.ts";
-import {
-  defaultOptions,
-  type Options,
-  type UserOptions,
-} from "../../../../src/config/options/options.ts";
+import { defaultOptions, type Options } from "../../../../src/config/options/options.ts";
+import type { UserOptions } from "../../../../src/config/options/user-options.ts";
 import {
   bytesOf,
   type FakeClient,

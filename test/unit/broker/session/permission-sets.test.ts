@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { PermissionSets } from "../../../../src/broker/session/permission-sets.ts";
-import type { PermissionOptions } from "../../../../src/config/options/options.ts";
+import type { PermissionOptions } from "../../../../src/config/options/user-options.ts";
 import { fabrics } from "../broker-rig.ts";
 
 const options: PermissionOptions = {

@@ -139,7 +139,10 @@ describe.each(fabrics)("a non-client session over %s", (_name, makeFabric) => {
       peer.say("sub a\n");
       if (isReload) {
         const replaced = rig.accounts.replace(defaultOptions);
-        rig.broker.applyAuthentication(rig.broker.authenticator, replaced.ok ? replaced.value : null);
+        rig.broker.applyAuthentication(
+          rig.broker.authenticator,
+          replaced.ok ? replaced.value : null,
+        );
       } else {
         rig.broker.applyAccounts(rig.accounts.remove("A") ?? expect.unreachable());
       }

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { AccountOptions, UserOptions } from "../../../../src/config/options/options.ts";
+import type { AccountOptions } from "../../../../src/config/options/options.ts";
+import type { UserOptions } from "../../../../src/config/options/user-options.ts";
 import type { Fabric } from "../../../../src/wasm/fabric.ts";
 import {
   account,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { PermissionOptions } from "../../../../src/config/options/options.ts";
+import type { PermissionOptions } from "../../../../src/config/options/user-options.ts";
 import { errorOf, optionsOf } from "../loading.ts";
 
 function permissionsOf(text: string): PermissionOptions | null {

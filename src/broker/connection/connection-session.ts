@@ -1,0 +1,51 @@
+// Declares what a connection needs from its session, and from the handshake that may precede it. A session makes the protocol
+// decisions for one connection, while the connection only moves bytes.
+
+import type { Account } from "../../accounts/account.ts";
+import type { ClosedReason } from "../../protocol/closed-reason.ts";
+import type { PendingOp } from "../../wasm/fabric.ts";
+import type { Decoder } from "./decoder.ts";
+
+/** Tells the connection how to proceed after the session has handled an operation. */
+export const opResult = {
+  /** Stop: the session closed the connection, or holds it until it calls goOn(). */
+  stop: 0,
+  /** Continue with the rest of the input. */
+  resume: 1,
+  /** Continue, and call `afterResume` after the next outcome. */
+  resumeAndReport: 2,
+} as const;
+export type OpResult = (typeof opResult)[keyof typeof opResult];
+
+export type SessionKind = "client" | "mqtt" | "route" | "gateway" | "leafnode";
+
+export interface ConnectionSession {
+  readonly kind: SessionKind;
+  /** Null if the session has no account yet, or carries all accounts. */
+  readonly account: Account | null;
+  /** The text that follows the address in log messages. It is "" or starts with a space. */
+  readonly logSuffix: string;
+  /** Parses the peer's input. If omitted, the fabric parses it as the client protocol. */
+  readonly decoder?: Decoder;
+  /** Sends the first bytes to the peer. */
+  greet(): void;
+  /** Called when protocol input begins. Starts the authentication deadline. */
+  awaitPeer(): void;
+  /** Needed only if the fabric parses the input. The byte ranges of `op` are valid until this returns. */
+  decide?(op: PendingOp): OpResult;
+  /** Called after the outcome that follows a `resumeAndReport`. */
+  afterResume?(): void;
+  /** Called when the deadline that the session set expires. */
+  onDue(nowMillis: number): void;
+  /** Called after the connection and its slot are closed. */
+  onClosed(reason: ClosedReason): void;
+}
+
+/** Receives a connection's input and deadlines until the protocol begins. */
+export interface PendingHandshake {
+  begin(): void;
+  data(chunk: Uint8Array): void;
+  onDue(): void;
+  /** Called when the connection closes. */
+  end(): void;
+}
