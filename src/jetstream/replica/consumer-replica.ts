@@ -30,7 +30,7 @@ export class ConsumerReplica implements StreamListener {
   index = 0;
   readonly #stream: StreamAccess;
   readonly #clock: StateClock;
-  /** The stream sequence at which the consumer resumes after its last delivered message. */
+  /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */
   resume = 0;
   #listening: Disposable | null = null;
 
