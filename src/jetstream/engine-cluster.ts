@@ -7,7 +7,7 @@ import type { ApiContext } from "./api/api-context.ts";
 import type { ApiOperation, Execute } from "./api/request-dispatch.ts";
 import { MetaCatalog } from "./catalog/meta-catalog.ts";
 import type { AccountClient } from "./client/account-client.ts";
-import { Advisories } from "./client/advisories.ts";
+import type { Advisories } from "./client/advisories.ts";
 import { ClusterAdministration } from "./cluster/cluster-administration.ts";
 import { ClusterAdvisories } from "./cluster/cluster-advisories.ts";
 import type { ClusteredEngineDeps } from "./cluster/cluster-deps.ts";
@@ -36,6 +36,7 @@ export interface EngineClusterDeps extends ClusteredEngineDeps {
   readonly account: (name: string) => AccountAssets | null;
   readonly accounts: () => Iterable<AccountAssets>;
   readonly systemClient: AccountClient;
+  readonly systemAdvisories: Advisories;
   readonly context: () => ApiContext;
   readonly execute: Execute<ApiOperation>;
   readonly wantTurnEnd: () => void;
@@ -56,15 +57,15 @@ export class EngineCluster {
   readonly #advisories: ClusterAdvisories;
   readonly #administration: ClusterAdministration;
   /** Disposed of when the server begins to stop. */
-  readonly #timed: DisposableStack = new DisposableStack();
+  readonly #timedServices: DisposableStack = new DisposableStack();
   #onReady: (() => void) | null = null;
   readonly #known: StreamIndex = new StreamIndex();
   #isLookDue = false;
-  #missing = "";
+  #missingServers = "";
 
   /** Throws ServerError when its files cannot be read. */
   constructor(deps: EngineClusterDeps) {
-    const { storage, directory, sealer, frames, messages, others, accountDeps, wantTurnEnd } = deps;
+    const { storage, accountDeps } = deps;
     this.#deps = deps;
     this.#markers = new ReplicaMarkers(accountDeps.stores);
     this.#transfer = new LeadershipTransfer(storage.clock, storage.timers);
@@ -79,15 +80,7 @@ export class EngineCluster {
       },
     });
     this.#service = new ClusterService({
-      storage,
-      directory,
-      sealer,
-      frames,
-      messages,
-      others,
-      wantTurnEnd,
-      mayDecide: deps.mayDecide,
-      onGroupChanged: deps.onGroupChanged,
+      ...deps,
       host: this.#replicas,
       describeServer: () => ({
         name: deps.serverName,
@@ -104,14 +97,6 @@ export class EngineCluster {
       },
     });
     const { meta, replicator } = this.#service;
-    this.#stored = new StoredReplicas({
-      storage,
-      directory,
-      stores: accountDeps.stores,
-      meta,
-      replicator,
-      markers: this.#markers,
-    });
     const streams = (): ReadonlyMap<string, KnownStream> => this.#known.in(meta.state);
     const isLocalUnreplicated = (account: string, stream: string): boolean =>
       this.#replicas.unreplicated(account, stream) !== null;
@@ -124,9 +109,10 @@ export class EngineCluster {
       isLocalUnreplicated,
       rules: deps.placementRules,
     };
+    this.#stored = new StoredReplicas({ ...shared, markers: this.#markers });
     const placement = new StreamPlacement(shared);
     this.status = new ClusterView(shared);
-    this.#administration = this.#timed.use(
+    this.#administration = this.#timedServices.use(
       new ClusterAdministration({
         ...shared,
         placement,
@@ -137,7 +123,16 @@ export class EngineCluster {
         onRescued: (quorum) => this.#advisories.rescued(quorum),
       }),
     );
-    this.#advisories = this.#timed.use(this.#makeAdvisories());
+    this.#advisories = this.#timedServices.use(
+      new ClusterAdvisories({
+        ...shared,
+        domain: () => accountDeps.settings.domain,
+        view: this.status,
+        system: deps.systemAdvisories,
+        ofAccount: (name) => deps.account(name)?.advisories ?? null,
+        replicas: () => this.#replicas.replicated(),
+      }),
+    );
     const routing = new RequestRouting({
       ...shared,
       isInTransition: (account, stream) => this.#replicas.isInTransition(account, stream),
@@ -146,33 +141,13 @@ export class EngineCluster {
     this.catalog = this.#makeCatalog(routing, placement);
   }
 
-  #makeAdvisories(): ClusterAdvisories {
-    const { accountDeps, systemClient, account } = this.#deps;
-    const { clock, timers, log, newId } = accountDeps;
-    const domain = (): string => accountDeps.settings.domain;
-    return new ClusterAdvisories({
-      ...this.#deps,
-      meta: this.#service.meta,
-      replicator: this.#service.replicator,
-      log,
-      timers,
-      domain,
-      view: this.status,
-      system: new Advisories({ accountClient: systemClient, clock, domain: domain(), newId }),
-      ofAccount: (name) => account(name)?.advisories ?? null,
-      replicas: () => this.#replicas.replicated(),
-    });
-  }
-
   #makeDispatch(routing: RequestRouting): ClusterDispatch {
-    const { storage, systemClient, serverName, serverId, accountDeps, execute } = this.#deps;
+    const { storage, accountDeps, execute } = this.#deps;
     return new ClusterDispatch({
+      ...this.#deps,
       clock: storage.clock,
       timers: storage.timers,
-      systemClient,
       self: this.#service.replicator.peer,
-      serverName,
-      serverId,
       tokenOf: (name) => accountDeps.hashOf(`${accountDeps.settings.domain} ${name}`),
       routing,
       execute: ({ operation, ...request }, execution) =>
@@ -201,7 +176,9 @@ export class EngineCluster {
       }),
       admin: this.#administration,
       view: this.status,
-      usage: this.#timed.use(new ClusterUsage({ ...shared, self: replicator.peer, isLocalLeader })),
+      usage: this.#timedServices.use(
+        new ClusterUsage({ ...shared, self: replicator.peer, isLocalLeader }),
+      ),
       advisories: this.#advisories,
       routing,
       dispatch: this.dispatch,
@@ -242,7 +219,7 @@ export class EngineCluster {
     this.#onReady = onReady;
     this.dispatch.start();
     this.#service.start();
-    this.#timed.use(timers.every(tendMillis, () => this.#tend()));
+    this.#timedServices.use(timers.every(tendMillis, () => this.#tend()));
     const isAlone = this.#deps.others()?.length === 0 && !this.#service.meta.isOfOthers;
     if (isAlone) {
       timers.after(readyMillis, () => this.#becomeReady());
@@ -268,11 +245,11 @@ export class EngineCluster {
   #logMissingServers(): void {
     const { storage, unanswered } = this.#deps;
     const missing = this.#service.meta.group === null ? unanswered().join(", ") : "";
-    if (missing !== "" && missing !== this.#missing) {
+    if (missing !== "" && missing !== this.#missingServers) {
       const what = `is waiting for the servers at ${missing} before it creates its first streams`;
       storage.log.notice(`JetStream cluster ${what}; existing local streams remain available`);
     }
-    this.#missing = missing;
+    this.#missingServers = missing;
   }
 
   #becomeReady(): void {
@@ -283,7 +260,7 @@ export class EngineCluster {
 
   /** Transfers this server's leaderships where possible. Nothing more is written once the promise resolves. */
   async stop(): Promise<void> {
-    this.#timed.dispose();
+    this.#timedServices.dispose();
     await this.#transfer.all(this.#replicas.replicated(), this.#service.meta.group);
     for (const { replicated } of this.#replicas.replicated()) {
       replicated.stopLeading();

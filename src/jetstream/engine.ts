@@ -20,7 +20,7 @@ import { TurnQueue } from "./consumer/turn-queue.ts";
 import { EngineCluster } from "./engine-cluster.ts";
 import type { EngineDeps } from "./engine-deps.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
-import { Reservations, ServerResources } from "./resources.ts";
+import { reservationError, ServerResources } from "./resources.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
 import type { Tenant } from "./tenant.ts";
 
@@ -39,6 +39,7 @@ export class Engine {
   readonly #interests: InterestWatch = new InterestWatch();
   readonly #turnHook: Disposable;
   readonly #failures: Map<string, AssetFailure> = new Map();
+  readonly #systemAdvisories: Advisories;
   readonly #router: ApiRouter;
   readonly #cluster: EngineCluster | null;
   readonly #journalTimes: HistogramView | null;
@@ -61,7 +62,12 @@ export class Engine {
     this.stores = deps.openStores(wake);
     this.#turns = new TurnQueue(clock, wake, deps.timers);
     this.#accountDeps = this.#makeAccountDeps();
-    const { serverName, serverId } = deps;
+    const { serverName, serverId, systemClient } = deps;
+    this.#systemAdvisories = new Advisories({
+      ...this.#accountDeps,
+      accountClient: systemClient,
+      domain: settings.domain,
+    });
     const cluster = deps.openCluster?.() ?? null;
     this.#journalTimes = cluster?.storage.group.syncTimes ?? null;
     this.#cluster =
@@ -71,11 +77,12 @@ export class Engine {
         serverName,
         serverId,
         accountDeps: this.#accountDeps,
-        systemClient: deps.systemClient,
+        systemClient,
+        systemAdvisories: this.#systemAdvisories,
         context: () => this.context,
         execute: (request, execution) => this.#router.execute(request, execution),
         wantTurnEnd: wake,
-        account: (name) => (this.#isRecovered ? this.#accountOrLater(name) : null),
+        account: (name) => (this.#isRecovered ? this.#accountOrFetch(name) : null),
         accounts: () => this.#accounts.values(),
         waiting: () => this.#router.waiting,
       });
@@ -128,7 +135,7 @@ export class Engine {
     return this.#accounts.get(name) ?? null;
   }
 
-  #accountOrLater(name: string): AccountAssets | null {
+  #accountOrFetch(name: string): AccountAssets | null {
     const account = this.account(name);
     if (account === null) {
       void this.#deps.fetchAccount?.(name);
@@ -151,7 +158,7 @@ export class Engine {
   start(onReady: () => void): void {
     this.#checkReservations();
     const all = this.stores.find();
-    const found = this.#withoutShared(all);
+    const found = this.#unreplicated(all);
     if (this.#cluster === null && found.length < all.length) {
       const what = `${all.length - found.length} streams have replicas on other servers`;
       this.#deps.log.warn(`  ${what}: they remain on disk until this server rejoins their cluster`);
@@ -161,7 +168,7 @@ export class Engine {
   }
 
   /** Leaves out replicated streams, whose files are valid only together with their Raft log. */
-  #withoutShared(found: readonly FoundStream[]): readonly FoundStream[] {
+  #unreplicated(found: readonly FoundStream[]): readonly FoundStream[] {
     const isOwn = ({ place, replica }: FoundStream): boolean =>
       place.account !== replicaFiles && replica?.isShared !== true;
     return this.#cluster?.found(found) ?? found.filter(isOwn);
@@ -207,7 +214,7 @@ export class Engine {
       }
     }
     const closing = Promise.all(dropped);
-    return this.#inTurn(async () => {
+    return this.#serially(async () => {
       await closing;
     });
   }
@@ -217,14 +224,14 @@ export class Engine {
    * including the closing of streams; `tenants` is evaluated only then.
    */
   applyTenants(tenants: () => readonly Tenant[]): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serially(async () => {
       if (!this.#isStopped) {
         await this.#apply(tenants());
       }
     });
   }
 
-  #inTurn(work: () => Promise<void>): Promise<void> {
+  #serially(work: () => Promise<void>): Promise<void> {
     const done = this.#changes.then(work);
     this.#changes = done.catch(() => undefined);
     return done;
@@ -239,7 +246,7 @@ export class Engine {
       this.#accounts.set(tenant.name, account);
       closing.push(account.configure(tenant.limits));
       if (isFresh && account.isEnabled) {
-        await this.#findAgain(account);
+        await this.#recoverAccount(account);
       }
       this.#openApiOf(tenant);
     }
@@ -248,8 +255,8 @@ export class Engine {
 
   // --- recovery
 
-  async #findAgain(account: AccountAssets): Promise<void> {
-    const found = this.#withoutShared(this.stores.find(account.name));
+  async #recoverAccount(account: AccountAssets): Promise<void> {
+    const found = this.#unreplicated(this.stores.find(account.name));
     const streams = found.map((stream) => recoverStream(account, stream, this.#accountDeps));
     await new Promise<void>((resolve) => this.stores.syncFound(resolve));
     for (const stream of this.#isStopped ? [] : streams) {
@@ -266,12 +273,11 @@ export class Engine {
   }
 
   #checkReservations(): void {
-    const reservations = new Reservations(this.resources);
-    for (const { isEnabled, resources } of this.#accounts.values()) {
-      const refusal = isEnabled ? reservations.add(resources.granted) : null;
-      if (refusal !== null) {
-        throw new Error(`Error enabling jetstream on configured accounts: ${refusal.description}`);
-      }
+    const enabled = [...this.#accounts.values()].filter(({ isEnabled }) => isEnabled);
+    const limits = enabled.map(({ resources }) => resources.granted);
+    const error = reservationError(this.resources, limits);
+    if (error !== null) {
+      throw new Error(`Error enabling jetstream on configured accounts: ${error.description}`);
     }
   }
 
@@ -388,12 +394,7 @@ export class Engine {
       work: new TurnWork(clock, (run) => timers.endOfTurn(run)),
       counts: this.counts,
       systemAccount: this.#deps.tenants.find(({ isSystem }) => isSystem)?.name ?? "",
-      systemAdvisories: new Advisories({
-        accountClient: systemClient,
-        clock,
-        domain: this.#settings.domain,
-        newId: this.#newId,
-      }),
+      systemAdvisories: this.#systemAdvisories,
       watch: new ApiWatch(systemClient, hasWatchers, this.#newId()),
       newId: this.#newId,
       account: (name) => this.account(name),
@@ -418,7 +419,7 @@ export class Engine {
       log.error(
         "JetStream out of File resources, will be DISABLED: free disk space, then restart the server",
       );
-      this.context.systemAdvisories.outOfStorage(serverName, serverId, stream);
+      this.#systemAdvisories.outOfStorage(serverName, serverId, stream);
       this.#deps.onOutOfStorage();
     }
   }

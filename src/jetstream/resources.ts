@@ -11,28 +11,23 @@ import type { StorageBudget } from "./stream/stream-deps.ts";
 /** The minimum interval between log lines about exceeded server limits. */
 const alertEveryMillis = 10_000;
 
-export const noAccountLimits: AccountUsageLimits = {
-  maxMemory: -1,
-  maxStorage: -1,
-  maxStreams: -1,
-  maxConsumers: -1,
-  maxAckPending: -1,
-  memoryMaxStreamBytes: -1,
-  storageMaxStreamBytes: -1,
-  maxBytesRequired: false,
-};
+export const noAccountLimits: AccountUsageLimits = uniformLimits(-1);
 
 /** The limits that apply when an account has tiers but none for a stream's replica count. */
-export const zeroLimits: AccountUsageLimits = {
-  maxMemory: 0,
-  maxStorage: 0,
-  maxStreams: 0,
-  maxConsumers: 0,
-  maxAckPending: 0,
-  memoryMaxStreamBytes: 0,
-  storageMaxStreamBytes: 0,
-  maxBytesRequired: false,
-};
+export const zeroLimits: AccountUsageLimits = uniformLimits(0);
+
+function uniformLimits(max: number): AccountUsageLimits {
+  return {
+    maxMemory: max,
+    maxStorage: max,
+    maxStreams: max,
+    maxConsumers: max,
+    maxAckPending: max,
+    memoryMaxStreamBytes: max,
+    storageMaxStreamBytes: max,
+    maxBytesRequired: false,
+  };
+}
 
 /** The tier of all streams on a standalone server. */
 export const standaloneTier = "R1";
@@ -187,36 +182,23 @@ export class StreamBudget implements StorageBudget, Disposable {
 }
 
 /** Checks that the accounts' storage limits, or the streams' reservations if those are larger, fit within the server's limits. */
-export class Reservations {
-  readonly #server: ServerResources;
-  readonly #wanted: Amounts = { memory: 0, file: 0 };
-
-  constructor(server: ServerResources) {
-    this.#server = server;
-  }
-
-  /** Adds an account's limits. Returns null if they fit too. */
-  add(limits: AccountUsageLimits): ApiError | null {
-    const { reserved, max } = this.#server;
-    const wanted = this.#wanted;
-    const { memory, file } = wantedBy(limits);
-    if (Math.max(reserved.memory, wanted.memory) + memory > max.memory) {
-      return apiErrors.memoryResourcesExceeded;
+export function reservationError(
+  { reserved, max }: ServerResources,
+  accounts: readonly AccountUsageLimits[],
+): ApiError | null {
+  const granted: Amounts = { memory: 0, file: 0 };
+  for (const limits of accounts) {
+    const tiers = Object.values(limits.tiers ?? { own: limits });
+    for (const [storage, key] of [
+      ["memory", "maxMemory"],
+      ["file", "maxStorage"],
+    ] as const) {
+      const bytes = tiers.reduce((sum, tier) => sum + Math.max(tier[key], 0), 0);
+      if (Math.max(reserved[storage], granted[storage]) + bytes > max[storage]) {
+        return resourcesExceeded(storage);
+      }
+      granted[storage] += bytes;
     }
-    if (Math.max(reserved.file, wanted.file) + file > max.file) {
-      return apiErrors.storageResourcesExceeded;
-    }
-    wanted.memory += memory;
-    wanted.file += file;
-    return null;
   }
-}
-
-function wantedBy(limits: AccountUsageLimits): Readonly<Amounts> {
-  const wanted = { memory: 0, file: 0 };
-  for (const { maxMemory, maxStorage } of Object.values(limits.tiers ?? { own: limits })) {
-    wanted.memory += Math.max(maxMemory, 0);
-    wanted.file += Math.max(maxStorage, 0);
-  }
-  return wanted;
+  return null;
 }

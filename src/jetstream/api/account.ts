@@ -5,6 +5,7 @@ import { type ApiError, apiErrors } from "../api-error.ts";
 import { standaloneTier, zeroLimits } from "../resources.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { AccountUsage, AccountUsageLimits } from "./api-context.ts";
+import { pathSeparators } from "./streams.ts";
 
 const noUsage: Omit<AccountUsage, "limits"> = {
   memory: 0,
@@ -33,7 +34,7 @@ export function accountInfo(call: ApiCall): void {
 export function purgeAccount(call: ApiCall): void {
   const { catalog } = call.context;
   const name = call.token(2);
-  if (/[\\/]/.test(name)) {
+  if (pathSeparators.test(name)) {
     call.refuse(apiErrors.streamGeneral("account name can not contain path separators"));
     return;
   }
@@ -42,19 +43,15 @@ export function purgeAccount(call: ApiCall): void {
   call.context.log.notice(
     `Purge request for account ${name} (streams: ${streams.length}, hasAccount: ${exists})`,
   );
-  let waiting = 1;
+  let waiting = streams.length + 1;
   let failure: ApiError | null = null;
   const onDone = (error: ApiError | null): void => {
     failure ??= error;
-    waiting -= 1;
-    if (waiting === 0 && failure !== null) {
-      call.refuse(failure);
-    } else if (waiting === 0) {
-      call.answer({ initiated: true });
+    if (--waiting === 0) {
+      failure === null ? call.answer({ initiated: true }) : call.refuse(failure);
     }
   };
   for (const stream of streams) {
-    waiting += 1;
     catalog.delete(name, stream.name, (result) => {
       const error = result.kind === "refused" ? result.error : apiErrors.clusterNotAvail;
       onDone(result.kind === "done" || error === apiErrors.streamNotFound ? null : error);

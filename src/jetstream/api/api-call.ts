@@ -53,7 +53,7 @@ export class ApiCall {
   /** The system account subject that gets a copy of the reply (see api-watch.ts); "" if no tool is watching the API. */
   readonly #watchedReply: string = "";
   onAnswered: () => void = () => undefined;
-  #isAnswered = false;
+  #isEnded = false;
   /**
    * True if a meta leader of the previous release makes the change, and this server only reports the result. That leader sends
    * any error reply, so `refuse` sends none.
@@ -173,7 +173,7 @@ export class ApiCall {
   // --- the reply
 
   get isEnded(): boolean {
-    return this.#isAnswered;
+    return this.#isEnded;
   }
 
   /** Passes a successful change to `onDone`, and handles every other result. */
@@ -222,7 +222,7 @@ export class ApiCall {
 
   /** Sends a reply that is neither counted in the API statistics nor audited. */
   answerUncounted(fields: Readonly<Record<string, unknown>>): void {
-    if (this.#leave()) {
+    if (this.#markEnded()) {
       this.onAnswered();
       this.#publish(goJson({ type: this.#type, ...fields }));
     }
@@ -267,7 +267,7 @@ export class ApiCall {
   }
 
   #end(result: ExecutionResult): void {
-    if (this.#leave()) {
+    if (this.#markEnded()) {
       this.#onResult(result);
     }
   }
@@ -277,7 +277,7 @@ export class ApiCall {
   }
 
   #send(json: string, isError: boolean, headers: HeaderLines = []): void {
-    if (!this.#leave()) {
+    if (!this.#markEnded()) {
       return;
     }
     this.onAnswered();
@@ -304,11 +304,11 @@ export class ApiCall {
   }
 
   /** Marks the call as ended. Returns false if it had already ended. */
-  #leave(): boolean {
-    if (this.#isAnswered) {
+  #markEnded(): boolean {
+    if (this.#isEnded) {
       return false;
     }
-    this.#isAnswered = true;
+    this.#isEnded = true;
     this.#countInflight(-1);
     return true;
   }

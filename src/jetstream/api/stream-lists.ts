@@ -16,46 +16,42 @@ const namesKind = shape("server.JSApiStreamNamesRequest", {
 });
 const listKind = shape("server.JSApiStreamListRequest", { offset: integer, subject: subjectText });
 
-interface ListRequest {
-  readonly offset: number;
-  readonly subject: string;
-}
-
 /** `STREAM.NAMES` */
 export function streamNames(call: ApiCall): void {
-  const wanted = call.decodeOptional(namesKind);
-  if (wanted !== null) {
-    inTurns(answerNames(call, wanted), call.context.work);
-  }
-}
-
-function* answerNames(call: ApiCall, wanted: ListRequest): Gradual<void> {
-  const { catalog } = call.context;
-  const names = yield* catalog.names(call.account, wanted.subject);
-  const offset = Math.min(Math.max(wanted.offset, 0), names.length);
-  const page = names.slice(offset, offset + namesLimit).map(readableText);
-  // Clients rely on null, rather than an empty list, to tell that no stream matches.
-  const streams = page.length === 0 ? null : page;
-  call.answer({ total: names.length, offset, limit: namesLimit, streams });
+  withNames(call, namesKind, (names, position) => {
+    // Clients rely on null, rather than an empty list, to tell that no stream matches.
+    const streams = names.length === 0 ? null : names.slice(0, namesLimit).map(readableText);
+    call.answer({ ...position, limit: namesLimit, streams });
+  });
 }
 
 /** `STREAM.LIST` */
 export function streamList(call: ApiCall): void {
-  const wanted = call.decodeOptional(listKind);
-  if (wanted !== null) {
-    inTurns(answerList(call, wanted), call.context.work);
-  }
+  const { catalog, work } = call.context;
+  withNames(call, listKind, (names, position) =>
+    catalog.list(call.account, names, listLimit, ({ streams, missing, offline }) => {
+      const unavailable = { missing: omitEmpty(missing), offline: omitEmpty(offline) };
+      const page = { ...position, limit: listLimit, streams, ...unavailable };
+      inTurns(call.answerGradually(page), work);
+    }),
+  );
 }
 
-function* answerList(call: ApiCall, wanted: ListRequest): Gradual<void> {
-  const { catalog, work } = call.context;
-  const names = yield* catalog.names(call.account, wanted.subject);
-  const offset = Math.min(Math.max(wanted.offset, 0), names.length);
-  catalog.list(call.account, names.slice(offset), listLimit, ({ streams, missing, offline }) => {
-    const page = { total: names.length, offset, limit: listLimit, streams };
-    const fields = { ...page, missing: omitEmpty(missing), offline: omitEmpty(offline) };
-    inTurns(call.answerGradually(fields), work);
-  });
+/** `use` gets the sorted names of the matching streams, from the requested offset on. */
+function withNames(
+  call: ApiCall,
+  kind: typeof namesKind,
+  use: (names: readonly string[], position: { total: number; offset: number }) => void,
+): void {
+  function* find(subject: string, from: number): Gradual<void> {
+    const names = yield* call.context.catalog.names(call.account, subject);
+    const offset = Math.min(Math.max(from, 0), names.length);
+    use(names.slice(offset), { total: names.length, offset });
+  }
+  const wanted = call.decodeOptional(kind);
+  if (wanted !== null) {
+    inTurns(find(wanted.subject, wanted.offset), call.context.work);
+  }
 }
 
 export interface Page<T> extends Omit<StreamPage, "streams"> {

@@ -6,6 +6,7 @@ import { readableText } from "../../base/byte-text.ts";
 import { goJson, omitEmpty } from "../../base/go-json.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { type Result, refused } from "../../base/result.ts";
+import type { Timers } from "../../ports/timers.ts";
 import type { AccountAssets } from "../account/account-assets.ts";
 import {
   changesConsumerLimits,
@@ -66,6 +67,7 @@ const consumerHoldMillis = 1000;
 export interface MetaCatalogDeps {
   readonly context: () => ApiContext;
   readonly account: (name: string) => AccountAssets | null;
+  readonly timers: Timers;
   readonly meta: MetaGroup;
   /** Keyed by account and stream name, separated by a space. */
   readonly streams: () => ReadonlyMap<string, KnownStream>;
@@ -96,7 +98,7 @@ export class MetaCatalog implements StreamCatalog {
 
   constructor(deps: MetaCatalogDeps) {
     this.#deps = deps;
-    this.#waits = new MetaWaits(deps.meta, () => deps.context().timers);
+    this.#waits = new MetaWaits(deps.meta, deps.timers);
   }
 
   get admin(): ClusterAdmin {
@@ -120,7 +122,7 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   #create(change: StreamChange, waitedMillis: number, onDone: OnChange<string>): void {
-    const { placement, restores, isGathering, context } = this.#deps;
+    const { placement, restores, isGathering, timers } = this.#deps;
     const { name: account } = change.account;
     const checked = this.#validate(change, null, null);
     if (!this.#mayPropose) {
@@ -134,7 +136,7 @@ export class MetaCatalog implements StreamCatalog {
       const error = placement.place(account, checked.value, change.near, mayWait);
       if (error !== null && mayWait) {
         const again = (): void => this.#create(change, waitedMillis + gatherRetryMillis, onDone);
-        context().timers.after(gatherRetryMillis, again);
+        timers.after(gatherRetryMillis, again);
       } else {
         this.#afterCommit(error, onDone, () =>
           this.#confirm(account, change.config.name, "create", onDone),
@@ -236,9 +238,9 @@ export class MetaCatalog implements StreamCatalog {
     onDone: OnChange<T>,
     change: (onDone: OnChange<T>) => void,
   ): void {
-    const { placement, context } = this.#deps;
+    const { placement, timers } = this.#deps;
     this.#queue.run(`${account} ${stream}`, (leave) => {
-      const timer = context().timers.every(maxHoldMillis, () => {
+      const timer = timers.every(maxHoldMillis, () => {
         if (!this.#waits.hasUncommitted && placement.proposed.length === 0) {
           leave();
         }

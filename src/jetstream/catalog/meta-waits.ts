@@ -20,11 +20,11 @@ interface Wait {
 
 export class MetaWaits {
   readonly #meta: MetaGroup;
-  readonly #timers: () => Timers;
+  readonly #timers: Timers;
   readonly #waits: Set<Wait> = new Set();
   #uncommitted = 0;
 
-  constructor(meta: MetaGroup, timers: () => Timers) {
+  constructor(meta: MetaGroup, timers: Timers) {
     this.#meta = meta;
     this.#timers = timers;
   }
@@ -46,17 +46,17 @@ export class MetaWaits {
     }
   }
 
-  /** `onDone` gets false after a timeout, which does not expire while `mayGoOn` holds. */
+  /** `onDone` gets false after a timeout, which does not expire while `mayExtend` holds. */
   when(
     isMet: () => boolean,
     onDone: (isMet: boolean) => void,
-    mayGoOn = (): boolean => false,
+    mayExtend = (): boolean => false,
   ): void {
     if (isMet()) {
       onDone(true);
       return;
     }
-    const timer = this.#timers().every(followerWaitMillis, () => mayGoOn() || wait.end(isMet()));
+    const timer = this.#timers.every(followerWaitMillis, () => mayExtend() || wait.end(isMet()));
     const end = (result: boolean): void => {
       this.#waits.delete(wait);
       timer[Symbol.dispose]();
@@ -99,7 +99,7 @@ export class MetaWaits {
       if (checksLeft === 0 || group?.isLeading !== true || group.isAppliedByAll(index)) {
         onDone();
       } else {
-        this.#timers().after(appliedCheckMillis, () => check(checksLeft - 1));
+        this.#timers.after(appliedCheckMillis, () => check(checksLeft - 1));
       }
     };
     check(maxAppliedChecks);

@@ -25,7 +25,7 @@ export interface Kind<T> {
   readonly zero: T;
   /** The type's name in Go, for error messages. */
   readonly typeName: string;
-  read(value: JsonValue, place: Place): T;
+  read(value: JsonValue, state: DecodeState): T;
   /** Converts a value for goJson. If this is absent, the value needs no conversion. */
   write?(value: T): unknown;
 }
@@ -45,7 +45,7 @@ export interface Field<T> {
 export type FieldTable<T> = { readonly [Key in keyof T]-?: Field<T[Key]> };
 
 /** Tracks the path to the value being decoded, and remembers the first error in the message. */
-export class Place {
+export class DecodeState {
   readonly isStrict: boolean;
   readonly #root: string;
   readonly #path: string[] = [];
@@ -120,10 +120,10 @@ function decoded<T>(
   isStrict: boolean,
   reasonOf: (error: JsonProblem) => string,
 ): Result<T, string> {
-  const place = new Place(kind.typeName, isStrict);
-  const value = kind.read(merged(values), place);
-  if (place.error !== null) {
-    return refused(place.error);
+  const state = new DecodeState(kind.typeName, isStrict);
+  const value = kind.read(merged(values), state);
+  if (state.error !== null) {
+    return refused(state.error);
   }
   return error === null ? accepted(value) : refused(reasonOf(error));
 }
@@ -149,8 +149,8 @@ function merged(values: readonly JsonValue[]): JsonValue {
 export const plainText: Kind<string> = {
   zero: "",
   typeName: "string",
-  read(value, place): string {
-    return typeof value === "string" ? value : refusedType(value, place, this);
+  read(value, state): string {
+    return typeof value === "string" ? value : refusedType(value, state, this);
   },
 };
 
@@ -158,8 +158,8 @@ export const plainText: Kind<string> = {
 export const subjectText: Kind<string> = {
   zero: "",
   typeName: "string",
-  read(value, place): string {
-    return typeof value === "string" ? byteTextOf(value) : refusedType(value, place, this);
+  read(value, state): string {
+    return typeof value === "string" ? byteTextOf(value) : refusedType(value, state, this);
   },
   write: readableText,
 };
@@ -167,8 +167,8 @@ export const subjectText: Kind<string> = {
 export const flag: Kind<boolean> = {
   zero: false,
   typeName: "bool",
-  read(value, place): boolean {
-    return typeof value === "boolean" ? value : refusedType(value, place, this);
+  read(value, state): boolean {
+    return typeof value === "boolean" ? value : refusedType(value, state, this);
   },
 };
 
@@ -189,16 +189,16 @@ export const durationNanos: Kind<bigint> = bigintKind(
 export const timeNanos: Kind<bigint | null> = {
   zero: null,
   typeName: "time.Time",
-  read(value, place): bigint | null {
+  read(value, state): bigint | null {
     if (typeof value !== "string") {
-      return refusedType(value, place, this);
+      return refusedType(value, state, this);
     }
     const nanos = parseGoTime(value);
     if (nanos === null) {
       const quoted = goQuote(value);
       const found = goQuote(/^\d{4}-/.test(value) ? value.slice(4) : value);
       const wanted = /^\d{4}-/.test(value) ? "-" : "2006";
-      place.refuse(
+      state.refuse(
         `parsing time ${quoted} as "2006-01-02T15:04:05Z07:00": cannot parse ${found} as "${wanted}"`,
       );
     }
@@ -216,10 +216,10 @@ export function word<T extends string>(
   return {
     zero,
     typeName: "string",
-    read(value, place): T {
+    read(value, state): T {
       const found = typeof value === "string" && Object.hasOwn(words, value) ? words[value] : null;
       if (found === null || found === undefined) {
-        place.refuse(refusal(asWritten(value)));
+        state.refuse(refusal(asWritten(value)));
         return zero;
       }
       return found;
@@ -231,14 +231,14 @@ export function listOf<T>(entry: Kind<T>, typeName = `[]${entry.typeName}`): Kin
   return {
     zero: [],
     typeName,
-    read(value, place): readonly T[] {
+    read(value, state): readonly T[] {
       if (!Array.isArray(value)) {
-        return refusedType(value, place, this);
+        return refusedType(value, state, this);
       }
       const entries: readonly JsonValue[] = value;
       return entries.map((each, index) =>
-        place.inside(String(index), true, () =>
-          each === null ? entry.zero : entry.read(each, place),
+        state.inside(String(index), true, () =>
+          each === null ? entry.zero : entry.read(each, state),
         ),
       );
     },
@@ -249,15 +249,15 @@ export function listOf<T>(entry: Kind<T>, typeName = `[]${entry.typeName}`): Kin
 export const textMap: Kind<Readonly<Record<string, string>> | null> = {
   zero: null,
   typeName: "map[string]string",
-  read(value, place): Readonly<Record<string, string>> | null {
+  read(value, state): Readonly<Record<string, string>> | null {
     if (!(value instanceof Map)) {
-      return refusedType(value, place, this);
+      return refusedType(value, state, this);
     }
     const map: JsonMap = value;
     return Object.fromEntries(
       [...map].map(([key, each]) => [
         key,
-        place.inside(key, false, () => (each === null ? "" : plainText.read(each, place))),
+        state.inside(key, false, () => (each === null ? "" : plainText.read(each, state))),
       ]),
     );
   },
@@ -269,7 +269,7 @@ export function maybe<T>(kind: Kind<T>): Kind<T | null> {
   return {
     zero: null,
     typeName: kind.typeName,
-    read: (value, place): T | null => kind.read(value, place),
+    read: (value, state): T | null => kind.read(value, state),
     write: (value) => (value === null ? null : written(kind, value)),
   };
 }
@@ -279,7 +279,7 @@ export function mapped<A, B>(kind: Kind<A>, convert: (value: A) => B): Kind<B> {
   return {
     zero: convert(kind.zero),
     typeName: kind.typeName,
-    read: (value, place): B => convert(kind.read(value, place)),
+    read: (value, state): B => convert(kind.read(value, state)),
   };
 }
 
@@ -310,20 +310,20 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
   return {
     zero: zero as T,
     typeName,
-    read(value, place): T {
+    read(value, state): T {
       if (!(value instanceof Map)) {
-        return value === null ? this.zero : refusedType(value, place, this);
+        return value === null ? this.zero : refusedType(value, state, this);
       }
       const map: JsonMap = value;
       const filled = { ...zero };
       for (const [name, each] of map) {
         const found = byName.get(name.toLowerCase());
         if (found === undefined) {
-          if (place.isStrict) {
-            place.refuse(`json: unknown field ${goQuote(name)}`);
+          if (state.isStrict) {
+            state.refuse(`json: unknown field ${goQuote(name)}`);
           }
         } else if (each !== null) {
-          filled[found.key] = place.inside(found.name, false, () => found.kind.read(each, place));
+          filled[found.key] = state.inside(found.name, false, () => found.kind.read(each, state));
         }
       }
       return filled as T;
@@ -345,11 +345,11 @@ function numberKind(typeName: string, min: bigint, max: bigint): Kind<number> {
   return {
     zero: 0,
     typeName,
-    read(value, place): number {
+    read(value, state): number {
       if (typeof value === "number" && value >= min && value <= max) {
         return value;
       }
-      const number = Number(exact.read(value, place));
+      const number = Number(exact.read(value, state));
       return Math.min(Math.max(number, Number.MIN_SAFE_INTEGER), Number.MAX_SAFE_INTEGER);
     },
   };
@@ -359,16 +359,16 @@ function bigintKind(typeName: string, min: bigint, max: bigint): Kind<bigint> {
   return {
     zero: 0n,
     typeName,
-    read(value, place): bigint {
+    read(value, state): bigint {
       const isWhole = typeof value === "number" || typeof value === "bigint";
       if (isWhole && value >= min && value <= max) {
         return BigInt(value);
       }
       if (isWhole || value instanceof JsonDecimal) {
-        place.refuseType(new JsonDecimal(asWritten(value)), typeName);
+        state.refuseType(new JsonDecimal(asWritten(value)), typeName);
         return 0n;
       }
-      return refusedType(value, place, this);
+      return refusedType(value, state, this);
     },
     write: exactInteger,
   };
@@ -378,8 +378,8 @@ function written<T>(kind: Kind<T>, value: T): unknown {
   return kind.write === undefined ? value : kind.write(value);
 }
 
-function refusedType<T>(value: JsonValue, place: Place, kind: Kind<T>): T {
-  place.refuseType(value, kind.typeName);
+function refusedType<T>(value: JsonValue, state: DecodeState, kind: Kind<T>): T {
+  state.refuseType(value, kind.typeName);
   return kind.zero;
 }
 

@@ -6,7 +6,7 @@ import { Fields } from "../../../src/base/decode.ts";
 import { containedError, unexpectedErrorText } from "../../../src/base/input-guard.ts";
 import { VarintReader } from "../../../src/base/varint-reader.ts";
 import { AckNumbers } from "../../../src/jetstream/consumer/ack/ack-subject.ts";
-import { Place } from "../../../src/jetstream/json/json-kinds.ts";
+import { DecodeState } from "../../../src/jetstream/json/json-kinds.ts";
 import { readMetaMessage } from "../../../src/jetstream/meta/meta-message.ts";
 import { NatsHeaders } from "../../../src/jetstream/stream/publish/nats-headers.ts";
 import { Publishing } from "../../../src/jetstream/stream/publish/publishing.ts";
@@ -128,7 +128,7 @@ test("an exception while decoding a direct get is logged", async () => {
   const client = await world.client(0, "a");
   const config = '{"name":"S","allow_direct":true}';
   await world.settled(client.request("$JS.API.STREAM.CREATE.S", config));
-  failOnce(Place.prototype, "inside");
+  failOnce(DecodeState.prototype, "inside");
   client.publish("$JS.API.DIRECT.GET.S", '{"seq":1}', "reply");
   await expectLoggedAndServing();
 });

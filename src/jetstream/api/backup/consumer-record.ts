@@ -61,17 +61,17 @@ function bySequence<T>(kind: Kind<T>): Kind<readonly (readonly [number, T])[]> {
   return {
     zero: [],
     typeName: `map[uint64]${kind.typeName}`,
-    read(value, place): readonly (readonly [number, T])[] {
+    read(value, state): readonly (readonly [number, T])[] {
       if (!(value instanceof Map)) {
-        place.refuseType(value, this.typeName);
+        state.refuseType(value, this.typeName);
         return [];
       }
       return [...value].map(([key, each]) => {
         const at = Number(key);
         if (!Number.isSafeInteger(at) || at <= 0) {
-          place.refuseType(key, "uint64");
+          state.refuseType(key, "uint64");
         }
-        return [at, kind.read(each, place)] as const;
+        return [at, kind.read(each, state)] as const;
       });
     },
   };
