@@ -82,14 +82,9 @@ export function identityOf({ context }: ApiCall, stream: ApiStream): string {
 }
 
 /** As in nats-server, it is 0 until the first message, purge or restore, unless the configuration sets it. */
-export function firstSequenceOf({
-  store: { state },
-  config,
-  wasPurged,
-}: ApiStream["access"]): number {
-  return state.lastSequence > 0 || config.firstSequence === 1 || wasPurged
-    ? state.firstSequence
-    : 0;
+export function firstSequenceOf({ store, config }: ApiStream["access"]): number {
+  const { firstSequence, lastSequence } = store.state;
+  return lastSequence > 0 || config.firstSequence === 1 || store.wasPurged ? firstSequence : 0;
 }
 
 /** The `state` block of a stream's info. Backups contain it too. */

@@ -49,11 +49,15 @@ export class StreamSnapshot implements SnapshotSource {
     this.#last = lastSequence;
     const write = (entry: Parameters<EntryWriter["write"]>[0]): Uint8Array =>
       this.#writer.write(entry).slice();
+    // A purge would change the `first_seq` that an unused stream reports from 0 to 1.
+    const isUnused = lastSequence === 0 && !stream.store.wasPurged;
     this.#head = [
       write({ kind: "configure", config: stream.config }),
       // Tells the receiver that this snapshot lists its lost messages.
       lostRecord(0, 0),
-      write({ kind: "purge", filter: "", below: firstSequence, isFew: false }),
+      ...(isUnused
+        ? []
+        : [write({ kind: "purge", filter: "", below: firstSequence, isFew: false })]),
       ...idsOf(stream, 0, firstSequence),
     ];
     this.#tail = [

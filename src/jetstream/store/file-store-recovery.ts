@@ -45,6 +45,8 @@ export interface RecoveredFileStore {
   readonly lost: LostList;
   readonly list: SegmentList;
   readonly nextSequence: number;
+  /** The log has a record that removes all messages below some sequence. */
+  readonly wasPurged: boolean;
   /** The part of the log that still has to be synced. */
   readonly tail: RewrittenTail | null;
   /** The number of bytes that were scanned, which count towards the next checkpoint. */
@@ -169,6 +171,7 @@ function finish(
     lost,
     list: recovery.list,
     nextSequence: index.state.lastSequence + 1,
+    wasPurged: recovery.removedBelow > 0,
     tail: recovery.tail,
     recoveredBytes: recovery.walkedBytes,
     risen,
@@ -187,6 +190,7 @@ function nothingRecovered(context: FileStoreContext, store: IndexedStore): Recov
     lost: new LostList(),
     list: new SegmentList([], new SegmentReader(deps, sealer, 0n)),
     nextSequence,
+    wasPurged: false,
     tail: null,
     recoveredBytes: 0,
     risen: [],

@@ -32,6 +32,7 @@ export class FileStore implements MessageStore {
   onDurable: () => void = () => {};
   onFailed: (reason: string) => void = () => {};
   readonly integrity: FileIntegrity;
+  wasPurged: boolean;
   /** True if the first message's timestamp could not be read and must be retried. */
   #owesFirstTime = false;
   readonly index: MessageIndex;
@@ -51,6 +52,7 @@ export class FileStore implements MessageStore {
     const { recovered, failure } = attemptRecovery(context, this.#search);
     const { index, lost, list, nextSequence, tail } = recovered;
     this.index = index;
+    this.wasPurged = recovered.wasPurged;
     this.#lost = lost;
     const { deps, directory, sealer, isRelaxed } = context;
     this.#deps = deps;
@@ -222,6 +224,7 @@ export class FileStore implements MessageStore {
     this.integrity.removeLost(0, first - 1);
     if (first > state.lastSequence) {
       this.index.clear(first);
+      this.wasPurged = true;
       this.#lost.releaseAll();
       this.#log.uncountAll();
       this.#log.removeBelow(first);

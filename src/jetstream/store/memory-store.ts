@@ -37,6 +37,7 @@ const scanLimit = 2048;
 const stepsBack = 16;
 
 export class MemoryStore implements MessageStore {
+  wasPurged = false;
   readonly lost: LostMessages | null = null;
   readonly failure: string | null = null;
   onDurable: () => void = () => {};
@@ -142,6 +143,7 @@ export class MemoryStore implements MessageStore {
     if (first > state.lastSequence) {
       this.#blocks.clear();
       this.index.clear(first);
+      this.wasPurged = true;
     } else {
       while (state.firstSequence < first) {
         this.#removePresent(state.firstSequence, false);

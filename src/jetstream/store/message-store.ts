@@ -113,6 +113,8 @@ export interface MessageStore {
   readonly state: StoreState;
   /** Null if no message is lost, even if other records were damaged. */
   readonly lost: LostMessages | null;
+  /** Only meaningful while the last sequence is 0: whether `removeBelow` has been called, even before a restart. */
+  readonly wasPurged: boolean;
   /** Absent for a store in memory, which cannot be damaged. */
   readonly integrity?: StoreIntegrity;
 

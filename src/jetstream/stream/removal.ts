@@ -15,8 +15,6 @@ import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "./stream-entr
 export const maxIndividualNotifications = 16;
 
 export class Removal {
-  /** Whether an unfiltered purge has been applied since the stream was opened. */
-  wasPurged = false;
   /** Null unless the configuration allows schedules. */
   schedules: ScheduleTable | null = null;
   readonly #store: MessageStore;
@@ -59,7 +57,6 @@ export class Removal {
   purge(filter: string, below: number, isFew: boolean, isEviction = false): Removed {
     const { messages } = this.#store.state;
     this.#isPurging = !isEviction;
-    this.wasPurged ||= isAll(filter);
     try {
       return isAll(filter)
         ? this.#purgeAll(below, isFew)

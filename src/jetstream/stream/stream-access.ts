@@ -17,8 +17,6 @@ export interface PurgeRequest {
 }
 
 export interface StreamAccess {
-  /** Whether an unfiltered purge has been applied since the stream was opened. */
-  readonly wasPurged?: boolean;
   readonly account: string;
   readonly name: string;
   readonly config: StreamConfig;

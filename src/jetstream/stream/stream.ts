@@ -216,10 +216,6 @@ export class Stream implements StreamCore {
     return this.store.failure;
   }
 
-  get wasPurged(): boolean {
-    return this.#removal.wasPurged;
-  }
-
   get listenerCount(): number {
     return this.#groups.listenerCount;
   }

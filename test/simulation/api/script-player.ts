@@ -214,15 +214,11 @@ export class ScriptPlayer {
     return reports;
   }
 
-  /** Scaling reopens a stream, which changes two values as a restart does. docs/compatibility.md lists both. */
+  /** Scaling reopens a stream, which changes a consumer's stream positions as a restart does. docs/compatibility.md lists this. */
   #comparable(value: unknown): unknown {
-    return JSON.parse(JSON.stringify(comparable(value)), (_, member) => {
-      if (this.#scaled.has(member?.stream_name)) {
-        return withoutStreamPositions(member);
-      }
-      const isUnused = this.#scaled.has(member?.config?.name) && member.state?.last_seq === 0;
-      return isUnused ? { ...member, state: { ...member.state, first_seq: 0 } } : member;
-    });
+    return JSON.parse(JSON.stringify(comparable(value)), (_, member) =>
+      this.#scaled.has(member?.stream_name) ? withoutStreamPositions(member) : member,
+    );
   }
 
   #api(subject: string, body: Json | null): Outgoing {
