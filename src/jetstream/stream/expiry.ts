@@ -71,6 +71,10 @@ export class Expiry {
   readonly #onRemoved: OnCommitted = (removed) => {
     this.#isUnreadable ||= removed === "unavailable";
   };
+  /** When the configuration last changed, and the callers that wait for the messages that had expired by then. */
+  #configuredMicros = 0;
+  readonly #waiting: (() => void)[] = [];
+  #isBehind = false;
 
   constructor(deps: ExpiryDeps) {
     this.#deps = deps;
@@ -92,15 +96,34 @@ export class Expiry {
   stop(): void {
     this.#isRunning = false;
     this.#disarm();
+    this.#caughtUp();
   }
 
   configured(): void {
     this.#maxAgeMicros = Number(this.#deps.view.config.maxAgeNanos / bigNanosPerMicro);
     this.#agesFrom = 1;
+    this.#configuredMicros = this.#deps.clock.nowMicros();
+    this.#isBehind = this.#isRunning;
     this.#lastSeen = this.#deps.store.state.lastSequence;
     this.#disarm();
     if (this.#isRunning) {
       this.#run();
+    }
+  }
+
+  /** Calls back when the messages that had expired at the last configuration change are removed, or cannot be removed now. */
+  whenCaughtUp(onDone: () => void): void {
+    if (this.#isBehind) {
+      this.#waiting.push(onDone);
+    } else {
+      onDone();
+    }
+  }
+
+  #caughtUp(): void {
+    this.#isBehind = false;
+    for (const onDone of this.#waiting.splice(0)) {
+      onDone();
     }
   }
 
@@ -159,6 +182,7 @@ export class Expiry {
     this.#disarm();
     const { store, view, clock, committer } = this.#deps;
     if (store.failure !== null) {
+      this.#caughtUp();
       return;
     }
     const { proposed } = committer;
@@ -204,6 +228,9 @@ export class Expiry {
       this.#isAdvancing = isAdvancing;
       this.#arm(due);
       this.#isAdvancing = false;
+      if (!isAdvancing || due > this.#configuredMicros) {
+        this.#caughtUp();
+      }
     } else {
       this.#retryLater();
     }
@@ -213,6 +240,7 @@ export class Expiry {
     if (this.#isRunning) {
       this.#retry.again(() => this.#run());
     }
+    this.#caughtUp();
   }
 
   /** The stream including its entries in flight. */

@@ -29,6 +29,18 @@ export class GradualChanges {
     this.#schedule();
   }
 
+  /** Calls back when the changes added so far have ended and their entries are applied or abandoned. */
+  whenDone(onDone: () => void): void {
+    if (this.#changes.length === 0) {
+      this.#whenApplied(onDone);
+      return;
+    }
+    this.add(() => {
+      this.#whenApplied(onDone);
+      return false;
+    });
+  }
+
   /** Calls each step one last time. The caller has made sure that they all give up. */
   cancel(): void {
     for (const step of this.#changes.splice(0)) {

@@ -2,7 +2,7 @@
 // a view that includes the entries in flight, so a replicated stream keeps exactly what an unreplicated one keeps. The
 // evictions that a publish causes are proposed directly after it, and its acknowledgement waits for them.
 
-import type { MessageStore } from "../store/message-store.ts";
+import type { MessageStore, SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { Committer } from "./committer.ts";
@@ -10,6 +10,9 @@ import type { StreamConfig } from "./config/stream-config.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
 import type { StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
+
+/** The most subjects that one step compares with the per-subject limit. That takes about a millisecond. */
+const maxScannedSubjects = 1000;
 
 export interface LimitPlannerDeps {
   readonly store: MessageStore;
@@ -34,7 +37,8 @@ export class LimitPlanner {
   #subjectsOver: string[] = [];
   /** True while a gradual change removes a backlog that is too large for one step. */
   #isBehind = false;
-  readonly #waiting: (() => void)[] = [];
+  /** The subjects after this one have not been compared with the limit yet. Null if all have. */
+  #scanAfter: string | null = null;
   /** A read failed in the current round of evictions. The view may then overstate the stream's size, so the round evicts no more. */
   #isUnreadable = false;
   /** `#subjectsOver` is incomplete, because a read failed while it was being filled. */
@@ -95,32 +99,21 @@ export class LimitPlanner {
     this.#isBehind = true;
     this.#deps.changes.add(() => {
       this.#isBehind = this.#deps.isAlive() && this.#step();
-      for (const onDone of this.#isBehind ? [] : this.#waiting.splice(0)) {
-        this.#committer.whenApplied(onDone);
-      }
       return this.#isBehind;
     });
-  }
-
-  /** Calls back when the stream is within its limits, or when this server can evict no more messages. */
-  whenEnforced(onDone: () => void): void {
-    if (this.#isBehind) {
-      this.#waiting.push(onDone);
-    } else {
-      this.#committer.whenApplied(onDone);
-    }
   }
 
   get #view(): RetentionView {
     return this.#committer.inFlight ?? this.#deps.stored;
   }
 
-  /** Evicts one step's worth of messages. Returns whether more must be evicted. */
+  /** Evicts one step's worth of messages. Returns whether another step is needed. */
   #step(): boolean {
     if (this.#mustFindSubjects) {
       this.#findSubjectsOver();
     }
     this.#isUnreadable = false;
+    this.#scanSubjects();
     let left = maxRemovalsPerStep - this.#evictOldest(null, maxRemovalsPerStep);
     while (left > 0 && !this.#isUnreadable) {
       const subject = this.#subjectsOver.at(-1);
@@ -133,7 +126,7 @@ export class LimitPlanner {
       }
     }
     this.#endRound();
-    return left === 0;
+    return left === 0 || (this.#scanAfter !== null && !this.#isUnreadable);
   }
 
   #endRound(): void {
@@ -205,17 +198,32 @@ export class LimitPlanner {
     const max = this.#config.maxMessagesPerSubject;
     this.#subjectsOver = [];
     this.#mustFindSubjects = false;
+    // Every subject has at least one message, which bounds the number that any one of them can have.
+    const { messages, subjects } = this.#store.state;
+    this.#scanAfter = max > 0 && messages - subjects >= max ? "" : null;
     if (max > 0) {
       const proposed = attemptRead(() => this.#view.proposedSubjects);
       this.#mustFindSubjects = proposed === "unavailable";
       this.#subjectsOver = proposed === "unavailable" ? [] : [...proposed];
-      this.#store.eachSubject(SubjectFilter.all, (subject, { messages }) => {
-        if (messages > max) {
-          this.#subjectsOver.push(subject);
-        }
-        return true;
-      });
     }
+  }
+
+  /** Continues the search for stored subjects that exceed the limit, unless enough of them are already waiting. */
+  #scanSubjects(): void {
+    const after = this.#scanAfter;
+    if (after === null || this.#subjectsOver.length >= maxScannedSubjects) {
+      return;
+    }
+    let left = maxScannedSubjects;
+    const visit = (subject: string, { messages }: SubjectTotals): boolean => {
+      if (messages > this.#config.maxMessagesPerSubject) {
+        this.#subjectsOver.push(subject);
+      }
+      this.#scanAfter = subject;
+      return --left > 0;
+    };
+    this.#store.eachSubject(SubjectFilter.all, visit, after);
+    this.#scanAfter = left > 0 ? null : this.#scanAfter;
   }
 }
 

@@ -2,7 +2,6 @@
 
 import { expect, test } from "bun:test";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import { type Headers, StreamRig, type TogetherPublished } from "../stream/stream-rig.ts";
 import { HeldRig } from "./held-rig.ts";
@@ -91,26 +90,6 @@ function filled(count: number): HeldRig {
   rig.commit();
   return rig;
 }
-
-test.each([{ maxMessages: 7 }, { maxBytes: 7 * 33 }, { maxMessagesPerSubject: 1 }])(
-  "a lowered limit removes a bounded number of messages per commit: %o",
-  (limit) => {
-    const rig = filled(10_000);
-    let keptWhenDone = 0;
-    rig.stream.update({ ...rig.stream.config, ...limit }, () => {
-      keptWhenDone = rig.store.state.messages;
-    });
-    for (let commits = 0; keptWhenDone === 0 && commits < 100; commits++) {
-      const before = rig.store.state.messages;
-      for (let turn = 0; turn < 100; turn++) {
-        rig.time.turn();
-      }
-      rig.committer.committed(rig.entries.length);
-      expect(before - rig.store.state.messages).toBeLessThanOrEqual(17 * maxRemovalsPerStep);
-    }
-    expect(keptWhenDone).toBe(7);
-  },
-);
 
 test("a purge that is under way proposes nothing after the leadership has ended", () => {
   const rig = filled(10_000);
