@@ -90,8 +90,8 @@ export class LogCommitter implements Committer {
     return this.#log.hasLease(nowMillis);
   }
 
-  evict(sequence: number): boolean {
-    const subject = this.#openView().evict(sequence);
+  evict(sequence: number, knownSubject: string | null): boolean {
+    const subject = this.#openView().evict(sequence, knownSubject);
     if (subject !== null) {
       this.#evictions.add(sequence, subject);
     }

@@ -23,7 +23,7 @@ interface ProjectedSubject {
 }
 
 export class ProjectedMessages {
-  /** Whether `messagesOf` and `firstOf` work. Counting decodes the subject of every removed message. */
+  /** Whether `messagesOf` and `firstOf` work. Counting needs the subject of every removed message. */
   readonly countsSubjects: boolean;
   /** The subject of the message that `remove` took last, if subjects are counted. */
   removedSubject = "";
@@ -167,8 +167,8 @@ export class ProjectedMessages {
     }
   }
 
-  /** Returns false if the message is not present or is damaged. */
-  remove(sequence: number): boolean {
+  /** Returns false if the message is not present or is damaged. `knownSubject` saves decoding its subject into a string. */
+  remove(sequence: number, knownSubject: string | null = null): boolean {
     const cost = this.isPresent(sequence) ? this.costOf(sequence) : 0;
     if (cost === 0) {
       return false;
@@ -176,7 +176,7 @@ export class ProjectedMessages {
     if (sequence > this.#lastStored) {
       this.#uncountProposed(sequence, cost);
     } else {
-      this.#uncountStored(cost);
+      this.#uncountStored(cost, knownSubject);
     }
     if (sequence === this.#floor) {
       this.#floor++;
@@ -187,9 +187,9 @@ export class ProjectedMessages {
   }
 
   /** Subtracts the stored message that `costOf` has just read from the totals. */
-  #uncountStored(cost: number): void {
+  #uncountStored(cost: number, knownSubject: string | null): void {
     if (this.countsSubjects) {
-      this.removedSubject = this.#message.subject;
+      this.removedSubject = knownSubject ?? this.#message.subject;
       this.#subject(this.removedSubject).stored--;
     }
     this.#storedMessages--;
@@ -261,7 +261,7 @@ export class ProjectedMessages {
     const wanted = isPattern ? new SubjectFilter([filter]) : null;
     for (let next = from; ; next++) {
       next = wanted === null ? this.#nextStoredOf(filter, next) : this.#nextStored(wanted, next);
-      if (next === 0 || next >= below || !this.remove(next)) {
+      if (next === 0 || next >= below || !this.remove(next, isPattern ? null : filter)) {
         break;
       }
     }

@@ -93,11 +93,11 @@ export class ProposedView implements StagedView, RetentionView {
    * Takes a message out of the view before its entry is proposed. Returns its subject, "" if that was not needed so far,
    * or null if the message does not exist. Throws UnreadableError.
    */
-  evict(sequence: number): string | null {
+  evict(sequence: number, knownSubject: string | null): string | null {
     const projection = this.#project();
     projection.removedSubject = "";
     this.#hasEvicted = true;
-    return projection.remove(sequence) ? projection.removedSubject : null;
+    return projection.remove(sequence, knownSubject) ? projection.removedSubject : null;
   }
 
   get isEmpty(): boolean {

@@ -21,9 +21,10 @@ export interface Committer {
   propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed;
   /**
    * Removes the oldest message of the stream or of a subject from the view at once. Returns false if it does not exist, and throws
-   * UnreadableError if it cannot be read. `endEvictions` must follow before anything else is proposed.
+   * UnreadableError if it cannot be read. `subject` is null if the caller does not know it.
+   * `endEvictions` must follow before anything else is proposed.
    */
-  evict(sequence: number): boolean;
+  evict(sequence: number, subject: string | null): boolean;
   /** The evictions since the last call commit together with the entry that was proposed before them. */
   endEvictions(): void;
   /** Calls back when everything proposed so far has been applied or abandoned, at once if it already is. */

@@ -164,7 +164,7 @@ export class LimitPlanner {
     try {
       for (; evicted < maxEvictions && !this.#isUnreadable; evicted++) {
         const sequence = this.#nextToEvict(subject);
-        if (sequence === 0 || !this.#committer.evict(sequence)) {
+        if (sequence === 0 || !this.#committer.evict(sequence, subject)) {
           break;
         }
       }

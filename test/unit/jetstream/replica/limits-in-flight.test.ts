@@ -1,6 +1,7 @@
 // Limits give the same result whether entries are applied at once or committed later, in any grouping.
 
 import { expect, test } from "bun:test";
+import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import { type Headers, StreamRig, type TogetherPublished } from "../stream/stream-rig.ts";
@@ -118,4 +119,26 @@ test("a committed removal that the disk cannot read is applied again later, with
   rig.time.advance(1000);
   expect(rig.sequences).toEqual([2]);
   expect(rig.entries.length).toBe(proposed);
+});
+
+test("a per-subject limit evicts a stored message without decoding its subject", () => {
+  const rig = new HeldRig({ maxMessagesPerSubject: 1 });
+  rig.send("s.a");
+  rig.commit();
+  const read = rig.store.read.bind(rig.store);
+  const views = new Set<MessageView>();
+  let decoded = 0;
+  rig.store.read = (sequence, into): boolean => {
+    views.add(into);
+    const get = (): string => {
+      decoded++;
+      return Reflect.get(MessageView.prototype, "subject", into);
+    };
+    Object.defineProperty(into, "subject", { get, configurable: true });
+    return read(sequence, into);
+  };
+  rig.send("s.a");
+  expect([views.size, decoded]).toEqual([1, 0]);
+  rig.commit();
+  expect(rig.sequences).toEqual([2]);
 });
