@@ -270,7 +270,9 @@ export class Stream implements StreamCore {
   /** The caller has validated and stored the configuration. `onDone` is called when it is applied and its limits are enforced. */
   update(config: StreamConfig, onDone: () => void = (): void => {}): void {
     this.propose({ kind: "configure", config });
-    this.committer.whenApplied(() => this.#expiry.whenCaughtUp(() => this.#changes.whenDone(onDone)));
+    this.committer.whenApplied(() =>
+      this.#expiry.whenCaughtUp(() => this.#changes.whenDone(onDone)),
+    );
   }
 
   /** Applies an entry that another leader committed, while the stream is not running here. No follow-up entries are proposed. */

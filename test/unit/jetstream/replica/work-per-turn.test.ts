@@ -78,7 +78,10 @@ describe.each([
       if (turns.length % 20 === 19) {
         commit(rig);
       }
-      turns.push({ removed: messagesBefore - state.messages, examined: examined() - examinedBefore });
+      turns.push({
+        removed: messagesBefore - state.messages,
+        examined: examined() - examinedBefore,
+      });
       [messagesBefore, examinedBefore] = [state.messages, examined()];
       if (keptWhenConfirmed < 0 && turns.length < 2000) {
         rig.time.endOfTurn(endTurn);
