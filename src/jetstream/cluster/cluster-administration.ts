@@ -158,7 +158,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
       return apiErrors.streamNotFound;
     }
     const peers = known.placed.replicas.map(peerOf);
-    const peer = peers.find((one) => this.#isCalled(one, server));
+    const peer = peers.find((one) => this.#hasName(one, server));
     if (peer === undefined) {
       return apiErrors.clusterPeerNotMember;
     }
@@ -173,7 +173,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
       return apiErrors.streamNotFound;
     }
     const peers = known.placed.replicas.map(peerOf);
-    const from = move.server === "" ? peers[0] : this.#serverCalled(move)?.peer;
+    const from = move.server === "" ? peers[0] : this.#serverNamed(move)?.peer;
     if (from === undefined) {
       return apiErrors.clusterServerNotMember;
     }
@@ -229,14 +229,14 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     if (peers.length === 0) {
       return apiErrors.clusterServerNotMember;
     }
-    this.#empty((one) => peers.includes(one));
+    this.#evacuate((one) => peers.includes(one));
     return null;
   }
 
   /**
    * Moves all replicas off these servers. Without a replacement a stream continues with fewer replicas, but its last one stays.
    */
-  #empty(isLeft: (peer: PeerId) => boolean): void {
+  #evacuate(isLeft: (peer: PeerId) => boolean): void {
     const { state } = this.#deps.meta;
     // Only evacuated servers are excluded. A server that leaves the cluster may rejoin and get replicas again.
     const isEvacuated = (peer: PeerId): boolean =>
@@ -259,22 +259,22 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     if (!isLeading || state === null || group === null || isIdle) {
       return;
     }
-    this.#empty((peer) => state.leaving.has(peer) || !state.servers.has(peer));
+    this.#evacuate((peer) => state.leaving.has(peer) || !state.servers.has(peer));
     for (const peer of state.leaving) {
       if (peer === replicator.peer) {
         group.transferLeadership();
       } else {
-        this.#letGo(peer);
+        this.#completeRemoval(peer);
       }
     }
-    this.#heal();
+    this.#restoreMissingReplicas();
   }
 
   /**
    * A running server is removed once it holds no replica. A server that is down is removed at once, as nothing can be copied from
    * it.
    */
-  #letGo(peer: PeerId): void {
+  #completeRemoval(peer: PeerId): void {
     const { meta, replicator, streams } = this.#deps;
     const isThere = (replica: ReplicaId): boolean => peerOf(replica) === peer;
     const isNeeded = [...streams().values()].some(({ placed }) =>
@@ -289,7 +289,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     }
   }
 
-  #heal(): void {
+  #restoreMissingReplicas(): void {
     const { placement, streams } = this.#deps;
     const isLacking = ({ placed, config }: KnownStream): boolean =>
       placed.origin === null && placed.replicas.length < config.replicas;
@@ -310,12 +310,12 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     return this.#deps.meta.state?.servers.get(peerOf(replica));
   }
 
-  #isCalled(peer: PeerId, name: string): boolean {
+  #hasName(peer: PeerId, name: string): boolean {
     const server = this.#deps.meta.state?.servers.get(peer);
     return server !== undefined && [server.name, this.#deps.hashOf(server.name)].includes(name);
   }
 
-  #serverCalled({ server: name, cluster }: StreamMove): MetaServer | undefined {
+  #serverNamed({ server: name, cluster }: StreamMove): MetaServer | undefined {
     const servers = [...(this.#deps.meta.state?.servers.values() ?? [])];
     return servers.find((one) => one.name === name && ["", one.cluster].includes(cluster));
   }

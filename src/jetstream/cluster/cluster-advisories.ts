@@ -106,7 +106,7 @@ export class ClusterAdvisories implements Disposable {
     } else if (meta.isLeading) {
       log.notice("Self is new JetStream cluster metadata leader");
       system.send(`${prefix}.DOMAIN.LEADER_ELECTED`, `${typePrefix}.domain_leader_elected`, {
-        leader: view.shortOf(group.id),
+        leader: view.peerHashOf(group.id),
         replicas: view.membersOf(group),
         cluster: clusterName(),
         domain: this.#domain,

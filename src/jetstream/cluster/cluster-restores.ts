@@ -16,8 +16,8 @@ import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { streamConfigJson } from "../stream/config/stream-config-json.ts";
 import type { NearClusters } from "./stream-placement.ts";
 
-const answerMillis = 5000;
-const againMillis = 100;
+const replyTimeoutMillis = 5000;
+const retryMillis = 100;
 /** How often a restore retries while it waits for the name to be free, or for the meta group to learn of the stream. */
 const maxAttempts = 50;
 
@@ -80,7 +80,7 @@ export class ClusterRestores {
     if (triesLeft === 0 || isFree(account, stream)) {
       go();
     } else {
-      timers.after(againMillis, () => this.#whenFree(account, stream, triesLeft - 1, go));
+      timers.after(retryMillis, () => this.#whenFree(account, stream, triesLeft - 1, go));
     }
   }
 
@@ -125,21 +125,26 @@ export class ClusterRestores {
       onDone(null);
       return;
     }
-    this.#ask(account, `UPDATE.${config.name}`, goJson(streamConfigJson(config)), (error) => {
+    this.#request(account, `UPDATE.${config.name}`, goJson(streamConfigJson(config)), (error) => {
       if (error === null) {
         this.#update(account, rest, maxAttempts, onDone);
       } else if (triesLeft > 0 && error.errCode === apiErrors.streamNotFound.errCode) {
-        this.#deps.timers.after(againMillis, () =>
+        this.#deps.timers.after(retryMillis, () =>
           this.#update(account, configs, triesLeft - 1, onDone),
         );
       } else {
-        this.#ask(account, `DELETE.${config.name}`, "", () => onDone(error));
+        this.#request(account, `DELETE.${config.name}`, "", () => onDone(error));
       }
     });
   }
 
-  #ask(account: string, subject: string, body: string, onDone: OnApiDone): void {
-    const request = { account, subject: `STREAM.${subject}`, body, timeoutMillis: answerMillis };
+  #request(account: string, subject: string, body: string, onDone: OnApiDone): void {
+    const request = {
+      account,
+      subject: `STREAM.${subject}`,
+      body,
+      timeoutMillis: replyTimeoutMillis,
+    };
     requestApi(this.#deps, request, (reply) => onDone(errorIn(reply)));
   }
 }

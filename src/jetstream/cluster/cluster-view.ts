@@ -110,7 +110,7 @@ export class ClusterView implements ClusterStatus {
     return {
       created: goTime(BigInt(origin.changedMillis) * BigInt(nanosPerMilli)),
       name: first === undefined ? undefined : this.clusterOf(first),
-      replicas: replicas.map((id) => ({ name: this.nameOf(id), peer: this.shortOf(id) })),
+      replicas: replicas.map((id) => ({ name: this.nameOf(id), peer: this.peerHashOf(id) })),
       origin: {
         replicas: origin.replicas.length,
         placement: placement === null ? undefined : placementJson(placement),
@@ -140,7 +140,7 @@ export class ClusterView implements ClusterStatus {
     return {
       name: clusterName(),
       ...(group === null ? {} : this.#leaderOf(group, false)),
-      peer: group === null || group.leader === "" ? undefined : this.shortOf(group.leader),
+      peer: group === null || group.leader === "" ? undefined : this.peerHashOf(group.leader),
       replicas: group === null ? undefined : omitEmpty(this.#othersOf(group)),
       cluster_size: voters.length,
       quorum_needed: group?.quorum ?? 1,
@@ -173,9 +173,9 @@ export class ClusterView implements ClusterStatus {
     const { log, members, leader, error } = group;
     const lastState = group.isLeading ? "LEADER" : "FOLLOWER";
     const state = leader === "" ? "CANDIDATE" : lastState;
-    const vote = group.vote === "" ? undefined : this.shortOf(group.vote);
+    const vote = group.vote === "" ? undefined : this.peerHashOf(group.vote);
     return {
-      id: this.shortOf(group.id),
+      id: this.peerHashOf(group.id),
       state: error === null ? state : "CLOSED",
       size: members.voters.length,
       quorum_needed: group.quorum,
@@ -184,7 +184,7 @@ export class ClusterView implements ClusterStatus {
       committed: group.committed,
       applied: group.applied,
       catching_up: omitEmpty(!group.isUpToDate),
-      leader: leader === "" ? undefined : this.shortOf(leader),
+      leader: leader === "" ? undefined : this.peerHashOf(leader),
       leader_since: sinceOf(group),
       ever_had_leader: group.term > 0,
       term: group.term,
@@ -207,7 +207,9 @@ export class ClusterView implements ClusterStatus {
         consumer_count: 0,
       },
       wal_error: error ?? undefined,
-      peers: Object.fromEntries(group.peers.map((id) => [this.shortOf(id), this.#peer(group, id)])),
+      peers: Object.fromEntries(
+        group.peers.map((id) => [this.peerHashOf(id), this.#peer(group, id)]),
+      ),
     };
   }
 
@@ -253,7 +255,7 @@ export class ClusterView implements ClusterStatus {
       // At least 1 ms, because 0 would mean that the peer was never seen.
       active: isHere ? 0 : Math.round(Math.max(millis, 1) * nanosPerMilli),
       lag: omitEmpty(lag),
-      peer: this.shortOf(id),
+      peer: this.peerHashOf(id),
       pending: omitEmpty(isPending),
     };
   }
@@ -279,7 +281,7 @@ export class ClusterView implements ClusterStatus {
     return meta.state?.servers.get(peerOf(id))?.cluster ?? clusterName();
   }
 
-  shortOf(id: ReplicaId): string {
+  peerHashOf(id: ReplicaId): string {
     return this.#deps.hashOf(this.nameOf(id));
   }
 

@@ -11,7 +11,7 @@ const tickMillis = 200;
 /** The tick interval is multiplied by this, to one second, while the meta group has a leader and this server is current. */
 const restTicks = 5;
 /** Assignments are checked when they change, and also at this interval so that group leaders continue unfinished changes. */
-const obeyTicks = 5;
+const reconcileTicks = 5;
 /** At this interval all assignments are checked, not only the new and unfinished ones. */
 const allTicks = 15;
 
@@ -103,7 +103,7 @@ export class ClusterService {
     this.#ticks++;
     this.meta.tick();
     this.#noticeCurrent();
-    if (this.#ticks % obeyTicks === 0) {
+    if (this.#ticks % reconcileTicks === 0) {
       this.#isAllDue ||= this.#ticks % allTicks === 0;
       this.lookSoon();
     }
@@ -129,7 +129,7 @@ export class ClusterService {
         if (this.#ticker.isRunning) {
           this.meta.advance();
           this.#noticeCurrent();
-          this.#replicas.obey(this.#isAllDue);
+          this.#replicas.reconcile(this.#isAllDue);
           this.#isAllDue = false;
         }
       });

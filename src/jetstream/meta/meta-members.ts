@@ -7,7 +7,7 @@ import type { MetaEntry } from "./meta-entry.ts";
 import type { MetaState } from "./meta-state.ts";
 
 /** A learner becomes a voter once it is fewer than this many entries behind. */
-const near = 50;
+const maxLagEntries = 50;
 
 /** Adds the replica as a learner, which catches up before it may vote. */
 export function admit(group: ReplicaGroup, replica: ReplicaId, from: PeerId): void {
@@ -31,7 +31,8 @@ export function promote(
   const { voters, learners } = group.members;
   for (const id of learners) {
     const server = servers.get(peerOf(id));
-    const hasCaughtUp = group.matchOf(id) > 0 && group.matchOf(id) + near > group.log.lastIndex;
+    const hasCaughtUp =
+      group.matchOf(id) > 0 && group.matchOf(id) + maxLagEntries > group.log.lastIndex;
     if (server === undefined || !mayDecide(server.cluster) || !hasCaughtUp) {
       continue;
     }

@@ -9,33 +9,37 @@ type PendingChange = Extract<MetaEntry, { readonly kind: "replicas" | "replaced"
 type Proposing = Pick<ReplicaGroup, "propose" | "applied" | "term">;
 
 export class PendingChanges {
-  #orders: { readonly index: number; readonly term: number; readonly order: PendingChange }[] = [];
+  #pending: { readonly index: number; readonly term: number; readonly change: PendingChange }[] =
+    [];
 
   /** Returns false if the group refused the proposal. */
   propose(group: Proposing, entry: MetaEntry): boolean {
     const { applied, term } = group;
-    this.#orders = this.#orders.filter((one) => one.term === term && one.index > applied);
-    const meant =
+    this.#pending = this.#pending.filter((one) => one.term === term && one.index > applied);
+    const resolved =
       entry.kind === "replicas"
-        ? { ...entry, replicas: entry.replicas.map((id) => this.#meantBy(entry.group, id)) }
+        ? { ...entry, replicas: entry.replicas.map((id) => this.#afterPending(entry.group, id)) }
         : entry;
-    const index = group.propose(encodeMetaEntry(meant));
-    if (typeof index === "number" && (meant.kind === "replicas" || meant.kind === "replaced")) {
-      this.#orders.push({ index, term, order: meant });
+    const index = group.propose(encodeMetaEntry(resolved));
+    if (
+      typeof index === "number" &&
+      (resolved.kind === "replicas" || resolved.kind === "replaced")
+    ) {
+      this.#pending.push({ index, term, change: resolved });
     }
     return typeof index === "number";
   }
 
   /** The replica that this replica's server will have once the pending changes are applied. */
-  #meantBy(group: string, replica: ReplicaId): ReplicaId {
-    let meant = replica;
-    for (const { order } of this.#orders.filter((one) => one.order.group === group)) {
-      if (order.kind === "replicas") {
-        meant = order.replicas.find((id) => peerOf(id) === peerOf(replica)) ?? meant;
-      } else if (order.replica === meant) {
-        meant = order.by;
+  #afterPending(group: string, replica: ReplicaId): ReplicaId {
+    let resolved = replica;
+    for (const { change } of this.#pending.filter((one) => one.change.group === group)) {
+      if (change.kind === "replicas") {
+        resolved = change.replicas.find((id) => peerOf(id) === peerOf(replica)) ?? resolved;
+      } else if (change.replica === resolved) {
+        resolved = change.by;
       }
     }
-    return meant;
+    return resolved;
   }
 }

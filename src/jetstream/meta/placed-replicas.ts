@@ -19,7 +19,7 @@ import {
 import { quorumOfRest } from "./rescue.ts";
 
 /** A new member counts as caught up once it is fewer than this many entries behind. */
-const near = 50;
+const maxLagEntries = 50;
 
 /** Opens, runs and erases the streams behind the replicas. */
 export interface ReplicaHost {
@@ -50,7 +50,7 @@ export interface PlacedReplicasDeps {
   readonly replicator: Replicator;
   readonly meta: MetaGroup;
   readonly host: ReplicaHost;
-  /** Schedules a call of `obey`. */
+  /** Schedules a call of `reconcile`. */
   readonly lookSoon: () => void;
 }
 
@@ -63,7 +63,7 @@ export class PlacedReplicas {
   readonly #open: Set<string> = new Set();
   /** The replacement for each replica that may have lost its votes. */
   readonly #successors: Map<ReplicaId, ReplicaId> = new Map();
-  /** Former identities of servers, as of the last call of `obey`. */
+  /** Former identities of servers, as of the last call of `reconcile`. */
   #former: ReadonlyMap<PeerId, PeerId> = new Map();
 
   constructor(deps: PlacedReplicasDeps) {
@@ -71,7 +71,7 @@ export class PlacedReplicas {
   }
 
   /** Carries out the changed assignments, or all of them if `isAll`. Later calls continue unfinished work. */
-  obey(isAll: boolean): void {
+  reconcile(isAll: boolean): void {
     const { replicator, meta } = this.#deps;
     const { state } = meta;
     if (state === null) {
@@ -290,7 +290,8 @@ export class PlacedReplicas {
   /** Takes the next membership step as the group's leader. Returns false until the assignment is known to be complete. */
   #lead(group: ReplicaGroup, placed: PlacedStream): boolean {
     const { replicas, leaving, placement, origin } = placed;
-    const hasCaughtUp = (id: ReplicaId): boolean => group.matchOf(id) + near > group.log.lastIndex;
+    const hasCaughtUp = (id: ReplicaId): boolean =>
+      group.matchOf(id) + maxLagEntries > group.log.lastIndex;
     const step = nextMembership(group.members, replicas, hasCaughtUp);
     if (step.kind === "change") {
       group.changeMembers(step.voters, step.learners);

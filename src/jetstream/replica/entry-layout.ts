@@ -32,7 +32,7 @@ export const entryKind = {
   run: 10,
 } as const;
 
-export const messageMark = {
+export const messageFlag = {
   /** The message has the previous message's subject, and its sequence and time plus one. */
   follows: 1,
   hasHeaders: 2,
@@ -46,8 +46,8 @@ export const messageMark = {
   isOfFastBatch: 128,
 } as const;
 
-export const removeMark = { erases: 1, isAcknowledged: 2 } as const;
-export const purgeMark = { isFew: 1, isEviction: 2 } as const;
+export const removeFlag = { erases: 1, isAcknowledged: 2 } as const;
+export const purgeFlag = { isFew: 1, isEviction: 2 } as const;
 
 export const consumerChange = {
   /** The consumer was created or updated. The payload is its stored configuration. */

@@ -7,7 +7,7 @@ import { decodeStreamDescription } from "../stream/config/stream-config-json.ts"
 import { MessageDraft } from "../stream/publish/message-draft.ts";
 import { natsHeader } from "../stream/publish/nats-headers.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
-import { entryKind, entryVersion, messageMark, purgeMark, removeMark } from "./entry-layout.ts";
+import { entryKind, entryVersion, messageFlag, purgeFlag, removeFlag } from "./entry-layout.ts";
 import { readRun } from "./run-entry.ts";
 
 export interface ConsumerEntry {
@@ -41,22 +41,22 @@ function readKind(
     case entryKind.skip:
       return { kind: "skip", next: reader.number() };
     case entryKind.remove: {
-      const marks = reader.byte();
+      const flags = reader.byte();
       return {
         kind: "remove",
         sequence: reader.number(),
-        erases: (marks & removeMark.erases) !== 0,
-        isAcknowledged: (marks & removeMark.isAcknowledged) !== 0,
+        erases: (flags & removeFlag.erases) !== 0,
+        isAcknowledged: (flags & removeFlag.isAcknowledged) !== 0,
       };
     }
     case entryKind.purge: {
-      const marks = reader.byte();
+      const flags = reader.byte();
       return {
         kind: "purge",
         filter: reader.text(),
         below: reader.number(),
-        isFew: (marks & purgeMark.isFew) !== 0,
-        isEviction: (marks & purgeMark.isEviction) !== 0,
+        isFew: (flags & purgeFlag.isFew) !== 0,
+        isEviction: (flags & purgeFlag.isEviction) !== 0,
       };
     }
     case entryKind.clear:
@@ -101,9 +101,9 @@ function readMessages(reader: VarintReader): StreamEntry | null {
 
 function readMessage(reader: VarintReader, before: MessageDraft | undefined): MessageDraft {
   const draft = new MessageDraft();
-  const marks = reader.byte();
-  const has = (mark: number): boolean => (marks & mark) !== 0;
-  if (has(messageMark.follows) && before !== undefined) {
+  const flags = reader.byte();
+  const has = (flag: number): boolean => (flags & flag) !== 0;
+  if (has(messageFlag.follows) && before !== undefined) {
     draft.sequence = before.sequence + 1;
     draft.timeMicros = before.timeMicros + 1;
     draft.subject = before.subject;
@@ -113,19 +113,19 @@ function readMessage(reader: VarintReader, before: MessageDraft | undefined): Me
     draft.restNanos = reader.number();
     draft.subject = reader.text();
   }
-  draft.expiresMicros = has(messageMark.expires) ? reader.number() : 0;
+  draft.expiresMicros = has(messageFlag.expires) ? reader.number() : 0;
   draft.tags = reader.number();
-  draft.rollup = has(messageMark.rollsUpAll) ? "all" : has(messageMark.rollsUpSubject) ? "sub" : "";
-  draft.purgesSchedule = has(messageMark.endsSchedule) ? reader.text() : "";
-  if (has(messageMark.isOfFastBatch)) {
+  draft.rollup = has(messageFlag.rollsUpAll) ? "all" : has(messageFlag.rollsUpSubject) ? "sub" : "";
+  draft.purgesSchedule = has(messageFlag.endsSchedule) ? reader.text() : "";
+  if (has(messageFlag.isOfFastBatch)) {
     draft.setReply(reader.range());
   }
-  draft.isUnwanted = has(messageMark.isUnwanted);
+  draft.isUnwanted = has(messageFlag.isUnwanted);
   if (draft.isUnwanted) {
     draft.messageId = reader.text();
     return draft;
   }
-  if (has(messageMark.hasHeaders)) {
+  if (has(messageFlag.hasHeaders)) {
     draft.setHeaders(reader.range());
     draft.messageId = draft.headers.text(natsHeader.messageId);
   }

@@ -10,7 +10,7 @@ import type { DraftRun } from "../stream/publish/draft-run.ts";
 import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
-import { entryKind, entryVersion, messageMark, purgeMark, removeMark } from "./entry-layout.ts";
+import { entryKind, entryVersion, messageFlag, purgeFlag, removeFlag } from "./entry-layout.ts";
 import { writeRun } from "./run-entry.ts";
 
 /** Encodes the stream's positions in its mirror and sources. Returns no entry if it has neither. */
@@ -59,16 +59,16 @@ export class EntryWriter {
       case "remove":
         writer.byte(entryKind.remove);
         writer.byte(
-          (entry.erases ? removeMark.erases : 0) |
-            (entry.isAcknowledged ? removeMark.isAcknowledged : 0),
+          (entry.erases ? removeFlag.erases : 0) |
+            (entry.isAcknowledged ? removeFlag.isAcknowledged : 0),
         );
         writer.number(entry.sequence);
         break;
       case "purge":
         writer.byte(entryKind.purge);
         writer.byte(
-          (entry.isFew ? purgeMark.isFew : 0) |
-            (entry.isEviction === true ? purgeMark.isEviction : 0),
+          (entry.isFew ? purgeFlag.isFew : 0) |
+            (entry.isEviction === true ? purgeFlag.isEviction : 0),
         );
         writer.text(entry.filter);
         writer.number(entry.below);
@@ -112,13 +112,13 @@ export class EntryWriter {
     const { rollup, purgesSchedule, isUnwanted } = draft;
     const { replyBytes, replyStart, replyLength } = draft;
     const isOfBatch = isFastBatchReplyAt(replyBytes, replyStart, replyLength);
-    const rollupMark = rollup === "all" ? messageMark.rollsUpAll : messageMark.rollsUpSubject;
-    const marks =
-      (isUnwanted ? messageMark.isUnwanted : 0) |
-      (rollup === "" ? 0 : rollupMark) |
-      (purgesSchedule === "" ? 0 : messageMark.endsSchedule) |
-      (isOfBatch ? messageMark.isOfFastBatch : 0);
-    this.#message(draft, marks);
+    const rollupFlag = rollup === "all" ? messageFlag.rollsUpAll : messageFlag.rollsUpSubject;
+    const flags =
+      (isUnwanted ? messageFlag.isUnwanted : 0) |
+      (rollup === "" ? 0 : rollupFlag) |
+      (purgesSchedule === "" ? 0 : messageFlag.endsSchedule) |
+      (isOfBatch ? messageFlag.isOfFastBatch : 0);
+    this.#message(draft, flags);
     if (purgesSchedule !== "") {
       writer.text(purgesSchedule);
     }
@@ -137,22 +137,22 @@ export class EntryWriter {
     while (run.next()) {
       for (let index = 0; index < run.count; index++) {
         const message = run.select(index);
-        this.#message(message, index === 0 ? 0 : messageMark.follows);
+        this.#message(message, index === 0 ? 0 : messageFlag.follows);
         this.#content(message);
       }
     }
     run.rewind();
   }
 
-  #message(message: NewMessage, marks: number): void {
+  #message(message: NewMessage, flags: number): void {
     const writer = this.#writer;
     const { headerLength, expiresMicros } = message;
     writer.byte(
-      marks |
-        (headerLength > 0 ? messageMark.hasHeaders : 0) |
-        (expiresMicros > 0 ? messageMark.expires : 0),
+      flags |
+        (headerLength > 0 ? messageFlag.hasHeaders : 0) |
+        (expiresMicros > 0 ? messageFlag.expires : 0),
     );
-    if ((marks & messageMark.follows) === 0) {
+    if ((flags & messageFlag.follows) === 0) {
       writer.number(message.sequence);
       writer.number(message.timeMicros);
       writer.number(message.restNanos);

@@ -3,7 +3,7 @@
 
 import { VarintWriter } from "../../base/varint-writer.ts";
 import type { SnapshotSource } from "../../replication/replicated-state.ts";
-import { entryKind, entryVersion, removeMark } from "./entry-layout.ts";
+import { entryKind, entryVersion, removeFlag } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
 
 /** A replica that missed more erasures than this removes the older messages without overwriting them. */
@@ -13,7 +13,7 @@ export function isErasure(entry: Uint8Array): boolean {
   return (
     entry[1] === entryKind.remove &&
     entry[0] === entryVersion &&
-    ((entry[2] ?? 0) & removeMark.erases) !== 0
+    ((entry[2] ?? 0) & removeFlag.erases) !== 0
   );
 }
 

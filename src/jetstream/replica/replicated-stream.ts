@@ -343,7 +343,7 @@ export class ReplicatedStream implements ReplicatedState {
 }
 
 /** The first byte of the progress file's sequence record. No log entry has version 0. */
-const sequenceMark = 0;
+const sequenceRecordTag = 0;
 
 export interface ReplicaProgress {
   /** The log index that the saved consumer state reflects. */
@@ -372,7 +372,7 @@ export function readProgress(
   let removals = 0;
   while (!reader.isAtEnd) {
     const entry = reader.range();
-    if (entry[0] === sequenceMark) {
+    if (entry[0] === sequenceRecordTag) {
       const numbers = new VarintReader(entry.subarray(1));
       lastSequence = numbers.number();
       idsIndex = numbers.isAtEnd ? 0 : numbers.number();
@@ -388,7 +388,7 @@ export function readProgress(
 export function progressOf(progress: ReplicaProgress): Uint8Array {
   const { index, stored, lastSequence, idsIndex = 0, removals = 0, entries } = progress;
   const sequence = new VarintWriter();
-  sequence.byte(sequenceMark);
+  sequence.byte(sequenceRecordTag);
   sequence.number(lastSequence);
   sequence.number(idsIndex);
   sequence.number(removals);
