@@ -118,7 +118,7 @@ export class MetaGroup {
       this.#actions.push({ kind: "save", saved: this.#saved });
     }
     messages.listen(this.#peer, {
-      frame: (from, bytes) => this.#onMessage(from, this.#decode(bytes)),
+      frame: (from, bytes) => this.#onMessage(from, this.#decodeMetaMessage(bytes)),
       connected: (peer) => {
         this.#peers.add(peer);
         this.#ask(peer);
@@ -464,7 +464,7 @@ export class MetaGroup {
     this.#deps.messages.send(to, encodeMetaMessage(message));
   }
 
-  #decode(bytes: Uint8Array): MetaMessage | null {
+  #decodeMetaMessage(bytes: Uint8Array): MetaMessage | null {
     try {
       return readMetaMessage(bytes);
     } catch (error) {

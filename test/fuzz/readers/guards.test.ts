@@ -7,7 +7,6 @@ import { containedError, unexpectedErrorText } from "../../../src/base/input-gua
 import { VarintReader } from "../../../src/base/varint-reader.ts";
 import { AckNumbers } from "../../../src/jetstream/consumer/ack/ack-subject.ts";
 import { DecodeState } from "../../../src/jetstream/json/json-kinds.ts";
-import { readMetaMessage } from "../../../src/jetstream/meta/meta-message.ts";
 import { NatsHeaders } from "../../../src/jetstream/stream/publish/nats-headers.ts";
 import { Publishing } from "../../../src/jetstream/stream/publish/publishing.ts";
 import { readFrame } from "../../../src/replication/frame.ts";
@@ -135,7 +134,8 @@ test("an exception while decoding a direct get is logged", async () => {
 
 test.each([
   ["a replication frame", readFrame.name],
-  ["a meta message", readMetaMessage.name],
+  // `readMetaMessage` ends in a tail call, so only its caller appears in a stack trace.
+  ["a meta message", "#decodeMetaMessage"],
 ])("an exception while decoding %s drops only that message", async (_, decoder) => {
   const original = VarintReader.prototype.byte;
   let isPlanted = true;
