@@ -39,7 +39,6 @@ import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.t
 import { LogConsumerStore } from "../consumer/state/log-consumer-store.ts";
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
 import { type AccountResources, zeroLimits } from "../resources.ts";
-import { seeded } from "../store/seeded-journal.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { AccountDeps } from "./account-deps.ts";
@@ -413,13 +412,15 @@ export class AccountConsumers implements ConsumerChanges {
       return () => noConsumerStore;
     }
     const storage = this.#isOnDisk(config) ? "file" : "memory";
-    const opened = accountDeps.stores.openConsumer(place, name, storage);
-    const journal = snapshot === null ? opened : seeded(opened, snapshot);
+    const journal = accountDeps.stores.openConsumer(place, name, storage);
+    if (snapshot !== null) {
+      journal.replace(snapshot);
+    }
     if (journal.failure !== null) {
       // Without its stored state, the consumer would deliver everything again.
       throw new ServerError("storage", journal.failure);
     }
-    return (consumer) => new JournalConsumerStore(journal, consumer);
+    return (consumer) => new JournalConsumerStore(journal, consumer, snapshot);
   }
 
   #change(consumer: Consumer, config: ConsumerConfig, onDone: OnApiDone): void {

@@ -23,6 +23,7 @@ export class JournalConsumerStore implements ConsumerStore {
   readonly #journal: StateJournal;
   readonly #deps: JournalledConsumer;
   readonly #changes: ChangeWriter;
+  #initial: Uint8Array | null;
   #snapshotBytes = 0;
   #failure: string | null = null;
   #writtenAt = Number.NEGATIVE_INFINITY;
@@ -32,7 +33,9 @@ export class JournalConsumerStore implements ConsumerStore {
   /** In ticket order. */
   #waiting: Waiting[] = [];
 
-  constructor(journal: StateJournal, deps: JournalledConsumer) {
+  /** `initial` is a snapshot that the caller has written to the journal. It replaces the state that the journal had on opening. */
+  constructor(journal: StateJournal, deps: JournalledConsumer, initial: Uint8Array | null = null) {
+    this.#initial = initial;
     this.#journal = journal;
     this.#deps = deps;
     this.#changes = new ChangeWriter(deps.ledger, deps);
@@ -49,7 +52,9 @@ export class JournalConsumerStore implements ConsumerStore {
   }
 
   recover(report: (problem: string) => void): number | null {
-    const recovered = this.#journal.takeRecovered();
+    const stored = this.#journal.takeRecovered();
+    const recovered = this.#initial === null ? stored : { snapshot: this.#initial, changes: [] };
+    this.#initial = null;
     const resume =
       recovered === null ? null : recoverSnapshot(this.#deps, recovered.snapshot, report);
     if (recovered !== null && resume !== null) {
