@@ -532,7 +532,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#listening?.[Symbol.dispose]();
     this.#listening = stream.listen(this);
     core.cursor.recount();
-    this.#releaseFrom(core.ledger.firstNeeded);
+    this.#releaseFrom(core.ledger.floorStream + 1);
   }
 
   /** On an interest stream, removes the messages at or after `from` that no consumer needs any more. */

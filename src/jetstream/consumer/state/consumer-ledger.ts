@@ -100,7 +100,7 @@ export class ConsumerLedger {
     return index !== -1;
   }
 
-  /** Acknowledges all messages up to `sequence`. `removed` is called for each other pending or exceeded one. */
+  /** Acknowledges all messages up to `sequence`. `removed` is called for each pending message except `sequence` itself. */
   acknowledgeAll(
     sequence: number,
     consumerSequence: number,
@@ -121,10 +121,7 @@ export class ConsumerLedger {
         removed?.(lowest);
       }
     }
-    if (this.exceeded.size > 0) {
-      this.exceeded.delete(sequence);
-      this.#dropExceeded(0, sequence, removed);
-    }
+    this.#dropExceeded(0, sequence);
     this.floorConsumer = consumerSequence;
     this.floorStream = sequence;
     this.recorder?.acknowledgedAll(sequence, consumerSequence);
@@ -232,11 +229,10 @@ export class ConsumerLedger {
     return first;
   }
 
-  #dropExceeded(first: number, last: number, dropped?: (sequence: number) => void): void {
+  #dropExceeded(first: number, last: number): void {
     for (const sequence of this.exceeded.keys()) {
       if (sequence >= first && sequence <= last) {
         this.exceeded.delete(sequence);
-        dropped?.(sequence);
       }
     }
   }

@@ -1,4 +1,4 @@
-// Checks that an interest stream removes the messages that a consumer gave up on once the consumer no longer lists them.
+// Checks when an interest stream removes a message that reached `max_deliver`. The expectations are those of nats-server 2.15.1.
 
 import { expect, test } from "bun:test";
 import { ConsumerRig, type Received, seconds } from "./consumer-rig.ts";
@@ -15,10 +15,10 @@ function secondAfterGivingUp(rig: ConsumerRig): Received | undefined {
 
 const config = { maxDeliver: 1, ackWaitNanos: seconds(1) };
 
-test("with ack policy all, acknowledging a later message removes one that reached max_deliver", () => {
+test("with ack policy all, acknowledging a later message keeps one that reached max_deliver", () => {
   const rig = new ConsumerRig({ ...config, ackPolicy: "all" }, { retention: "interest" });
   rig.ack(secondAfterGivingUp(rig));
-  expect(rig.rig.sequences).toEqual([3]);
+  expect(rig.rig.sequences).toEqual([1, 3]);
 });
 
 test("a reset removes a message below the ack floor that reached max_deliver", () => {
@@ -30,9 +30,9 @@ test("a reset removes a message below the ack floor that reached max_deliver", (
   expect(rig.rig.sequences).toEqual([3]);
 });
 
-test("a filter change removes a message that reached max_deliver and no longer matches", () => {
+test("a filter change keeps a message below the ack floor that reached max_deliver", () => {
   const rig = new ConsumerRig(config, { retention: "interest" });
   rig.ack(secondAfterGivingUp(rig));
   rig.update({ ...config, filterSubject: "s.3" });
-  expect(rig.rig.sequences).toEqual([3]);
+  expect(rig.rig.sequences).toEqual([1, 3]);
 });
