@@ -124,6 +124,7 @@ export {
   hasListener,
   matchInto,
   nextSubscriptionOf,
+  setDeliveryCount,
   subjectText,
   subscribe,
   subscribeInternal,

@@ -38,6 +38,8 @@ const GATEWAY_REPLY: u32 = 0x5f52475f; // _GR_
 const OLD_GATEWAY_REPLY: u32 = 0x2e524724; // $GR.
 const RAFT: u32 = 0x47524e24; // $NRG
 const STREAMS: u32 = 0x2e534a24; // $JS.
+const CLUSTER_START: u32 = 0x44494d24; // $MID
+const CLUSTER_END: u32 = 0x2e454744; // DGE., from the fourth byte
 const DOT: u8 = 46;
 
 const okText: usize = memory.data<u8>([43, 79, 75, 13, 10]);
@@ -61,6 +63,11 @@ function isGatewaySubject(start: usize, length: usize): bool {
   return length > 4 && load<u32>(start) == OLD_GATEWAY_REPLY;
 }
 
+/** Whether the subject is one of those on which the servers of a JetStream cluster exchange Raft frames and requests. */
+function isClusterSubject(start: usize, length: usize): bool {
+  return length >= 7 && load<u32>(start) == CLUSTER_START && load<u32>(start, 3) == CLUSTER_END;
+}
+
 export function isReservedReply(start: usize, length: usize): bool {
   const first = load<u8>(start);
   if (first == 95) {
@@ -73,7 +80,7 @@ export function isReservedReply(start: usize, length: usize): bool {
     return false;
   }
   const beginning = load<u32>(start);
-  return beginning == STREAMS || beginning == OLD_GATEWAY_REPLY;
+  return beginning == STREAMS || beginning == OLD_GATEWAY_REPLY || isClusterSubject(start, length);
 }
 
 /** Runs the checks that follow subject mapping. Returns 0 if they pass, otherwise the kind of op that reports the rejection. */
@@ -82,7 +89,7 @@ function refusal(slot: Slot): u32 {
   const length = message.subjectLength;
   const first = load<u8>(subject);
   const isOdd = first == 36 || first == 95;
-  if (isOdd && isGatewaySubject(subject, length)) {
+  if (isOdd && (isGatewaySubject(subject, length) || isClusterSubject(subject, length))) {
     return OP_PUBLISH_DENIED;
   }
   const permissions = slot.permissions;

@@ -96,6 +96,12 @@ export function subscribe(
   return made == null ? 0 : changetype<usize>(made);
 }
 
+/** Sets the number of messages that a connection's subscription has received, and its auto-unsubscribe limit. */
+export function setDeliveryCount(subscription: Subscription, delivered: f64, max: u32): void {
+  subscription.delivered = <u64>delivered;
+  subscription.max = max;
+}
+
 /** Subscribes an internal subscriber. Its receiver number is stored in place of a sid. */
 export function subscribeInternal(
   account: Account,

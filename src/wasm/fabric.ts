@@ -409,6 +409,8 @@ export interface Fabric {
     /** For a link's interest: identifies the import. A link gets one frame per import, and adding one twice has no effect. */
     importNumber?: number,
   ): SubscriptionRef;
+  /** For a client's own subscription that replaces another. `max` is the auto-unsubscribe limit: 0, or more than `delivered`. */
+  setDeliveryCount(subscription: SubscriptionRef, delivered: number, max: number): void;
   unsubscribe(subscription: SubscriptionRef): void;
   /** The slot's own subscription with that sid, or 0. */
   findSubscription(slot: SlotIndex, sid: string): SubscriptionRef;

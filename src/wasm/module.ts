@@ -240,6 +240,7 @@ export interface FabricExports {
     showLength: number,
     importNumber: number,
   ): number;
+  setDeliveryCount(subscription: number, delivered: number, max: number): void;
   unsubscribe(subscription: number): void;
   findSubscription(slot: number, sid: number, sidLength: number): number;
   firstSubscriptionOf(slot: number): number;

@@ -345,6 +345,10 @@ export class WasmFabric implements Fabric {
     return unsigned(handle) as SubscriptionRef;
   }
 
+  setDeliveryCount(subscription: SubscriptionRef, delivered: number, max: number): void {
+    this.#exports.setDeliveryCount(subscription | 0, delivered, max | 0);
+  }
+
   unsubscribe(subscription: SubscriptionRef): void {
     this.#exports.unsubscribe(subscription | 0);
   }

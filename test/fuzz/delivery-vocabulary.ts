@@ -22,6 +22,7 @@ const reserved = [
   "_GR_.a",
   "$GR.b",
   "$NRG.x",
+  "$MIDGE.x",
   "$SYS.a",
   "_R_.a",
   "$JS.ACK.x",

@@ -315,6 +315,12 @@ export class PlainFabric implements Fabric {
     }).ref;
   }
 
+  setDeliveryCount(subscription: SubscriptionRef, delivered: number, max: number): void {
+    const record = this.#state.interest.get(subscription);
+    record.delivered = delivered;
+    record.max = max;
+  }
+
   unsubscribe(subscription: SubscriptionRef): void {
     this.#state.removeSubscription(this.#state.interest.get(subscription));
   }

@@ -8,6 +8,8 @@ import { matches } from "./plain-subject.ts";
 const routed = /^(?:_GR_\.|\$GR\.)./s;
 /** The prefix of Raft traffic, which is allowed only in the system account. */
 const raftPrefix = "$NRG.";
+/** The prefix of the traffic between JetStream servers, which no client may use. */
+const clusterPrefix = "$MIDGE.";
 /**
  * Reserved reply subjects: those that the server generates, and JetStream requests, which a responder would otherwise send on the
  * publisher's behalf. Except for `_R_.`, the prefix alone is not reserved, as in nats-server.
@@ -36,7 +38,7 @@ export function checkPublish(
   subject: string,
   reply: string,
 ): PublishCheck {
-  if (routed.test(subject)) {
+  if (routed.test(subject) || subject.startsWith(clusterPrefix)) {
     return "publishDenied";
   }
   if (!mayPublish(state, slot, subject)) {
@@ -45,7 +47,7 @@ export function checkPublish(
   if (subject.startsWith(raftPrefix) && !slot.options.isSystem) {
     return "publishDenied";
   }
-  if (serverReply.test(reply)) {
+  if (serverReply.test(reply) || reply.startsWith(clusterPrefix)) {
     return "replyDenied";
   }
   return "allowed";

@@ -215,6 +215,16 @@ describeFabrics("subscribing", (implementation) => {
     expect(client.received()).toBe(message.repeat(2));
   });
 
+  test("a subscription continues from the delivery count and limit that it is given", () => {
+    const here = stage();
+    const client = here.client();
+    const subscription = client.subscribe("a", "1");
+    here.fabric.setDeliveryCount(subscription, 3, 5);
+    expect(here.fabric.describe(subscription)).toMatchObject({ delivered: 3, max: 5 });
+    client.send("PUB a 1\r\nx\r\n".repeat(4));
+    expect(client.received()).toBe("MSG a 1 1\r\nx\r\n".repeat(2));
+  });
+
   test("UNSUB with a zero or invalid count removes immediately", () => {
     for (const number of ["0", "000", "x", "-1", "1234567890"]) {
       const client = stage().client();

@@ -175,6 +175,20 @@ describeFabrics("reserved subjects", (implementation) => {
     ]);
   });
 
+  test.each([false, true])(
+    "no client may use $MIDGE. as subject or reply (system: %p)",
+    (isSystem) => {
+      const client = stage().client({ isSystem });
+      expect(
+        client.send("SUB > 1\r\nPUB $MIDGE.META.p 0\r\n\r\nPUB a $MIDGE.USAGE 1\r\nx\r\n"),
+      ).toEqual([
+        "publishDenied subject=$MIDGE.META.p",
+        "replyDenied subject=a reply=$MIDGE.USAGE body=x",
+      ]);
+      expect(client.received()).toBe("");
+    },
+  );
+
   for (const reply of ["_R_.x", "_R_.", "$JS.ACK.s.c.1", "$JS.API.INFO", "_GR_.x.y", "$GR.x"]) {
     test(`${reply} may not be a reply`, () => {
       const client = stage().client({ verbose: true });
@@ -192,6 +206,8 @@ describeFabrics("reserved subjects", (implementation) => {
     "$JS.ACK.s.c.1",
     "_GR_",
     "$NRG",
+    "$MIDGE",
+    "$MIDGET.x",
     "_INBOX.x",
   ]) {
     test(`${subject} may be published to`, () => {
