@@ -8,6 +8,9 @@ export const gatewayReplyPrefix = "_GR_.";
 export const oldGatewayReplyPrefix = "$GR.";
 /** The prefix of Raft traffic, which is allowed only in the system account. */
 export const raftPrefix = "$NRG.";
+/** The prefix of Raft frames and other traffic between JetStream servers. No client may use it, even in the system account. */
+const clusterPrefix = "$MIDGE.";
+export const clusterSubjects: string = `${clusterPrefix}>`;
 export const systemPrefix = "$SYS.";
 export const inboxPrefix = "_INBOX.";
 /** Auth callout requests, which contain the credentials of clients. */
@@ -23,19 +26,11 @@ export const calloutSubjects: readonly string[] = [
 /** A queue group only the server itself may join. */
 export const reservedQueue = "_sys_";
 
-/** Returns whether clients are forbidden to use this reply subject. */
-export function isReservedReply(reply: string): boolean {
-  return (
-    reply.startsWith(serviceReplyPrefix) ||
-    isLongerThan(reply, ackPrefix) ||
-    isLongerThan(reply, gatewayReplyPrefix)
-  );
-}
-
 /** A subject to which no client may publish, whatever its permissions. */
 export function isReservedForPublish(subject: string, isSystemAccount: boolean): boolean {
   return (
     isLongerThan(subject, gatewayReplyPrefix) ||
+    subject.startsWith(clusterPrefix) ||
     (!isSystemAccount && subject.startsWith(raftPrefix))
   );
 }

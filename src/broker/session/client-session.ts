@@ -2,7 +2,7 @@
 // fabric handles publishing and delivery, and the session's Admission handles authentication and limits.
 
 import type { Account } from "../../accounts/account.ts";
-import type { Permissions } from "../../accounts/permissions.ts";
+import { type Permissions, withDenied } from "../../accounts/permissions.ts";
 import { claimLabel, claimOf, claimText, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
@@ -28,7 +28,7 @@ import {
   tooManyTokensViolation,
   violation,
 } from "../../protocol/violation.ts";
-import { reservedQueue } from "../../subjects/reserved.ts";
+import { clusterSubjects, reservedQueue } from "../../subjects/reserved.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
 import {
   opKind,
@@ -304,13 +304,22 @@ export class ClientSession implements Client, AdmittedSession {
       this.#account = account;
     }
     const former = this.#permissionSet;
-    this.#permissionSet = this.#deps.permissionSets.acquire(identity.permissions);
+    this.#permissionSet = this.#acquirePermissions(identity);
     this.#applySlotOptions();
     this.#deps.permissionSets.release(former);
     this.#deps.keepalive.onJoined(this.connection);
     this.#isAnnounced = true;
     this.#deps.onConnected(this);
     return !this.connection.isClosed;
+  }
+
+  /** Raft frames travel in the system account and contain the messages of every account, so its clients may not receive them. */
+  #acquirePermissions(identity: Identity | null): PermissionSet | null {
+    const own = identity?.permissions ?? null;
+    const isSystem = this.#deps.isSystemAccount(this.#account);
+    return this.#deps.permissionSets.acquire(
+      isSystem ? withDenied(own, { publish: [], subscribe: [clusterSubjects] }) : own,
+    );
   }
 
   get connectionType(): ConnectionType {
@@ -377,7 +386,7 @@ export class ClientSession implements Client, AdmittedSession {
     const { identity } = this;
     const former = this.#permissionSet;
     if (isChanged) {
-      this.#permissionSet = this.#deps.permissionSets.acquire(identity?.permissions ?? null);
+      this.#permissionSet = this.#acquirePermissions(identity);
     }
     this.#isOpenToAll = !this.#deps.login.isRequired;
     if (identity !== null || this.#isOpenToAll) {
@@ -586,7 +595,7 @@ function recheckSubscriptions(
       revoke(deps, session, subject, queue, readableText(subscription.sid));
     } else if (hasOtherDenials(permissions, former?.permissions, subject, queue)) {
       const filter = denials(permissions, subject, queue);
-      filterFromNow(deps, subscription, filter);
+      replaceDenyFilter(deps, subscription, filter);
     }
   }
 }
@@ -620,16 +629,20 @@ function revoke(
   );
 }
 
-/** Re-creates a subscription with a new deny filter. Its count of delivered messages restarts. */
-function filterFromNow(
+/** Re-creates a subscription with a new deny filter. It keeps its count of delivered messages and its auto-unsubscribe limit. */
+function replaceDenyFilter(
   deps: SessionDeps,
   subscription: SubscriptionDetail,
   filter: ReturnType<typeof denials>,
 ): void {
-  const { slot, account, subject, queue, sid, ref } = subscription;
+  const { slot, account, subject, queue, sid, ref, delivered, max } = subscription;
   deps.fabric.unsubscribe(ref);
   const made = deps.fabric.subscribe({ slot, account, subject, queue, sid, ...filter });
-  if (made !== 0 && deps.imports.hasStreamImports(account)) {
+  if (made === 0) {
+    return;
+  }
+  deps.fabric.setDeliveryCount(made, delivered, max);
+  if (deps.imports.hasStreamImports(account)) {
     deps.imports.addShadows(made, account, readableText(subject));
   }
 }

@@ -257,6 +257,25 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(client.say("PUB secret 1\r\nx\r\nPUB open 1\r\nx\r\n")).toBe("MSG open 1 1\r\nx\r\n");
   });
 
+  test("that adds a deny filter keeps a subscription's count and auto-unsubscribe limit", () => {
+    const rig = openRig(makeFabric, { accounts: [account("A", [user("u", "p")])] });
+    const client = connected(rig, { user: "u", pass: "p" });
+    const publish = "PUB open 1\r\nx\r\n";
+    client.say(`SUB > 1\r\nUNSUB 1 3\r\nSUB * 2\r\n${publish}${publish}`);
+    const denying: PermissionOptions = {
+      publish: { allow: null, deny: [] },
+      subscribe: { allow: null, deny: ["secret"] },
+      responses: null,
+    };
+    reload(rig, { accounts: [account("A", [user("u", "p", denying)])] });
+    const received = client.say(`UNSUB 2 4\r\n${publish.repeat(5)}`);
+    expect(received.match(/MSG open \d/g)?.sort()).toEqual([
+      "MSG open 1",
+      "MSG open 2",
+      "MSG open 2",
+    ]);
+  });
+
   test("changes what may be published", () => {
     const rig = openRig(makeFabric, { accounts: [account("A", [user("u", "p")])] });
     const client = connected(rig, { user: "u", pass: "p" });
@@ -358,5 +377,38 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(client.say(`PUB a 11\r\n${"x".repeat(11)}\r\n`)).toBe(
       "-ERR 'Maximum Payload Violation'\r\n",
     );
+  });
+});
+
+describe.each(fabrics)("a client of the system account over %s", (_name, makeFabric) => {
+  const withUser = (permissions: PermissionOptions | null): Partial<Options> => ({
+    systemAccount: "SYS",
+    accounts: [account("SYS", [user("u", "p", permissions)])],
+  });
+
+  test("may not publish or subscribe to the subjects of Raft traffic", () => {
+    const client = connected(openRig(makeFabric, withUser(null)), { user: "u", pass: "p" });
+    expect(
+      client.say("PUB $MIDGE.REPLICA.a 1\r\nx\r\nSUB $MIDGE.REPLICA.a 1\r\nSUB $MIDGE.> 2\r\n"),
+    ).toBe(
+      `-ERR 'Permissions Violation for Publish to "$MIDGE.REPLICA.a"'\r\n` +
+        `-ERR 'Permissions Violation for Subscription to "$MIDGE.REPLICA.a"'\r\n` +
+        `-ERR 'Permissions Violation for Subscription to "$MIDGE.>"'\r\n`,
+    );
+  });
+
+  test("receives no Raft traffic through wildcards, even after a reload allows it everything", () => {
+    const rig = openRig(makeFabric, withUser(null));
+    const client = connected(rig, { user: "u", pass: "p" });
+    client.say("SUB > 1\r\nSUB *.REPLICA.* q 2\r\n");
+    const server = rig.broker.internalClient(rig.accounts.system ?? expect.unreachable());
+    const received = (): string => {
+      server.publish("$MIDGE.REPLICA.a", new Uint8Array(0), { reply: "$MIDGE.REPLICA.b" });
+      server.publish("event", new Uint8Array(0));
+      return client.hear();
+    };
+    expect(received()).toBe("MSG event 1 0\r\n\r\n");
+    reload(rig, withUser(subscribeOnly(">", "$MIDGE.>")));
+    expect(received()).toBe("MSG event 1 0\r\n\r\n");
   });
 });
