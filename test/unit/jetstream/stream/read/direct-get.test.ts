@@ -139,6 +139,23 @@ describe("a batched direct get", () => {
     expect(bodies(rig, { seq: 9, batch: 2 })).toEqual(["404 Message Not Found"]);
   });
 
+  test.each([
+    [{ seq: 3, batch: 9 }, ["3", "4", "5"]],
+    [{ multi_last: ["s.>"] }, ["3", "4", "5"]],
+  ])("%j pauses while the connection is full, and then continues", (request, expected) => {
+    const rig = filled();
+    const paused: (() => void)[] = [];
+    rig.accountClient.mustWait = (onWritable): boolean => paused.push(onWritable) > 0;
+    const replies = ask(rig, request);
+    paused.shift()?.();
+    rig.time.turn();
+    expect([replies.length, paused.length]).toEqual([1, 1]);
+    rig.accountClient.mustWait = (): boolean => false;
+    paused.shift()?.();
+    rig.time.turn();
+    expect(replies.map(({ status, body }) => status || body)).toEqual([...expected, "204 EOB"]);
+  });
+
   test("stops after the message that reaches max_bytes", () => {
     const rig = filled();
     expect(bodies(rig, { seq: 1, batch: 5, max_bytes: 5 })).toEqual(["1", "2", "204 EOB"]);
