@@ -61,7 +61,7 @@ if (read.hasMicro) {
 if (read.hasServer) {
   const contestants: Contestant[] = [{ name: "midge", command: read.midge }];
   if (reference !== null) {
-    contestants.push({ name: "reference", command: [reference] });
+    contestants.push({ name: "nats-server", command: [reference] });
   }
   print("");
   for (const { name, command } of contestants) {

@@ -54,7 +54,7 @@ const midge = named === undefined ? (existsSync(built) ? [built] : fromSource) :
 const contestants: Contestant[] = [{ name: "midge", command: midge }];
 const reference = values.get("reference");
 if (reference !== undefined) {
-  contestants.push({ name: "reference", command: [resolve(reference)] });
+  contestants.push({ name: "nats-server", command: [resolve(reference)] });
 }
 const scale = Number(values.get("scale") ?? 1);
 const chosen = values.get("group");

@@ -50,7 +50,10 @@ accounts {
 }
 `;
 
-/** Who sends what; "_R_" stands for the last `_R_` subject that this client saw. Then all are heard. */
+/**
+ * A client and the bytes that it sends. "_R_" is replaced by the last `_R_` subject that the client received. After each step,
+ * the data received by all clients is collected.
+ */
 type Step = readonly [name: string, client: Name, bytes: string, waitMillis?: number];
 type Name = "a" | "b" | "c";
 
@@ -107,7 +110,7 @@ const steps: readonly Step[] = [
   ]),
 ];
 
-/** What to refuse, and the lines of the definition. */
+/** Account definitions that both servers must reject. */
 const refused: readonly string[] = [
   "B { imports: [{ service: { account: C, subject: a.b } }] }",
   "A { exports: [{ service: a.b }] }\nB { imports: [{ service: { account: A, subject: a.c } }] }",
@@ -162,14 +165,14 @@ async function refusal(command: readonly string[], accounts: string): Promise<st
   });
   const text = await new Response(child.stderr).text();
   rmSync(directory, { recursive: true });
-  // The program's own name stands before the first colon, the place before the words.
+  // Strip the program name and the file position that precede the message.
   return text
     .replace(/^[^:]*: /, "")
     .replace(/^t\.conf:\d+:\d+: /, "")
     .trim();
 }
 
-/** Without what chance and time decide. */
+/** Removes random and time-dependent values. */
 function comparable(text: string): string {
   return (
     text
@@ -191,7 +194,7 @@ async function main(): Promise<number> {
     process.stdout.write(`${line}\n`);
   };
   if (reference === "") {
-    say("skipped: MIDGE_REFERENCE does not name a reference server");
+    say("skipped: MIDGE_REFERENCE does not name a nats-server executable");
     return 0;
   }
   const theirs = await tellAll([reference]);
@@ -201,7 +204,9 @@ async function main(): Promise<number> {
     const our = ours.get(what) ?? "nothing";
     if (our !== their) {
       differences += 1;
-      say(`${what}\n  reference: ${JSON.stringify(their)}\n  ours:      ${JSON.stringify(our)}`);
+      say(
+        `${what}\n  nats-server: ${JSON.stringify(their)}\n  ours:        ${JSON.stringify(our)}`,
+      );
     }
   }
   say(`${theirs.size} answers compared, ${differences} differences`);

@@ -28,7 +28,7 @@ function isValid(verdict: string): boolean {
   return verdict.startsWith("valid");
 }
 
-/** Differences that are meant. */
+/** Intentional differences. */
 const meant: readonly (readonly [string, (verdicts: Verdicts) => boolean])[] = [
   ["not supported yet", ({ ours }) => ours.includes("not supported yet")],
   ["what is left open is refused", ({ ours }) => ours.includes("Unexpected EOF.")],
@@ -72,7 +72,7 @@ const meant: readonly (readonly [string, (verdicts: Verdicts) => boolean])[] = [
   ["theirs shows an address", ({ theirs }) => /0x[0-9a-f]{6}|conf\.token=/.test(theirs)],
 ];
 
-/** Their order of several errors is random. */
+/** nats-server reports multiple errors in random order. */
 function sorted(message: string): string {
   return message.trim().split("\n").sort().join("\n");
 }
@@ -135,7 +135,7 @@ function compare(): number {
 }
 
 if (reference === "" || !existsSync(reference)) {
-  process.stdout.write("skipped: MIDGE_REFERENCE names no reference server\n");
+  process.stdout.write("skipped: MIDGE_REFERENCE does not name a nats-server executable\n");
 } else {
   process.exitCode = compare() === 0 ? 0 : 1;
 }

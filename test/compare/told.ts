@@ -1,4 +1,4 @@
-// What a server tells on its pages and when it is asked, by members and their types, and where two servers differ.
+// Collects the fields and types in a server's monitoring and system responses, and reports where two servers differ.
 
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type ServerProcess, serverCommand } from "../support/server-process.ts";
@@ -8,10 +8,10 @@ const answerMillis = 700;
 /** The subject below $SYS.REQ, the requesting user and the body. `ID` is replaced by the server's id. */
 export type SystemRequest = readonly [subject: string, user: string, body: object | string];
 
-/** What one server told, by what it was asked. */
+/** The fields that one server returned, by request. */
 export type Told = Map<string, readonly string[]>;
 
-/** Every member with its type, elements of a list taken together. */
+/** Lists every field with its type. The elements of an array are merged. */
 function shapeOf(value: unknown, path = ""): readonly string[] {
   if (Array.isArray(value)) {
     return [...new Set([`${path}[]`, ...value.flatMap((item) => shapeOf(item, `${path}[]`))])];
@@ -20,7 +20,7 @@ function shapeOf(value: unknown, path = ""): readonly string[] {
     return [`${path}: ${value === null ? "null" : typeof value}`];
   }
   return Object.entries(value).flatMap(([key, member]) =>
-    // How often pages were asked for depends on who asked.
+    // The keys of this field depend on which endpoints were requested.
     key === "http_req_stats" ? [`${path}.${key}`] : shapeOf(member, `${path}.${key}`),
   );
 }
@@ -70,7 +70,7 @@ function withoutMeant(shape: readonly string[], meant: readonly RegExp[]): reado
   return shape.filter((line) => !meant.some((pattern) => pattern.test(line)));
 }
 
-/** Lines for people; none when all is the same but for what is meant, as members of any page. */
+/** Describes the differences as lines of text. Fields that match `meant` are intentional differences and are left out. */
 export function differences(
   ours: Told,
   theirs: Told,
@@ -88,13 +88,13 @@ export function differences(
       ? []
       : [
           what,
-          ...onlyTheirs.map((line) => `  only the reference: ${line}`),
-          ...onlyOurs.map((line) => `  only this server:   ${line}`),
+          ...onlyTheirs.map((line) => `  only nats-server: ${line}`),
+          ...onlyOurs.map((line) => `  only this server: ${line}`),
         ];
   });
 }
 
-/** The exit code: 0 when there is no difference, or no reference. */
+/** Returns the exit code: 0 if there is no difference, or if nats-server is not available. */
 export async function comparePages(
   tell: (command: readonly string[]) => Promise<Told>,
   meant: readonly RegExp[],
@@ -105,7 +105,7 @@ export async function comparePages(
     process.stdout.write(`${line}\n`);
   };
   if (reference === "") {
-    say("skipped: MIDGE_REFERENCE does not name a reference server");
+    say("skipped: MIDGE_REFERENCE does not name a nats-server executable");
     return 0;
   }
   const theirs = await tell([reference]);
