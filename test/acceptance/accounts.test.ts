@@ -1,4 +1,4 @@
-// Accounts from outside: isolation, streams and services across them, limits, mappings.
+// Tests accounts end to end: isolation, stream and service imports, limits and subject mappings.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";

@@ -48,7 +48,7 @@ function claimsOf(token: string): Request {
   return JSON.parse(Buffer.from(token.split(".")[1] ?? "", "base64url").toString());
 }
 
-/** The response to a request, around what the service says. */
+/** Wraps the service's result in the response to an authorization request. */
 function respond(issuer: KeyPair, { nats }: Request, answer: Answer): string {
   return signToken(issuer, {
     kind: "authorization_response",

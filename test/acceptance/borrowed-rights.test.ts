@@ -57,7 +57,7 @@ describe("with JetStream in two accounts", () => {
     return leaf;
   }
 
-  /** Requests are served in their order: a purge before this one would show. */
+  /** Requests are served in order, so the result reflects any earlier purge. */
   const stored = async (): Promise<number> => (await ofA.streams.info("V")).state.messages;
 
   beforeAll(async () => {

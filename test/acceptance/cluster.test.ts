@@ -1,4 +1,4 @@
-// A cluster as its users have it: servers that know one address, and official clients that know one server.
+// Tests a cluster in which each server is configured with one route address, and each official client with one server.
 
 import { expect, test } from "bun:test";
 import { connect } from "@nats-io/transport-node";

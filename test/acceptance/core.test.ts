@@ -1,4 +1,4 @@
-// The core of messaging as the official client sees it, against the real program.
+// Tests core NATS messaging with the official client against a server process.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect, headers, type Msg, type NatsConnection } from "@nats-io/transport-node";
@@ -21,7 +21,7 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-/** Collects what comes on a pattern; the subscription is known to the server when this returns. */
+/** Collects the messages that match a pattern. The server has registered the subscription when this returns. */
 async function collect(
   connection: NatsConnection,
   pattern: string,

@@ -35,7 +35,7 @@ interface Answer {
 
 type Headers = Readonly<Record<string, string>>;
 
-/** What the page in a browser does. */
+/** Sends the requests that the dashboard page sends from a browser. */
 class Page {
   readonly #server: EmbeddedServer;
   session = "";
@@ -75,7 +75,7 @@ function start(more: string = config): Promise<EmbeddedServer> {
   return createServer({ config: `http: "127.0.0.1:-1"\n${more}`, jetStream: true });
 }
 
-/** Certificates where the configuration finds them. */
+/** Writes the test certificates to the directory that the configuration refers to. */
 function certificateDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), "midge-dashboard-"));
   for (const [name, text] of Object.entries(certificateFiles)) {
@@ -223,7 +223,7 @@ describe("a server with special requirements for client connections", () => {
     const operator = new TestOperator();
     const account = operator.account("A");
     await using server = await start(operator.config({ [account.id]: account.token() }));
-    // Most tokens have a dash in their signature, and all must be read whole.
+    // Use a JWT that contains a dash, as most do, to check that it is read in full.
     const file = (sources: readonly string[]): string => {
       const text = new TextDecoder().decode(account.credentials({ src: sources }));
       return /\w-\w/.test(text) ? text : file(sources);

@@ -1,4 +1,4 @@
-// What the monitoring port gives browsers, beside what tools get there.
+// Tests what the monitoring port serves to browsers, in addition to the endpoints for tools.
 
 import { describe, expect, test } from "bun:test";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";

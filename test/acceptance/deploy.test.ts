@@ -1,4 +1,4 @@
-// What deploy/ has fits the program that it starts.
+// Tests that the files in deploy/ work with the server that they start.
 
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";

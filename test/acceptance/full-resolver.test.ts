@@ -1,4 +1,4 @@
-// Accounts that are pushed, changed and deleted while the server runs, as tools do it: requests of the system account.
+// Tests pushing, updating and deleting accounts at runtime through system account requests, as `nsc` does.
 
 import { afterAll, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-// Atomic and fast batches as the official client sends them, counters and schedules, against the real program.
+// Tests atomic batches, fast batches, counters and schedules with the official client against a server process.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import {
@@ -47,7 +47,7 @@ test("a batch with one rejected message stores nothing", async () => {
   const given = headers();
   given.set("Nats-Expected-Last-Sequence", "77");
   await batch.add("refused", "2", { ack: true, headers: given });
-  // The client looks at the count, and says nothing of the error.
+  // The client checks only the count, and does not report the server's error.
   await expect(batch.commit("refused", "3")).rejects.toThrow();
   expect(await messagesIn("refused")).toBe(0);
 });

@@ -1,4 +1,4 @@
-// Consumers as the official client uses them, against the real program.
+// Tests consumers with the official client against a server process.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";

@@ -1,4 +1,4 @@
-// Key-value buckets as the official client uses them, against the real program.
+// Tests key-value buckets with the official client against a server process.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type KV, type KvEntry, Kvm } from "@nats-io/kv";

@@ -1,4 +1,4 @@
-// The object store as the official client uses it, against the real program.
+// Tests the object store with the official client against a server process.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type ObjectStore, Objm } from "@nats-io/obj";

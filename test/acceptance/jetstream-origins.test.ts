@@ -1,4 +1,4 @@
-// Mirrors and sources between streams and between accounts, and over a restart, against the real program.
+// Tests mirrors and sources within an account, across accounts and across a restart, against a server process.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -97,7 +97,7 @@ test("a re-created stream sources the origin's existing messages again", async (
   await using running = await startJetStream();
   const manager = await jetstreamManager(running.connection);
   await manager.streams.add({ name: "I", subjects: ["i"], retention: "interest" });
-  // It keeps the messages there.
+  // This consumer's interest keeps the messages in the stream.
   await manager.consumers.add("I", { durable_name: "D", ack_policy: "explicit" });
   await fill(running.connection, "i", 5);
   for (const _time of ["first", "again"]) {

@@ -1,4 +1,4 @@
-// What a reload does to streams: accounts gain and lose them, limits grow, JetStream goes and comes back.
+// Tests configuration reloads that enable or disable JetStream for an account or the server, or raise its limits.
 
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-// JetStream as part of a server's life: what it says of itself, how it starts, stops and refuses to start.
+// Tests JetStream in the server's lifecycle: the status it reports, startup, shutdown and refusal to start.
 
 import { expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-// Streams as the official client makes, fills and reads them, against the real program.
+// Tests creating, publishing to and reading streams with the official client against a server process.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import {

@@ -1,4 +1,4 @@
-// A traced message on its way into a stream, as `nats trace` shows it.
+// Tests the trace of a message that is published to a stream, as `nats trace` shows it.
 
 import { expect, test } from "bun:test";
 import { jetstreamManager } from "@nats-io/jetstream";

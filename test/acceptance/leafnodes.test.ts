@@ -1,4 +1,4 @@
-// Leaf nodes as their operators know them: through a proxy, shown by pages, changed by a reload.
+// Tests operating leaf nodes: connecting through a proxy, monitoring endpoints and configuration reloads.
 
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
@@ -14,7 +14,7 @@ interface Line {
   far: Bun.Socket | null;
 }
 
-/** An HTTP proxy that lets one login through to any port of loopback. */
+/** An HTTP proxy that accepts one set of credentials and tunnels to any loopback port. */
 function openProxy(asked: string[]): Bun.TCPSocketListener<Line> {
   return Bun.listen<Line>({
     hostname: "127.0.0.1",

@@ -1,4 +1,4 @@
-// How connections begin and end, as the official client sees it: limits, drain, lame duck, reconnecting, errors.
+// Tests the connection lifecycle with the official client: limits, drain, lame duck mode, reconnects and errors.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type NatsConnection, type Status } from "@nats-io/transport-node";
@@ -6,7 +6,7 @@ import { RawClient } from "../support/raw-client.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { waitUntil, within } from "../support/wait-until.ts";
 
-/** Notes the kinds of status events as they come. */
+/** Records the connection's status events as they occur. */
 function watch(connection: NatsConnection): Status[] {
   const seen: Status[] = [];
   void (async () => {

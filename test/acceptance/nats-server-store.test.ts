@@ -1,4 +1,4 @@
-// A store directory of nats-server is refused by name and left exactly as it was.
+// Tests that a nats-server store directory is recognized, rejected and left unchanged.
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";

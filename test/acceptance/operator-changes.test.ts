@@ -1,4 +1,4 @@
-// What clients see while the tokens of their accounts change or run out, and when the server starts again.
+// Tests what clients observe when account JWTs are updated or expire, and when the server restarts.
 
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -13,7 +13,7 @@ import { waitUntil } from "../support/wait-until.ts";
 
 const add = { name: "S", subjects: ["s.*"], num_replicas: 3 };
 
-/** Makes the stream if it is not there, waits for all its replicas, and stores a message. */
+/** Creates the stream if it does not exist, waits for all its replicas, and stores a message. */
 async function storeAt(client: NatsConnection): Promise<number> {
   const manager = await waitUntil("an answer", () => jetstreamManager(client).catch(() => null));
   await waitUntil("the stream", () => manager.streams.add(add).catch(() => null), 20_000);

@@ -1,4 +1,4 @@
-// Accounts and users by tokens, as the official client sees them.
+// Tests accounts and users that are defined by JWTs, with the official client.
 
 import { describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

@@ -1,5 +1,5 @@
-// The package as its users have it: packed, unpacked into the node_modules of an empty project, and used from Bun, from
-// Node.js and by the TypeScript compiler.
+// Tests the published package. It is packed, unpacked into the node_modules of an empty project, and used from Bun, Node.js and
+// the TypeScript compiler.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {

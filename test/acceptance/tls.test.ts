@@ -1,4 +1,4 @@
-// TLS as the official client and others see it, with the real program.
+// Tests TLS with the official client and other clients against a server process.
 
 import { describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
@@ -127,7 +127,7 @@ describe("clients over TLS", () => {
     "can start with the handshake or wait for INFO: %s",
     async (delay) => {
       await using server = await start(`handshake_first: "${delay}"`);
-      // A busy machine may take longer than the server waits.
+      // On a busy machine the handshake may start after the server's fallback delay, so retry.
       const early = await waitUntil("who begins at once", () =>
         dial(server, { ca: authority, handshakeFirst: true }).catch(() => null),
       );
@@ -162,14 +162,14 @@ test("invalid or incomplete handshakes are closed in time and do not block other
   }
   const good = await dial(server, { ca: authority });
   await good.flush();
-  // To one or the other the server may have sent an alert.
+  // The server may have sent a TLS alert to some of them.
   await Promise.all(clients.map((one) => one.untilClosed()));
   await good.flush();
   await good.close();
   expect(server.log()).not.toContain("[FTL]");
 });
 
-/** The name in the certificate that a client is shown who means this server. */
+/** Returns the name in the certificate that the server presents for this SNI server name. */
 async function shownTo({ port }: { readonly port: number }, servername: string): Promise<string> {
   const socket: TLSSocket = connectTls({ port, servername, rejectUnauthorized: false });
   const { promise, resolve, reject } = Promise.withResolvers<string>();

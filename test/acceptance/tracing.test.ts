@@ -38,7 +38,7 @@ async function login(server: ServerProcess, user: string, name = user): Promise<
   return await connect({ servers: server.url, user, pass: "pw", name, reconnect: false });
 }
 
-/** What comes to this subject from now on. */
+/** Collects the messages that arrive on this subject from now on. */
 async function heardOn(connection: NatsConnection, subject: string): Promise<Msg[]> {
   const heard: Msg[] = [];
   connection.subscribe(subject, {

@@ -1,4 +1,4 @@
-// Clients that come through a proxy which signs for them, as ADR-55 has it.
+// Tests clients that connect through a trusted proxy, which signs their connections as specified in ADR-55.
 
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
@@ -19,7 +19,7 @@ function signatureOf(proxy: Pair, nonce: string): string {
   return proxy.sign(encoder.encode(nonce)).toBase64({ alphabet: "base64url", omitPadding: true });
 }
 
-/** As a proxy would have it: it sees the nonce pass, and adds its signature to CONNECT. */
+/** Connects as a proxy would: it reads the nonce and adds its signature to CONNECT. */
 function come(server: ServerProcess, user: string, proxy: Pair | null): Promise<NatsConnection> {
   const authenticator = (nonce?: string): Record<string, string> => {
     const signed = proxy === null ? undefined : signatureOf(proxy, nonce ?? "");
@@ -68,7 +68,7 @@ test("a user that requires a trusted proxy cannot connect any other way", async 
   await near.close();
 });
 
-/** What a leaf node hears behind its CONNECT. `look` is called before it leaves. */
+/** Returns what a leaf node receives after its CONNECT. `look` is called before it disconnects. */
 async function leafnodeHears(
   port: number,
   user: string,

@@ -1,4 +1,4 @@
-// Accounts from an account server, which answers, hangs, redirects, fails and lies.
+// Tests the URL resolver with an account server that responds, hangs, redirects, fails or returns wrong data.
 
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

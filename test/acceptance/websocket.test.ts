@@ -1,4 +1,4 @@
-// NATS behind websockets, as the official client and as raw peers see it, beside clients on plain TCP.
+// Tests NATS over WebSocket with the official client and raw clients, alongside plain TCP clients.
 
 import { describe, expect, test } from "bun:test";
 import { headers, wsconnect } from "@nats-io/nats-core";
@@ -9,9 +9,9 @@ import { ServerProcess, type StartOptions } from "../support/server-process.ts";
 import { waitUntil, within } from "../support/wait-until.ts";
 
 interface Wanted {
-  /** More keys of the websocket block. */
+  /** Additional settings for the websocket block. */
   readonly block?: string;
-  /** More of the configuration. */
+  /** Additional top-level configuration. */
   readonly rest?: string;
   readonly options?: StartOptions;
 }

@@ -1,5 +1,5 @@
-// The examples in README.md and docs/ are what they claim to be: configurations that load, accounts that join, programs that
-// run and print what stands below them. NATS_URL is a server with streams, as the documents start one.
+// Tests the examples in README.md and docs/: configurations must load, account imports must resolve, and programs must print the
+// output shown below them. NATS_URL points to a server with JetStream, like the one that the documents start.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -15,7 +15,7 @@ import { filesBelow, root, type SourceFile } from "./source-files.ts";
 interface Example {
   readonly name: string;
   readonly text: string;
-  /** The block of plain text that follows a program: what it prints. */
+  /** The expected output of a program, from the plain text block that follows it. */
   readonly printed: string | null;
 }
 

@@ -1,4 +1,5 @@
-// Holds src/ to the table in layers.ts: who may import whom, which packages come from outside, no path upward.
+// Checks src/ against the table in layers.ts: the allowed imports between modules, the allowed packages, and the import
+// direction.
 
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
@@ -146,7 +147,7 @@ describe("the modules of src", () => {
     expect(faults).toEqual([]);
   });
 
-  // The table in the document is for readers; this keeps it true once the document stands.
+  // Keeps the module table in ARCHITECTURE.md consistent with layers.ts.
   test.if(existsSync(join(root, "ARCHITECTURE.md")))("ARCHITECTURE.md shows the same rows", () => {
     const lines = readFileSync(join(root, "ARCHITECTURE.md"), "utf8").split("\n");
     for (const layer of layers) {

@@ -1,5 +1,5 @@
-// The modules of src/ and what each may import, in reading order: a module imports only modules that stand above it.
-// ARCHITECTURE.md shows the same rows; layers.test.ts holds the source to them.
+// Lists the modules of src/ and their allowed imports. A module may import only modules listed before it. ARCHITECTURE.md shows
+// the same table, and layers.test.ts enforces it.
 
 export interface Layer {
   readonly name: string;
@@ -17,7 +17,7 @@ const outside: readonly string[] = [
   "tweetnacl",
 ];
 
-/** Modules that are in the plan but not built yet are listed too: their place is decided. */
+/** Planned modules are listed too, so that their position is fixed in advance. */
 export const layers: readonly Layer[] = [
   {
     name: "base",
@@ -232,7 +232,9 @@ export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
   "index.ts": ["types/index.d.ts"],
 };
 
-/** Inside a big module the folders have an order too; a folder imports its module's own files and what it names here. */
+/**
+ * The import order within a large module. A directory may import its module's top-level files and the directories listed here.
+ */
 export const innerLayers: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   jetstream: {
     json: [],

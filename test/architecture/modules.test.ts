@@ -1,4 +1,4 @@
-// The shipped WASM modules are those of assembly/, and set-up notices in a checkout where they are not.
+// Tests that the committed WASM modules were built from the current assembly/, and that set-up detects stale ones.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";

@@ -6,12 +6,12 @@ import { dirname, join, relative, resolve } from "node:path";
 export const root: string = resolve(import.meta.dir, "../..");
 
 export interface SourceFile {
-  /** From the project's root, with slashes. */
+  /** Relative to the project root, with forward slashes. */
   readonly path: string;
   readonly text: string;
 }
 
-/** All files below a folder of the project whose names end so. */
+/** Returns all files under a project directory whose names have this ending. */
 export function filesBelow(directory: string, ending: string): readonly SourceFile[] {
   let names: string[];
   try {
@@ -31,14 +31,14 @@ export function filesBelow(directory: string, ending: string): readonly SourceFi
 const importPattern: RegExp =
   /^\s*(?:import|export)\b[^"'`;]*?\bfrom\s*"([^"]+)"|^\s*import\s*"([^"]+)"|\bimport\(\s*"([^"]+)"/gm;
 
-/** What a file imports, as written. Read as text: Bun's own scanner leaves out imports of types. */
+/** Returns a file's import specifiers. They are parsed from the text, because Bun's scanner omits type imports. */
 export function importsOf(file: SourceFile): readonly string[] {
   return [...file.text.matchAll(importPattern)].map(
     (match) => match[1] ?? match[2] ?? match[3] ?? "",
   );
 }
 
-/** The project path that a relative import means. */
+/** Resolves a relative import to a project path. */
 export function resolveImport(file: SourceFile, specifier: string): string {
   return relative(root, resolve(root, dirname(file.path), specifier)).replaceAll("\\", "/");
 }

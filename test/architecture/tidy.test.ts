@@ -1,4 +1,5 @@
-// The bans of STYLE.md that a linter cannot hold: the outside world, file names, file openings, lengths, documents.
+// Enforces the rules of STYLE.md that the linter cannot: no direct access to the host, file names, opening comments, file lengths
+// and documents.
 
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
@@ -14,7 +15,7 @@ const everything: readonly SourceFile[] = [
   ...filesBelow(".ci", ".ts"),
 ];
 
-/** Biome refuses the plain names by scope; these are the forms that it cannot see. */
+/** Biome bans the plain global names. These patterns match the forms that it cannot detect. */
 const outsideWorld: readonly RegExp[] = [
   /\bMath\s*\.\s*random\b/,
   /\bglobalThis\b/,
@@ -100,7 +101,7 @@ describe("tidiness", () => {
   });
 
   test("every file starts with a comment that describes it", () => {
-    // A unit test is named after the file it proves, and needs no other opening.
+    // A unit test is named after the file that it tests, and needs no opening comment.
     const faults = everything
       .filter((file) => !file.path.startsWith("test/unit/"))
       .filter((file) => !/^(?:#![^\n]*\n)?\/\/ \S/.test(file.text))

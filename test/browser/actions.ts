@@ -1,5 +1,5 @@
-// Every button that changes something: it asks once more, is refused to a user who may only read, and does what it says for
-// one who may.
+// Checks every dashboard button that changes state. It must ask for confirmation, be refused for a read-only user, and take
+// effect for an authorized user.
 
 import { type JetStreamManager, jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { type KV, Kvm } from "@nats-io/kv";
@@ -39,10 +39,10 @@ interface Stored {
 }
 
 interface Action {
-  /** Of its button. */
+  /** The label of the action's button. */
   readonly title: string;
   readonly stream: string;
-  /** Part of the line that has the button inside. */
+  /** Text that identifies the row containing the button. */
   readonly line?: string;
   readonly fields?: Readonly<Record<string, string>>;
   isDone(stored: Stored): Promise<boolean>;
@@ -181,7 +181,7 @@ interface Move {
 }
 
 async function move(page: Page, { title, user, place, leader }: Move): Promise<void> {
-  // None while it moves.
+  // There is no leader during the transfer.
   const found = (): Promise<string> => leader().then(String, () => "undefined");
   await logIn(page, "user", { user, password: "secret" });
   await goTo(page, place);
@@ -197,7 +197,7 @@ async function checkLeaders(checks: BrowserChecks): Promise<void> {
   const member = { config: `${accounts}\njetstream { store_dir: "streams" }` };
   await using mesh = await ServerMesh.start([member, member, member]);
   const connection = await connect({ port: mesh.at(0).port, user: "app", pass: "secret" });
-  // What is asked at the very moment in which another server takes over gets no answer, and is asked again.
+  // A request sent during a leader change gets no reply, so retry it.
   const manager = await waitUntil("streams", () =>
     jetstreamManager(connection, { timeout: 1000 }).catch(() => null),
   );

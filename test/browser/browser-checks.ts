@@ -1,5 +1,4 @@
-// Pages of the dashboard in a real browser, and what every check of them needs. What goes wrong on a page is an error of the
-// check that runs then.
+// Provides helpers for checking dashboard pages in a real browser. An error on a page fails the check that is running.
 
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
@@ -18,7 +17,7 @@ export async function goTo(page: Page, hash: string): Promise<void> {
 
 type Way = "user" | "token" | "key" | "none";
 
-/** Fields by their names in the form. */
+/** Submits the login form. Fields are keyed by their names in the form. */
 export async function tryLogin(
   page: Page,
   way: Way,
@@ -41,12 +40,12 @@ export async function logIn(
   await page.getByRole("button", { name: "Log out" }).waitFor();
 }
 
-/** The text of what keys go to. */
+/** Returns the text of the element that has the keyboard focus. */
 export async function focusOf(page: Page): Promise<string> {
   return String(await page.evaluate("document.activeElement.textContent"));
 }
 
-/** Presses a button that asks once more, and gives the question with its fields filled in. */
+/** Presses a button that asks for confirmation, and returns the dialog with its fields filled in. */
 export async function ask(
   page: Page,
   title: string,
@@ -72,7 +71,7 @@ export class BrowserChecks {
   readonly #directory: string | undefined;
   failed = 0;
 
-  /** With a folder it leaves pictures there. */
+  /** If `directory` is given, screenshots are saved there. */
   constructor(browser: Browser, directory: string | undefined) {
     this.#browser = browser;
     this.#directory = directory;

@@ -1,5 +1,5 @@
-// `bun run test:browser`: the dashboard in a real browser, which is no part of the other tests since not every machine has
-// one. With a folder as its argument it leaves pictures there, to be looked at. CHROMIUM names another browser.
+// Runs the dashboard checks in a real browser: `bun run test:browser`. They are separate from the other tests because not every
+// machine has a browser. A directory given as the argument receives screenshots. CHROMIUM names another browser.
 
 import { chromium } from "playwright-core";
 import { checkActions } from "./actions.ts";

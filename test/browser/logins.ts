@@ -1,4 +1,4 @@
-// Every way to log in, as a user of an account and as one of the system account.
+// Checks every dashboard login method, for users of an ordinary account and of the system account.
 
 import { createUser } from "@nats-io/nkeys";
 import { connect } from "@nats-io/transport-node";

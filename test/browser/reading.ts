@@ -1,4 +1,4 @@
-// What people see: figures without a login, what was stored with one.
+// Checks what the dashboard displays: metrics without a login, and stored data after a login.
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";

@@ -10,7 +10,7 @@ const named: string = process.env["MIDGE_REFERENCE"] ?? "";
 export const hasReference: boolean = named !== "";
 export const referenceCommand: readonly string[] = [resolve(named)];
 
-/** Beside the name of a suite, so that a report shows why it was left out. */
+/** Appended to a suite's name, so that the report shows why it was skipped. */
 export const skipNote: string = hasReference
   ? ""
   : " (skipped: MIDGE_REFERENCE names no nats-server to compare with)";
@@ -50,7 +50,7 @@ async function catchUp(clients: ReadonlyMap<string, RawClient>): Promise<void> {
   }
 }
 
-/** Between two connections nothing promises on which side of a PONG a message stands. */
+/** With several connections, the order of a message and a PONG is not guaranteed. */
 function heard(client: RawClient, connections: number): string {
   return connections > 1 ? client.received.replaceAll("PONG\r\n", "") : client.received;
 }

@@ -81,7 +81,7 @@ const requests: readonly Request[] = [
   ["sys", "META.LEADER.STEPDOWN"],
 ];
 
-/** Behind the first answer others would come at once. */
+/** How long to wait for duplicate responses, which would follow the first immediately. */
 const moreMillis = 50;
 
 async function answersTo(client: NatsConnection, subject: string, body = ""): Promise<string[]> {
@@ -93,7 +93,7 @@ async function answersTo(client: NatsConnection, subject: string, body = ""): Pr
   return (await Array.fromAsync(answers)).map((answer) => answer.string());
 }
 
-/** Names of all fields, with those inside; of a list those of its first item. */
+/** Returns all field names, including nested ones. For an array, uses its first element. */
 function fieldsOf(value: unknown): unknown {
   if (Array.isArray(value)) {
     return value.slice(0, 1).map(fieldsOf);
@@ -125,7 +125,7 @@ async function shownBy(mesh: ServerMesh, app: NatsConnection): Promise<Record<st
   const details = page.account_details[0]?.stream_detail ?? [];
   const groups = (await at.page("/raftz")) as { readonly SYS: Readonly<Record<string, object>> };
   const { _meta_: meta = {} } = groups.SYS;
-  // Each says for whom it voted, or where others are, only when there is something to say.
+  // Both servers omit these fields when they have no value.
   const {
     leader_since: _since,
     voted_for: _vote,
@@ -157,12 +157,12 @@ interface Transcript {
   readonly announced: readonly string[];
 }
 
-/** Times, versions and who leads differ; so do the counts of requests, of which each server has its own. */
+/** Removes the values that differ between runs or servers: times, versions, leaders and request counts. */
 function withoutFacts(answer: string): string {
   return answer.includes('"created"') ? "made" : answer.replace(/"api":.*/, "");
 }
 
-/** Notes each advisory with the names of its fields. */
+/** Records each advisory with the names of its fields. */
 function listen(who: string, client: NatsConnection, announced: Set<string>): Subscription {
   return client.subscribe("$JS.EVENT.ADVISORY.*.>", {
     callback: (_error, message) => {

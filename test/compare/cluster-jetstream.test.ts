@@ -1,4 +1,4 @@
-// One server of a cluster has streams: clients of the others use them as if they were there.
+// Tests a cluster in which only one server has JetStream. Clients of the other servers must be able to use its streams.
 
 import { describe, expect, test } from "bun:test";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";

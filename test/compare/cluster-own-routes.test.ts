@@ -25,7 +25,7 @@ function login({ port }: ServerProcess, credentials: Uint8Array): Promise<NatsCo
   return connect({ port, authenticator, ignoreClusterUpdates: true });
 }
 
-/** Both ways. */
+/** Waits until requests are answered in both directions. */
 async function untilAnswered(one: NatsConnection, other: NatsConnection): Promise<void> {
   for (const [asking, answering] of [
     [one, other],

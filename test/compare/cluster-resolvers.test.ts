@@ -53,7 +53,7 @@ function login(server: ServerProcess, credentials: Uint8Array): Promise<NatsConn
   return connect({ port, reconnect: false, authenticator, ignoreClusterUpdates: true });
 }
 
-/** As tools do it, which wait for all servers. */
+/** Sends a request and waits for the responses of all servers, as tools do. */
 async function askAll(system: NatsConnection, subject: string, body: string): Promise<Answer[]> {
   const answers: Answer[] = [];
   const options = { strategy: "count", maxMessages: 2, maxWait: 5000 } as const;
@@ -63,7 +63,7 @@ async function askAll(system: NatsConnection, subject: string, body: string): Pr
   return answers;
 }
 
-/** Until both know of each other's subscriptions. */
+/** Waits until each server knows the other's subscriptions. */
 async function heardByBoth(system: NatsConnection): Promise<void> {
   await waitUntil("answers of two servers", async () => {
     const options = { strategy: "count", maxMessages: 2, maxWait: 500 } as const;
@@ -114,7 +114,7 @@ describe(`resolvers in a cluster${skipNote}`, () => {
   test.each(mixes)("a server that was down catches up: %s", async (mix) => {
     const pair = new Pair(mix);
     const { operator } = pair;
-    // Ours asks when the link stands again, long before this interval is over.
+    // Midge synchronizes as soon as the route reconnects, long before this interval elapses.
     const resolver = `{ type: full, interval: ${mix === "mr" ? '"1s"' : '"1m"'} }`;
     await using first = await pair.start(0, resolver);
     const account = operator.account("A");

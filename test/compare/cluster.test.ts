@@ -43,7 +43,7 @@ class ReplicaMessage implements AsyncDisposable {
     return client;
   }
 
-  /** What the client at one server hears, known to all others. */
+  /** Subscribes at one server, waits until the interest has propagated, and collects the messages. */
   async subscribe(index: number, subject: string, queue?: string): Promise<string[]> {
     const heard: string[] = [];
     const callback = (_error: Error | null, message: Msg): void => {
@@ -70,7 +70,7 @@ describe(`a cluster behaves like one server${skipNote}`, () => {
   });
 });
 
-/** From each server to each, once and in order. */
+/** Checks that messages pass between every pair of servers, once and in order. */
 async function passesPublishes(talk: ReplicaMessage): Promise<void> {
   const heard = await Promise.all(talk.clients.map((_, index) => talk.subscribe(index, "news.*")));
   for (const [index, client] of talk.clients.entries()) {
@@ -85,7 +85,7 @@ async function passesPublishes(talk: ReplicaMessage): Promise<void> {
   }
 }
 
-/** Every message reaches one member, wherever it is; each server has some. */
+/** Checks that each message reaches exactly one queue member, and that members on every server receive some. */
 async function sharesQueueGroups(talk: ReplicaMessage): Promise<void> {
   const heard: string[][] = [];
   for (const index of talk.clients.keys()) {

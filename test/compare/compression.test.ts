@@ -10,10 +10,10 @@ import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
 const midge = serverCommand();
 
-/** Every round trip is a short one for it. */
+/** The thresholds are so high that every round trip is below the first. */
 const auto = '{ mode: s2_auto, rtt_thresholds: ["10s", "20s", "30s"] }';
 
-/** What the first server is configured with, what the second, and what each then uses. */
+/** The configured modes of the first and second server, and the mode that each then uses. */
 const modes: readonly (readonly [string, string, readonly [string, string]])[] = [
   [auto, auto, ["s2_uncompressed", "s2_uncompressed"]],
   ["s2_fast", "s2_better", ["s2_fast", "s2_better"]],
@@ -23,7 +23,7 @@ const modes: readonly (readonly [string, string, readonly [string, string]])[] =
   ["off", "s2_fast", ["off", "off"]],
 ];
 
-/** Short and long, alike and not. */
+/** Payloads that are short and long, compressible and random. */
 const letters: readonly string[] = [
   "",
   "hello",

@@ -46,7 +46,7 @@ include|5	|"x"y|{a:1}y|/a|/|//|#|1-2|12345-x|a=b|a:b|a:b:c`
       "a\0b",
     ]);
 
-/** Each puts a value where it shows in the digest: a key that a variable used is tolerated. */
+/** Templates that place a value where it affects the digest. An unknown key is accepted if it is used as a variable. */
 const frames: readonly ((value: string) => string)[] = [
   (value) => `xx: ${value}\nport: $xx\nport: 4222\n`,
   (value) => `xx ${value}\nport: $xx\nport: 4222\n`,
@@ -143,7 +143,7 @@ const tenancy: readonly string[] = [
   "cluster {}\ngateway {}\nleafnodes {}\nwebsocket {}\nmqtt {}\njetstream: false",
 ];
 
-/** Where the two are known to differ, so that the reasons in config.ts are seen to apply. */
+/** Texts on which the servers are known to differ. They exercise the exceptions in config.ts. */
 const known: readonly string[] = [
   "server_tags: [1]",
   "foo { a }",

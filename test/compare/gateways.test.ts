@@ -18,7 +18,7 @@ const names = ["east", "west", "south"];
 
 class ReplicaMessage implements AsyncDisposable {
   readonly all: Supercluster;
-  /** By cluster. */
+  /** The clients of each cluster. */
   readonly clients: readonly (readonly NatsConnection[])[];
 
   private constructor(all: Supercluster, clients: readonly (readonly NatsConnection[])[]) {
@@ -44,7 +44,7 @@ class ReplicaMessage implements AsyncDisposable {
     return this.clients.flat();
   }
 
-  /** What is wanted anywhere is known everywhere. */
+  /** Waits until all subscription interest has propagated to every server. */
   async known(): Promise<void> {
     for (const to of this.everybody) {
       for (const from of this.everybody.filter((client) => client !== to)) {
@@ -93,7 +93,7 @@ describe(`a supercluster behaves like one server${skipNote}`, () => {
   );
 });
 
-/** From each server to each, once and in order. */
+/** Checks that messages pass between every pair of servers, once and in order. */
 async function passesPublishes(
   everybody: readonly NatsConnection[],
   news: readonly string[][],

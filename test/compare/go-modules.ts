@@ -1,8 +1,8 @@
-// Public projects as Go modules: fetched, with checksums, by the go command, which also keeps them.
+// Fetches public projects as Go modules. The go command verifies their checksums and caches them.
 
 export const hasGo: boolean = Bun.which("go") !== null;
 
-/** What it wrote, also when it ended badly but said something. Throws when it said nothing. */
+/** Runs the go command and returns its output, even if it failed. Throws if there was no output. */
 export function go(directory: string, words: readonly string[]): string {
   const { exitCode, stdout, stderr } = Bun.spawnSync(["go", ...words], { cwd: directory });
   const text = stdout.toString();
@@ -12,7 +12,7 @@ export function go(directory: string, words: readonly string[]): string {
   return text;
 }
 
-/** The folder that has its files, which are not to be changed there. */
+/** Returns the module's directory in the cache, which must not be modified. */
 export function moduleDirectory(directory: string, module: string, version: string): string {
   const { Dir } = JSON.parse(go(directory, ["mod", "download", "-json", `${module}@${version}`]));
   return Dir;

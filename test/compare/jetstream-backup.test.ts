@@ -1,5 +1,4 @@
-// Backups between both servers: what one backed up the other restores, with the same messages, numbers, times and
-// consumers.
+// Tests that Midge and nats-server restore each other's backups with the same messages, sequences, timestamps and consumers.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {
@@ -18,7 +17,7 @@ import { type Both, hasReference, skipNote, startBoth } from "./both-servers.ts"
 
 const config = 'jetstream { store_dir: "js", max_mem: 1G, max_file: 1G }\n';
 
-/** Streams with something in them that a backup could lose. */
+/** Stream configurations with state that a backup could lose. */
 const kinds: Readonly<Record<string, Partial<StreamConfig>>> = {
   plain: {},
   memory: { storage: StorageType.Memory },
@@ -39,7 +38,7 @@ async function fill(connection: NatsConnection, name: string): Promise<void> {
   }
 }
 
-/** Ten are delivered, every second of them is acknowledged, two are delivered once more. */
+/** Fetches ten messages, acknowledges every second one, and has two redelivered. */
 async function consume(
   connection: NatsConnection,
   manager: JetStreamManager,
@@ -58,7 +57,7 @@ async function consume(
     }
   }
   for await (const _ of await consumer.fetch({ max_messages: 2, expires: 1000 })) {
-    // Left waiting.
+    // These stay unacknowledged.
   }
 }
 

@@ -94,10 +94,10 @@ const requests: readonly SystemRequest[] = [
   ["ACCOUNT.A.STATZ", "s", ""],
 ];
 
-/** Differences that are meant, as members of any page. */
+/** Intentional differences, as patterns for field paths in any response. */
 const meant: readonly RegExp[] = [
   /\.git_commit\b/,
-  // No limit here unless it is configured.
+  // Midge has no such limit unless it is configured.
   /\.limits\.default_max_consumers\b/,
 ];
 
@@ -126,7 +126,7 @@ async function fill(client: NatsConnection): Promise<void> {
   await manager.streams.info("nope").catch(() => undefined);
 }
 
-/** Of each kind of advisory the members, however many there were. */
+/** Collects the fields of each advisory type, regardless of how many advisories arrive. */
 function gatherAdvisories(client: NatsConnection): Told {
   const heard: Told = new Map();
   client.subscribe("$JS.EVENT.>", {

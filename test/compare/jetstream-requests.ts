@@ -1,5 +1,5 @@
-// What both servers are asked about JetStream, in order: creations good and bad, infos, lists, purges, removals. Each
-// line is a request behind "$JS.API." and its body; "PUB" publishes instead.
+// Lists the JetStream API requests that both servers receive, in order: valid and invalid creates, infos, lists, purges and
+// deletes. Each entry is a subject after "$JS.API." and a body; "PUB" publishes a message instead.
 
 export type ApiRequest = readonly [subject: string, body: string];
 
@@ -411,7 +411,7 @@ const afterwards: readonly ApiRequest[] = [
   ["STREAM.DELETE.WQ", ""],
 ];
 
-/** Each by itself: what could be made after all is removed again. */
+/** Isolates the requests from each other by deleting the stream after each one. */
 function alone(requests: readonly ApiRequest[]): readonly ApiRequest[] {
   return requests.flatMap((request): readonly ApiRequest[] => [request, ["STREAM.DELETE.S", ""]]);
 }

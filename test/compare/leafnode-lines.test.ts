@@ -27,10 +27,10 @@ const login = { ...known, user: "a", pass: "a", remote_account: "L" };
 
 interface ReplicaMessage {
   readonly name: string;
-  /** Null sends none. */
+  /** The CONNECT fields, or null to send no CONNECT. */
   readonly connect: object | null;
   readonly bytes?: string;
-  /** A client of account A that listens, and what it then publishes. */
+  /** What a subscribed client of account A then publishes. */
   readonly client?: string;
   readonly publishes?: string;
 }
@@ -123,9 +123,10 @@ function plain(text: string): string {
     .replace(/INFO (\{.*\}) ?/g, (_line, json) => `INFO ${infoOf(json)}`)
     .replace(/\$LDS\.\w+/g, "$LDS.x")
     .split("\r\n");
-  // Ours does not ask for what may not come, be it a service of the system; it does for what leaf nodes never send.
+  // Interest in these subjects differs. Midge omits subjects that the link may not deliver, even system services, and includes
+  // subjects that leaf nodes never send.
   const interest = lines.filter((line) => /^LS.(?! (?:\$SYS|\$JS|\$KV|old))/.test(line)).sort();
-  // Theirs closes without a word when it does not understand.
+  // nats-server closes the connection without an error line on an unknown operation.
   const others = lines.filter((line) => !/^LS|^-ERR 'Unknown Protocol/.test(line));
   return [...others, ...interest].join("\n");
 }

@@ -1,4 +1,4 @@
-// Who is whose leaf node, in comparisons.
+// Lists the combinations of Midge and nats-server as hub and leaf node.
 
 import type { PairOptions } from "../support/leafnode-pair.ts";
 import { serverCommand } from "../support/server-process.ts";

@@ -10,7 +10,7 @@ import { mixes } from "./leafnode-mixes.ts";
 const header = "Nats-Request-Info";
 const maxAttempts = 200;
 
-/** B asks for what A offers, and A for what C offers. */
+/** B imports a service from A, and A imports one from C. */
 const accounts = (side: string): string => `accounts {
   ${side}A { users: [{ user: a, password: p }], exports: [{ service: near }]
     imports: [{ service: { account: ${side}C, subject: far }, share: true }] }

@@ -22,7 +22,7 @@ function startPair(mix: object): Promise<LeafnodePair> {
     ...mix,
     hubConfig: 'jetstream { store_dir: "js", domain: hub }',
     leafConfig: 'jetstream { store_dir: "js", domain: leaf }',
-    // The hub tells where it is itself, past the line that is cut.
+    // The hub advertises its own address, which would bypass the connection that the test cuts.
     remote: "ignore_discovered_servers: true",
   });
 }

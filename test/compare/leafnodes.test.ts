@@ -28,7 +28,7 @@ function collect(connection: NatsConnection, subject: string, queue?: string): M
   return messages;
 }
 
-/** All that was sent before has crossed: a message behind it has. */
+/** Waits until all earlier messages have crossed the link, by sending one more after them. */
 async function crossed(from: NatsConnection, to: NatsConnection): Promise<void> {
   const subject = createInbox();
   const answering = to.subscribe(subject, {
@@ -40,7 +40,7 @@ async function crossed(from: NatsConnection, to: NatsConnection): Promise<void> 
       await from.request(subject, "", { timeout: 2000 });
       break;
     } catch {
-      // The interest in it is still on its way.
+      // The subscription interest has not propagated yet.
     }
   }
   answering.unsubscribe();

@@ -62,7 +62,7 @@ describe.skipIf(!hasReference)(`encrypted routes${skipNote}`, () => {
   }
 });
 
-/** What the hub is configured with, and what the leaf node that dials it. */
+/** The TLS settings of the hub, and of the leaf node that dials it. */
 const leafnodeTls = [
   ["after INFO", memberTls, `${memberTls}`],
   ["before INFO", `${memberTls}, handshake_first: true`, `${memberTls}, handshake_first: true`],

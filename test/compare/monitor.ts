@@ -111,7 +111,7 @@ const requests: readonly SystemRequest[] = [
   ["SERVER.ID.RELOAD", "s", ""],
 ];
 
-/** Differences that are meant, as members of any page. */
+/** Intentional differences, as patterns for field paths in any response. */
 const meant: readonly RegExp[] = [
   // nats-server was built without a commit, and Midge reports the product's name in this field.
   /\.git_commit\b/,
@@ -120,7 +120,7 @@ const meant: readonly RegExp[] = [
 /** Events that are not compared. On a reload, nats-server makes all clients reconnect, while Midge keeps authorized ones. */
 const notCompared = /^event \$SYS\..*ACCOUNT\.SYS\./;
 
-/** Of each kind of event the members, however many there were. */
+/** Collects the fields of each event type, regardless of how many events arrive. */
 function gatherEvents(system: NatsConnection): Told {
   const events: Told = new Map();
   const id = system.info?.server_id ?? "";

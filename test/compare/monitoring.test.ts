@@ -1,5 +1,5 @@
-// The monitoring pages of both, by their shape: the same fields of the same kinds, for the same clients.
-// Figures differ between two processes; fields do not, save those of features that Midge does not serve yet.
+// Compares the monitoring endpoints with nats-server. For the same clients, the fields and their types must match, except for
+// features that Midge does not support. Values may differ.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { RawClient } from "../support/raw-client.ts";
@@ -24,7 +24,7 @@ server_tags: [ "one", "two" ]
 const different: readonly RegExp[] = [
   // These fields depend on the runtime and version of nats-server.
   /^\.(?:git_commit|go|gomemlimit|gomaxprocs|config_digest|metadata|version)\b/,
-  // Answers that are under way between accounts: Midge does not list them.
+  // Midge does not list pending responses between accounts.
   /^\.account_detail\.responses\b/,
 ];
 

@@ -1,4 +1,4 @@
-// The command line of both: what they print where, and how they end. Names, versions and digests may differ.
+// Compares the command line with nats-server: stdout, stderr and the exit code. Names, versions and digests may differ.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -38,14 +38,14 @@ async function run(command: readonly string[], flags: readonly string[]): Promis
   return { code, stdout: comparable(stdout), stderr: comparable(stderr) };
 }
 
-/** Without what is allowed to differ: our name, times, digests, versions; the usage's own words. */
+/** Removes what may differ: the program name, times, digests, versions and the usage text. */
 function comparable(text: string): string {
   return (
     text
       .replaceAll(/\bmidge\b/g, "nats-server")
       .replaceAll(/\[\d+\] \d{4}\/\d\d\/\d\d \d\d:\d\d:\d\d\.\d+/g, "[pid] time")
       .replaceAll(/sha256:[0-9a-f]{64}/g, "sha256:digest")
-      // Where a circle begins is by chance.
+      // Which import of a cycle is reported is arbitrary.
       .replaceAll(/import "\w+": import forms a cycle/g, "import forms a cycle")
       .replaceAll(/v2\.\d+\.\d+.*/g, "version")
       .replaceAll(/\s*Usage: [\s\S]*/g, "usage")

@@ -1,5 +1,5 @@
-// Has Prometheus' own promtool read /metrics of a server with streams: bun test/compare/promtool.ts [path of promtool].
-// Code 1 when it finds more than the names that dashboards know, which break a rule of style.
+// Checks /metrics of a JetStream server with promtool: bun test/compare/promtool.ts [path of promtool]. Exits with 1 on any
+// problem other than style warnings about the metric names that existing dashboards rely on.
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";

@@ -1,4 +1,5 @@
-// The same bytes to both servers, the same bytes back: texts, order and fate of each connection.
+// Compares the client protocol with nats-server. The same input must produce the same bytes in the same order, and close the same
+// connections.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {

@@ -1,6 +1,6 @@
-// Holds what a server answers and announces to the public JSON schemas of NATS: a single server and a cluster of three
-// are asked everything, and each answer, advisory, metric and event that names its type is validated.
-// Run: bun test/compare/schemas.ts. Needs Go, which fetches the schemas. MIDGE_SERVER names another server.
+// Validates a server's output against the public JSON schemas of NATS. It exercises the API of a standalone server and of a
+// three-server cluster, and validates every response, advisory, metric and event that names its type. Run: bun
+// test/compare/schemas.ts. Needs Go, which fetches the schemas. MIDGE_SERVER names another server.
 
 import { existsSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -33,20 +33,20 @@ const config = `jetstream { store_dir: js, max_mem: 1G, max_file: 1G }\n${accoun
 
 /** Schema violations that nats-server also has, and that clients expect. */
 const meant: readonly RegExp[] = [
-  // A refusal that has empty lists, too, counts as both.
+  // An error response that also has empty lists matches both the success and the error schema.
   /_(names|list|pause)_response must match exactly one schema in oneOf \{"passingSchemas":\[0,1\]\}/,
   /consumer_unpin_response\/error must have required property 'error'/,
-  // A limit that was asked for, and has no effect.
+  // The server returns a requested limit that has no effect.
   /consumer_limits\/inactive_threshold must be >= 0/,
   /consumer_group_(un)?pinned must have required property 'server'/,
   /\.(nak|terminated)\/consumer_seq must be string/,
   /domain_leader_elected\/replicas must be object/,
 ];
 
-/** What follows from another fault: that it is no refusal either. */
+/** Secondary violations: a response that fails the success schema also fails the error schema. */
 const following = /^ must (have required property 'error'|match exactly one .*null\})/;
 
-/** Validates, and remembers what was wrong with which type. */
+/** Validates messages and records the violations by message type. */
 class Judge {
   readonly #directory: string;
   readonly #ajv = new Ajv({ strict: false, validateFormats: false, allErrors: true });
@@ -112,7 +112,7 @@ function objectOf(text: string): Record<string, unknown> | null {
   }
 }
 
-/** One client's requests, their answers judged. */
+/** Sends one client's requests and validates the responses. */
 class Asker {
   readonly #client: NatsConnection;
   readonly #judge: Judge;
@@ -131,7 +131,7 @@ class Asker {
       this.#judge.judge(text, subject, isPublish ? publishAnswer : undefined);
       return objectOf(text);
     } catch {
-      // Some of them have no answer.
+      // Some requests get no response.
       return null;
     }
   }
@@ -149,7 +149,7 @@ function hear(client: NatsConnection, judge: Judge, subjects: readonly string[])
 const login = ({ url }: ServerProcess, user: string): Promise<NatsConnection> =>
   connect({ servers: url, user, pass: `p${user}`, name: user, ignoreClusterUpdates: true });
 
-/** A consumer that serves one client at a time, a batch that is given up, a backup that comes back. */
+/** Exercises a pinned consumer, an abandoned batch, and a backup and restore. */
 async function playRest(client: NatsConnection, asker: Asker, replicas: number): Promise<void> {
   const stream = { name: "R", subjects: ["r.*"], num_replicas: replicas, allow_atomic: true };
   await asker.ask(["STREAM.CREATE.R", JSON.stringify(stream)]);
@@ -220,7 +220,7 @@ const replicated: readonly ApiRequest[] = [
   ["STREAM.PEER.REMOVE.C", '{"peer":"s3"}'],
 ];
 
-/** What only the system account may ask, then what is announced when most servers are gone. */
+/** Sends the requests that need the system account, then triggers the advisories for a lost quorum. */
 async function playAdministration(mesh: ServerMesh, judge: Judge): Promise<void> {
   await using client = await login(mesh.at(1), "a");
   await using system = await login(mesh.at(1), "s");

@@ -1,9 +1,9 @@
-// Makes streams and consumers do what servers announce.
+// Generates stream and consumer activity that makes a server publish advisories.
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
 
-/** What is announced: of consumers, of messages that fail, of streams that go. */
+/** Triggers the advisories for consumers, failed deliveries and deleted streams. */
 export async function stir(client: NatsConnection): Promise<void> {
   const manager = await jetstreamManager(client);
   const js = jetstream(client);

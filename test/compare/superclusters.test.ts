@@ -70,7 +70,7 @@ const requests: readonly Request[] = [
   ["east", "STREAM.UPDATE.W", streamOf("W", { ...three, placement: { cluster: "nowhere" } })],
 ];
 
-/** What does not differ from run to run. */
+/** Keeps only the fields that are the same in every run. */
 function shown({ type, error, cluster, config: made, streams, alternates }: Answer): object {
   const regions = [cluster?.leader, ...(cluster?.replicas ?? []).map(({ name }) => name)];
   return {

@@ -24,7 +24,7 @@ function commandOf(letter: string | undefined): readonly string[] {
   return letter === "m" ? serverCommand() : referenceCommand;
 }
 
-/** Without what differs from run to run. */
+/** Removes the values that differ between runs. */
 function told({ server, request, hops, events }: TraceEvent): object {
   const shown = events.map(({ ts, cid, ...rest }) => {
     expect([typeof ts, typeof cid]).toEqual(["string", cid === undefined ? "undefined" : "number"]);
@@ -51,7 +51,7 @@ async function tracesOf(
   for (const [key, value] of Object.entries(fields)) {
     said.set(key, value);
   }
-  // Until the interest in traces has crossed, the other server's are lost.
+  // The other server's trace events are lost until the interest in them has propagated.
   await waitUntil("both traces", async () => {
     heard.length = 0;
     from.publish(subject, "hello", { headers: said });
@@ -90,7 +90,7 @@ const account = `accounts {
 }
 no_auth_user: a`;
 
-/** A service of another account, at the other server. */
+/** Traces a request to a service in another account, on the other server. */
 async function throughImport(from: NatsConnection, port: number): Promise<readonly object[]> {
   const service = await connect({ port, user: "b", pass: "p", ignoreClusterUpdates: true });
   try {

@@ -1,5 +1,5 @@
-// Servers of a cluster fail under load, one at a time: nothing that was acknowledged is lost, doubled or out of order. For longer runs:
-// MIDGE_FAULT_SECONDS=600 MIDGE_SEED=7 bun run test test/faults/cluster-kill.test.ts
+// Tests a cluster whose servers fail under load, one at a time. No acknowledged message may be lost, duplicated or reordered.
+// For longer runs: MIDGE_FAULT_SECONDS=600 MIDGE_SEED=7 bun run test test/faults/cluster-kill.test.ts
 
 import { expect, test } from "bun:test";
 import { ClusterWorld } from "./cluster-world.ts";

@@ -33,7 +33,7 @@ interface Ports {
   readonly cluster: number;
 }
 
-/** What one publisher knows: its messages have numbers, and are sent again until they are acknowledged. */
+/** The state of one publisher. Its messages are numbered, and are resent until they are acknowledged. */
 interface Published {
   readonly publisher: string;
   readonly acknowledged: Map<number, number>;
@@ -51,13 +51,13 @@ export class ClusterWorld implements AsyncDisposable {
   }));
   readonly #servers: (ServerProcess | null)[] = names.map(() => null);
   readonly #published: Published[] = [];
-  /** By their sequence. */
+  /** The stream sequences of the consumed messages. */
   readonly #consumed: Set<number> = new Set();
   readonly #ways: Ways = new Ways();
   readonly #proxies: RouteProxy[] = [];
   readonly #began: number = performance.now();
   #isOver = false;
-  /** No publisher waits for an acknowledgement any more: only now is it known what the consumer has to get. */
+  /** Set once no publish is outstanding. Only then is it known which messages the consumer must receive. */
   #isAllPublished = false;
   #longestGapMillis = 0;
   /** Until this time the stream has only one replica, so no other server can take over. */
@@ -238,7 +238,7 @@ export class ClusterWorld implements AsyncDisposable {
     this.history.push(`${seconds} s: ${what}`);
   }
 
-  /** From the other servers, perhaps one way only. */
+  /** Partitions this server from the others, possibly in one direction only. */
   async #cut(at: number): Promise<void> {
     const name = names[at] ?? "";
     const isDeaf = !this.#dice.onceIn(4);
@@ -255,7 +255,7 @@ export class ClusterWorld implements AsyncDisposable {
     this.#ways.healAll();
   }
 
-  /** To one replica, which may be killed, and back. */
+  /** Scales the stream down to one replica, sometimes kills that server, and scales back up. */
   async #scale(): Promise<void> {
     this.#aloneUntil = Number.POSITIVE_INFINITY;
     const client = await this.#connect();
@@ -275,7 +275,7 @@ export class ClusterWorld implements AsyncDisposable {
     await client.close();
   }
 
-  /** All replicas have all that there is. */
+  /** Waits until all replicas are current. */
   async #whole(): Promise<void> {
     const client = await this.#connect();
     const manager = await again(() => jetstreamManager(client));
@@ -328,7 +328,7 @@ export class ClusterWorld implements AsyncDisposable {
     await client.close();
   }
 
-  /** Many at once, without an id: what is not acknowledged is never sent again, and may be there or not. */
+  /** Publishes bursts without message ids. Unacknowledged messages are not resent, and may or may not be stored. */
   async #publishBursts(publisher: string): Promise<void> {
     const client = await this.#connect();
     const streams = jetstream(client, { timeout: 3000 });
@@ -365,7 +365,7 @@ export class ClusterWorld implements AsyncDisposable {
           this.#take(message);
         }
       } catch {
-        // The server is away just now, or another one leads.
+        // The server is down, or the leader has changed.
       }
     }
     await client.close();
@@ -382,7 +382,7 @@ export class ClusterWorld implements AsyncDisposable {
       .filter((sequence) => !this.#consumed.has(sequence));
   }
 
-  // --- what is there in the end
+  // --- final checks
 
   async #check(client: NatsConnection): Promise<void> {
     const missing = this.#missing();
@@ -408,7 +408,7 @@ export class ClusterWorld implements AsyncDisposable {
     }
   }
 
-  /** By publisher and number, where each message is. */
+  /** Returns the position of each stored message, by publisher and message number. */
   async #stored(
     client: NatsConnection,
     last: number,
@@ -441,7 +441,7 @@ function adviceOf(text: string): string {
   return `${type.split(".").at(-1)} ${leader ?? ""}`;
 }
 
-/** Until it is done. */
+/** Retries `work` until it succeeds. */
 async function again<T>(work: () => Promise<T>): Promise<T> {
   const end = performance.now() + timeoutMillis;
   for (;;) {

@@ -1,4 +1,4 @@
-// Too much of everything: subjects, subscriptions, connections, silence. The server stays within bounds and serves on.
+// Floods the server with subjects, subscriptions, connections and idle clients. It must stay within its limits and keep serving.
 
 import { describe, expect, test } from "bun:test";
 import { RawClient } from "../support/raw-client.ts";
@@ -61,7 +61,7 @@ describe("floods", () => {
     const first = await flood();
     await flood();
     await flood();
-    // The last flood lives in what the ones before gave back.
+    // The last flood must reuse the memory that the earlier ones released.
     expect((await flood()) - first).toBeLessThan(48 * mebibyte);
   }, 40_000);
 

@@ -45,7 +45,7 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
     rig.time.setWall(jump);
     rig.publish("s.a", "after");
     rig.time.advance(39_000);
-    // Older by the clock on the wall, it may go; not older, it may not.
+    // A message may expire only if it is older than the limit by the wall clock.
     if (jump < 0) {
       expect(rig.sequences).toEqual([1, 2]);
     }

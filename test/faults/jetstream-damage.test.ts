@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { RawJetStream } from "../support/jetstream-raw.ts";
 import { ServerProcess } from "../support/server-process.ts";
 
-/** Every file below, with one byte in its middle changed. */
+/** Changes one byte in the middle of every file under `path`. */
 function damage(path: string): void {
   const bytes = readFileSync(path);
   const at = Math.floor(bytes.length / 2);

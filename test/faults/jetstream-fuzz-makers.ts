@@ -1,5 +1,5 @@
-// What the fuzz of JetStream's wire is made of: requests, pulls, acknowledgements and publishes that are right, nearly
-// right and wrong. Everything comes from one seed.
+// Generates the inputs of the JetStream protocol fuzzer from one seed: valid, nearly valid and invalid requests, pulls,
+// acknowledgements and publishes.
 
 import type { Dice } from "../fuzz/delivery-dice.ts";
 import {
@@ -51,7 +51,7 @@ function object(dice: Dice, depth: number): string {
   return `{${dice.many(0, 5, () => `"${dice.pick(fields)}":${value(dice, depth)}`).join(",")}}`;
 }
 
-/** Cuts, doubles or changes a byte of what was right. */
+/** Mutates valid text by truncating it, duplicating it or changing a byte. */
 function bent(text: string, dice: Dice): string {
   const at = dice.below(text.length + 1);
   switch (dice.below(8)) {
@@ -162,7 +162,7 @@ export function request(dice: Dice): Sent {
   return { subject: `$JS.API.${subject}`, headers, body: bent(make(dice), dice) };
 }
 
-/** Its subject says what its body says. */
+/** Generates a request whose subject agrees with its body. */
 function fittingRequest(dice: Dice, isStream: boolean): Sent {
   const body = isStream ? streamConfig(dice) : consumerConfig(dice);
   const stream = /"(?:stream_)?name":"(\w+)"/.exec(body)?.[1] ?? "";
@@ -174,7 +174,7 @@ function fittingRequest(dice: Dice, isStream: boolean): Sent {
   return { subject: `$JS.API.${subject}`, headers: null, body };
 }
 
-/** Something that may stand between two dots. */
+/** Generates a subject token. */
 function token(dice: Dice): string {
   const made = dice.onceIn(3) ? noise(dice) : dice.pick(oddities);
   return made.replace(/[\s.]/g, "") || "x";
@@ -227,5 +227,5 @@ export function publish(dice: Dice): Sent {
   return { subject: reply, headers: dice.onceIn(5) ? null : headers, body };
 }
 
-/** Always takes the last way out. */
+/** A random source that always picks the last alternative, so that nothing is mutated. */
 const neverBent = { below: (limit: number): number => limit - 1 } as Dice;

@@ -175,7 +175,7 @@ export const fields: readonly [string, ...string[]] = [
   "state",
 ];
 
-/** Fields of descriptions with values that often fit. */
+/** Stream configuration fields, each with values that are often valid. */
 export const streamFields: readonly [string, ...string[]] = [
   '"retention":"workqueue"',
   '"retention":"interest"',

@@ -1,5 +1,5 @@
-// Thousands of seeded inputs through the wire at a server with streams: it answers or ignores them and lives on, its
-// memory stays bounded, and what it took in it finds again after a sudden end.
+// Sends thousands of seeded inputs to a JetStream server. It must answer or ignore each one, keep running with bounded memory,
+// and recover the accepted data after it is killed.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -38,7 +38,7 @@ async function ask(client: RawClient, subject: string, body = ""): Promise<strin
   return /MSG sane\.answer 1 \d+\r\n(.*)\r\n/.exec(text)?.[1] ?? "";
 }
 
-/** Streams with messages and consumers, so that what is sent meets something. */
+/** Creates streams with messages and consumers for the inputs to act on. */
 async function furnish(client: RawClient): Promise<void> {
   for (let at = 0; at < streamCount; at += 1) {
     const config = { name: `F${at}`, subjects: [`f${at}.>`], allow_direct: true };

@@ -1,5 +1,5 @@
-// A server with a mirror, sources and atomic batches is killed at random moments: copies end up as their origins, each
-// message once, batches are whole, and work that moves between streams neither is lost nor done twice.
+// Kills a server with a mirror, sources and atomic batches at random moments. Copies must end up with each origin message once,
+// batches must be complete, and work that moves between streams must be neither lost nor duplicated.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -31,7 +31,7 @@ class Run {
   readonly batches: Map<string, number> = new Map();
   #made = 0;
 
-  /** Until the server dies. */
+  /** Publishes batches until the server dies. */
   async publishBatches(connection: NatsConnection): Promise<void> {
     for (;;) {
       this.#made++;
@@ -94,7 +94,7 @@ async function counts(manager: JetStreamManager, names: string): Promise<readonl
   return infos.map(({ state }) => state.messages);
 }
 
-/** Every batch from its first message to its last, and all that were acknowledged. */
+/** Checks that every stored batch is complete, and that every acknowledged batch is stored. */
 function expectWholeBatches(stored: readonly Stored[], acknowledged: ReadonlyMap<string, number>) {
   const bodies = stored.map(({ body }) => body);
   const expected: string[] = [];

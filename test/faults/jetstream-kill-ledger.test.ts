@@ -1,4 +1,4 @@
-// The ledger of the killing runs finds what it is there to find.
+// Tests that the ledger of the kill test detects the violations that it is meant to detect.
 
 import { expect, test } from "bun:test";
 import { Dice } from "../fuzz/delivery-dice.ts";

@@ -1,4 +1,4 @@
-// A short run of sudden deaths under load; `bun test/faults/kill.ts --kills 200` is the long one.
+// Runs a short kill test under load. For a long one, run `bun test/faults/kill.ts --kills 200`.
 
 import { expect, test } from "bun:test";
 import { killOver } from "./kill-run.ts";

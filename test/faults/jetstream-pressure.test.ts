@@ -32,7 +32,7 @@ afterAll(async () => {
   rmSync(store, { recursive: true, force: true });
 });
 
-/** A raw client does not do it by itself. */
+/** A raw client does not answer PINGs by itself. */
 function answerPings(client: RawClient): void {
   const timer = setInterval(() => {
     if (client.isClosed) {
@@ -55,7 +55,7 @@ function pull(stream: string, reply: string, wanted: object): string {
   return `PUB $JS.API.CONSUMER.MSG.NEXT.${stream}.c ${reply} ${body.length}\r\n${body}\r\n`;
 }
 
-/** Publishes without asking for answers, and waits until all is stored. */
+/** Publishes without reply subjects, and waits until all messages are stored. */
 async function fill(stream: string, count: number, size: number): Promise<void> {
   const publisher = await reader();
   const before = await admin.messages(stream);
@@ -150,7 +150,7 @@ describe("clients that vanish or stop reading", () => {
     const gone = await RawClient.open(server.port);
     gone.send(`SUB v 9\r\n${pull("V", "v", { batch: 100, expires: 60_000_000_000 })}`);
     await gone.roundTrip();
-    // It neither reads nor answers from now on; its connection is as open as before.
+    // The client stops reading and responding, but its connection stays open.
     gone.stopReading();
     await fill("V", 10, 10);
     await waitUntil("delivered to it", async () => {
@@ -163,7 +163,7 @@ describe("clients that vanish or stop reading", () => {
       () => healthy.received.split(/MSG V\.a 9 \$JS\.ACK\.V\.c\.[2-9]\./).length - 1 === 10,
       25_000,
     );
-    // The stale connection is closed, and what it asked for with it: new messages do not go there.
+    // Closing the stale connection cancels its pull requests, so new messages are not sent to it.
     await waitUntil(
       "one waiting pull",
       async () => (await admin.consumer("V", "c"))["num_waiting"] === 1,

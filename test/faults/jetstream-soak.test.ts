@@ -1,5 +1,5 @@
-// A bounded soak of JetStream: streams, buckets' subjects and consumers come, are filled, read, purged and go, over and
-// over; memory, descriptors and files afterwards are those before. The margin is what allocators may keep.
+// Runs a bounded JetStream soak test that repeatedly creates, fills, reads, purges and deletes streams, keys and consumers.
+// Memory, descriptors and files must return to their earlier levels, with a margin for what allocators retain.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";

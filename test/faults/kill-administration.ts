@@ -1,4 +1,5 @@
-// The administrators of a round: purges, deletions of messages, edits, streams and consumers that come and go.
+// Implements the administrative clients of a kill test round. They purge, delete messages, edit configurations, and create and
+// delete streams and consumers.
 
 import { AckPolicy, type PurgeOpts } from "@nats-io/jetstream";
 import type { Covers } from "./kill-ledger.ts";
@@ -7,11 +8,11 @@ import type { Round, Standing } from "./kill-world.ts";
 interface PurgeRequest {
   readonly request: { filter?: string; seq?: number; keep?: number };
   readonly covers: Covers;
-  /** Some of what it covers may stay. */
+  /** The removal may keep some of the messages that it matches. */
   readonly spares: boolean;
 }
 
-/** By subject, by sequence, all but a few, all. */
+/** Picks a purge: by subject, up to a sequence, all but a few messages, or everything. */
 function purgeRequest({ dice, world }: Round): PurgeRequest {
   const kind = dice.below(5);
   if (kind < 2) {
@@ -39,7 +40,7 @@ export async function purge(round: Round): Promise<void> {
     }
     const { request, covers, spares } = purgeRequest(round);
     const removal = world.purged.removing(covers);
-    // The client's type wants one kind of bound at a time, which each request has.
+    // The client's type allows only one kind of bound, which holds for each of these requests.
     const answer = await round.asked(
       `purge ${JSON.stringify(request)}`,
       manager.streams.purge("PU", request as PurgeOpts),
@@ -99,7 +100,7 @@ export async function editAssets(round: Round): Promise<void> {
   }
 }
 
-/** Makes or removes one of a few, whichever is due. */
+/** Picks one of a few names, and creates it if it is absent or deletes it if it exists. */
 export async function comeAndGo(
   round: Round,
   what: string,

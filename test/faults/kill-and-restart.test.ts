@@ -21,7 +21,7 @@ interface Load {
   readonly stop: () => Promise<void>;
 }
 
-/** Subscribers on one subject and a service, a publisher and a requester that never rest. */
+/** Starts subscribers on one subject, a service, and a publisher and a requester that run continuously. */
 async function load(server: ServerProcess): Promise<Load> {
   const connections = await Promise.all(Array.from({ length: 6 }, () => client(server)));
   const [publisher, service, ...subscribers] = connections;
@@ -49,7 +49,7 @@ async function load(server: ServerProcess): Promise<Load> {
         await publisher?.request("ask", "", { timeout: 200 });
         answers += 1;
       } catch {
-        // The server is away just now.
+        // The server is down.
       }
       await Bun.sleep(1);
     }

@@ -1,4 +1,4 @@
-// What must be so when the server is up again: every ledger against what the server holds and says.
+// Compares every ledger of the kill test with the server's contents and reported state after a restart.
 
 import { JetStreamApiError, JetStreamError } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
@@ -8,7 +8,7 @@ import type { KeyLedger, Round, Standing, World } from "./kill-world.ts";
 
 const batchSize = 500;
 
-/** Everything in a stream, in pages. */
+/** Reads all messages of a stream, in pages. */
 export async function contents(round: Round, stream: string): Promise<readonly FoundMessage[]> {
   const found: FoundMessage[] = [];
   for (let seq = 1; ; ) {
@@ -127,7 +127,7 @@ async function checkAssets(round: Round): Promise<void> {
   }
 }
 
-/** After a death: closes what was open in the ledgers and compares. */
+/** After a kill, resolves the ledgers' outstanding operations and compares the ledgers with the server. */
 export async function checkAll(round: Round): Promise<void> {
   const { world } = round;
   for (const ledger of [world.events, world.work, world.purged]) {

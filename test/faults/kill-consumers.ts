@@ -1,4 +1,5 @@
-// The consumers of a round: they settle what they get in every way there is, and write down what was confirmed.
+// Implements the consumers of a kill test round. They use every kind of acknowledgement and record those that the server
+// confirmed.
 
 import type { JsMsg } from "@nats-io/jetstream";
 import type { ConsumerLedger } from "./kill-ledger.ts";
@@ -49,7 +50,7 @@ async function settle(
   }
 }
 
-/** Fetches batch after batch; gives how many came once `isEnough`. */
+/** Fetches batches until `isEnough` returns true for the size of the last one. */
 export async function fetchAndSettle(
   settling: Settling,
   isEnough: (came: number) => boolean,
@@ -91,7 +92,7 @@ export async function fetchWhileItLives(
   await fetchAndSettle({ round, ledger, isWorkQueue, isDraining: false }, () => round.isOver);
 }
 
-/** Binds to the push consumer; the function given back ends it. */
+/** Binds to the push consumer, and returns a function that stops consuming. */
 export async function takePushed(
   round: Round,
   ledger: ConsumerLedger,

@@ -58,9 +58,9 @@ export class Removal {
 
 export class StreamLedger {
   readonly name: string;
-  /** What may be in the stream now. */
+  /** The messages that may currently be in the stream. */
   readonly live: Map<string, Attempt> = new Map();
-  /** Who ever had a sequence. */
+  /** The identity of the message that each sequence was assigned to. */
   readonly owners: Map<number, string> = new Map();
   readonly faults: string[];
   highest = 0;
@@ -94,7 +94,7 @@ export class StreamLedger {
     return made;
   }
 
-  /** The server said, by an acknowledgement, a delivery or an answer, that this is stored. */
+  /** Records that an acknowledgement, a delivery or a response showed this message to be stored. */
   stored(attempt: Attempt, sequence: number): void {
     this.#clock += 1;
     this.#own(sequence, attempt.identity);
@@ -113,7 +113,7 @@ export class StreamLedger {
     this.acknowledged += 1;
   }
 
-  /** The server said that this is not stored. */
+  /** Records that the server rejected this message. */
   refused(attempt: Attempt): void {
     if (attempt.fate === "stored") {
       this.#fault(`${attempt.identity} was stored at ${attempt.sequence} and refused`);
@@ -122,7 +122,7 @@ export class StreamLedger {
     this.#bury(attempt);
   }
 
-  /** A message that a consumer brought, which therefore must be stored. */
+  /** Records a message that a consumer received, which therefore must have been stored. */
   delivered(message: FoundMessage): Attempt | null {
     const identity = identityOf(message.body);
     const attempt = identity === null ? undefined : this.live.get(identity);
@@ -131,7 +131,7 @@ export class StreamLedger {
       return null;
     }
     if (attempt === undefined) {
-      // Removed while it was under way.
+      // The message may have been removed while its delivery was in flight.
       if (this.owners.get(message.seq) !== identity) {
         this.#fault(`delivered at ${message.seq}: ${identity}, which nobody published there`);
       }
@@ -169,7 +169,7 @@ export class StreamLedger {
     }
   }
 
-  /** The server is dead: whatever was asked and not answered may have happened. */
+  /** Called after the server dies. Any removal without a response may or may not have happened. */
   roundOver(): void {
     for (const removal of this.#removals) {
       if (!removal.isOver) {
@@ -261,15 +261,15 @@ export class StreamLedger {
   }
 }
 
-/** What one consumer was given, and what it has in writing as settled. */
+/** Tracks the deliveries to one consumer, and the acknowledgements that the server confirmed. */
 export class ConsumerLedger {
   readonly name: string;
   readonly stream: StreamLedger;
   readonly delivered: Set<number> = new Set();
-  /** Which life of the server confirmed that a sequence is settled. */
+  /** For each settled sequence, the server run in which it was confirmed. */
   readonly #confirmed: Map<number, number> = new Map();
   #life = 0;
-  /** Came in the life that confirmed them: a copy may have been under way. */
+  /** Counts redeliveries in the same server run as the confirmation. They may already have been in flight. */
   lateCopies = 0;
 
   constructor(name: string, stream: StreamLedger) {
@@ -281,7 +281,7 @@ export class ConsumerLedger {
     this.#confirmed.set(sequence, this.#life);
   }
 
-  /** The server died: no copy of what it sent is under way any more. */
+  /** Called after the server dies, when none of its deliveries can still be in flight. */
   nextLife(): void {
     this.#life += 1;
   }

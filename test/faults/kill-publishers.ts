@@ -33,7 +33,7 @@ export async function publishBursts(
   const { dice } = round;
   while (!round.isOver) {
     const size = dice.between(1, max);
-    // Every other burst is on one subject: it is stored as a run.
+    // Every other burst uses a single subject, so that it is stored as a batch.
     const only = dice.onceIn(2) ? dice.below(12) : null;
     await Promise.all(
       Array.from({ length: size }, () =>

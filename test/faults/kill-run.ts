@@ -1,5 +1,6 @@
-// Rounds of life and sudden death of one server over one store, from a seed. Between them everything is checked; now and
-// then all consumers are drained and the streams emptied, so that a long run checks as much as a short one.
+// Runs the seeded kill test: a server is repeatedly started on the same store and killed, and everything is checked between
+// rounds. Periodically all consumers are drained and the streams emptied, so that long runs are checked as thoroughly as short
+// ones.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -32,7 +33,7 @@ export interface KillOptions {
   readonly limitMillis: number;
   /** Streams are compressed, and everything is encrypted. */
   readonly isSealed: boolean;
-  /** Rounds between two drainings. */
+  /** The number of rounds between drains. */
   readonly stretch: number;
   readonly onRound: (line: string) => void;
 }
@@ -219,7 +220,7 @@ class KillRun {
     this.#cutFiles = isClean ? new Set() : this.#possiblyTornFiles();
   }
 
-  /** A start that is killed somewhere on its way. */
+  /** Starts the server and kills it at some point during startup. */
   async #dieWhileStarting(): Promise<void> {
     const flags = ["-a", "127.0.0.1", "-p", String(this.#port), ...this.#flags];
     const child = Bun.spawn([...serverCommand(), ...flags], {
@@ -234,7 +235,7 @@ class KillRun {
     this.#cutFiles = this.#possiblyTornFiles();
   }
 
-  /** Every consumer gets to its end; then the streams are emptied, with what was known of them. */
+  /** Drains every consumer, then empties the streams and their ledgers. */
   async #drain(round: Round): Promise<void> {
     const world = this.#world;
     const stopPush = await takePushed(round, world.push, true);

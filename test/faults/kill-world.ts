@@ -17,7 +17,7 @@ import { ConsumerLedger, StreamLedger } from "./kill-ledger.ts";
 
 export const ackWaitMillis = 2500;
 
-/** One key of the bucket: written by one writer, one write after the other. */
+/** The history of one bucket key. It has a single writer, whose writes are sequential. */
 export interface KeyLedger {
   readonly key: string;
   /** Values in their order; null is a deletion. All but a last uncertain one were acknowledged. */
@@ -26,14 +26,14 @@ export interface KeyLedger {
   uncertain: string | null | undefined;
 }
 
-/** A message id and the bodies that were sent under it. */
+/** A message id and the bodies that were sent with it. */
 export interface MessageId {
   readonly id: string;
   readonly identities: string[];
   sequence: number;
 }
 
-/** Something that is there or not, or has a number, and that one client changes. */
+/** A value that one client changes: the last confirmed value and the last requested one. */
 export interface Standing {
   answered: number;
   asked: number;
@@ -58,10 +58,10 @@ export class World {
   messageIds: MessageId[] = [];
   #messageIdCount = 0;
   batches: Batch[] = [];
-  /** The number in the description of a stream, and of a consumer. */
+  /** The counters that edits write to the description of a stream and of a consumer. */
   readonly streamEdits: Standing = { answered: 0, asked: 0 };
   readonly consumerEdits: Standing = { answered: 0, asked: 0 };
-  /** Streams and consumers that come and go: 1 when there. */
+  /** The streams and consumers that are repeatedly created and deleted. The value is 1 if one exists. */
   readonly comingStreams: Map<string, Standing> = new Map();
   readonly comingConsumers: Map<string, Standing> = new Map();
   readonly counts: Record<string, number> = {};
@@ -120,7 +120,7 @@ export class Round {
     return new Round(world, connection, manager);
   }
 
-  /** From here on the server may die at any moment: nothing that fails counts. */
+  /** From now on the server may be killed at any moment, so failed requests are not errors. */
   end(): void {
     this.#isOver = true;
   }
@@ -129,7 +129,7 @@ export class Round {
     return this.#isOver;
   }
 
-  /** The answer, or null when the server died meanwhile. A refusal by a living server is a fault. */
+  /** Returns the response, or null if the server died meanwhile. A rejection by a running server fails the test. */
   async asked<T>(what: string, answer: Promise<T>): Promise<T | null> {
     try {
       return await answer;
@@ -146,7 +146,7 @@ export class Round {
   }
 }
 
-/** Makes what lives through all rounds. */
+/** Creates the streams, buckets and consumers that persist across all rounds. */
 export async function furnish(round: Round): Promise<void> {
   const { manager } = round;
   const common = {

@@ -1,5 +1,7 @@
-// Kills a server so many times and checks what is left: bun test/faults/kill.ts --kills 200 [--seed 1] [--minutes 30] [--sealed].
-// MIDGE_SERVER names another executable. Ends with code 1 at the first fault; the seed repeats the dice, not the moments.
+// Kills a server repeatedly and checks its data after each restart:
+// bun test/faults/kill.ts --kills 200 [--seed 1] [--minutes 30] [--sealed]
+// MIDGE_SERVER names another executable. Exits with 1 at the first violation. The seed repeats the random choices, but not the
+// timing.
 
 import { killOver } from "./kill-run.ts";
 

@@ -1,5 +1,5 @@
-// What a server must survive on one connection: bytes that are no protocol, sizes that lie, names that are not text.
-// Each case asks for the exact answer, for the connection's fate, and that others are served on.
+// Tests malformed input on one connection: non-protocol bytes, wrong sizes and names that are not valid text. Each case checks
+// the exact response, whether the connection is closed, and that other clients are still served.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { RawClient } from "../support/raw-client.ts";
@@ -21,7 +21,7 @@ afterAll(async () => {
 interface Case {
   readonly name: string;
   readonly bytes: string;
-  /** All that the server says before it closes the connection. */
+  /** Everything that the server sends before it closes the connection. */
   readonly answer: string;
 }
 

@@ -1,6 +1,7 @@
-// How long a start takes with very many messages in one stream, after a good end and after a kill in the middle of
-// publishing: bun test/faults/many-messages.ts --messages 100000000 [--size 16]. MIDGE_SERVER names another executable.
-// Ends with code 1 when an acknowledged message is missing. Needs about 90 bytes of disk a message.
+// Measures the startup time with a very large stream, after a clean shutdown and after a kill during publishing:
+// bun test/faults/many-messages.ts --messages 100000000 [--size 16]
+// MIDGE_SERVER names another executable. Exits with 1 if an acknowledged message is missing. Needs about 90 bytes of disk per
+// message.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -28,7 +29,7 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Many publishes as one piece of bytes: only the last one asks for an answer, which stands for all before it. */
+/** Encodes many publishes in one buffer. Only the last requests an acknowledgement, which also covers the earlier ones. */
 function windowBytes(): Uint8Array {
   const body = "x".repeat(size);
   const frames = Array.from({ length: perWindow }, (_, at) => {
@@ -38,7 +39,7 @@ function windowBytes(): Uint8Array {
   return new TextEncoder().encode(frames.join(""));
 }
 
-/** Publishes until so many are acknowledged, or the server is gone. Gives how many were acknowledged. */
+/** Publishes until the target count is acknowledged or the server is down. Returns the number acknowledged. */
 async function publish(
   port: number,
   wanted: number,
@@ -93,7 +94,7 @@ async function publish(
   return acked;
 }
 
-/** Seconds from the command to the first good answer of /healthz. */
+/** Starts the server, and measures the seconds until /healthz first succeeds. */
 async function start(): Promise<{ readonly server: ServerProcess; readonly seconds: number }> {
   const before = performance.now();
   const server = await ServerProcess.start({ flags, monitoring: true });
@@ -122,7 +123,7 @@ async function makeStream(server: ServerProcess): Promise<void> {
 
 const faults: string[] = [];
 
-/** Starts on what the last process left, and looks whether all is there. */
+/** Restarts on the existing store, and checks that no messages are missing. */
 async function restart(after: string, min: number): Promise<ServerProcess> {
   const { server, seconds } = await start();
   const found = await count(server);

@@ -1,5 +1,5 @@
-// What the system refuses the program: a port in use, a file it may not read, file descriptors. It says so clearly and
-// ends with 1, or lives on.
+// Tests operating system errors: a port in use, an unreadable file and too few file descriptors. The server must either report
+// the error clearly and exit with 1, or keep running.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -50,7 +50,7 @@ describe("at start", () => {
   }, 15_000);
 
   test("a config that may not be read is named", async () => {
-    // Root may read everything; for it this says only that nothing crashes.
+    // Root can read any file, so as root this only checks that the server does not crash.
     const path = join(directory, "secret.conf");
     writeFileSync(path, "port: -1");
     chmodSync(path, 0);
@@ -134,7 +134,7 @@ describe("a full table of file descriptors", () => {
     }
     await waitUntil("clients until the table is full", () => opened.length >= 20, 8000);
     for (let round = 0; round < 5; round += 1) {
-      // All in one turn: each stream wants its file open, written and synced at the same time.
+      // Publish in one turn, so that every stream needs its file opened, written and synced at the same time.
       js.client.forget();
       js.client.send(names.map((name) => `PUB ${name} answer.${round} 2\r\nok\r\n`).join(""));
       await waitUntil(

@@ -3,7 +3,7 @@
 
 import { connect, createServer, type Server, type Socket } from "node:net";
 
-/** Ways on which nothing passes: "one>two". */
+/** Tracks the blocked directions between servers, each as "from>to". */
 export class Ways {
   readonly #cut: Set<string> = new Set();
   readonly #flows: Set<Flow> = new Set();
@@ -108,7 +108,7 @@ export class RouteProxy implements AsyncDisposable {
     return typeof address === "object" ? (address?.port ?? 0) : 0;
   }
 
-  /** Before the server that listens for others at `port`. */
+  /** Starts a proxy in front of the server whose cluster port is `port`. */
   static async start(ways: Ways, serverName: string, port: number): Promise<RouteProxy> {
     const listener = createServer((dialler) => {
       const server = connect(port, "127.0.0.1");

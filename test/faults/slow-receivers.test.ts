@@ -1,5 +1,5 @@
-// A receiver that stops reading is cut with the right reason, its memory comes back, and meanwhile and afterwards the
-// others lose nothing. A receiver that is merely slower than its publisher is never cut.
+// Tests slow consumers. A subscriber that stops reading is disconnected with the right reason and its memory is released, while
+// other subscribers lose nothing. A subscriber that is merely slower than its publisher is never disconnected.
 
 import { describe, expect, test } from "bun:test";
 import { RawClient } from "../support/raw-client.ts";
@@ -16,7 +16,7 @@ async function closedReasons(server: ServerProcess): Promise<string> {
   return JSON.stringify(await server.page("/connz?state=closed"));
 }
 
-/** Publishes so many frames, never more than a few megabytes ahead of what the system takes. */
+/** Publishes `count` frames, staying at most a few megabytes ahead of what the kernel has accepted. */
 async function publish(client: RawClient, count: number): Promise<void> {
   for (let sent = 0; sent < count; sent += 1) {
     client.send(frameBytes);
@@ -72,7 +72,7 @@ describe("a client that stops reading", () => {
     await stalled.roundTrip();
     using publisher = await RawClient.open(server.port);
     stalled.stopReading();
-    // One message is below the bound and two are above it, so no moment is left for slowing the publisher.
+    // One message is below the limit and two exceed it, so the server has no chance to stall the publisher.
     const size = 70 * 1024;
     const bulk = `PUB bulk ${size}\r\n${"x".repeat(size)}\r\n`;
     await waitUntil(
@@ -112,7 +112,7 @@ describe("a client that stops reading", () => {
     for (let number = 0; number < 8; number += 1) {
       peaks.push(await round());
     }
-    // Eight outboxes of 32 MB would be 256; what a garbage collector has not looked at yet may be under way.
+    // Eight outboxes of 32 MB would take 256 MB. The margin allows for garbage that is not yet collected.
     expect((Math.max(...peaks) - first) / mebibyte).toBeLessThan(192);
     await waitUntil(
       "the memory's return",
@@ -135,7 +135,7 @@ describe("a client that reads slowly", () => {
     });
     let isReading = true;
     while (slow.receivedBytes < total) {
-      // Reads in gulps: some milliseconds on, some off.
+      // Alternate between reading and pausing every few milliseconds.
       if (isReading) {
         slow.stopReading();
       } else {

@@ -1,5 +1,5 @@
-// A bounded soak: everything that clients do, over and over, with a look at memory and sockets after the first rounds and
-// after the last. The margin is what allocators may keep; a leak of a few hundred bytes per connection would show.
+// Runs a bounded soak test that repeats all client operations, and compares memory and sockets after the first rounds and after
+// the last. The margin covers what allocators retain; a leak of a few hundred bytes per connection would exceed it.
 
 import { expect, test } from "bun:test";
 import { RawClient } from "../support/raw-client.ts";

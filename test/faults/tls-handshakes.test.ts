@@ -1,4 +1,4 @@
-// Handshakes in a crowd, and a peer that wants another one in the middle.
+// Tests many concurrent TLS handshakes, and a peer that requests renegotiation.
 
 import { expect, test } from "bun:test";
 import { connect, type TLSSocket } from "node:tls";
@@ -9,7 +9,7 @@ import { ServerProcess } from "../support/server-process.ts";
 
 const crowd = 1000;
 
-/** A client as it is behind the handshake. */
+/** A client that has completed the handshake. */
 class Greeted implements Disposable {
   readonly #socket: TLSSocket;
 

@@ -1,4 +1,4 @@
-// No text makes the loader throw anything but a ConfigError, nor run on for ever.
+// Fuzzes the configuration loader. It must terminate on any text and throw nothing but a ConfigError.
 
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
@@ -24,7 +24,7 @@ function portsFor(text: string): ConfigPorts {
   return memoryPorts({ [fileName]: text, ...others }, environment);
 }
 
-/** Gives the error's text, or null when the configuration was taken. */
+/** Returns the error message, or null if the configuration was accepted. */
 function outcome(text: string): string | null {
   return refusalOf(() => validateOptions(loadOptions(fileName, portsFor(text)).options));
 }

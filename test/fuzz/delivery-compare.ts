@@ -1,4 +1,4 @@
-// Plays sequences on two fabrics and finds the shortest one on which they differ.
+// Runs step sequences on two fabrics, and shrinks a sequence on which they differ.
 
 import type { Fabric } from "../../src/wasm/fabric.ts";
 import { Dice } from "./delivery-dice.ts";
@@ -13,7 +13,7 @@ export interface Pair {
 
 export type MakePair = () => Pair;
 
-/** Plays them; where the fabric throws, the throw is the last line of the log. */
+/** Runs the steps. If the fabric throws, the exception becomes the last line of the log. */
 function played(fabric: Fabric, steps: readonly Step[]): DeliveryRunner {
   const runner = new DeliveryRunner(fabric);
   try {
@@ -28,18 +28,18 @@ function played(fabric: Fabric, steps: readonly Step[]): DeliveryRunner {
 /** Transcript lines that depend on chunking, flush timing or the fabric's earlier history, rather than on this sequence. */
 const incidental = /^(?:pending|stall|totals|dice)|waits for (?:rows|a flush)$/;
 
-/** What one fabric showed of this sequence alone. */
+/** Returns the transcript lines of one fabric that depend only on this sequence. */
 export function saidBy(fabric: Fabric, steps: readonly Step[]): readonly string[] {
   return played(fabric, steps).log.filter((line) => !incidental.test(line));
 }
 
 interface Comparison {
-  /** Null when both saw the same; else the first differing lines and what was before. */
+  /** Null if the transcripts match; otherwise the first differing lines and their context. */
   readonly difference: string | null;
   readonly bytesTaken: number;
   /**
-   * An implementation may ask for rows to be routed, or for a flush, earlier than the twin. What follows may then
-   * come in another order, and the comparison ends there; these fabrics may have thrown their dice differently.
+   * Set if the implementation asked for row routing or a flush earlier than the twin. Later events may then occur in another
+   * order, so the comparison stops there, and the two fabrics' random generators may be out of step.
    */
   readonly isCutShort: boolean;
 }
@@ -108,7 +108,7 @@ function shown(line: string | undefined): string {
   return line === undefined ? "(nothing)" : JSON.stringify(line).slice(0, 3_000);
 }
 
-/** Leaves out steps, then cuts, then single bytes, while the two still differ. */
+/** Removes steps, then chunk boundaries, then single bytes, as long as the fabrics still differ. */
 export function shrunk(makePair: MakePair, failing: readonly Step[]): readonly Step[] {
   let steps = failing;
   const fails = (candidate: readonly Step[]): boolean => difference(makePair(), candidate) !== null;
@@ -176,21 +176,21 @@ function withShorterBytes(
   return steps;
 }
 
-/** The collector takes the WASM memory for live heap and would let gigabytes of what is over pile up beside it. */
+/** The garbage collector counts the WASM memory as live heap, and would let gigabytes of garbage accumulate. */
 const sequencesPerCollection = 200;
 
 export interface Report {
   readonly sequences: number;
   readonly bytesTaken: number;
-  /** Of those that went the same way, how many were compared only up to an outcome of the implementation's own. */
+  /** The number of matching sequences that were compared only in part; see `isCutShort`. */
   readonly cutShort: number;
-  /** Null when all sequences went the same way. */
+  /** Null if all sequences matched. */
   readonly failure: string | null;
 }
 
 export type MakeSequence = (dice: Dice) => Step[];
 
-/** The sequence of a number, from the seed of the whole run. */
+/** Derives the sequence with this number from the seed of the run. */
 export function sequenceOf(make: MakeSequence, seed: number, number: number): Step[] {
   return make(new Dice(seed ^ Math.imul(number + 1, 0x9e37_79b1)));
 }
@@ -199,13 +199,13 @@ export interface Run {
   readonly makePair: MakePair;
   readonly makeSequence: MakeSequence;
   readonly seed: number;
-  /** Asked before each sequence. */
+  /** Called before each sequence. */
   isEnough(sequences: number, bytesTaken: number): boolean;
 }
 
 /**
- * Many sequences on the same two fabrics, so that what one leaves behind meets the next. A failing one is tried again
- * on fresh fabrics and shortened there; one that fails only after the others is named by its number.
+ * Runs many sequences on the same two fabrics, so that leftover state affects the next one. A failing sequence is retried and
+ * shrunk on fresh fabrics. If it fails only after the earlier ones, it is reported by its number.
  */
 export function compareMany(run: Run): Report {
   let pair = run.makePair();

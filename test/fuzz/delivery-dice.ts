@@ -1,4 +1,4 @@
-// Random numbers from a seed, so that whatever was found is found again.
+// Generates random numbers from a seed, so that failures are reproducible.
 
 export class Dice {
   #state: number;
@@ -17,7 +17,7 @@ export class Dice {
     return (mixed ^ (mixed >>> 15)) >>> 0;
   }
 
-  /** A whole number from 0, below the limit. */
+  /** Returns an integer from 0 up to, but not including, `limit`. */
   below(limit: number): number {
     return this.#next() % limit;
   }
@@ -27,7 +27,7 @@ export class Dice {
     return low + this.below(high - low + 1);
   }
 
-  /** True once in so many times. */
+  /** Returns true with a probability of 1 in `times`. */
   onceIn(times: number): boolean {
     return this.below(times) === 0;
   }
@@ -36,13 +36,13 @@ export class Dice {
     return from[this.below(from.length)] ?? from[0];
   }
 
-  /** Repeats what the maker makes. */
+  /** Calls `make` between `low` and `high` times and returns the results. */
   many<T>(low: number, high: number, make: () => T): T[] {
     return Array.from({ length: this.between(low, high) }, make);
   }
 }
 
-/** A number from a text, for decisions that must come out the same in every implementation. */
+/** Hashes a text, for decisions that must be the same in every implementation. */
 export function hashOf(text: string): number {
   let hash = 0x811c_9dc5;
   for (let index = 0; index < text.length; index += 1) {

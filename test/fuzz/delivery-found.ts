@@ -3,12 +3,12 @@
 import type { Step } from "./delivery-step.ts";
 
 export const foundByFuzz: readonly (readonly Step[])[] = [
-  // A lone carriage return parts the arguments of SUB.
+  // A lone carriage return separates the arguments of SUB.
   [
     { kind: "open", client: 4, options: {} },
     { kind: "bytes", client: 4, bytes: "SUB 4\rG\nSUB a 1\r\r\n", cuts: [6, 11] },
   ],
-  // A refused frame lists its slot, also when only the limit was lowered.
+  // A rejected frame causes its slot to be reported, even if only the limit was lowered.
   [
     { kind: "open", client: 2, options: {} },
     { kind: "bytes", client: 2, bytes: "PING\nSUB *.> 5\n", cuts: [] },
@@ -24,12 +24,12 @@ export const foundByFuzz: readonly (readonly Step[])[] = [
     },
     { kind: "turn" },
   ],
-  // A wrong byte behind a payload that came in pieces.
+  // An invalid byte follows a payload that arrived in several chunks.
   [
     { kind: "open", client: 3, options: {} },
     { kind: "bytes", client: 3, bytes: "PUB c.c.c 9\r\nhello wo\r\n", cuts: [15] },
   ],
-  // Rows of a message that came in pieces, with allocations behind it.
+  // A message that arrived in several chunks produces rows, and allocations follow.
   [
     { kind: "open", client: 2, options: {} },
     { kind: "inside", receiver: 2, account: 0, subject: "b.>", queue: "" },
@@ -50,7 +50,7 @@ export const foundByFuzz: readonly (readonly Step[])[] = [
       bytes: "PUB . 2\nhe\r\nCONNECT\r\nPUB c c 12\r\nhello world,\r\n",
     },
   ],
-  // A refused 503 lists its slot too.
+  // A rejected 503 status also causes its slot to be reported.
   [
     { kind: "bytes", client: 1, bytes: "SUB a.> 6\nPING\n", cuts: [] },
     { kind: "limits", stallBytes: 2000, maxPending: 0 },
@@ -58,7 +58,7 @@ export const foundByFuzz: readonly (readonly Step[])[] = [
     { kind: "bytes", client: 1, bytes: "PUB b a.b 1\nh\r\n", cuts: [] },
     { kind: "turn" },
   ],
-  // Denials of one subscription do not bring those of its slot along.
+  // The deny list of one subscription does not also apply that of its slot.
   [
     {
       kind: "subscribe",
@@ -86,7 +86,7 @@ export const foundByFuzz: readonly (readonly Step[])[] = [
     },
     { kind: "bytes", client: 2, bytes: "PUB a _GR_ 7\r\nhello w\r\n", cuts: [] },
   ],
-  // What a full receiver was forwarded stalls only who asks.
+  // Forwarding to a full receiver stalls only a publisher that checks for it.
   [
     { kind: "bytes", client: 4, bytes: "SUB * 1\n", cuts: [] },
     { kind: "inside", receiver: 1, account: 0, subject: "c", queue: "q" },

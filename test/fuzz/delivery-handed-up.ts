@@ -1,4 +1,5 @@
-// What becomes of publishes that a fabric handed up: by the hash of what was seen they are dropped, or taken on.
+// Handles the publishes that a fabric passes to its caller during fuzzing. A hash of the operation decides whether each is
+// dropped or delivered.
 
 import type { Fabric, SlotIndex } from "../../src/wasm/fabric.ts";
 import { bytes } from "../contract/fabric/fabric-stage.ts";

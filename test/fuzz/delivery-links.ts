@@ -1,4 +1,5 @@
-// Links in a sequence: they are opened, want subjects, hand over messages and go. What they are sent is noted at once.
+// Generates and runs the fuzz steps for links, which open, subscribe, send messages and close. Their output is recorded
+// immediately.
 
 import {
   type AccountIndex,
@@ -35,7 +36,7 @@ const importGroup = `${importGroupPrefix}lc`;
 const ofStreams = ["$JS.API.a", "$JS.d.API.a", "$JS.FC.API.a", "_GR_.cluste.server.$JS.API.a"];
 const interestLine = /(?:[RL]S[+-] |INFO \{"gateway_cmd")[^\r\n]*\r\n/g;
 
-/** One that is not there is opened, with what the step says of it. */
+/** A step on one link. If the link does not exist, it is opened with the step's settings. */
 export interface LinkStep {
   readonly kind: "link";
   readonly link: number;
@@ -75,7 +76,7 @@ interface Shadow {
   readonly importNumber: number;
 }
 
-/** Interest, and what is no message either. */
+/** Generates an interest update, or another line that is not a message. */
 function interestOp(dice: Dice): string {
   if (dice.onceIn(5)) {
     return dice.pick(["PING\r\n", "INFO {}\n", "A- ACC0\r\n", "\r\n"]);
@@ -88,7 +89,7 @@ function interestOp(dice: Dice): string {
   return `${verb} ${cluster}${account}${validPattern(dice)}${queue}${weight}\r\n`;
 }
 
-/** A line as another server writes it, nearly always. */
+/** Generates a line from another server, which is nearly always valid. */
 function linkOp(dice: Dice): string {
   if (dice.onceIn(3)) {
     return interestOp(dice);
@@ -216,7 +217,7 @@ export class DeliveryLinks {
     }
   }
 
-  /** All shadows of one import show the same subject, as those of a real import do. */
+  /** All shadow subscriptions of one import deliver under the same subject, as those of a real import do. */
   #addShadow(
     primary: SubscriptionRef,
     home: AccountIndex,
@@ -277,12 +278,12 @@ export class DeliveryLinks {
     this.#fabric.links.startAdvertising(slot, isRouted ? { index: link % 2, of: 2 } : undefined);
     noteInterestChanges(this.#fabric, this.#transcript);
     while (this.#fabric.links.advertiseMore(slot)) {
-      // It ends by itself.
+      // The loop condition does the work.
     }
     return slot;
   }
 
-  /** What every link was sent since. */
+  /** Records what each link was sent since the last call. */
   note(): void {
     for (const [link, slot] of this.#slots) {
       let sent = "";

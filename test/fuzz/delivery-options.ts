@@ -1,4 +1,4 @@
-// What a connection of the fuzzed path is like when nothing is said about it.
+// Defines the default options of connections in the delivery fuzzer.
 
 import { noPermissions, type PermissionsRef } from "../../src/wasm/fabric.ts";
 

@@ -1,5 +1,6 @@
-// A delivery from inside whose parts lie scattered, so that offsets are not forgotten; or, every other one, subject, header
-// block and body as a store has them, one behind the other; or, every third one, the reply right behind who is to get it.
+// Builds deliveries from inside the server in varied buffer layouts, to catch ignored offsets. The parts are scattered by
+// default. Every second delivery has subject, headers and body contiguous, as in a store, and every third has the reply subject
+// directly after the target subject.
 
 import { OutgoingMessage } from "../../src/base/outgoing-message.ts";
 import { bytes } from "../contract/fabric/fabric-stage.ts";

@@ -1,4 +1,4 @@
-// Permissions in a sequence, of clients and of links.
+// Generates client and link permissions for the delivery fuzzer.
 
 import type { PermissionsSpec } from "../../src/wasm/fabric.ts";
 import type { Dice } from "./delivery-dice.ts";

@@ -1,4 +1,4 @@
-// The receivers inside the server: each does with a row what its number says.
+// Implements the internal receivers of the delivery fuzzer. A receiver's number determines what it does with a row.
 
 import {
   type AccountIndex,
@@ -10,7 +10,7 @@ import {
 import { bytes, text } from "../contract/fabric/fabric-stage.ts";
 import type { Transcript } from "./delivery-transcript.ts";
 
-/** Rows may cause rows; so many answers in one routing are enough. */
+/** Rows can cause further rows, so the replies per routing round are limited. */
 const answersPerRouting = 12;
 
 interface Row {
@@ -40,7 +40,7 @@ export class DeliveryRows {
     }
   }
 
-  /** Everything that waits, and what that causes. */
+  /** Routes all pending rows, including those that the routing produces. */
   route(): void {
     const { rows } = this.#fabric;
     if (rows.count === 0) {
@@ -148,7 +148,7 @@ export class DeliveryRows {
     }
   }
 
-  /** Half of those that only look wanted one message, as a request does. */
+  /** Half of the passive receivers unsubscribe after one message, as a request does. */
   #leaveAfterOne({ receiver }: Row): void {
     if (receiver % 8 === 4) {
       this.remove(receiver);

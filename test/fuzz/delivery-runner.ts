@@ -1,5 +1,5 @@
-// Plays a sequence on one fabric and writes down everything that can be seen, with names instead of numbers,
-// so that two implementations can be compared line by line. It answers ops by what they say, never by chance.
+// Runs a sequence on one fabric and records everything observable, with names instead of numbers, so that two implementations can
+// be compared line by line. Its handling of an operation depends only on the operation's contents.
 
 import {
   type AccountIndex,
@@ -38,7 +38,7 @@ export class DeliveryRunner {
   readonly #transcript: Transcript;
   readonly #rows: DeliveryRows;
   readonly #links: DeliveryLinks;
-  /** Bytes that were handed to a parser that still took some. */
+  /** The number of bytes passed to parsers that still accepted input. */
   bytesTaken = 0;
   #now = 1_760_000_000_000;
   #held = 0;
@@ -61,7 +61,7 @@ export class DeliveryRunner {
     return this.#transcript.lines;
   }
 
-  /** The last line, where the fabric threw. */
+  /** Records an exception from the fabric as the last line. */
   noteFailure(failure: unknown): void {
     this.#transcript.note(`threw ${failure instanceof Error ? failure.stack : failure}`);
   }
@@ -75,7 +75,7 @@ export class DeliveryRunner {
     }
   }
 
-  /** Ends all that was begun; what the fabric holds must then be what it held at the start. */
+  /** Releases everything. The fabric must then hold the same resources as at the start. */
   close(): void {
     for (const number of [...this.#transcript.players.keys()]) {
       this.#finish(number);
@@ -93,7 +93,7 @@ export class DeliveryRunner {
     this.#transcript.note(`subscriptions left ${this.#fabric.interestStatistics().subscriptions}`);
   }
 
-  /** Both fabrics must have thrown as often; a sequence after which they have not would be hard to find later. */
+  /** Both fabrics must have drawn equally many random numbers. A divergence would be hard to trace to its sequence later. */
   #throwDice(): void {
     const account = this.#transcript.account(0);
     const members = Array.from({ length: 31 }, (_, receiver) =>
@@ -253,7 +253,7 @@ export class DeliveryRunner {
     }
   }
 
-  /** Drains, writes down the counters and closes. */
+  /** Drains the client, records its counters and closes it. */
   #finish(number: number): void {
     const player = this.#transcript.players.get(number);
     if (player === undefined) {
@@ -342,7 +342,7 @@ export class DeliveryRunner {
       this.#release(number, player);
       const chunk = all.slice(start, end);
       start = end;
-      // It may have been closed, or held again, for what it had before.
+      // Handling its earlier input may have closed the client or held it again.
       if (this.#transcript.players.get(number) === player && !player.isHeld) {
         this.bytesTaken += player.isBroken ? 0 : chunk.length;
         this.#drive(number, player, this.#fabric.ingest(player.slot, bytes(chunk), this.#now));
@@ -378,7 +378,7 @@ export class DeliveryRunner {
       this.#rows.route();
       this.#holdSometimes(player);
     } else if (result === outcome.op) {
-      // Rows go first, always; the op is read before, since routing may publish.
+      // Rows are always routed first. Read the operation before that, because routing may publish.
       const { op } = this.#fabric;
       const seen = opText(op);
       this.#rows.route();
@@ -389,7 +389,7 @@ export class DeliveryRunner {
     }
   }
 
-  /** Every third stall and slow decision. */
+  /** Holds the client's input on every third stall or slow decision. */
   #holdSometimes(player: Player): void {
     this.#held += 1;
     if (this.#held % 3 === 0) {
@@ -427,7 +427,7 @@ export class DeliveryRunner {
         break;
       case opKind.error:
         player.isBroken = true;
-        // Most are closed; the others stay to show that they take no more.
+        // Most such clients are closed. The rest stay open, to check that they accept no more input.
         if (hashOf(seen) % 4 !== 0) {
           this.#finish(number);
         }

@@ -1,4 +1,4 @@
-// A sequence of things that happen to a fabric, as plain data: it can be replayed, shortened and printed.
+// Defines and generates fuzz steps for a fabric. They are plain data, so a sequence can be replayed, shrunk and printed.
 
 import type { InternalSource, PermissionsSpec, SlotOptions } from "../../src/wasm/fabric.ts";
 import type { Dice } from "./delivery-dice.ts";
@@ -18,7 +18,7 @@ import {
   validPattern,
 } from "./delivery-vocabulary.ts";
 
-/** Clients, accounts, permissions and receivers are small numbers; a step about one that is not there is skipped. */
+/** Clients, accounts, permissions and receivers are small numbers. A step that refers to a missing one is skipped. */
 export type Step =
   | { readonly kind: "open"; readonly client: number; readonly options: OptionChange }
   | { readonly kind: "close"; readonly client: number }
@@ -161,7 +161,7 @@ function internalStep(dice: Dice): Step {
 
 type Maker = (dice: Dice) => Step;
 
-/** Each as often as its weight says. */
+/** The step generators, each chosen in proportion to its weight. */
 const makers: readonly (readonly [weight: number, make: Maker])[] = [
   [40, bytesStep],
   [6, (dice) => ({ kind: "open", client: dice.below(clientCount), options: options(dice) })],
@@ -258,7 +258,7 @@ function oneStep(dice: Dice): Step {
   return { kind: "turn" };
 }
 
-/** Some clients, subscriptions and receivers are there from the beginning. */
+/** Generates a sequence that begins with some clients, subscriptions and receivers. */
 export function deliverySequence(dice: Dice): Step[] {
   const clients = dice.many(1, 4, (): Step[] => {
     const client = dice.below(clientCount);
@@ -268,7 +268,7 @@ export function deliverySequence(dice: Dice): Step[] {
     ];
   });
   const receivers = dice.many(0, 3, () => internalStep(dice));
-  // Links meet only where there are several.
+  // Links interact only if a sequence has several of them.
   const hasLinks = dice.onceIn(4);
   const steps = dice.many(1, 50, () =>
     hasLinks && dice.onceIn(2) ? linkStep(dice) : oneStep(dice),

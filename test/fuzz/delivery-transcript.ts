@@ -1,4 +1,5 @@
-// What a run wrote down, with names for slots and accounts: their numbers differ from one implementation to another.
+// Holds the transcript of a fuzz run. Slots and accounts are recorded by name, because their numbers differ between
+// implementations.
 
 import {
   type AccountIndex,
@@ -57,7 +58,7 @@ export class Transcript {
   }
 }
 
-/** Written field by field: an implementation may have them in another order. */
+/** Formats each field explicitly, because the property order may differ between implementations. */
 export function countersText(counters: {
   readonly inMessages: number;
   readonly inBytes: number;

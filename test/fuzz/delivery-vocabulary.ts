@@ -1,4 +1,4 @@
-// What clients of the fuzz write: subjects that meet, ops that are nearly valid, and the ways to spoil them.
+// Generates client input for the fuzzer: overlapping subjects, nearly valid operations, and ways to corrupt them.
 
 import type { Dice } from "./delivery-dice.ts";
 
@@ -31,7 +31,7 @@ const reserved = [
   ...(["_GR_.", "$GR.", "$NRG.", "_R_.", "$JS.ACK."] as const),
 ] as const;
 
-/** As consumers ask for it, or nearly: with a token too many or too few, or an empty one. */
+/** Generates an acknowledgement subject, sometimes with an extra, missing or empty token. */
 function acknowledgement(dice: Dice, rest: readonly [string, ...string[]]): string {
   const names = dice.onceIn(4) ? "$JS.ACK.d.h.S" : "$JS.ACK.S";
   const place = dice.many(1, 1, () => dice.pick(["C", "C", "D"]));
@@ -40,7 +40,7 @@ function acknowledgement(dice: Dice, rest: readonly [string, ...string[]]): stri
   return [names, ...place, ...numbers].join(".");
 }
 
-/** A subject to publish on: mostly short and met by many patterns. */
+/** Generates a publish subject, usually a short one that many patterns match. */
 export function literalSubject(dice: Dice): string {
   switch (dice.below(40)) {
     case 0:
@@ -92,7 +92,7 @@ export function pattern(dice: Dice): string {
   }
 }
 
-/** A pattern that may always be subscribed to. */
+/** Generates a pattern that is always valid for a subscription. */
 export function validPattern(dice: Dice): string {
   const tokensOf = (): string => dice.pick(["a", "a", "b", "c", "*", "*"]);
   const middle = dice.many(1, dice.pick([1, 2, 2, 3]), tokensOf);
@@ -164,7 +164,7 @@ function hpub(dice: Dice, payload: string): string[] {
   return [`${headerLength} ${total}`, block + payload, "headers"];
 }
 
-/** One op as a well-behaved client writes it, nearly always. */
+/** Generates one client operation, which is nearly always valid. */
 export function clientOp(dice: Dice): string {
   const queue = queueName(dice);
   switch (dice.below(26)) {
@@ -197,7 +197,7 @@ export function clientOp(dice: Dice): string {
   }
 }
 
-/** Spoils an op in one way; a spoiled op may still be valid. */
+/** Corrupts an operation in one way. The result may still be valid. */
 export function spoiled(dice: Dice, op: string): string {
   const at = dice.below(op.length + 1);
   const [before, after] = [op.slice(0, at), op.slice(at)];
@@ -255,7 +255,7 @@ function randomBytes(dice: Dice): string {
   return dice.many(1, 40, () => String.fromCharCode(dice.below(256))).join("");
 }
 
-/** What a client says first. */
+/** Generates a client's initial subscriptions. */
 export function subscribeOps(dice: Dice): string {
   const ops = dice.many(1, 5, () => {
     const queue = queueName(dice);
@@ -264,7 +264,7 @@ export function subscribeOps(dice: Dice): string {
   return ops.join("");
 }
 
-/** A stretch of what one client writes. */
+/** Generates a run of input from one client. */
 export function clientBytes(dice: Dice, ops: number, spoilOnceIn: number): string {
   return dice
     .many(1, ops, () => {
@@ -274,7 +274,7 @@ export function clientBytes(dice: Dice, ops: number, spoilOnceIn: number): strin
     .join("");
 }
 
-/** Where a stretch is cut into chunks: in one piece, once, often, or at every byte. */
+/** Picks the chunk boundaries of the input: none, one, many, or one at every byte. */
 export function cuts(dice: Dice, length: number): number[] {
   if (length < 2 || dice.onceIn(3)) {
     return [];

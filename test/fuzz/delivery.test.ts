@@ -1,5 +1,5 @@
-// The WASM fabric against its plain twin: random sequences of everything that can happen, compared byte by byte.
-// FUZZ_SEED chooses another run; test/fuzz/long.ts runs for as long as one likes.
+// Compares the WASM fabric with its plain twin byte by byte, on random sequences of all operations. FUZZ_SEED selects another
+// run, and test/fuzz/long.ts runs for a given time.
 
 import { describe, expect, test } from "bun:test";
 import {
@@ -14,7 +14,7 @@ const { FUZZ_SEED } = process.env;
 const seed: number = Number(FUZZ_SEED ?? 20_260);
 const makeSequence = deliverySequence;
 
-/** What the sequences must have met, or they prove little. */
+/** Events that the sequences must cover for the test to be meaningful. */
 const events: readonly RegExp[] = [
   /error unknownOperation/,
   /error badArguments/,
@@ -116,7 +116,7 @@ for (const { name, create } of wasmImplementationsFound) {
         }
         return fabric.memoryStatistics().arenaBytes;
       });
-      // Chance has its part in what is needed at once; a leak would not stop at a twentieth.
+      // Peak usage varies randomly, but a leak would add more than 5%.
       expect(needs.at(-1) ?? 0).toBeLessThanOrEqual((needs[2] ?? 0) * 1.05);
     }, 60_000);
 

@@ -15,7 +15,7 @@ import {
 
 const rounds = { numRuns: 3000 };
 
-/** Bytes that often look like headers: line ends, colons and blanks are common. */
+/** Generates bytes that often resemble headers, with frequent line endings, colons and spaces. */
 const headerBytes = fc
   .array(
     fc.oneof(

@@ -31,7 +31,7 @@ const requests = [
   "CONSUMER.DELETE.S.none",
 ];
 
-/** Fields that requests know, so that values get past the names. */
+/** Real field names, so that the generated values reach validation. */
 const names = [
   "name",
   "subjects",

@@ -1,5 +1,5 @@
-// The fuzz for as long as one likes: bun test/fuzz/long.ts --minutes 10 [--seed 1]. Prints each round's seed; ends with
-// code 1 at the first difference, shortened.
+// Runs the delivery and parser fuzzers for a given time: bun test/fuzz/long.ts --minutes 10 [--seed 1]. Prints each round's seed.
+// At the first difference, it prints the shrunk sequence and exits with 1.
 
 import {
   plainImplementation,
@@ -18,7 +18,7 @@ const end: number = performance.now() + argument("minutes", 10) * 60_000;
 const firstSeed: number = argument("seed", Date.now() % 1_000_000);
 const imports = { forwarder: deliverySequence, parser: parserSequence } as const;
 
-/** One seed on one implementation; false when the two differed. */
+/** Runs one seed on one implementation. Returns false if it differs from the twin. */
 function round(implementation: (typeof wasmImplementationsFound)[number], seed: number): boolean {
   const makePair: MakePair = () => ({
     plain: plainImplementation.create(seed),

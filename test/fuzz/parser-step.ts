@@ -1,4 +1,4 @@
-// Sequences that are all about reading: one client after another, and what they write is near the grammar's edges.
+// Generates fuzz sequences for the parser, in which clients take turns sending edge cases of the protocol grammar.
 
 import type { Dice } from "./delivery-dice.ts";
 import { options, type Step } from "./delivery-step.ts";
@@ -12,7 +12,7 @@ function bigMessage(dice: Dice): string {
   return `PUB ${literalSubject(dice)} ${size}\r\n${body}\r\n`;
 }
 
-/** A control line around the limit of the options it will meet. */
+/** Generates a control line whose length is near the configured limit. */
 function longLine(dice: Dice): string {
   const limit = dice.pick([64, 256, 4096]);
   const subject = "s".repeat(Math.max(1, limit + dice.between(-6, 6)));
@@ -21,7 +21,7 @@ function longLine(dice: Dice): string {
   return `${verb}${blanks}${subject}${dice.pick([" 1", "", " 0", "\t0 0"])}${dice.pick(["\r\n", "\n", "\r\r\n"])}`;
 }
 
-/** Up to two thousand tokens, wanted and published. */
+/** Subscribes and publishes to a subject of up to 2,000 tokens. */
 function deepSubject(dice: Dice): string {
   const count = dice.pick([31, 32, 33, 127, 128, 500, 1_999, 2_000]);
   const subject = Array.from({ length: count }, () => dice.pick(["a", "b"])).join(".");
@@ -30,7 +30,7 @@ function deepSubject(dice: Dice): string {
   return `SUB ${wanted} 1\r\nSUB ${half} 2\r\nPUB ${subject} 2\r\nhi\r\nUNSUB ${dice.between(1, 2)}\r\n`;
 }
 
-/** So many subjects that nothing can remember them all. */
+/** Uses more subjects than any cache can hold. */
 function manySubjects(dice: Dice): string {
   const start = dice.below(1_000_000);
   const lines = Array.from({ length: 200 }, (_, index) => `PUB many.${start + index}.x 1\r\nx\r\n`);
@@ -67,7 +67,7 @@ export function parserSequence(dice: Dice): Step[] {
     .flat();
 }
 
-/** One conversation, short enough to be cut at each of its bytes. */
+/** Generates a session that is short enough to be split at every byte. */
 export function conversation(dice: Dice): string {
   return clientBytes(dice, 10, 6).slice(0, 500);
 }

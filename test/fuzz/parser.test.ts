@@ -1,5 +1,5 @@
-// Thirty million bytes near the grammar's edges through both parsers, and conversations cut at each of their bytes.
-// FUZZ_SEED chooses another run; test/fuzz/long.ts runs for as long as one likes.
+// Compares both parsers on 30 million bytes of protocol edge cases, and on sessions split at every byte. FUZZ_SEED selects
+// another run, and test/fuzz/long.ts runs for a given time.
 
 import { describe, expect, test } from "bun:test";
 import {

@@ -1,5 +1,5 @@
-// Messages between members come back from their bytes as they were, and no other bytes break anything: they are refused, or
-// they are messages that a member bears.
+// Fuzzes Raft messages. Valid ones must survive encoding and decoding, and any other bytes must either be rejected or decode to a
+// message that a member tolerates.
 
 import { expect, test } from "bun:test";
 import { VarintWriter } from "../../src/base/varint-writer.ts";

@@ -1,4 +1,4 @@
-// One seed of every input fuzzer. test/fuzz/readers/long.ts runs more.
+// Runs every input fuzzer with one seed. test/fuzz/readers/long.ts runs more seeds.
 
 import { expect, test } from "bun:test";
 import { fuzz, readers } from "./readers/readers.ts";

@@ -1,5 +1,5 @@
-// Who may hear what across accounts, in the plainest way: by the words of claims, one message at a time. It knows no
-// subscription and no fabric.
+// Models which messages may cross accounts, directly from the JWT claims and one message at a time. It uses neither subscriptions
+// nor a fabric.
 
 export interface Offer {
   readonly kind: "stream" | "service";
@@ -12,7 +12,7 @@ export interface Taking {
   /** The number of the exporting account. */
   readonly from: number;
   readonly subject: string;
-  /** It is called `here.<subject>` in the importing account. */
+  /** The importing account maps the subject to `here.<subject>`. */
   readonly isRenamed: boolean;
   /** Whether the activation JWT is signed by the exporter, signed by another key, or missing. */
   readonly token: "good" | "forged" | "none";
@@ -30,7 +30,7 @@ export interface Lists {
 
 export const renamed = "here.";
 
-/** Whether a pattern covers a subject, or all that another pattern does. */
+/** Whether a pattern matches a subject, or every subject that another pattern matches. */
 export function covers(pattern: string, subject: string): boolean {
   const [wanted, given] = [pattern.split("."), subject.split(".")];
   for (const [at, token] of wanted.entries()) {

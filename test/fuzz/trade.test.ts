@@ -1,5 +1,5 @@
-// Accounts whose claims are made by chance trade streams and services: no client hears what its account did not import, or
-// what its own permissions deny. The plain model decides.
+// Fuzzes stream and service imports between accounts with random claims. No client may receive a message that its account did not
+// import or that its permissions deny. trade-model.ts defines the expected result.
 
 import { expect, test } from "bun:test";
 import { fromSeed, type KeyPair } from "@nats-io/nkeys";
@@ -31,7 +31,7 @@ interface World {
 const kind = fc.constantFrom("stream" as const, "service" as const);
 const pattern = fc.constantFrom(...patterns);
 const wide = fc.oneof(fc.constant(">"), pattern);
-/** At most one of each kind: one that covers another contradicts it. */
+/** At most one of each kind, because overlapping ones conflict. */
 const oneOfEach = fc
   .tuple(fc.option(wide, { freq: 6 }), fc.option(wide, { freq: 6 }), fc.boolean())
   .map(([stream, service, needsToken]) => [
@@ -40,7 +40,7 @@ const oneOfEach = fc
       ? []
       : [{ kind: "service" as const, subject: service, needsToken: false }]),
   ]);
-/** One that is forged has the whole account refused. */
+/** A forged activation JWT causes the whole account to be rejected. */
 const tokenKind = fc.oneof(
   { weight: 8, arbitrary: fc.constant("good" as const) },
   { weight: 3, arbitrary: fc.constant("none" as const) },
@@ -89,7 +89,7 @@ function activation(importer: number, { from, subject, kind: of, token }: Taking
   return text;
 }
 
-/** As its claims define it; null when they contradict each other. */
+/** Builds the account definition from its claims. Returns null if they conflict. */
 function definitionOf(index: number, { offers, takings }: Trader): AccountOptions | null {
   const nats = {
     limits: {
@@ -119,7 +119,7 @@ function definitionOf(index: number, { offers, takings }: Trader): AccountOption
   return claims.ok ? definitionAt(claims.value, false, 1_700_000_000).options : null;
 }
 
-/** One client in each account, which listens to everything that it may. */
+/** Connects one client in each account, subscribed to everything that it is allowed. */
 function enter(rig: Rig, { traders, rules }: World): { clients: FakeClient[]; real: Trader[] } {
   const none = { offers: [], takings: [] };
   const real: Trader[] = [];
@@ -160,7 +160,7 @@ interface Heard {
   readonly shown: string;
 }
 
-/** What became of one message on each subject from each client. */
+/** Publishes one message on each subject from each client, and yields the deliveries. */
 function* exchange(rig: Rig, clients: readonly FakeClient[]): Generator<Heard> {
   for (const [from, publisher] of clients.entries()) {
     for (const subject of subjects) {

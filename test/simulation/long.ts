@@ -22,7 +22,7 @@ interface Run {
 
 interface Kind {
   readonly name: string;
-  /** Of the time, against that of the others. */
+  /** This kind's share of the time, relative to the others. */
   readonly share: number;
   readonly make: (seed: number) => Run;
 }
@@ -67,7 +67,7 @@ class Played {
     this.#first = first;
   }
 
-  /** Who has the least is next. */
+  /** The kind that has used the least of its share runs next. */
   get spent(): number {
     return this.#millis / this.kind.share;
   }
@@ -114,7 +114,7 @@ for (let runs = 0; runs < maxRuns && performance.now() < end; runs++) {
     reported = performance.now();
     report();
   }
-  // The collector takes what WASM memories reserve for memory in use, and would come late.
+  // The garbage collector counts the space reserved by WASM memories as used, and would run too late.
   if (process.memoryUsage.rss() > minBytes + grownBytes) {
     Bun.gc(true);
     minBytes = process.memoryUsage.rss();

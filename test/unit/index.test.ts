@@ -6,7 +6,7 @@ import { connect } from "@nats-io/transport-node";
 import { createServer, type EmbeddedServer, ServerError } from "../../src/index.ts";
 import { certificateFiles } from "../support/certificate-files.ts";
 
-/** What was thrown, as its message; "" when nothing was. */
+/** Returns the message of the startup error, or "" if there was none. */
 async function refusal(starting: Promise<EmbeddedServer>): Promise<string> {
   try {
     await (await starting).stop();

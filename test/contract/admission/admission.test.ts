@@ -23,7 +23,7 @@ type Claims = Readonly<Record<string, unknown>>;
 
 const hourMillis = 3_600_000;
 const calloutSubject = "$SYS.REQ.USER.AUTH";
-/** Of "s3cret", at the lowest cost. */
+/** The hash of "s3cret", at the lowest cost. */
 const bcrypt = "$2a$04$iPmb9ha4/eFTH3Vvizumtegf0mQwTn4zJTi0nYm8xHsg337PxnArm";
 const resolver = '{ type: full, dir: "STORE/jwt" }';
 const userA = { user: "a", pass: "s3cret" };

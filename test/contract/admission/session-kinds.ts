@@ -281,7 +281,7 @@ export const dashboard: SessionKind = {
       : {
           account: String(body["account"]),
           publish: async (subject, payload) => void (await request(subject, payload)),
-          // The first request may be the one that finds out.
+          // The first request may be the one that detects the closed session.
           isOpen: async () => (await request("probe")) && (await request("probe")).status !== 401,
         };
   },

@@ -38,7 +38,7 @@ describeFabrics("links are sent", ({ create }) => {
     }
   }
 
-  /** The lines it got since, in the order of the alphabet: that of a table is none. */
+  /** Returns the lines received since the last call, sorted because the table order is unspecified. */
   function told(to: Client): string[] {
     expect(here.fabric.takeInterestChange()).toBeNull();
     return to.received().split("\r\n").slice(0, -1).sort();

@@ -17,7 +17,7 @@ interface Scene {
   readonly here: Stage;
   readonly client: Client;
   readonly answers: Answers;
-  /** How often something may have left. */
+  /** How often the fabric reported that replies may have been sent. */
   readonly leaving: () => number;
   number(ticket: number, value: number, to: string): void;
 }
@@ -156,7 +156,7 @@ describeFabrics("deferred replies", (implementation) => {
       client.received();
       return full;
     };
-    // The first one leaves what is remembered of the match.
+    // The first burst allocates an entry in the match cache.
     burst();
     const before = inUse();
     expect(burst()).toBeGreaterThanOrEqual(before);

@@ -1,4 +1,4 @@
-// Deliveries from inside: one subject is matched, another is shown.
+// Tests deliveries from inside the server, which are routed by one subject and delivered under another.
 
 import { expect, test } from "bun:test";
 import { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
@@ -14,7 +14,7 @@ interface Parts {
   readonly body?: string;
 }
 
-/** All parts in one buffer, in another order than they are sent in. */
+/** Puts all parts in one buffer, in a different order than on the wire. */
 function message({
   to,
   subject = "",

@@ -1,4 +1,4 @@
-// Every implementation of Fabric: the plain twin, and the WASM one in both builds.
+// Lists every implementation of Fabric: the plain TypeScript twin, and the debug and release builds of the WASM one.
 
 import { describe } from "bun:test";
 import { readFileSync } from "node:fs";
@@ -35,7 +35,7 @@ function createWasm(module: WebAssembly.Module, seed: number): Fabric {
   return new WasmFabric(module, seed);
 }
 
-/** The debug build first: where it asserts, it says more than the release build. */
+/** The debug build comes first, because its assertions explain a failure better. */
 export const wasmImplementationsFound: readonly FabricImplementation[] = [
   join(debugModules, "fabric.debug.wasm"),
   join(root, "wasm", "fabric.wasm"),

@@ -1,5 +1,5 @@
-// A fabric with one account, its clients and what they saw, so that a test reads like a conversation.
-// It obeys the rules of the interface as the broker does: rows are routed first, then one resumes.
+// Provides a test fixture with a fabric, one account and clients that record what they receive. Like the broker, it routes
+// pending rows before it resumes a client.
 
 import {
   type AccountIndex,
@@ -31,7 +31,7 @@ function nameOf(table: Readonly<Record<string, number>>, value: number): string 
   return found === undefined ? `unknown ${value}` : found[0];
 }
 
-/** Fields that are empty are left out; of an error all of them: what is here of the offence depends on the chunk. */
+/** Formats an operation without its empty fields. An error is formatted without any, because they depend on the chunking. */
 export function opText(op: PendingOp): string {
   const { bytes: from, headerLength, bodyStart, bodyLength } = op;
   if (op.kind === opKind.error) {
@@ -96,12 +96,12 @@ export class Client {
     return events;
   }
 
-  /** Takes all that waits, block by block. */
+  /** Drains the outbox, block by block. */
   received(): string {
     return this.take(Number.POSITIVE_INFINITY);
   }
 
-  /** Takes up to so many bytes, as a slow socket does. */
+  /** Reads at most `limit` bytes, as a slow socket does. */
   take(limit: number): string {
     const { fabric } = this.#stage;
     let taken = "";
@@ -129,7 +129,7 @@ export class Client {
     while (!this.beginClosing()) {}
   }
 
-  /** Gives whether it is closed. */
+  /** Returns whether the slot is now fully closed. */
   beginClosing(): boolean {
     return this.#stage.fabric.closeSlot(this.slot);
   }
@@ -142,7 +142,7 @@ export class Stage {
   readonly rows: Row[] = [];
   /** Called for each row while its bytes are valid. */
   onRow: (row: Row, index: number) => void = () => undefined;
-  /** A time as clocks have it, far beyond 32 bits. */
+  /** A realistic wall-clock time, which does not fit in 32 bits. */
   now = 1_760_000_000_000;
 
   constructor(fabric: Fabric) {

@@ -1,4 +1,4 @@
-// Answers across gateways find back to who asked, also before the other cluster has heard that he listens.
+// Tests that replies across gateways reach the requester, even before its interest has propagated to the other cluster.
 
 import { beforeEach, expect, test } from "bun:test";
 import { noSlot } from "../../../src/wasm/fabric.ts";

@@ -1,4 +1,4 @@
-// Receivers inside the server: rows, forwarding them elsewhere, and the shadows of stream imports.
+// Tests receivers inside the server: their rows, forwarding of rows, and the shadow subscriptions of stream imports.
 
 import { expect, test } from "bun:test";
 import { type AccountIndex, noSlot, type SubscriptionDetail } from "../../../src/wasm/fabric.ts";
@@ -361,7 +361,7 @@ describeFabrics("shadows", (implementation) => {
         max: 4,
       });
     listed.push(...next());
-    // Behind one that has gone, the same place is found by counting.
+    // If the last listed subscription is removed, the listing resumes at the same position by counting.
     here.fabric.unsubscribe(listed[3]?.ref ?? expect.unreachable());
     for (let page = next(); page.length > 0; page = next()) {
       listed.push(...page);

@@ -24,7 +24,7 @@ describeFabrics("interest changes", ({ create }) => {
     }
     return changes;
   };
-  /** `subject`, or `subject queue`, then what it weighs now. */
+  /** Formats each change as `subject` or `subject queue`, followed by its current weight. */
   const changes = (): string[] =>
     taken()
       .map(({ subject, queue, weight }) => `${subject}${queue && ` ${queue}`} ${weight}`)
@@ -143,7 +143,7 @@ describeFabrics("interest changes", ({ create }) => {
 
 describe("interest changes that are never polled", () => {
   describeFabrics("are bounded", ({ name, create }) => {
-    // The twin looks at everything for everything.
+    // The twin uses linear scans throughout.
     const isSlow = name === "plain twin";
 
     test.skipIf(isSlow)("report an overflow once when they exceed the limit", () => {

@@ -28,7 +28,7 @@ function frameOf(verb: string, middle: string, { headers, body }: Message): stri
   return `${prefix}${verb} a ${middle}${sizes}${length}\r\n${headers}${body}\r\n`;
 }
 
-/** As it comes from a socket: what is put together from several chunks can be shared. */
+/** Sends the message in chunks, as a socket does. A message assembled from several chunks can be shared. */
 function publish(publisher: Client, message: Message): void {
   const frame = `${frameOf("PUB", "", message)}PING\r\n`;
   for (let start = 0; start < frame.length; start += chunkLength) {

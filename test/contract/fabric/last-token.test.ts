@@ -1,5 +1,5 @@
-// Subjects that differ in nothing but their last token: what was found for one of them is found for the others, and no
-// more than that, whatever comes and goes between.
+// Tests subjects that differ only in their last token. A match cached for one must give exactly the right result for the others,
+// even as subscriptions change.
 
 import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";

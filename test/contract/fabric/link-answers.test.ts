@@ -78,7 +78,7 @@ describeFabrics("responses over links", ({ create }) => {
       here.fabric.takeInterestChange() !== null ||
       here.fabric.links.advertiseMore(below.slot)
     ) {
-      // It ends by itself.
+      // The loop condition does the work.
     }
     expect(below.received()).toBe("LS+ in.*\r\n");
   });

@@ -1,4 +1,5 @@
-// The lines of other servers: messages are delivered in place, all else is handed up as it stands.
+// Tests parsing of input from other servers. The fabric delivers messages itself, and passes all other lines to its caller
+// unchanged.
 
 import { beforeEach, expect, test } from "bun:test";
 import { type LinkKind, linkKind } from "../../../src/wasm/links.ts";
@@ -60,7 +61,7 @@ describeFabrics("protocol lines on links", ({ create }) => {
     const body = start.padEnd(size, "x");
     const verb = kind === leaf ? "LMSG" : "RMSG";
     const line = block === "" ? `${verb} a` : `HMSG a ${block.length}`;
-    // As a system link, so that Nats-Request-Info is not handed up to be rewritten.
+    // Use a system link, so that the message is not passed to the caller to have Nats-Request-Info rewritten.
     from.set({ maxPayload: 300, isSystem: true });
     const ops = from.send(`${line} ${block.length + size}\r\n${block}${body}\r\n`);
     expect(JSON.stringify(ops).includes("payloadTooLarge")).toBe(!isDelivered);

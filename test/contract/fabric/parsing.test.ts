@@ -1,4 +1,4 @@
-// What clients may write, and what becomes of it: verbs, separators, sizes, chunks, and the ways to break the protocol.
+// Tests parsing of the client protocol: verbs, separators, sizes, chunk boundaries and protocol errors.
 
 import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";

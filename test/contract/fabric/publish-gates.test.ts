@@ -1,4 +1,4 @@
-// What may keep a publish from being delivered: permissions, reserved subjects, mapped subjects; and allow_responses.
+// Tests the checks that can block a publish: permissions, `allow_responses`, reserved subjects and mapped subjects.
 
 import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";

@@ -1,4 +1,5 @@
-// One member of each queue group gets a message: which one, who is passed over, and the dice both fabrics throw.
+// Tests that one member of each queue group receives a message: which member is chosen, which are skipped, and that both fabrics
+// draw the same random numbers.
 
 import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";

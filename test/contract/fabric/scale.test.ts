@@ -1,4 +1,4 @@
-// Many of everything: no table may be too small in silence, and what is many must go as well as what is few.
+// Tests the fabric with large numbers of clients and subscriptions. No table may overflow silently, and operations must scale.
 
 import { expect, test } from "bun:test";
 import { noSlot } from "../../../src/wasm/fabric.ts";
@@ -10,7 +10,7 @@ function range<T>(count: number, make: (index: number) => T): T[] {
   return Array.from({ length: count }, (_, index) => make(index));
 }
 
-/** Of the fabric's memory: where subscriptions lie, as far as these tests use it. */
+/** The range of the fabric's memory that holds the subscriptions in these tests. */
 const lookedAt = [140 * 2 ** 20, 200 * 2 ** 20] as const;
 const pageBytes = 4096;
 
@@ -68,14 +68,14 @@ describeFabrics("many of everything", (implementation) => {
       const parts = [5_004, ...left].slice(0, -1).map((count, at) => count - (left[at] ?? 0));
       expect(Math.max(...parts)).toBeLessThan(1_100);
     }
-    // Its place is free again.
+    // The slot can be reused.
     expect(here.client().received()).toBe("");
   });
 
   test("the subscription that grows the table costs no more than earlier ones", () => {
     const here = stage();
     const client = here.client();
-    // A table is full with these.
+    // These subscriptions fill the table.
     client.send(range(65_535, (sid) => `SUB a.${sid} ${sid}\r\n`).join(""));
     if (!(here.fabric instanceof WasmFabric)) {
       return;
@@ -86,7 +86,7 @@ describeFabrics("many of everything", (implementation) => {
       client.send(`SUB b.${at} b${at}\r\n`);
       return pagesBetween(before, memory);
     });
-    // Where the chains begin is copied; to what hangs in them nothing is done.
+    // Only the bucket heads are copied. The chained entries are not touched.
     expect(Math.min(...changed)).toBeGreaterThan(0);
     expect(Math.max(...changed)).toBeLessThan(300);
   });

@@ -1,5 +1,5 @@
-// Traced messages between servers: those of links are handed up like those of clients, and links are sent a followed message
-// with a number each.
+// Tests traced messages between servers. Those from links are passed to the caller like those from clients, and each copy sent to
+// a link gets its own hop number.
 
 import { beforeEach, expect, test } from "bun:test";
 import { noSlot } from "../../../src/wasm/fabric.ts";

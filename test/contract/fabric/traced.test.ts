@@ -1,4 +1,5 @@
-// Publishes that ask for a trace: handed up untouched, and taken on when told so. What a trace says is not known here.
+// Tests publishes that request a trace. The fabric passes them to its caller unchanged, and delivers them when told to. The
+// contents of trace events are tested elsewhere.
 
 import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";
@@ -95,7 +96,7 @@ describeFabrics("a publish that asks for a trace", (implementation) => {
 describeFabrics("publishTraced", (implementation) => {
   const asked = block(dest);
 
-  /** What publishTraced gave for one publish of this client. */
+  /** Returns the result of `publishTraced` for one publish of this client. */
   function taken(
     here: Stage,
     client: Client,
@@ -204,7 +205,7 @@ describeFabrics("publishTraced", (implementation) => {
 });
 
 describeFabrics("a publish that is too large", (implementation) => {
-  /** Subject and header block, as the op tells them. */
+  /** Returns the subject and header block that the operation reports. */
   function offence(line: string): readonly string[] {
     const client = new Stage(implementation.create(1)).client({ maxPayload: 10 });
     const parts: string[] = [];

@@ -1,4 +1,4 @@
-// The contracts of the other ports, held against Bun.
+// Runs the contract tests for the host interfaces other than network and TLS against the Bun host.
 
 import { afterAll, beforeAll } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -83,7 +83,7 @@ C32arzl2ULUWwyJmchiJ7IPlQbnEHzedV9w/iioTPBchkDoKwJ63E0pa
 `,
 };
 
-/** The client's, but it ran out in 2020. */
+/** A client certificate that expired in 2020. */
 export const expired: Certified = {
   certificate: `-----BEGIN CERTIFICATE-----
 MIIBsjCCAVigAwIBAgIUTGiwNRkcXNTWFb5ly6wmS9+horIwCgYIKoZIzj0EAwIw
@@ -106,7 +106,7 @@ ynD+vk49l4w8AeODpZmFLXthkJX5wJv0NVcZzZX+/hHG8f6iZOtHYbNl
 `,
 };
 
-/** The client's, but it begins in 2119. */
+/** A client certificate that is not valid until 2119. */
 export const early: Certified = {
   certificate: `-----BEGIN CERTIFICATE-----
 MIIBtjCCAVygAwIBAgIUN9JgUA3Mja+O7TcI0ChfSSORtmowCgYIKoZIzj0EAwIw

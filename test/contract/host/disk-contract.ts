@@ -1,4 +1,4 @@
-// What every disk promises. A simulated one must pass this too.
+// Defines the tests that every disk implementation must pass, including the simulated one.
 
 import { describe, expect, test } from "bun:test";
 import { DiskError } from "../../../src/base/server-error.ts";
@@ -15,7 +15,7 @@ function codeOf(action: () => unknown): string {
   return "none";
 }
 
-/** Files at places, syncs, locks: what stores need. */
+/** Tests the operations that stores need: positional reads and writes, syncs and locks. */
 export function fileContract(name: string, disk: Disk, directory: () => string): void {
   describe(name, () => {
     const at = (file: string): string => `${directory()}/${file}`;

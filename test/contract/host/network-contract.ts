@@ -1,4 +1,4 @@
-// What every network promises, whichever host it belongs to. A simulated one must pass this too.
+// Defines the tests that every network implementation must pass, including the simulated one.
 
 import { afterEach, describe, expect, test } from "bun:test";
 import { NetworkError } from "../../../src/base/server-error.ts";
@@ -11,7 +11,7 @@ interface Joined {
   readonly client: TestClient;
 }
 
-/** Resolves when the client's side is up, rejects with why it is not. */
+/** Resolves when the client is connected, and rejects with the connection error. */
 function dial(network: Network, port: number, client: TestClient): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const open = (socket: Socket): SocketHandlers => {
@@ -119,7 +119,7 @@ export function networkContract(name: string, make: () => Network): void {
       server.socket.pause();
       client.send("one ");
       client.send("two ");
-      // A round trip on another connection: whatever was to arrive on the first would have by now.
+      // After a round trip on another connection, any data for the first one would have arrived.
       const other = await join();
       other.client.send("x");
       await other.server.until(() => other.server.receivedBytes === 1);
@@ -296,7 +296,7 @@ export function networkContract(name: string, make: () => Network): void {
         attempt[Symbol.dispose]();
         attempt[Symbol.dispose]();
       }
-      // Whatever was to be heard would have been by the time later ones are.
+      // Once a later connection is established, any event for the earlier ones would have arrived.
       await dial(network, listener.port, new TestClient());
       await dial(network, free.port, new TestClient()).catch(() => undefined);
       expect(heard).toEqual([]);

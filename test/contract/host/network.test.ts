@@ -1,4 +1,4 @@
-// The network contract, held against Bun's sockets and against pipes inside the program.
+// Runs the network contract tests against Bun's sockets and against in-process pipes.
 
 import { expect, test } from "bun:test";
 import { BunTimers } from "../../../src/host/bun-clock.ts";

@@ -1,4 +1,4 @@
-// What every clock, timer, random source, disk and crypto promises. A simulated host must pass this too.
+// Defines the tests that every host's clock, timers, random source, disk and crypto must pass, including the simulated host.
 
 import { describe, expect, test } from "bun:test";
 import type { Clock } from "../../../src/ports/clock.ts";
@@ -172,7 +172,7 @@ export function cryptoContract(name: string, crypto: Crypto): void {
     });
 
     test("bcrypt looks at the first 72 bytes of a password only", async () => {
-      // Of 72 times "a".
+      // The hash of "a" repeated 72 times.
       const long = "$2b$04$abcdefghijklmnopqrstuuBzzIgyKkz7xMWYSzkIjUSnxEQFQ0WNe";
       expect(await crypto.verifyBcrypt(ascii("a".repeat(72)), long)).toBe(true);
       expect(await crypto.verifyBcrypt(ascii(`${"a".repeat(72)}and more`), long)).toBe(true);

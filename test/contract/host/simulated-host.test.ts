@@ -1,4 +1,4 @@
-// The contracts of the ports, held against the simulated host.
+// Runs the contract tests for the host interfaces against the simulated host.
 
 import { afterAll, beforeAll } from "bun:test";
 import { SimulatedDisk } from "../../simulation/host/simulated-disk.ts";

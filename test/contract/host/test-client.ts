@@ -1,4 +1,4 @@
-// The other side of a connection, as the network contract needs it, over whatever Socket a network gives.
+// Implements the peer of a connection for the network contract tests, over any Socket.
 
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
 
@@ -35,7 +35,7 @@ export class TestClient implements SocketHandlers {
     return Buffer.concat(this.#chunks).toString("latin1");
   }
 
-  /** Sends everything, however little the socket takes at once. */
+  /** Sends all of the text, even if the socket accepts only part of it at a time. */
   send(text: string): void {
     this.#queue.push(Buffer.from(text, "latin1"));
     this.#sendQueued();
@@ -45,7 +45,7 @@ export class TestClient implements SocketHandlers {
     return this.#queue.length > 0;
   }
 
-  /** Comes back once `condition` holds; it is looked at after every event of this side. */
+  /** Resolves once `condition` holds. It is checked after every event on this side. */
   async until(condition: () => boolean): Promise<void> {
     while (!condition()) {
       await new Promise<void>((resolve) => {
@@ -88,7 +88,7 @@ export class TestClient implements SocketHandlers {
 /** The server side of a connection, which records all events for a test to inspect. */
 export class Recorder extends TestClient {
   #drains = 0;
-  /** What this side does in the turn that bytes reach it. */
+  /** Called in the turn in which data arrives. */
   onData: () => void = () => {};
   #failure: Error | undefined;
 

@@ -1,4 +1,4 @@
-// The TLS contract, held against Bun.
+// Runs the TLS contract tests against the Bun host.
 
 import { BunNetwork } from "../../../src/host/bun-network.ts";
 import { BunTls } from "../../../src/host/bun-tls.ts";

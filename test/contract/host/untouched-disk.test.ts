@@ -1,4 +1,4 @@
-// A disk that keeps what is written to itself behaves like any other, and leaves the one below it as it is.
+// Tests that the overlay disk, which keeps writes in memory, behaves like any other disk and never modifies the underlying one.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

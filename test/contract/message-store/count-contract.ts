@@ -1,4 +1,5 @@
-// How a store counts from the middle: it may know, follow a subject back, correct what it counted before, or look at all.
+// Tests counting messages from a start sequence. A store may use known totals, follow a subject's messages backwards, adjust a
+// cached count, or scan.
 
 import { expect, test } from "bun:test";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";

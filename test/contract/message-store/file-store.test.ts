@@ -1,4 +1,4 @@
-// The file store under the contract of message stores, on the real disk.
+// Runs the message store contract tests against the file store on a real disk.
 
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-// The memory store under the contract of message stores, costs counted either way.
+// Runs the message store contract tests against the memory store, with both file and memory size accounting.
 
 import { describe, expect, test } from "bun:test";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
@@ -56,7 +56,7 @@ describe("the memory of a memory store", () => {
     const last = new Map<string, number>();
     const body = new Uint8Array(200).fill(1);
     for (let sequence = 1; sequence <= 60_000; sequence++) {
-      // A few keys are never written again and stay between those that go.
+      // A few keys are never overwritten, so they remain among the removed messages.
       const subject = sequence % 997 === 0 ? `cold.${sequence}` : `hot.${sequence % 50}`;
       store.append(newMessage({ sequence, subject, bodyBytes: body, bodyLength: 200 }));
       const before = last.get(subject);
@@ -108,7 +108,7 @@ describe("the memory of a memory store", () => {
     for (let sequence = 1; sequence <= count; sequence++) {
       body.fill(sequence % 251);
       store.append(newMessage({ sequence, bodyBytes: body, bodyLength: 1000 }));
-      // Stretches go wholly, in part, or stay.
+      // Ranges of messages are removed entirely, partly or not at all.
       const old = sequence - 3000;
       const stretch = Math.floor(old / 1500) % 3;
       if (old > 0 && (stretch === 0 || (stretch === 1 && old % 4 > 0))) {

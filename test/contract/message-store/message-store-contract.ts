@@ -1,5 +1,5 @@
-// What every message store promises, whatever it keeps its messages in: random sequences of calls against the plain store,
-// and the promises about tickets and expiry said one by one.
+// Defines the tests that every message store must pass: random call sequences compared with a simple model store, and individual
+// tests for durability tickets and expiry.
 
 import { describe, expect, test } from "bun:test";
 import { messageCost } from "../../../src/jetstream/store/message-cost.ts";
@@ -16,13 +16,13 @@ import { type PlainMessage, PlainStore } from "./plain-store.ts";
 /** One store, opened for a test. */
 export interface OpenedStore {
   readonly store: MessageStore;
-  /** What the store counts its messages by. */
+  /** How the store computes the size of a message. */
   readonly cost: "file" | "memory";
-  /** The end of a turn: when it resolves all that was written is durable and `onDurable` was called. */
+  /** Ends the turn. When it resolves, all writes are durable and `onDurable` has been called. */
   commit(): Promise<void>;
-  /** Closes it and opens it again as after a restart; null when it does not survive one. */
+  /** Closes and reopens the store, as in a restart. Null if the store does not survive restarts. */
   reopen: (() => Promise<MessageStore>) | null;
-  /** Removes what is left of it. */
+  /** Releases the store's resources. */
   dispose(): Promise<void>;
 }
 
@@ -41,7 +41,7 @@ const filters: readonly SubjectFilter[] = [
 const seeds = 25;
 const stepsPerSeed = 120;
 
-/** Small and the same everywhere: a seed gives the same run for ever. */
+/** A small portable random generator, so that a seed always gives the same run. */
 export class Dice {
   #state: number;
 
@@ -114,7 +114,7 @@ function stateOf(store: MessageStore): Readonly<Record<string, number>> {
   };
 }
 
-/** The real store and the plain one, driven alike. */
+/** Applies the same calls to the store under test and to the model store. */
 class Pair {
   store: MessageStore;
   readonly plain: PlainStore;

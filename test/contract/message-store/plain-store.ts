@@ -1,4 +1,4 @@
-// A message store as plainly as it can be said: a list of messages. The contract suite holds the real ones to it.
+// Implements a model message store as a list of messages. The contract tests compare the real stores with it.
 
 import type { NewMessage, SubjectTotals } from "../../../src/jetstream/store/message-store.ts";
 import type { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";

@@ -20,7 +20,7 @@ const unlimitedAccount = {
   leaf: -1,
 };
 
-/** Gives streams with `replicas` replicas the same room as unreplicated ones would have. */
+/** Gives streams with `replicas` replicas the same usable storage as unreplicated ones would have. */
 export function accountConfig(limits: AccountLimits, replicas: number): string {
   // Storage limits of a whole account count every replica. Those of a tier count one.
   const storage = limits.storageBytes * (limits.isTiered ? 1 : replicas);

@@ -162,7 +162,7 @@ export class ScriptPlayer {
         num_replicas: count,
       });
       if ("error" in reply && count !== replicas) {
-        // The account has no room for more replicas.
+        // The account's storage limit does not allow more replicas.
         return null;
       }
       await this.#until(`${stream} has ${count} replicas`, async () => {

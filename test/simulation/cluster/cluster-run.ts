@@ -1,6 +1,6 @@
-// One run of a cluster: clients come to want subjects and cease to, publish, and servers and links fail meanwhile. While
-// everything stands, each subscriber gets each message once and in its publisher's order, and each queue group gets it once in
-// all. While something fails messages may be lost, but none comes twice; and in bounded time it is all as before.
+// Simulates one run of a cluster in which clients subscribe, unsubscribe and publish while servers and links fail. Without
+// failures, each subscriber receives each message once and in its publisher's order, and each queue group receives it once.
+// During failures messages may be lost but never duplicated, and the cluster must recover within a bounded time.
 
 import { addressOf, ClusterWorld, type World } from "./cluster-world.ts";
 
@@ -10,13 +10,13 @@ const patterns = ["a", "b", "b.*", "a.>", ">", "b.c", "*.c"];
 const groups = ["", "", "q", "r"];
 const maxMessages = 6;
 const settleMillis = 400;
-/** Lost connections are noticed by PINGs, and configured addresses tried again. */
+/** Long enough for PINGs to detect lost connections, and for configured addresses to be redialled. */
 const healMillis = 150_000;
 
 interface Wish {
   readonly client: number;
   readonly pattern: string;
-  /** "" is none. */
+  /** Empty for a plain subscription. */
   readonly queue: string;
   readonly heard: string[];
   readonly subscription: Disposable;
@@ -92,7 +92,7 @@ class ClusterRun {
     );
   }
 
-  // --- what must hold
+  // --- invariants
 
   #checkAll(sent: readonly Sent[]): void {
     for (const wish of this.#wishes) {
@@ -113,7 +113,7 @@ class ClusterRun {
     this.#forget();
   }
 
-  /** Whatever patterns its members want: by its name it is one group. */
+  /** Members with the same queue name form one group, even if they subscribe to different patterns. */
   #checkGroup(queue: string, sent: readonly Sent[]): void {
     const members = [...this.#wishes].filter((wish) => queue !== "" && wish.queue === queue);
     for (const { id, subject } of sent) {
@@ -162,7 +162,9 @@ class ClusterRun {
     return this.#clusterOf(Number(id.split(" ")[0])) === this.#clusterOf(client);
   }
 
-  /** Between clusters a message may be overtaken on its way by one that took another, when the first way failed. */
+  /**
+   * Checks for duplicates and order. Between clusters, a message may be overtaken by one that took another path after a failure.
+   */
   #checkOnce(hadFailures: boolean): void {
     for (const { heard, client, pattern } of this.#wishes) {
       if (new Set(heard).size < heard.length) {
@@ -182,7 +184,7 @@ class ClusterRun {
     }
   }
 
-  // --- what fails
+  // --- failures
 
   async #fail(): Promise<void> {
     for (let left = this.#below(4); left > 0; left--) {
@@ -229,7 +231,7 @@ class ClusterRun {
     if (!this.#isWell) {
       throw new Error("the cluster did not come together again");
     }
-    // What was on its way, and the rest of the connections.
+    // Wait for messages in flight and for the remaining connections.
     await this.#pass(3000);
     this.#checkOnce(true);
     this.#forget();

@@ -1,4 +1,5 @@
-// Clusters that fail in every way, each from one seed. MIDGE_SEEDS runs more of them, MIDGE_FIRST_SEED others.
+// Runs seeded cluster simulations with every kind of failure. MIDGE_SEEDS sets the number of seeds and MIDGE_FIRST_SEED the
+// first.
 
 import { test } from "bun:test";
 import { runCluster } from "./cluster-run.ts";

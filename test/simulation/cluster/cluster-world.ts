@@ -16,13 +16,13 @@ export interface World {
   readonly simulation: Simulation;
   readonly random: SimulatedRandom;
   readonly size: number;
-  /** One beside each server. */
+  /** One client for each server. */
   readonly clients: readonly SimulatedClient[];
-  /** All links stand. */
+  /** Whether all links are connected. */
   readonly isWhole: boolean;
-  /** Queue groups prefer members in the publisher's cluster; without, all are in one. */
+  /** Queue groups prefer members in the publisher's cluster. If this is omitted, all servers are in one cluster. */
   clusterOf?(index: number): number;
-  /** What reached which cluster over a gateway since this was last asked. */
+  /** The messages that reached each cluster over a gateway since the last call. */
   crossings?(): readonly { readonly cluster: number; readonly body: string }[];
   start(index: number): void;
   kill(index: number): void;
@@ -78,7 +78,7 @@ export class ClusterWorld implements World {
     this.#servers[index] = null;
   }
 
-  /** Whether all are there and know each other, over as many connections as both want. */
+  /** Whether all servers are running and fully meshed, with the negotiated number of connections per pair. */
   get isWhole(): boolean {
     return this.#servers.every((server) => {
       const others = server === null ? [] : [...server.cluster.mesh.servers];

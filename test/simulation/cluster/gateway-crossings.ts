@@ -1,4 +1,4 @@
-// Reads what arrives over gateways, and tells which messages crossed.
+// Parses the traffic on gateway connections and reports which messages crossed them.
 
 import type { SimulatedNetwork } from "../host/simulated-network.ts";
 
@@ -11,7 +11,7 @@ export interface Crossing {
 
 export class GatewayCrossings {
   #seen: Crossing[] = [];
-  /** Of each end of a connection what is not read yet. */
+  /** The unparsed input at each end of a connection. */
   readonly #texts: Map<string, string> = new Map();
 
   constructor(network: SimulatedNetwork, port: number) {
@@ -26,14 +26,14 @@ export class GatewayCrossings {
     };
   }
 
-  /** Since it was last asked. */
+  /** Returns the crossings since the last call. */
   take(): readonly Crossing[] {
     const seen = this.#seen;
     this.#seen = [];
     return seen;
   }
 
-  /** Gives what is not whole yet. */
+  /** Parses the complete operations and returns the incomplete remainder. */
   #read(address: string, text: string): string {
     let next = 0;
     for (let end = text.indexOf("\r\n"); end >= 0; end = text.indexOf("\r\n", next)) {

@@ -1,5 +1,5 @@
-// Several clusters on simulated machines, joined by gateways, each server with a client beside it. The first cluster knows of
-// no other; the others know its first server, and sometimes each other.
+// Runs several clusters on simulated machines, joined by gateways, with one client for each server. The first cluster has no
+// remote gateways configured. The others are configured with its first server, and sometimes with each other.
 
 import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
 import {
@@ -26,7 +26,7 @@ export class SuperclusterWorld implements World {
   readonly clients: readonly SimulatedClient[];
   readonly #crossings: GatewayCrossings;
   readonly #servers: (Server | null)[];
-  /** Of each server its cluster. */
+  /** The cluster of each server. */
   readonly #regions: readonly number[];
   readonly #remotes: readonly (readonly RemoteGatewayOptions[])[];
 
@@ -85,7 +85,7 @@ export class SuperclusterWorld implements World {
     this.#servers[index] = null;
   }
 
-  /** Whether each knows the others of its cluster, and has a way to every other cluster. */
+  /** Whether every server has routes to its cluster's other servers and a gateway to every other cluster. */
   get isWhole(): boolean {
     return this.#servers.every((server, index) => {
       const region = this.#regions[index];

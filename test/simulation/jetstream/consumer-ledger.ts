@@ -1,15 +1,16 @@
-// What one consumer was given, and what it may not be given again.
+// Records the deliveries to one consumer, and checks their order and that no message is redelivered after a confirmed
+// acknowledgement.
 
 import { fail } from "./stream-ledger.ts";
 
-/** With several receivers, one may be on its way to be told again while another's acknowledgement is confirmed. */
+/** With several clients, a redelivery to one may be in flight while another's acknowledgement is confirmed. */
 const onTheWayMillis = 50;
 
 export interface Delivery {
   readonly sequence: number;
-  /** How many times it was given. */
+  /** The delivery count. */
   readonly deliveries: number;
-  /** Names one connection of one client. */
+  /** Identifies one connection of one client. */
   readonly connection: string;
   readonly millis: number;
 }
@@ -19,10 +20,10 @@ export class ConsumerLedger {
   readonly #isShared: boolean;
   readonly #delivered: Set<number> = new Set();
   readonly #confirmed: Map<number, number> = new Map();
-  /** Of each connection the last that was given for the first time. */
+  /** For each connection, the last sequence that was delivered for the first time. */
   readonly #newest: Map<string, number> = new Map();
 
-  /** `isShared`: several receive, and each message goes to one of them. */
+  /** `isShared` means that several clients share the consumer, and each message goes to one of them. */
   constructor(name: string, isShared = false) {
     this.name = name;
     this.#isShared = isShared;
@@ -32,7 +33,7 @@ export class ConsumerLedger {
     return this.#delivered.has(sequence);
   }
 
-  /** Over one connection, what is given for the first time comes in order. Gives the one before it, 0 for none. */
+  /** Checks that first deliveries on one connection are in order. Returns the previous first delivery, or 0 if there was none. */
   delivered({ sequence, deliveries, connection, millis }: Delivery): number {
     const confirmed = this.#confirmed.get(sequence) ?? Number.POSITIVE_INFINITY;
     if (millis > confirmed + (this.#isShared ? onTheWayMillis : -1)) {

@@ -1,11 +1,11 @@
-// Which consumers a run has, and how they are made.
+// Chooses the consumers of a simulated run and their configurations.
 
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import type { Retention } from "./stream-rules.ts";
 
 export interface ConsumerPlan {
   readonly name: string;
-  /** To a group each message goes once, to whichever member. */
+  /** In a group, each message goes to one of the members. */
   readonly delivery: "pull" | "push" | "group";
   readonly ackPolicy: "explicit" | "all" | "none";
   readonly hasFlowControl: boolean;
@@ -25,7 +25,7 @@ export function plansOf(retention: Retention, random: SimulatedRandom): readonly
   const ackPolicy = random.pick(["explicit", "all", "none"] as const);
   return [
     { name: "C", delivery: "pull", ackPolicy: "explicit", hasFlowControl: false },
-    // A member that acknowledges all would do so for the others.
+    // With AckAll, one member would also acknowledge the messages of the others.
     {
       name: "D",
       delivery,

@@ -1,5 +1,5 @@
-// Dead letters while the server loses power at any moment: each message that was given up is stored elsewhere once, and
-// none is lost between the two streams.
+// Tests dead letters while the server loses power at any moment. Each abandoned message must be stored in the dead-letter stream
+// exactly once, and none may be lost between the two streams.
 
 import { expect, test } from "bun:test";
 import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
@@ -11,11 +11,13 @@ const serverAddress = "10.0.0.1";
 const clientAddress = "10.0.0.2";
 const orders = 12;
 const failures = 5;
-/** Twice the slowest sync: some fail before the letter is stored, some before its original is done with. */
+/**
+ * Twice the slowest sync, so that some failures occur before the dead letter is stored, and some before the original is settled.
+ */
 const latestMillis = 40;
 const metadata = { "midge.dead_letter.subject": "dead.orders" };
 
-/** Ids are remembered for longer than the server is down, or not. */
+/** The duplicate window is either longer or shorter than the outage. */
 test.each([
   [1, 0],
   [2, 0],
@@ -68,7 +70,7 @@ class LetterRun {
     return Array.from({ length: orders }, (_, at) => `order ${at}`).sort();
   }
 
-  /** Soon after a letter was sent. */
+  /** Cuts the power shortly after a dead letter was sent. */
   async #losePower(): Promise<void> {
     this.#isFailing = true;
     this.failures += 1;
@@ -148,7 +150,7 @@ class LetterRun {
     await this.#insist(`$JS.API.STREAM.CREATE.${name}`, JSON.stringify(config));
   }
 
-  /** Asks until it is done. */
+  /** Retries the request until it succeeds. */
   async #insist(subject: string, body: string, headers = ""): Promise<Answer> {
     for (;;) {
       const answer: Received | null = await this.#client.request(subject, body, headers);

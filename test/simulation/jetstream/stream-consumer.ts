@@ -1,5 +1,5 @@
-// The clients of one consumer of the stream: they pull or are pushed to, acknowledge or do not, and hold what they are given
-// against what was promised.
+// Simulates the clients of one consumer. They pull or receive pushed messages, acknowledge some of them, and check every delivery
+// against the ledgers.
 
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { ConsumerLedger } from "./consumer-ledger.ts";
@@ -12,7 +12,7 @@ const maxHeartbeatsMissed = 3;
 
 interface Listener {
   readonly client: SimulatedClient;
-  /** Over the present connection: when something came last, and the consumer's own sequence of it. */
+  /** The current connection, with the time and consumer sequence of the last message received on it. */
   connection: number;
   lastSeenAt: number;
   lastDelivered: number;
@@ -22,7 +22,7 @@ export class StreamConsumer {
   readonly #plan: ConsumerPlan;
   readonly #play: StreamPlay;
   readonly #ledger: ConsumerLedger;
-  /** All up to here was acknowledged, where one acknowledgement stands for all before it. */
+  /** With AckAll, the sequence up to which all messages were acknowledged. */
   #ackedTo = 0;
 
   constructor(plan: ConsumerPlan, play: StreamPlay) {
@@ -58,7 +58,7 @@ export class StreamConsumer {
       });
       const isIdle = isWhole && given === 0;
       if (given === 0) {
-        // A server that has no stream to offer says so at once.
+        // A server whose stream is unavailable replies immediately, so pause before retrying.
         await this.#play.sleep(20);
       }
       // A delivered message may be redelivered if it was not acknowledged.
@@ -105,7 +105,7 @@ export class StreamConsumer {
     }
   }
 
-  /** Nothing is left out between two that came over one connection. */
+  /** Checks that no message was skipped between two deliveries on one connection. */
   #checkGap(previous: number, sequence: number): void {
     for (let between = previous + 1; between < sequence; between++) {
       if (!(this.#ledger.has(between) || this.#play.ledger.mayBeSkipped(between))) {
@@ -144,7 +144,7 @@ export class StreamConsumer {
     for (const listener of listeners) {
       this.#renew(listener);
       if (!isCalm) {
-        // A server may be gone without a word.
+        // The server may have died without closing the connection.
         listener.lastSeenAt = now;
       } else if (now - listener.lastSeenAt > maxHeartbeatsMissed * heartbeatMillis) {
         fail(`${this.#plan.name} hears nothing since ${listener.lastSeenAt}`);
@@ -152,7 +152,7 @@ export class StreamConsumer {
     }
   }
 
-  /** Gives the one that came before it over the same connection, when it is new; else 0. */
+  /** For a first delivery, returns the previous sequence on the same connection. Otherwise returns 0. */
   #take(client: SimulatedClient, message: Received): number {
     const { subject, body, reply } = message;
     const [, , , , deliveries, sequence] = reply.split(".").map(Number);

@@ -1,12 +1,12 @@
-// What one stream promised, as a plain list of facts, and what may never be seen after that. Bodies are unique and begin with
-// the message id, so that a message can be known again wherever it turns up.
+// Records what one stream has acknowledged and delivered, and checks later observations against that. Bodies are unique and begin
+// with the message id, so that a message can be recognized anywhere.
 
 import type { StreamRules } from "./stream-rules.ts";
 
-/** A message counts no more than this beyond its body. */
+/** An upper bound on a message's stored size beyond its body. */
 const maxOverhead = 150;
 const longestBody = 5100;
-/** What is too old goes soon. */
+/** An expired message must be removed within this time. */
 const timeoutMillis = 3000;
 
 export interface Published {
@@ -19,30 +19,30 @@ export interface Seen extends Published {
 }
 
 interface Asked {
-  /** In which life of the server it was first published, and when. */
+  /** The server run in which the message was first published, and the time. */
   readonly life: number;
   readonly millis: number;
-  /** Tried again then. */
+  /** The time of the latest retry. */
   lastMillis: number;
 }
 
 export class StreamLedger {
   readonly #rules: StreamRules;
-  /** Acknowledged or consumed: each sequence holds this for ever. */
+  /** The message at each sequence that was acknowledged or consumed. It must never change. */
   readonly #known: Map<number, Seen> = new Map();
   readonly #sequenceOf: Map<string, number> = new Map();
   readonly #asked: Map<string, Asked> = new Map();
-  /** Of each body in an atomic batch the whole of it. */
+  /** Maps each body in an atomic batch to the whole batch. */
   readonly #batches: Map<string, readonly Published[]> = new Map();
   readonly #now: () => number;
   /** Sequences whose removal was requested, including by an acknowledgement. */
   readonly #mayBeGone: Set<number> = new Set();
-  /** All who keep it for themselves may have acknowledged it. */
+  /** Sequences that every consumer retaining them may have acknowledged. */
   readonly #mayBeDone: Set<number> = new Set();
   readonly #isGone: Set<number> = new Set();
-  /** Which life of the server it is. */
+  /** The number of the current server run. */
   life = 0;
-  /** In this life, or before it, message ids could be lost whose messages are gone. */
+  /** The latest server run in which the ids of removed messages may have been lost. */
   #forgetfulLife = 0;
   #purgeAskedBelow = 0;
   #purgedBelow = 0;
@@ -71,7 +71,7 @@ export class StreamLedger {
     }
   }
 
-  /** From now on they are stored together, one behind the other, or not at all. */
+  /** Registers a batch, whose messages must be stored consecutively or not at all. */
   publishingBatch(batch: readonly Published[]): void {
     for (const { body } of batch) {
       this.publishing(body);
@@ -92,19 +92,19 @@ export class StreamLedger {
     this.#last = 0;
   }
 
-  /** The power is gone, or the disk failed, or much was purged just now. */
+  /** Called after a power loss, a disk failure or a large purge. */
   mayForgetIds(): void {
     this.#forgetfulLife = this.life;
   }
 
-  /** The stream answered for it, or a consumer was given it. */
+  /** Records a message that the stream acknowledged or that a consumer received. */
   promised(how: string, seen: Seen): void {
     for (const one of this.#batchAround(seen)) {
       this.#promised(how, one);
     }
   }
 
-  /** Where the messages of its batch are; alone it is one. */
+  /** Returns the messages of its batch with their sequences. A single message is a batch of one. */
   #batchAround(seen: Seen): readonly Seen[] {
     const batch = this.#batches.get(seen.body) ?? [seen];
     const first = seen.sequence - batch.findIndex(({ body }) => body === seen.body);
@@ -153,7 +153,7 @@ export class StreamLedger {
     this.#purgedBelow = Math.max(this.#purgedBelow, below);
   }
 
-  /** A copy to hold a later read against: what was promised meanwhile need not be in it. */
+  /** A snapshot to check a later read against. Messages acknowledged after the snapshot need not appear in that read. */
   get expected(): readonly Seen[] {
     return [...this.#known.values()].filter(
       ({ sequence }) => !(this.#maybeRemoved(sequence) || this.#mayBeDone.has(sequence)),
@@ -168,7 +168,7 @@ export class StreamLedger {
     return this.#purgedBelow;
   }
 
-  /** Holds all that the stream has against what was promised when the read began. */
+  /** Checks the stream's contents against the messages that were acknowledged when the read began. */
   check(
     contents: readonly Seen[],
     before: Pick<StreamLedger, "expected" | "gone" | "goneBelow">,
@@ -200,7 +200,7 @@ export class StreamLedger {
     }
   }
 
-  /** Of a batch all is there, but for what went by itself. */
+  /** Checks that each batch is complete, except for messages that may have been removed. */
   #checkBatches(contents: readonly Seen[], found: ReadonlyMap<number, Seen>): void {
     for (const seen of contents) {
       for (const one of this.#batchAround(seen)) {
@@ -221,7 +221,7 @@ export class StreamLedger {
     return this.#mayBeDone.has(seen.sequence) || this.#maySkip(seen);
   }
 
-  /** The same, but that others acknowledged it is no reason to keep it from a consumer. */
+  /** Like `mayBeMissing`, except that acknowledgements by other consumers do not allow a consumer to skip the message. */
   mayBeSkipped(sequence: number): boolean {
     return this.#maySkip(this.#known.get(sequence) ?? { sequence, subject: "", body: "" });
   }
@@ -277,7 +277,7 @@ export class StreamLedger {
     return newer;
   }
 
-  /** Only right when nothing was stored while it was read. */
+  /** Valid only if nothing was stored while the contents were read. */
   checkLimits(contents: readonly Seen[]): void {
     const { maxMessages, maxPerSubject, maxBytes } = this.#rules;
     const bytes = contents.reduce((sum, { body }) => sum + body.length, 0);
@@ -301,7 +301,7 @@ export class StreamLedger {
   }
 }
 
-/** The name that a body begins with. */
+/** Returns the message id with which a body begins. */
 export function idOf(body: string): string {
   return body.split(" ")[0] ?? "";
 }

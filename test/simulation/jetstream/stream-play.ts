@@ -1,4 +1,4 @@
-// What all who take part in one run of a stream share: the clients' machine, what was promised, and the trace of what happened.
+// Holds the state shared by all participants in a simulated stream run: the clients' machine, the ledger and the event trace.
 
 import { SimulatedClient } from "../host/simulated-client.ts";
 import type { SimulatedHost } from "../host/simulated-host.ts";
@@ -28,11 +28,11 @@ export class StreamPlay {
   readonly #ackedBy: Map<number, Set<string>> = new Map();
   /** Set once faults and publishing have stopped. */
   isCalm = false;
-  /** Stream and consumers were made. */
+  /** Set once the stream and its consumers have been created. */
   isReady = false;
-  /** What was done: a run that did nothing proves nothing. */
+  /** Activity counters, used to check that the run did something. */
   readonly counts = { published: 0, batches: 0, consumed: 0, lives: 0, reads: 0 };
-  /** What push consumers said beside messages. */
+  /** The control messages that push consumers sent. */
   readonly said = { heartbeats: 0, flowControl: 0 };
 
   constructor(simulation: Simulation, rules: StreamRules, clients: SimulatedHost, server: string) {
@@ -44,7 +44,7 @@ export class StreamPlay {
     this.#server = server;
   }
 
-  /** Flow control begins at a megabyte on the way. */
+  /** Flow control starts when a megabyte is in flight. */
   get longestPadding(): number {
     const hasFlowControl = this.consumers.some(({ plan }) => plan.hasFlowControl);
     return hasFlowControl && this.rules.maxBytes < 0 ? 30_000 : 5000;
@@ -73,7 +73,7 @@ export class StreamPlay {
     }
   }
 
-  /** Asks until it is so, or of no use any more. */
+  /** Retries the request until it succeeds or is no longer needed. */
   async insist(
     client: SimulatedClient,
     subject: string,
@@ -90,7 +90,7 @@ export class StreamPlay {
     }
   }
 
-  /** Who was the last to need a message may take it away. */
+  /** Records an acknowledgement. With interest or work-queue retention, the last one that is needed may remove the message. */
   acking(name: string, sequence: number): void {
     const names = this.#ackedBy.get(sequence) ?? new Set();
     this.#ackedBy.set(sequence, names.add(name));
@@ -102,7 +102,7 @@ export class StreamPlay {
     }
   }
 
-  /** What was in memory is gone with its process. */
+  /** Resets the ledgers, because memory storage is lost with the process. */
   forget(): void {
     this.isReady = false;
     this.ledger.forget();

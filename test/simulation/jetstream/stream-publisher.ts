@@ -1,4 +1,4 @@
-// A client that publishes into the stream, one message at a time or in atomic batches, each until it is acknowledged.
+// Simulates a client that publishes single messages and atomic batches to the stream, and retries each until it is acknowledged.
 
 import type { SimulatedClient } from "../host/simulated-client.ts";
 import { fail, idOf, type Published } from "./stream-ledger.ts";
@@ -46,7 +46,7 @@ export class StreamPublisher {
     return { subject: random.pick(subjects), body: `${this.#name}${this.#next} ${padding}` };
   }
 
-  /** Sends it until it is acknowledged, as clients should. */
+  /** Resends the message until it is acknowledged, as clients should. */
   async #store({ subject, body }: Published): Promise<void> {
     const { ledger, counts } = this.#play;
     const id = idOf(body);
@@ -97,7 +97,7 @@ export class StreamPublisher {
     const [first] = messages;
     const { seq, count, error } = answer;
     if (error?.err_code === duplicateInBatch) {
-      // The answer to an earlier one was lost.
+      // The acknowledgement of an earlier attempt was lost.
       return attempt > 0 || fail(`${idOf(first?.body ?? "")} is new, and called a duplicate`);
     }
     if (seq === undefined || first === undefined) {

@@ -1,10 +1,10 @@
-// What a stream of a run keeps, and how long: each run picks one of these.
+// Lists the limits and retention policies from which each simulated run picks one set.
 
 export type Retention = "limits" | "workqueue" | "interest";
 
-/** -1 is any number. */
+/** -1 means unlimited. */
 export interface StreamRules {
-  /** In memory it is gone with the process. */
+  /** A memory stream is lost when the process ends. */
   readonly storage: "file" | "memory";
   readonly retention: Retention;
   readonly discard: "old" | "new";

@@ -1,6 +1,5 @@
-// One run from one seed: clients publish, consume, acknowledge and remove while their server restarts, is killed, loses power,
-// and has trouble with its disk.
-// Everything that the server promises is held against the ledger; the first broken promise ends the run.
+// Simulates one seeded run in which clients publish, consume, acknowledge and delete while their server restarts, is killed,
+// loses power and has disk faults. All responses are checked against the ledger, and the first violation ends the run.
 
 import {
   defaultOptions,
@@ -23,9 +22,9 @@ const stormyMillis = 12_000;
 const calmMillis = 60_000;
 /** Ten times what a run needs. It ends failing runs that loop forever without advancing time. */
 const maxEvents = 300_000;
-/** More than the links ever take. */
+/** Longer than the maximum link latency. */
 const onTheWayMillis = 100;
-/** How long streams in memory are used before it is calm: they have nothing from before. */
+/** How long a memory stream is used after the last restart, which leaves it empty. */
 const lastLifeMillis = 2000;
 
 interface StreamConfig {
@@ -40,7 +39,7 @@ export class StreamRun {
   readonly #play: StreamPlay;
   readonly #plans: readonly ConsumerPlan[];
   readonly #machine: SimulatedMachine;
-  /** Files are encrypted with it; null: they are not. */
+  /** The encryption key for stored files, or null for no encryption. */
   readonly #key: string | null;
   readonly #cipher: "chachapoly" | "aes";
   #working = 0;
@@ -74,7 +73,7 @@ export class StreamRun {
     return this.#play.said;
   }
 
-  /** Null when every promise was kept; else which was not, when, and what went before. */
+  /** Returns null if the run passed. Otherwise describes the violation, its time and the preceding events. */
   async broken(): Promise<string | null> {
     this.#go("server", () => this.#serve());
     this.#go("clients", () => this.#begin());
@@ -129,7 +128,7 @@ export class StreamRun {
       }
       await this.#play.sleep(this.#play.random.pick([0, 50, 400]));
       if (this.#isInMemory) {
-        // What the server still said has arrived.
+        // Wait for the server's last output to arrive.
         await this.#play.sleep(onTheWayMillis);
         this.#play.forget();
       }
@@ -233,7 +232,7 @@ export class StreamRun {
       max_bytes: maxBytes,
       max_age: Math.max(0, maxAgeMillis) * 1e6,
       max_msg_size: -1,
-      // Not longer than messages live.
+      // The duplicate window must not exceed the maximum message age.
       duplicate_window: (maxAgeMillis > 0 ? maxAgeMillis : 120_000) * 1e6,
       compression: storage === "file" ? random.pick(["none", "s2"]) : "none",
       allow_direct: true,
@@ -245,7 +244,7 @@ export class StreamRun {
   async #make(client: SimulatedClient, stream: StreamConfig): Promise<void> {
     const play = this.#play;
     const { lives } = play.counts;
-    // In memory, what was made is gone with the server.
+    // A memory stream and its consumers are lost if the server restarts meanwhile.
     const isVain = (): boolean => this.#isInMemory && lives !== play.counts.lives;
     await play.insist(client, "$JS.API.STREAM.CREATE.S", JSON.stringify(stream), isVain);
     for (const plan of this.#plans) {
@@ -264,7 +263,7 @@ export class StreamRun {
     }
   }
 
-  /** Now and then more may be kept, and in the end no more than the rules say. */
+  /** Raises and lowers the message limit at random, and finally restores the original limit. */
   async #change(stream: StreamConfig): Promise<void> {
     const client = this.#play.connect("U");
     const wider = stream.max_msgs > 0 ? stream.max_msgs * 2 : -1;
@@ -285,7 +284,7 @@ export class StreamRun {
       await this.#look(client);
       await this.#play.sleep(this.#play.random.below(1500));
     }
-    // Until the others are done.
+    // Continue until the other clients have finished.
     while (this.#working > 1) {
       await this.#play.sleep(100);
     }

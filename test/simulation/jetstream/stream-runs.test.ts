@@ -1,4 +1,4 @@
-// Whole servers with streams that restart and lose power, each run from one seed. To see a failed one again:
+// Runs seeded simulations of a JetStream server that restarts and loses power. To repeat a failed run:
 // SIMULATION_SEED=<seed> bun run test test/simulation/jetstream
 
 import { expect, test } from "bun:test";
@@ -12,7 +12,7 @@ const longestMillis = 300_000;
 test.each(seeds)(
   "streams keep their guarantees across restarts and power failures (SIMULATION_SEED=%p)",
   async (seed) => {
-    // Before, as a run may never end.
+    // Print the seed first, because a failing run may never end.
     process.stdout.write(`SIMULATION_SEED=${seed}\n`);
     const run = new StreamRun(seed);
     expect(await run.broken()).toBeNull();

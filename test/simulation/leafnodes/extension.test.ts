@@ -1,5 +1,5 @@
-// Leaf nodes with streams that share the system account and the domain with their hub: they have one JetStream, about which the hub's
-// servers decide.
+// Tests JetStream leaf nodes that share the system account and domain with their hub. They extend the hub's JetStream, and only
+// the hub's servers vote in the meta group.
 
 import { describe, expect, test } from "bun:test";
 import { emptyAccount, type Options } from "../../../src/config/options/options.ts";
@@ -40,21 +40,21 @@ async function make(servers: StreamCluster, at: number, name: string, more = {})
   return made.cluster?.name ?? "";
 }
 
-/** Waits until this server's clients see exactly these. */
+/** Waits until this server's clients see exactly these streams. */
 async function sees(servers: StreamCluster, at: number, names: readonly string[]): Promise<void> {
   await servers.ask(at, "$JS.API.STREAM.NAMES", "", (answer) =>
     `${done(answer)?.streams}` === `${names}` ? true : null,
   );
 }
 
-/** As its leader shows it. */
+/** Returns the meta group's state as its leader reports it. */
 async function metaOf(servers: StreamCluster): Promise<Meta | undefined> {
   const admin = servers.administrator(hub);
   const page = await servers.ask(admin, "$SYS.REQ.SERVER.PING.JSZ", { leader_only: true }, done);
   return page.data?.meta_cluster;
 }
 
-/** A leaf node that is in no cluster. */
+/** Starts a leaf node that is not in a cluster. */
 function startAlone(servers: StreamCluster, extensionHint: "" | "will_extend"): void {
   const jetStream = { ...servers.options(leaf).jetStream, extensionHint };
   servers.start(leaf, { cluster: null, clusterName: null, jetStream });

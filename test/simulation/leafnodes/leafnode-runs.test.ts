@@ -1,4 +1,5 @@
-// Leaf nodes that fail in every way, each run from one seed. MIDGE_SEEDS runs more of them, MIDGE_FIRST_SEED others.
+// Runs seeded leaf node simulations with every kind of failure. MIDGE_SEEDS sets the number of seeds and MIDGE_FIRST_SEED the
+// first.
 
 import { test } from "bun:test";
 import { runCluster } from "../cluster/cluster-run.ts";

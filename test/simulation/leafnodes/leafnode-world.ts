@@ -1,4 +1,5 @@
-// Hubs in a cluster and leaf nodes below them, some below other leaf nodes, on simulated machines with a client beside each.
+// Runs a hub cluster and its leaf nodes on simulated machines, with one client for each server. Some leaf nodes connect to other
+// leaf nodes.
 
 import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
 import {
@@ -22,7 +23,7 @@ export class LeafnodeWorld implements World {
   readonly clients: readonly SimulatedClient[];
   readonly #servers: (Server | null)[];
   readonly #hubs: number;
-  /** Below whom each leaf node is. */
+  /** The server that each leaf node connects to. */
   readonly #above: readonly number[];
 
   constructor(seed: number) {
@@ -54,7 +55,10 @@ export class LeafnodeWorld implements World {
     this.#servers[index] = null;
   }
 
-  /** Whether every link stands, and none that died without a word is taken for one. A leaf node may have gone to the other hub. */
+  /**
+   * Whether every link is connected and no silently dead link is still counted. A leaf node may have failed over to the other
+   * hub.
+   */
   get isWhole(): boolean {
     const links = this.#servers.map((server) =>
       server === null ? 0 : [...server.leafnodes.leafnodes.joined].length,

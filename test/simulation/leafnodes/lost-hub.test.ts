@@ -1,4 +1,5 @@
-// A cluster of leaf nodes, one of which loses its hub: with `jetstream_cluster_migrate` its streams are led by the others.
+// Tests a leaf node cluster in which one server loses its hub. With `jetstream_cluster_migrate`, the other servers take over the
+// leadership of its streams.
 
 import { expect, test } from "bun:test";
 import { defaultLeafnodeOptions } from "../../../src/config/options/leafnode-options.ts";
@@ -37,7 +38,7 @@ test.each([
       expect(await leaderOf(servers)).toBe(first);
       servers.kill(0);
       await servers.pause(100);
-      // The others are linked again at once.
+      // The other leaf nodes reconnect immediately.
       servers.simulation.network.cut(
         servers.machine(0).address,
         servers.machine(servers.at(first)).address,

@@ -1,4 +1,4 @@
-// Two clusters with streams, one of which is a leaf node of the other and shares the system account with it.
+// Tests two JetStream clusters, one of which is a leaf node of the other and shares its system account.
 
 import { expect, test } from "bun:test";
 import {

@@ -1,5 +1,5 @@
-// Servers that start for the first time, in any order, while messages are lost and processes end: they become one cluster, and
-// never two.
+// Tests servers that start for the first time in any order, while messages are lost and processes crash. They must form one
+// cluster, never two.
 
 import { expect, test } from "bun:test";
 import {
@@ -37,7 +37,7 @@ class BootstrapRun {
   readonly #servers: readonly Newcomer[];
   readonly #letters: Letter[] = [];
   #ids = 0;
-  /** Who ever began which group. */
+  /** For each group, the servers that ever bootstrapped it. */
   readonly #begun: Map<string, Set<PeerId>> = new Map();
   readonly #peersOf: Map<string, number> = new Map();
 
@@ -99,7 +99,7 @@ class BootstrapRun {
     return areThere ? others.map(({ peer }) => peer) : null;
   }
 
-  /** A group whose founders are there for the most part has a leader before long. */
+  /** A group elects a leader soon after a majority of its initial members have joined it. */
   #settle({ saved, bootstrap }: Newcomer): void {
     const { begun } = saved;
     const count = this.#servers.filter((other) => other.saved.begun?.id === begun?.id).length;
@@ -120,7 +120,7 @@ class BootstrapRun {
 
   #work(server: Newcomer): void {
     for (const action of server.bootstrap?.takeActions() ?? []) {
-      // The process may end between any two.
+      // The process may crash between any two actions.
       if (this.#letters.length > 0 && this.#random.isOne(300)) {
         server.bootstrap = null;
         return;
@@ -148,7 +148,7 @@ class BootstrapRun {
     }
   }
 
-  /** Of all groups that ever had most of their founders there is one. */
+  /** Checks that at most one group ever had a majority of its initial members. */
   #note({ peer, saved: { begun } }: Newcomer): void {
     if (begun !== null) {
       const peers = this.#begun.get(begun.id) ?? new Set();

@@ -1,5 +1,5 @@
-// A server of a simulated cluster that runs what a real one runs for replicated streams. What is replicated is a key-value store of
-// some lines.
+// Implements a simulated cluster server that runs the real meta group and replication code. A small key-value store takes the
+// place of a stream.
 
 import { ClusterService } from "../../../src/jetstream/meta/cluster-service.ts";
 import type { ReplicaHost } from "../../../src/jetstream/meta/placed-replicas.ts";
@@ -79,7 +79,7 @@ export class ClusteredServer {
     return this.service?.replicator.group(name);
   }
 
-  /** Each as its group and its name. */
+  /** Lists each replica by its group and its name. */
   get replicas(): readonly string[] {
     const { replicator } = this.service ?? {};
     const names = replicator?.names.filter((name) => !isMetaGroup(name)) ?? [];

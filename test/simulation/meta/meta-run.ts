@@ -1,5 +1,5 @@
-// A cluster whose meta group orders everything: streams are made, moved and deleted while servers fail, and in the end each server
-// has exactly the replicas that it should.
+// Simulates a cluster whose meta group creates, moves and deletes streams while servers fail. In the end, each server must have
+// exactly the replicas assigned to it.
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
 import type { MetaEntry } from "../../../src/jetstream/meta/meta-entry.ts";
@@ -36,7 +36,7 @@ export class MetaRun {
   }
 
   play(): void {
-    // Some clusters are founded while servers fail.
+    // In some runs, failures begin before the cluster has bootstrapped.
     this.#pass(this.#random.below(15_000));
     for (let left = 20 + this.#random.below(60); left > 0; left--) {
       this.#order();
@@ -115,7 +115,7 @@ export class MetaRun {
     this.#tell({ kind: "stream", stream: { ...stream, description: utf8Bytes("{}") } });
   }
 
-  /** Some stay, others come; there may be more of them than before, or fewer. */
+  /** Keeps some replicas and adds others. The number of replicas may grow or shrink. */
   #move(group: string, old: readonly ReplicaId[]): void {
     const staying = old.slice(0, this.#random.below(old.length + 1)).map(peerOf);
     const replicas = this.#choose(group, this.#random.pick([1, 3]), staying);
@@ -164,7 +164,7 @@ export class MetaRun {
     }
   }
 
-  /** Null: every server has what it should, and nothing else. */
+  /** Returns null if every server has exactly its assigned replicas. */
   #difference(): string | null {
     const meta = this.#leader?.service?.meta;
     const state = meta?.state ?? null;

@@ -1,5 +1,5 @@
-// Clusters whose meta group orders streams to be made, moved and deleted while servers fail: each server ends with exactly the
-// replicas that it should have.
+// Runs seeded simulations in which the meta group creates, moves and deletes streams while servers fail. Each server must end
+// with exactly its assigned replicas.
 
 import { test } from "bun:test";
 import { MetaRun } from "./meta-run.ts";

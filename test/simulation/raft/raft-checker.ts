@@ -1,5 +1,5 @@
-// What must hold after every step, whatever went wrong: one leader and one vote a term, one history, nothing committed before a
-// majority has it on disk, and no two majorities without a common member.
+// Checks the Raft invariants after every step: one leader and one vote per term, a single log history, no commit before a
+// majority has the entry on disk, and no two disjoint quorums.
 
 import { type Entry, entryKind } from "../../../src/raft/entry.ts";
 import type { Changes } from "../../../src/raft/member-store.ts";
@@ -14,7 +14,7 @@ import {
 import type { RaftNode } from "../../../src/raft/raft-node.ts";
 import type { PlayedState } from "./raft-station.ts";
 
-/** Longer entries are known by their hash. */
+/** Longer entries are compared by their hash. */
 const hashedBytes = 1000;
 
 function keyOf({ index, term }: { readonly index: number; readonly term: number }): string {
@@ -25,11 +25,11 @@ export class RaftChecker {
   readonly #leaders: Map<number, MemberId> = new Map();
   readonly #votes: Map<string, MemberId> = new Map();
   readonly #entries: Map<string, string> = new Map();
-  /** Who had an entry on disk, at any time. */
+  /** For each entry, the members that ever had it on disk. */
   readonly #stored: Map<string, Set<MemberId>> = new Map();
   readonly #committed: Map<number, string> = new Map();
   readonly #digests: Map<number, number> = new Map();
-  /** Pairs of memberships that were looked at. */
+  /** The pairs of memberships that were already checked. */
   readonly #memberships: Set<string> = new Set();
 
   /** The highest index that any leader committed. */
@@ -41,7 +41,7 @@ export class RaftChecker {
         const isLong = entry.bytes.length > hashedBytes;
         const bytes = `${entry.kind} ${isLong ? Bun.hash(entry.bytes) : entry.bytes.toHex()}`;
         this.#same(this.#entries, keyOf(entry), bytes, "one entry an index and term");
-        // Where one before it cannot be read, who decided before is not known; the others know it.
+        // A member with a damaged entry may not know the previous membership. The check still runs on the other members.
         if (entry.kind === entryKind.members && node.log.damaged === 0) {
           this.#meet(node.log.membersAt(entry.index - 1), node.log.membersAt(entry.index));
         }
@@ -61,7 +61,7 @@ export class RaftChecker {
     }
   }
 
-  /** `members` were in force when it counted. */
+  /** `members` is the membership that was in effect when the leader counted the acknowledgements. */
   leads(node: RaftNode, committed: number, members: Members): void {
     this.#same(this.#leaders, node.term, node.id, "one leader a term");
     const isNew = node.committed > this.lastCommitted;
@@ -95,7 +95,7 @@ export class RaftChecker {
     known.set(key, value);
   }
 
-  /** No quorum of one leaves all of a quorum of the other. */
+  /** Checks that every quorum of one membership intersects every quorum of the other. */
   #meet(before: Members, after: Members): void {
     const pair = JSON.stringify([before, after]);
     if (before === noMembers || before.voters.length === 0 || this.#memberships.has(pair)) {

@@ -39,7 +39,7 @@ export class RaftCluster {
     return [...this.stations.values()].filter(({ node }) => node !== null);
   }
 
-  /** A group is founded by members that all know each other. */
+  /** Bootstraps a group whose members all know each other. */
   found(voters: readonly MemberId[]): void {
     for (const id of voters) {
       const marker = { index: 0, term: 0, members: { voters, leaving: [], learners: [] } };
@@ -54,7 +54,7 @@ export class RaftCluster {
     return this.#place(new RaftStation(id, this.#draw(id)));
   }
 
-  /** Something happens to a member, and what it wants done is begun. */
+  /** Applies an event to a member, and starts the actions that it requests. */
   step(station: RaftStation, event: (node: RaftNode) => void): void {
     const { node } = station;
     if (node === null) {
@@ -94,7 +94,7 @@ export class RaftCluster {
     });
   }
 
-  /** The log gives away what the state has. */
+  /** Drops the log entries that the member's state already covers. */
   compact(station: RaftStation): void {
     this.step(station, (node) => {
       if (node.applied === station.state.index) {
@@ -111,7 +111,7 @@ export class RaftCluster {
     station.crash(kept);
   }
 
-  /** What a member lacks it takes from another one's state. False: there is none to be had. */
+  /** Installs a snapshot of another member's state. Returns false if none is available. */
   copy(to: RaftStation, from: MemberId): boolean {
     const copy = this.stations.get(from)?.copyState() ?? null;
     if (copy !== null && to.node !== null && copy.marker.index > to.node.applied) {

@@ -24,9 +24,9 @@ export class RaftRun {
   readonly history: string[] = [];
   readonly #random: SimulatedRandom;
   readonly #cluster: RaftCluster;
-  /** Ways on which nothing gets through. */
+  /** The directions in which all messages are dropped. */
   readonly #cut: Set<string> = new Set();
-  /** By member and ticket, what a read must see. */
+  /** The index that each read must observe, by member and ticket. */
   readonly #reads: Map<string, number> = new Map();
   #copies: WantedCopy[] = [];
   #lastId = 0;
@@ -54,7 +54,7 @@ export class RaftRun {
     this.#converge();
   }
 
-  // --- anything may fail
+  // --- failure phase
 
   #fail(): void {
     const kind = this.#random.below(1000);
@@ -100,7 +100,7 @@ export class RaftRun {
     if (letter === undefined) {
       return;
     }
-    // Some come twice, and out of order.
+    // Some messages are duplicated and reordered.
     if (!this.#random.isOne(20) || letters.length > maxLetters) {
       letters.splice(at, 1);
     }
@@ -128,7 +128,7 @@ export class RaftRun {
     }
   }
 
-  /** Who hears whom is known late, and sometimes wrongly. */
+  /** Gives a member a reachability hint, which may be late or wrong. */
   #hint(station: RaftStation): void {
     const other = this.#random.pick([...this.#cluster.stations.values()]);
     const isThere = other.node !== null && !this.#cut.has(`${other.id}>${station.id}`);
@@ -182,7 +182,7 @@ export class RaftRun {
     }
   }
 
-  /** What only a minority has lost can be had again. */
+  /** Data is recoverable as long as only a minority has lost it. */
   #mayDamage({ id }: RaftStation): boolean {
     const hurt = [...this.#hurt(), id];
     return [...this.#cluster.stations.values()].every(({ saved, node }) =>
@@ -194,7 +194,7 @@ export class RaftRun {
     );
   }
 
-  /** Members that lost something and do not have it back. */
+  /** The members that have lost data and not yet recovered it. */
   #hurt(): readonly MemberId[] {
     return [...this.#cluster.stations.values()]
       .filter(
@@ -259,7 +259,7 @@ export class RaftRun {
     }
   }
 
-  // --- nothing fails any more
+  // --- recovery phase
 
   #heal(): void {
     this.#note("all is well again");
@@ -335,14 +335,14 @@ export class RaftRun {
     }
   }
 
-  // --- inside
+  // --- internals
 
   #newId(): MemberId {
     this.#lastId++;
     return String(this.#lastId) as MemberId;
   }
 
-  /** Of several that think so, any. */
+  /** Returns a member that considers itself the leader. If several do, returns any of them. */
   #leading(): RaftNode | undefined {
     const leading = this.#cluster.running.filter(({ node }) => node?.isLeading);
     const newest = Math.max(...leading.map(({ node }) => node?.term ?? 0));

@@ -1,5 +1,5 @@
-// One member of a simulated group with its disk and its state: what is not synced goes with the power, entries can be damaged,
-// and the end of the log can be lost. The state is a digest of all that was applied.
+// Simulates one member of a Raft group with its disk and state machine. Unsynced data is lost in a crash, entries can be damaged,
+// and the tail of the log can be lost. The state is a digest of all applied entries.
 
 import type { IntegerSource } from "../../../src/base/ids.ts";
 import { type Entry, entryKind, noBytes, type SnapshotPoint } from "../../../src/raft/entry.ts";
@@ -21,10 +21,10 @@ export interface HeldSend {
   readonly after: number;
 }
 
-/** Of an entry; what differs at all differs at its beginning. */
+/** Only this prefix of an entry is hashed. Entries that differ do so within it. */
 const summedBytes = 1000;
 
-/** What a group's state is in these tests: up to where, and a digest of it all. */
+/** The state machine of these tests: the last applied index and a digest of all applied entries. */
 export interface PlayedState {
   readonly index: number;
   readonly digest: number;
@@ -46,15 +46,15 @@ export function appliedTo(state: PlayedState, entry: Entry): PlayedState {
 export class RaftStation {
   readonly id: MemberId;
   readonly #draw: IntegerSource;
-  /** The last change that is. */
+  /** The last change that was synced. */
   #synced = 0;
-  /** Null: it does not run. */
+  /** Null while the member is down. */
   node: RaftNode | null = null;
   /** Written, and not synced. */
   unsynced: Changes[] = [];
   held: HeldSend[] = [];
   state: PlayedState = { index: 0, digest: 0 };
-  /** On disk, as old as the log's marker. */
+  /** The state on disk, as of the log's snapshot index. */
   savedState: PlayedState = { index: 0, digest: 0 };
   saved: SavedMember = { state: noState, log: new RaftLog() };
 
@@ -75,7 +75,7 @@ export class RaftStation {
     return this.node;
   }
 
-  /** The first few of the writes that were not synced may have made it. */
+  /** Crashes the member. The first `kept` unsynced writes survive. */
   crash(kept: number): void {
     for (const changes of this.unsynced.slice(0, kept)) {
       this.#write(changes);
@@ -89,7 +89,7 @@ export class RaftStation {
     return change <= this.#synced;
   }
 
-  /** Gives what may leave now. */
+  /** Syncs all writes, and returns the messages that may now be sent. */
   sync(): readonly HeldSend[] {
     const synced = this.unsynced;
     this.unsynced = [];
@@ -104,7 +104,7 @@ export class RaftStation {
     return free;
   }
 
-  /** Of what is synced, one entry cannot be read any more. False: there is no such entry. */
+  /** Makes one synced entry unreadable. Returns false if there is no such entry. */
   damage(index: number): boolean {
     const { log, state } = this.saved;
     const entry = log.at(index);
@@ -120,7 +120,7 @@ export class RaftStation {
     return true;
   }
 
-  /** All entries from this one on are gone, and what they were is not known. */
+  /** Loses all entries from this index on, without a record of what they were. */
   loseEnd(from: number): void {
     const { log, state } = this.saved;
     if (from > log.marker.index && from <= log.lastIndex) {
@@ -129,7 +129,7 @@ export class RaftStation {
     }
   }
 
-  /** As another member takes it over; it may be ahead of what the log says of it. Null: it is behind that. */
+  /** Returns a snapshot for another member. The state may be ahead of the applied index; if it is behind, returns null. */
   copyState(): { readonly marker: SnapshotPoint; readonly state: PlayedState } | null {
     const { node, state } = this;
     const index = node?.applied ?? 0;

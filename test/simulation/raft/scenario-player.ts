@@ -41,7 +41,7 @@ export class ScenarioPlayer {
   #held: Letter[] = [];
   readonly #slow: Set<MemberId> = new Set();
   #lines: string[] = [];
-  /** What was applied since the last line, and by whom. */
+  /** The entries applied since the last command, and the members that applied them. */
   #applied: Map<string, MemberId[]> = new Map();
   readonly #copies: (readonly [RaftStation, MemberId])[] = [];
 
@@ -121,7 +121,7 @@ export class ScenarioPlayer {
     return station;
   }
 
-  // --- lines
+  // --- commands
 
   #tick(count: number): void {
     for (let left = count; left > 0; left--) {
@@ -241,7 +241,7 @@ export class ScenarioPlayer {
     }
   }
 
-  // --- what comes of them
+  // --- results
 
   #settle(): void {
     for (let round = 0; round < maxRounds; round++) {
@@ -305,7 +305,7 @@ export class ScenarioPlayer {
   }
 }
 
-/** A way is "1>2", and may name a kind of message. */
+/** `way` is a direction such as "1>2", optionally followed by a message kind. */
 function isOn({ from, to, bytes }: Letter, way: string): boolean {
   const [ends, kind] = way.split(" ");
   return ends === `${from}>${to}` && (kind === undefined || readMessage(bytes)?.kind === kind);

@@ -1,4 +1,5 @@
-// A journal with some groups whose logs grow, are cut and marked by chance; and what each of them was after every change.
+// Provides a journal with several groups whose logs are randomly appended to, truncated and compacted. It records each group's
+// state after every change.
 
 import { concatBytes } from "../../../src/base/bytes.ts";
 import { checksumModule } from "../../../src/host/bun-wasm.ts";
@@ -24,7 +25,7 @@ function ignore(): void {
   // The output is not used.
 }
 
-/** What a group was, as text. */
+/** Formats a group's saved state and log as text. */
 export function pictureOf({ state, log }: SavedMember): string {
   const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY);
   return JSON.stringify([state, log.marker, entries.map(pictureOfEntry)]);
@@ -63,7 +64,7 @@ export class JournalStage {
     }
   }
 
-  /** Something happens to a group. */
+  /** Applies a random change to a group. */
   change(): void {
     const [name, store] = this.random.pick([...this.stores]);
     const kind = this.random.below(20);
@@ -77,7 +78,7 @@ export class JournalStage {
     } else if (kind < 15) {
       store.save({ term: state.term + 1, vote: `${this.random.below(9)}` as MemberId });
     } else if (kind < 17 && log.lastIndex > log.marker.index) {
-      // A leader of another term has other entries.
+      // Simulate a leader of a new term, whose entries differ.
       store.save({ term: state.term + 1 });
       store.cut(log.marker.index + 1 + this.random.below(log.lastIndex - log.marker.index));
     } else if (kind < 19) {
@@ -100,21 +101,21 @@ export class JournalStage {
     this.journal.flush();
   }
 
-  /** The process ends, with the power or without. */
+  /** Restarts after a process kill, or after a power loss if `hasPower` is false. */
   restart(hasPower: boolean): void {
     this.time.forget();
     this.disk = hasPower ? this.disk.killProcess(this.time) : this.disk.losePower(this.time);
     this.journal = this.#open();
   }
 
-  /** The disk failed, and is tried again by the same process. */
+  /** Reopens the journal in the same process after a disk failure. */
   reopen(): void {
     this.failure = null;
     this.disk.fault = () => null;
     this.journal = this.#open();
   }
 
-  /** Everything is as it is found, from now on; what never was durable begins again. */
+  /** Continues from the recovered state. Groups that never became durable are created again. */
   goOn(): void {
     this.durable = 0;
     for (const name of this.stores.keys()) {
@@ -172,7 +173,7 @@ export class JournalStage {
     }
   }
 
-  /** Some have long stretches of zeros, as if they had never been written. */
+  /** Some payloads have long runs of zeros, which look like unwritten space. */
   #payload(): Uint8Array {
     const bytes = this.random.bytes(this.random.below(30));
     return this.random.isOne(5)

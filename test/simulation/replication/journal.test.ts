@@ -1,5 +1,5 @@
-// The journal of all groups loses its power over and over, and its files are damaged: what was durable is there again, and what
-// cannot be read is never taken for something else.
+// Tests the shared Raft journal under repeated power losses and file damage. Durable data must be recovered, and unreadable data
+// must never be mistaken for valid data.
 
 import { expect, test } from "bun:test";
 import { entryKind } from "../../../src/raft/entry.ts";
@@ -21,7 +21,7 @@ function live(stage: JournalStage): void {
   expect(stage.failure).toBeNull();
 }
 
-/** One of the versions since the last that was durable. */
+/** Checks that each group matches its last durable version or a later one. */
 function checkWhole(stage: JournalStage): void {
   expect(stage.journal.mayLackGroups).toBe(false);
   for (const [name, versions] of stage.versions) {
@@ -32,7 +32,7 @@ function checkWhole(stage: JournalStage): void {
   }
 }
 
-/** Nothing that can be read is another than it was; and what is missing is known to be missing. */
+/** Checks that all readable data is unchanged, and that all missing data is reported as missing. */
 function checkDamaged(stage: JournalStage): number {
   let hurt = 0;
   for (const [name, versions] of stage.versions) {

@@ -1,4 +1,4 @@
-// The smallest state that is worth replicating: keys and their values, kept in one file that is replaced now and then.
+// Implements a minimal replicated state machine: a key-value map, saved in one file that is replaced periodically.
 
 import { concatBytes, utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
 import type {
@@ -31,7 +31,7 @@ export class KeyValueState implements ReplicatedState {
   readonly values: Map<string, string> = new Map();
   index = 0;
   durableIndex = 0;
-  /** 0: it does not lead. */
+  /** 0 if this replica is not the leader. */
   leadingTerm = 0;
   fault: string | null = null;
   onApplied: (entries: readonly CommittedEntry[], index: number) => void = () => undefined;

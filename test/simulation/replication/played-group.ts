@@ -10,9 +10,9 @@ import type { ReplicatedServer } from "./replicated-server.ts";
 
 export class PlayedGroup {
   readonly name: string;
-  /** Where each replica is that should be. */
+  /** The server to which each replica is assigned. */
   readonly replicas: Map<MemberId, ReplicatedServer> = new Map();
-  /** Where there ever was one. */
+  /** Every server that ever had a replica. */
   readonly #places: Set<ReplicatedServer> = new Set();
   readonly #history: Map<number, string> = new Map();
   #initialMembers: readonly MemberId[] = [];
@@ -31,7 +31,7 @@ export class PlayedGroup {
     });
   }
 
-  /** All replicas say the same, however often. */
+  /** Checks that all replicas apply the same entries, even if they apply them more than once. */
   watch(state: KeyValueState): void {
     state.onApplied = (entries, last) => {
       for (const { index, bytes } of entries) {
@@ -58,7 +58,7 @@ export class PlayedGroup {
     this.leader?.propose(encodePut(put));
   }
 
-  /** What the leader answers is no older than what was known before. */
+  /** Checks that a read on the leader is not older than any earlier acknowledged write. */
   read(): void {
     const { acknowledged, leader } = this;
     leader?.read((isGood) => {
@@ -70,7 +70,7 @@ export class PlayedGroup {
     });
   }
 
-  /** A replica that was never durable begins as if for the first time. False: it is another server now, or not sure. */
+  /** Recreates a replica that never became durable. Returns false if the server's identity has changed or is uncertain. */
   beginAgain(server: ReplicatedServer): boolean {
     const [id] = [...this.replicas].find(([, other]) => other === server) ?? [];
     const replicator = server.running?.replicator;
@@ -81,7 +81,7 @@ export class PlayedGroup {
     return isSame === true;
   }
 
-  /** The replica there is lost, or is to be elsewhere: another one takes its place. */
+  /** Replaces a lost or moving replica with a new one on server `to`. */
   replace(from: ReplicatedServer, to: ReplicatedServer): void {
     for (const [id, server] of this.replicas) {
       if (server === from) {
@@ -92,7 +92,7 @@ export class PlayedGroup {
     to.place(this.name, id, []);
   }
 
-  /** One step towards the replicas that there should be. True: they are there. */
+  /** Takes one step towards the assigned membership. Returns true once it is reached. */
   reconcile(): boolean {
     const { leader } = this;
     if (leader === undefined) {
@@ -115,7 +115,7 @@ export class PlayedGroup {
     return false;
   }
 
-  /** Replicas that do not belong to the group any more go, because it is ordered. */
+  /** Deletes the replicas that have left the group, as the meta leader would instruct. */
   #removeOthers(leader: ReplicaGroup): void {
     if (leader.committed < leader.log.membersIndex) {
       return;
@@ -128,7 +128,7 @@ export class PlayedGroup {
     }
   }
 
-  /** Null: all replicas have the same, and all that was ever committed. Otherwise what is missing. */
+  /** Returns null if all replicas are identical and hold every committed entry. Otherwise describes what is missing. */
   difference(): string | null {
     const { leader } = this;
     if (leader === undefined) {
@@ -155,12 +155,12 @@ export class PlayedGroup {
     return null;
   }
 
-  /** Every replica has all there is, and nothing of it is damaged. */
+  /** Whether every replica is current and undamaged. */
   get isWell(): boolean {
     return this.isWellWithout(null);
   }
 
-  /** What this server has, all others have too. */
+  /** Like `isWell`, but ignores the replica on `gone`. */
   isWellWithout(gone: ReplicatedServer | null): boolean {
     const { leader } = this;
     const servers = [...this.replicas].filter(([, server]) => server !== gone);

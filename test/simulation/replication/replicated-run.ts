@@ -1,5 +1,5 @@
-// One run of a cluster from a seed: machines, disks and the network fail in every way for a while, then all is well, and within
-// bounded time every replica has everything that was ever committed.
+// Simulates one seeded run of a cluster. Machines, disks and the network fail for a while and then recover, after which every
+// replica must hold every committed entry within a bounded time.
 
 import { ServerError } from "../../../src/base/server-error.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
@@ -70,7 +70,7 @@ export class ReplicatedRun {
     this.#converge();
   }
 
-  // --- what users do, and who orders replicas
+  // --- workload and replica placement
 
   #work(): void {
     for (let left = this.#random.below(12); left > 0; left--) {
@@ -105,7 +105,7 @@ export class ReplicatedRun {
     }
   }
 
-  // --- what fails
+  // --- failures
 
   #fail(): void {
     const down = this.#servers.find(({ running }) => running === null);
@@ -173,7 +173,7 @@ export class ReplicatedRun {
     }
   }
 
-  /** Only one at a time has lost what was durable. */
+  /** Only one server at a time may lose durable data. */
   #damage(server: ReplicatedServer): void {
     this.#hurt = server;
     if (this.#random.isOne(4)) {
@@ -185,7 +185,7 @@ export class ReplicatedRun {
     const files = [...disk.files()].filter(([, content]) => content.length > 0);
     const [path, bytes] = this.#random.pick(files);
     const place = this.#random.below(bytes.length);
-    // A bit flips on a disk that is full or fails, too.
+    // Bits can also flip on a disk that is full or failing.
     const { capacity, fault } = disk;
     disk.capacity = Number.MAX_SAFE_INTEGER;
     disk.fault = () => null;
@@ -230,7 +230,7 @@ export class ReplicatedRun {
     this.#note(`cut off${isOneWay ? ", one way" : ""}: ${names.join(", ")}`);
   }
 
-  // --- nothing fails any more
+  // --- recovery phase
 
   #heal(): void {
     this.#note("all is well again");
@@ -258,9 +258,9 @@ export class ReplicatedRun {
     throw new Error(`all is well, and yet:\n${told.join("\n")}`);
   }
 
-  // --- inside
+  // --- internals
 
-  /** What must never happen was noticed by a replica itself. */
+  /** Throws if a replica has detected a safety violation. */
   #look(): void {
     for (const { running, address } of this.#servers) {
       for (const [name, { fault }] of running?.states ?? []) {

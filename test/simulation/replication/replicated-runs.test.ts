@@ -1,5 +1,6 @@
-// Clusters of three to five servers with replicated stores, from one seed each: processes, power, network, disks and clocks fail,
-// replicas are lost and moved. Nothing acknowledged is missing, no history splits, and a healed cluster has everything again.
+// Runs seeded simulations of three to five servers with replicated stores. Processes, power, the network, disks and clocks fail,
+// and replicas are lost and moved. No acknowledged write may be lost, histories must not diverge, and a healed cluster must
+// recover fully.
 
 import { test } from "bun:test";
 import { ReplicatedRun } from "./replicated-run.ts";

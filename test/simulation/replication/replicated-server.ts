@@ -1,5 +1,5 @@
-// One server of a simulated cluster: a machine whose process runs the replicas of some groups. It can be killed, lose its power,
-// be wiped, be damaged and be paused.
+// Simulates one server of a cluster: a machine whose process runs the replicas of several groups. It can be killed, paused, wiped
+// or damaged, or lose power.
 
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
@@ -60,7 +60,7 @@ class PausingTimers implements Timers {
   every(millis: number, action: () => void): Disposable {
     let isDue = false;
     return this.#timers.every(millis, () => {
-      // Ticks that are missed are not made up for.
+      // Missed ticks are not replayed.
       if (!isDue) {
         isDue = true;
         this.#pause.guard(() => {
@@ -114,7 +114,7 @@ export class ReplicatedServer {
   readonly machine: SimulatedMachine;
   running: RunningServer | null = null;
   onState: (group: string, state: KeyValueState) => void = () => undefined;
-  /** Groups whose state is no key-value store. */
+  /** Creates the state for groups that do not use the key-value store. */
   otherState: (storage: LogDeps, group: string) => ReplicatedState | null = () => null;
   readonly #addresses: readonly string[];
 
@@ -156,7 +156,7 @@ export class ReplicatedServer {
     }
   }
 
-  /** A replica that is new here; founders know each other. */
+  /** Creates a new replica on this server. The initial members of a group are given each other's ids. */
   place(group: string, id: MemberId, initialMembers: readonly MemberId[]): void {
     const { disk } = this.machine;
     const path = `${stateDirectory}/${group}`;
@@ -179,7 +179,7 @@ export class ReplicatedServer {
     }
   }
 
-  /** By order alone. */
+  /** Deletes a replica. This happens only when the meta leader requests it. */
   erase(group: string, onGone: () => void): void {
     const { disk } = this.machine;
     const path = `${stateDirectory}/${group}`;

@@ -22,7 +22,7 @@ const addresses = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
 const groupName = "S-R3M-test";
 const config = { ...plainConfig, name: "R", subjects: ["r.>"], maxMessages: 5 };
 
-/** The stream on one server. It is in memory, and comes back from the others. */
+/** The stream on one server. It uses memory storage and is recovered from the other replicas. */
 class StreamState implements ReplicatedState {
   readonly durableIndex = 0;
   readonly rig: StreamRig = new StreamRig();
@@ -79,7 +79,7 @@ class StreamState implements ReplicatedState {
   }
 
   makeDurable(): void {
-    // In memory nothing is.
+    // Memory storage has nothing to persist.
   }
 
   halted(): void {

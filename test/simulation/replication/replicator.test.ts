@@ -1,4 +1,4 @@
-// Replicas of a key-value store on simulated machines, step by step: how a group works, and what it survives.
+// Tests replicas of a key-value store on simulated machines, step by step: normal operation and recovery from failures.
 
 import { expect, test } from "bun:test";
 import type { MemberId } from "../../../src/raft/members.ts";
@@ -116,7 +116,7 @@ test("idle groups write nothing and send nothing", () => {
   };
   trio.advance(10_000);
   expect(trio.servers.map(({ running }) => running?.storage.group.syncs)).toEqual(syncs);
-  // Beats between servers, whatever the number of groups.
+  // Heartbeats are sent per pair of servers, regardless of the number of groups.
   expect(bytes).toBeLessThan(10 * 5 * 6 * 20);
 });
 
@@ -190,7 +190,7 @@ test("a lost state is restored from a snapshot when the log is not sufficient", 
     trio.put(`key ${at}`, String(at));
     trio.advance(20);
   }
-  // Idle logs give everything away.
+  // Idle logs are trimmed completely.
   trio.advance(30_000);
   const [server] = trio.servers;
   server?.end(true);

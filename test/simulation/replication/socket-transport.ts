@@ -1,5 +1,5 @@
-// Frames over the sockets of a simulated machine: each server dials every other and sends on that connection; what it accepts it
-// reads. A frame is a length and its bytes; the first in either direction says who is there.
+// Carries replication frames over simulated sockets. Each server sends on the connections that it dials and reads from those that
+// it accepts. Frames are length-prefixed, and the first in each direction identifies the sender.
 
 import { concatBytes, utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
 import type { Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
@@ -10,12 +10,12 @@ import type { PeerId } from "../../../src/replication/replica-id.ts";
 const framePort = 7000;
 const redialMillis = 200;
 const dialMillis = 1000;
-/** As routes are pinged: a connection to a machine that lost its power is found dead only by writing to it. */
+/** As on routes, pings are needed: a connection to a machine that lost power is detected as dead only by writing to it. */
 const pingMillis = 20_000;
-/** What a connection does not take is lost beyond so much. */
+/** Frames are dropped when this many bytes are already queued for a connection. */
 const maxWaiting = 8 * 1024 * 1024;
 
-/** Puts the bytes of a stream together again. */
+/** Reassembles frames from a byte stream. */
 class FrameReader {
   #bytes: Uint8Array = new Uint8Array(0);
   readonly #onFrame: (frame: Uint8Array) => void;
@@ -78,7 +78,7 @@ export class SocketTransport implements PeerTransport {
   readonly #addresses: readonly string[];
   readonly #port: number;
   readonly #senders: Map<PeerId, Sender> = new Map();
-  /** Who was last there. */
+  /** The peer that was last seen at each address. */
   readonly #peerAt: Map<string, PeerId> = new Map();
   #self: PeerId = "" as PeerId;
   #listener: PeerListener | null = null;
@@ -95,7 +95,7 @@ export class SocketTransport implements PeerTransport {
     this.#port = port;
   }
 
-  /** Who is connected now. */
+  /** The peers that are currently connected. */
   get reached(): readonly PeerId[] {
     return [...this.#senders.keys()];
   }

@@ -15,7 +15,7 @@ const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
 
-/** What an asset may be described as; null is that there is none. The last one is what was asked for last. */
+/** The stored configurations that an asset may have; null means that it does not exist. The last was requested most recently. */
 type Possible = (string | null)[];
 
 class AssetStage {
@@ -25,7 +25,7 @@ class AssetStage {
   #disk: SimulatedDisk;
   #stores: Stores;
   readonly #assets: Map<string, Possible> = new Map();
-  /** Assets with a request under way: the next one waits for its answer, as JetStream does. */
+  /** Assets with a request in progress. As in JetStream, the next request waits for it to complete. */
   readonly #busy: Set<string> = new Set();
   #count = 0;
 
@@ -65,7 +65,7 @@ class AssetStage {
     }
   }
 
-  /** All that was asked for is answered, and the process ends by itself. */
+  /** Completes all requests and shuts down cleanly. */
   async end(): Promise<void> {
     await this.#time.until(() => this.#busy.size === 0);
     let isClosed = false;
@@ -75,7 +75,7 @@ class AssetStage {
     await this.#time.until(() => isClosed);
   }
 
-  /** What is found is served, and so certain, when it was synced. The power may go before that. */
+  /** Recovered assets become certain only once they are synced and served. The power may fail before that. */
   async restart(): Promise<void> {
     this.#begin();
     while (this.random.isOne(4)) {
@@ -105,7 +105,7 @@ class AssetStage {
 
   #describe(place: StreamLocation, consumer: string | null): void {
     const key = keyOf(place, consumer);
-    // A consumer is made in a stream that is there.
+    // A consumer can only be created in an existing stream.
     if (this.#isBusy(place, key) || (consumer !== null && !this.#isThere(keyOf(place, null)))) {
       return;
     }
@@ -168,7 +168,7 @@ class AssetStage {
     }
   }
 
-  /** The descriptions of all assets that ever were; null where there is none. */
+  /** Returns the stored configuration of every asset that ever existed, or null for those that are absent. */
   #found(): ReadonlyMap<string, string | null> {
     const found = new Map<string, string>();
     for (const { place, description, consumers } of this.#stores.find()) {

@@ -1,5 +1,5 @@
-// Small stores with every single byte changed, and cut at every length, one at a time: never a crash, never a wrong
-// payload, never a loss that is not told, never more lost than the record that was hit.
+// Tests small stores with each single byte changed, and truncated at each length. There must be no crash, no wrong payload, no
+// unreported loss, and no loss beyond the damaged record.
 
 import { describe, expect, test } from "bun:test";
 import type { LostMessages, MessageStore } from "../../../src/jetstream/store/message-store.ts";
@@ -15,7 +15,7 @@ const decoder: TextDecoder = new TextDecoder();
 const logPath: string = `${messagesDirectory}/0000000001.log`;
 const indexPath: string = `${messagesDirectory}/index`;
 
-/** What is in the store at the end: sequence and text. */
+/** The final contents of the store, by sequence. */
 const stored: ReadonlyMap<number, string> = new Map([
   [1, "first"],
   [2, "second, somewhat longer than the first"],
@@ -62,7 +62,7 @@ function append(store: MessageStore, sequence: number, text: string): void {
   });
 }
 
-/** The files of the store, as a clean end leaves them, or a killed process. */
+/** Returns the store's files after a clean shutdown or after a process kill. */
 async function filesOf(
   isClosed: boolean,
   variety: StoreVariety = {},
@@ -164,7 +164,7 @@ function without(
   return new Map([...files].filter(([name]) => name !== path));
 }
 
-/** Every byte is turned into another one: by turns all of it, and one bit of it. */
+/** Corrupts each byte in turn, by flipping either all of its bits or a single one. */
 function eachByte(
   path: string,
   files: ReadonlyMap<string, Uint8Array>,

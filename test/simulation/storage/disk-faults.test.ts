@@ -1,5 +1,5 @@
-// A disk that is full or fails: the store stops, says so once, acknowledges nothing more and loses nothing that was
-// acknowledged.
+// Tests a full or failing disk. The store must stop, report the failure once, acknowledge nothing further, and keep all
+// acknowledged messages.
 
 import { describe, expect, test } from "bun:test";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";

@@ -1,5 +1,5 @@
-// A consumer's journal whose power goes at any moment: what is found is what it once was, and not older than what was
-// durable. And with every byte of it changed, and cut at every length.
+// Tests a consumer's journal under power losses, with each byte changed, and truncated at each length. After a power loss, the
+// recovered state must be one that it had, and no older than the last durable one.
 
 import { describe, expect, test } from "bun:test";
 import type { StateJournal } from "../../../src/jetstream/store/state-journal.ts";
@@ -32,7 +32,7 @@ class JournalStage {
   time: SimulatedTime;
   stores: Stores;
   journal: StateJournal;
-  /** All it ever was since it was opened, by ticket. */
+  /** Every state since the journal was opened, by ticket. */
   #history: State[] = [[]];
   #count = 0;
 
@@ -78,7 +78,7 @@ class JournalStage {
     }
   }
 
-  /** The power goes, and comes back. */
+  /** Restarts after a power loss, or after a process kill if `isKillOnly` is set. */
   restart(isKillOnly: boolean): void {
     const { durable } = this.journal;
     const history = this.#history;
@@ -97,7 +97,7 @@ class JournalStage {
     this.#history = [found];
   }
 
-  /** What a start does before it uses what it found: it stays from then on. */
+  /** Syncs the recovered state, as startup does before using it. It is durable from then on. */
   async syncFound(): Promise<void> {
     let isDone = false;
     this.stores.syncFound(() => {
@@ -211,7 +211,7 @@ function read(files: ReadonlyMap<string, Uint8Array>): { state: State; isDamaged
   return { state: stateOf(journal), isDamaged: journal.isDamaged };
 }
 
-/** One of them may be missing. */
+/** Whether the state equals the expected one, with at most `max` items missing. */
 function isWithout(state: State, max: number): boolean {
   let at = 0;
   for (const text of wanted) {

@@ -1,4 +1,4 @@
-// The keys of assets under another key of the server, while the power goes.
+// Tests re-encrypting the assets' keys with a new server key during power losses.
 
 import { expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
@@ -42,7 +42,7 @@ test("a stream opens with the server's new key, even after the old key is remove
       disk = random.isOne(2) ? disk.killProcess(time) : disk.losePower(time);
       const found = openStores(disk, time, random, { sealers: sealersOf(key, former) }).find();
       expect(found.map((stream) => stream.description)).toEqual([description]);
-      // What was written again of the key is in the journal by then.
+      // Wait until the re-encrypted key is in the journal.
       await time.run(100);
     }
   }

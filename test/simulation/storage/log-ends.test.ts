@@ -1,4 +1,5 @@
-// Ends of logs as losses of power leave them, one by one: what was promised is there, and stays.
+// Tests the individual states in which a power loss can leave the tail of a log. Acknowledged messages must be recovered and stay
+// durable.
 
 import { expect, test } from "bun:test";
 import { messageTag } from "../../../src/jetstream/store/message-store.ts";
@@ -39,7 +40,7 @@ test.each([{}, relaxed])(
       const { lastSequence } = stage.store.state;
       expect(stage.removeOne(lastSequence, true)).toBe(true);
       await stage.settle();
-      // Of the erasing itself any part may be on disk.
+      // Any part of the erasure may have reached the disk.
       await stage.advance(stage.random.below(60));
       stage.losePower();
       stage.checkRecovered();
@@ -94,7 +95,7 @@ test("a segment whose header was never written stays readable across restarts", 
   stage.killProcess();
   const { messages } = stage.store.state;
   expect(messages).toBeGreaterThan(20);
-  // Its salt was known from there.
+  // Remove the index, from which the segment's salt was known.
   stage.disk.remove(`${messagesDirectory}/index`);
   stage.killProcess();
   expect(stage.store.state.messages).toBe(messages);

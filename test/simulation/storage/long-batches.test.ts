@@ -1,5 +1,5 @@
-// A file store whose batches are long before the turn ends, and whose power goes at any moment: the sync of one batch runs
-// while the same turn brings the next.
+// Tests power losses in a file store that fills several write batches in one turn, so that one batch is synced while the next is
+// written.
 
 import { expect, test } from "bun:test";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
@@ -44,7 +44,7 @@ test("a long batch is written before the turn ends, and a short one at its end",
 
 async function turn(stage: StoreStage): Promise<void> {
   const { random } = stage;
-  // What comes of one socket, and what of the next.
+  // Simulate input from several sockets in one turn.
   for (let chunks = random.below(6); chunks >= 0; chunks--) {
     for (let left = random.below(5); left >= 0; left--) {
       if (random.isOne(6)) {

@@ -1,4 +1,4 @@
-// Streams that take messages while their description is on its way to the disk.
+// Tests streams that accept messages while their stored configuration is not yet durable.
 
 import { expect, test } from "bun:test";
 import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";

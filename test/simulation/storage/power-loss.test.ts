@@ -52,12 +52,12 @@ async function restart(stage: StoreStage): Promise<void> {
     await stage.closeAndOpen();
   }
   if (stage.random.isOne(6) && stage.disk.exists(`${messagesDirectory}/index`)) {
-    // Shortcuts can be taken away at any time.
+    // The index only speeds up recovery, and may be deleted at any time.
     stage.disk.remove(`${messagesDirectory}/index`);
   }
 }
 
-/** So small that segments come and go all the time. */
+/** Limits so small that segments are created and deleted constantly. */
 const tiny: SegmentLimits = { minBytes: 6000, maxBytes: 20_000, minMillis: 0 };
 
 function varietyOf(random: SimulatedRandom, syncIntervalMillis: number): StoreVariety {
@@ -117,7 +117,7 @@ function* range(first: number, count: number): Iterable<number> {
   }
 }
 
-/** Seeds that found faults, each another one. */
+/** Seeds that each found a different bug. */
 const telling = {
   strict: [100_859],
   relaxed: [100_115, 201_765, 301_456, 301_498, 306_045, 307_149, 600_321],

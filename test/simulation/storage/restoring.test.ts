@@ -33,7 +33,7 @@ function messageOf(sequence: number): NewMessage {
   };
 }
 
-/** All that a reader can see. */
+/** Returns everything that a reader can observe. */
 function seen(store: MessageStore): unknown {
   const view = new MessageView();
   const messages: string[] = [];

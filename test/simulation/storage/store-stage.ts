@@ -1,5 +1,5 @@
-// A file store on the simulated disk, and what a plain list says should be in it. The list knows which changes are durable
-// and which may or may not have happened when the power goes.
+// Provides a file store on the simulated disk, and a model of its expected contents. The model tracks which changes are durable
+// and which may be lost in a power failure.
 
 import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
@@ -33,7 +33,7 @@ export const place = { account: "A", stream: "S" } as const;
 export const storeDirectory = "/data/jetstream";
 export const messagesDirectory: string = `${storeDirectory}/A/streams/S/messages`;
 
-/** What differs from a server. */
+/** Settings that differ from those of a real server. */
 export interface StoreVariety {
   readonly syncIntervalMillis?: number;
   readonly segmentLimits?: SegmentLimits;
@@ -75,19 +75,19 @@ export function openStores(
 interface Stored {
   readonly text: string;
   readonly cost: number;
-  /** The ticket of its append; of its removal, Infinity when it was not removed. */
+  /** The tickets of the message's append and removal. The latter is Infinity if it was not removed. */
   readonly added: number;
   removed: number;
 }
 
 export interface StageOptions {
   readonly random: SimulatedRandom;
-  /** That of the disk. */
+  /** The disk's clock. */
   readonly time: SimulatedTime;
   readonly variety: StoreVariety;
 }
 
-/** So long after it was written all is synced, where a sync is not waited for. */
+/** When syncs are not awaited, all data is synced within this time after it was written. */
 const surelySyncedMillis = 200;
 
 export class StoreStage {
@@ -97,11 +97,11 @@ export class StoreStage {
   time: SimulatedTime;
   stores: Stores;
   store: MessageStore;
-  /** All that may be in the store, by sequence. */
+  /** All messages that may be in the store, by sequence. */
   #messages: Map<number, Stored> = new Map();
   /** The last sequence given to a message that is durable. */
   #durableLast = 0;
-  /** The last change that was durable when the power went. */
+  /** The last change that was durable when the power failed. */
   #durable = 0;
   /** The last change that must have been synced. */
   #synced = 0;
@@ -157,7 +157,7 @@ export class StoreStage {
     });
   }
 
-  /** Messages that came together on one subject. */
+  /** Appends consecutive messages on one subject together. */
   appendRun(): void {
     const { random, store } = this;
     if (store.failure !== null) {
@@ -199,7 +199,7 @@ export class StoreStage {
     }
   }
 
-  /** All of them, or none: but for the last one they promise another. */
+  /** Appends an atomic batch. Every message but the last is tagged to show that the batch continues. */
   appendBatch(): void {
     for (let left = 1 + this.random.below(6); left > 0; left--) {
       this.append(messageTag.batchGoesOn);
@@ -249,7 +249,7 @@ export class StoreStage {
     this.store.skipTo(this.store.state.lastSequence + 1 + this.random.below(5));
   }
 
-  // --- what happens to it
+  // --- failures and restarts
 
   async advance(millis: number): Promise<void> {
     const { durable } = this.store;
@@ -275,7 +275,7 @@ export class StoreStage {
     this.#restart((time) => this.disk.killProcess(time));
   }
 
-  /** As after a repair: the disk is found by another process, and works. */
+  /** Simulates a repair: a new process opens the store, and the disk works again. */
   async repairAndOpen(): Promise<void> {
     this.disk.fault = () => null;
     this.disk.capacity = Number.MAX_SAFE_INTEGER;
@@ -283,7 +283,7 @@ export class StoreStage {
     this.killProcess();
   }
 
-  /** What a start does before it uses what it found. */
+  /** Syncs the recovered data, as startup does before using it. */
   async syncFound(): Promise<void> {
     let isDone = false;
     this.stores.syncFound(() => {
@@ -307,7 +307,7 @@ export class StoreStage {
     await this.#done(this.stores.close());
   }
 
-  /** A promise that simulated time has to bring about. */
+  /** Advances simulated time until the promise settles. */
   async #done(promise: Promise<void>): Promise<void> {
     let isDone = false;
     void promise.then(() => {
@@ -319,7 +319,7 @@ export class StoreStage {
 
   // --- checks
 
-  /** After a start: what is durable is there, nothing else but what may be, and nothing is lost. */
+  /** Checks after a restart that all durable messages are present, that no unexpected ones are, and that no loss is reported. */
   checkRecovered(): void {
     const { store } = this;
     expect(store.failure).toBeNull();
@@ -343,7 +343,7 @@ export class StoreStage {
     this.checkState();
   }
 
-  /** The state is that of the messages that can be read. */
+  /** Checks that the store's state agrees with the messages that can be read. */
   checkState(): void {
     const { state } = this.store;
     const found = this.#readAll();
@@ -387,7 +387,7 @@ export class StoreStage {
     });
   }
 
-  /** Of messages that were not durable the first ones may be there, but none behind one that is not. */
+  /** Checks that the surviving non-durable messages form a prefix, without gaps. */
   #checkNoHoles(found: ReadonlyMap<number, string>): void {
     if (this.isRelaxed) {
       return;
@@ -422,7 +422,7 @@ export class StoreStage {
     this.store = this.#openStore();
   }
 
-  /** What was found is what there is from now on, all of it durable. */
+  /** Resets the model to the recovered messages, all of which are now durable. */
   #forgetOthers(found: ReadonlyMap<number, string>): void {
     const kept = new Map<number, Stored>();
     for (const [sequence, known] of this.#messages) {
@@ -433,7 +433,7 @@ export class StoreStage {
     this.#messages = kept;
     this.#durable = 0;
     this.#synced = 0;
-    // The number of one that cannot be read is not yet written down.
+    // The sequence of an unreadable message is not persisted yet.
     const lastFound = [...found.keys()].at(-1) ?? 0;
     this.#durableLast = this.isRelaxed ? lastFound : this.store.state.lastSequence;
   }

@@ -1,4 +1,4 @@
-// Seals as a cipher does, without being one: other bytes of another length, that show when they were changed.
+// Implements a fake cipher for tests. Like a real one, it changes the bytes and their length, and detects tampering.
 
 import { SealError, type Sealer } from "../../../src/storage/crypto/sealing.ts";
 

@@ -1,5 +1,5 @@
-// The same messages, sent without waiting, to a stream with one replica and to one with three: whatever their limits, both keep the same.
-// MIDGE_SEEDS says how many configurations, MIDGE_FIRST_SEED with which they begin.
+// Pipelines the same messages to an R1 and an R3 stream, which must keep the same messages under any limits. MIDGE_SEEDS sets the
+// number of configurations and MIDGE_FIRST_SEED the first.
 
 import { expect, test } from "bun:test";
 import type { SimulatedRandom } from "../host/simulated-random.ts";

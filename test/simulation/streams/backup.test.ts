@@ -1,4 +1,4 @@
-// Streams with replicas are backed up, and restored as such; a restore that fails leaves nothing anywhere.
+// Tests backup and restore of replicated streams. A failed restore must leave nothing on any server.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";
@@ -34,7 +34,7 @@ async function backUp(cluster: StreamCluster, at: number): Promise<Backup> {
   return { request: { config, state }, chunks };
 }
 
-/** Gives the last answer. */
+/** Returns the final response. */
 async function restore(cluster: StreamCluster, at: number, backup: Backup): Promise<string> {
   const client = cluster.client(at);
   const answer = await cluster.ask(at, "$JS.API.STREAM.RESTORE.S", backup.request, success);
@@ -61,7 +61,7 @@ test("a stream is restored with its replicas and consumers, and survives the los
     await cluster.ask(1, "$JS.API.STREAM.DELETE.S", "", success);
     const restored = JSON.parse(await restore(cluster, 2, backup));
     expect(restored).toMatchObject({ config: { num_replicas: 3 }, state: { messages: 50 } });
-    // The others have it whole.
+    // The other replicas must have the complete stream.
     const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", ({ body }) => {
       const { cluster: shown } = JSON.parse(body);
       const others: readonly { current: boolean }[] = shown?.replicas ?? [];

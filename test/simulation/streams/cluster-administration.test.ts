@@ -1,4 +1,4 @@
-// What administrators do with a cluster: servers come, are emptied and go, and streams follow.
+// Tests cluster administration: servers are added, evacuated and removed, and the stream replicas move accordingly.
 
 import { expect, test } from "bun:test";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
@@ -26,13 +26,13 @@ const done = (answer: Received): Answer | null => {
   return error === undefined ? rest : null;
 };
 
-/** All servers that have the stream, as it says; those that lack something in brackets. */
+/** Lists the servers in a stream's info. Those that are not current are in brackets. */
 function serversOf({ cluster }: Answer): readonly string[] {
   const others = (cluster?.replicas ?? []).map((one) => (one.current ? one.name : `(${one.name})`));
   return [cluster?.leader ?? "", ...others];
 }
 
-/** Waits until exactly these servers have all of it. */
+/** Waits until exactly these servers have current replicas. */
 function isAt(cluster: StreamCluster, name: string, servers: readonly string[]): Promise<Answer> {
   const wanted = servers.toSorted().join(" ");
   return cluster.ask(0, `$JS.API.STREAM.INFO.${name}`, "", (answer) => {
@@ -272,7 +272,7 @@ test("a stream gets its replicas when several clients request them at the same t
     await cluster.pause(3000);
     const update = (): void =>
       cluster.client(0).publish("$JS.API.STREAM.UPDATE.S", JSON.stringify(stream), "nowhere");
-    // The second order is made while the first is on its way to the others.
+    // The second assignment is proposed while the first is still being replicated.
     cluster.delayAll(300);
     update();
     await cluster.pause(400);

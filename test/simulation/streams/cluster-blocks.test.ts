@@ -1,4 +1,4 @@
-// What infos and pages say of where streams and consumers are.
+// Tests the placement of streams and consumers that info responses and monitoring endpoints report.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";

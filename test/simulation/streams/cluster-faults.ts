@@ -154,7 +154,7 @@ export class ClusterFaults {
     await this.#start(intact);
   }
 
-  /** The operator follows the manual: makes room, then restarts the server. */
+  /** The operator follows the manual: frees disk space, then restarts the server. */
   async fullDisk(): Promise<void> {
     const at = this.#below(3) === 0 ? this.#anyServer() : await this.#leader();
     const machine = this.#cluster.machine(at);
@@ -163,7 +163,7 @@ export class ClusterFaults {
       this.note(`disk of ${at} fills up`);
       machine.disk.capacity = capacity - machine.disk.space().free + this.#below(3000);
     } else {
-      // On a real disk, other files still have room in their last block.
+      // On a real disk, other files still have free space in their last block.
       this.note(`disk of ${at} has no room for messages`);
       machine.disk.fault = (action, path) =>
         action === "write" && path.includes("/messages/") ? "ENOSPC" : null;

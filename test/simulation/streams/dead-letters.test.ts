@@ -1,4 +1,4 @@
-// Dead letters of a replicated work queue, while those who lead it lose their place or their power.
+// Tests dead letters of a replicated work queue while its leaders step down or lose power.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";
@@ -30,7 +30,7 @@ async function play(cluster: StreamCluster): Promise<void> {
   const common = { num_replicas: 3, storage: "file" };
   const queue = { name: "ORDERS", subjects: ["orders.>"], retention: "workqueue", ...common };
   await api("STREAM.CREATE.ORDERS", queue);
-  // Ids are forgotten before there is another leader: it has to ask what is stored.
+  // The duplicate window ends before a new leader is elected, so that leader must query the stored messages.
   const forgets = { duplicate_window: 100_000_000 };
   await api("STREAM.CREATE.DEAD", { name: "DEAD", subjects: ["dead.>"], ...forgets, ...common });
   const config = {
@@ -49,7 +49,7 @@ async function play(cluster: StreamCluster): Promise<void> {
   client.subscribe("dead.>", () => {
     sent += 1;
   });
-  /** Waits until so many are left in the work queue, and gives who leads it. */
+  /** Waits until this many messages are left in the work queue, and returns its leader. */
   const left = (messages: number): Promise<number> =>
     cluster.ask(0, "$JS.API.STREAM.INFO.ORDERS", "", (answer) => {
       const info = taken(answer);

@@ -1,4 +1,4 @@
-// A publisher of fast batches: what it is not told to be stored it asks about, and sends again from there.
+// Simulates a publisher of fast batches. If an acknowledgement is missing, it queries what was stored and resends from there.
 
 import { expect } from "bun:test";
 import type { Story, World } from "./feature-stories.ts";
@@ -89,7 +89,7 @@ class FastPublisher {
   }
 }
 
-/** Each message is there once, in order. */
+/** Each message must be stored once, in order. */
 export function fastBatches(): Story {
   let publisher: FastPublisher | null = null;
   let next = 0;

@@ -8,9 +8,9 @@ import type { StreamCluster } from "./stream-cluster.ts";
 export interface Story {
   readonly name: string;
   readonly config: object;
-  /** When the stream is there. */
+  /** Called once the stream exists. */
   begin?(world: World): Promise<void>;
-  /** Some of it, between failures. */
+  /** Performs part of the story, between two failures. */
   step(world: World): Promise<void>;
   check(world: World): Promise<void>;
 }
@@ -19,7 +19,7 @@ interface Info {
   readonly state: { readonly messages: number; readonly last_seq: number };
 }
 
-/** What the stories share. */
+/** The cluster and the helpers that all stories share. */
 export class World {
   readonly cluster: StreamCluster;
 
@@ -39,7 +39,7 @@ export class World {
     return await this.cluster.ask(this.at, `$JS.API.${subject}`, body, take);
   }
 
-  /** Until it is acknowledged. Gives the acknowledgement. */
+  /** Retries the publish until it is acknowledged, and returns the acknowledgement. */
   async publish(subject: string, body: string, headers = ""): Promise<string> {
     for (;;) {
       const answer = await this.cluster.client(this.at).request(subject, body, headers, 1000);
@@ -53,7 +53,7 @@ export class World {
     }
   }
 
-  /** Takes up to so many, and gives those whose acknowledgement was confirmed. */
+  /** Fetches up to `batch` messages, and returns those whose acknowledgement was confirmed. */
   async consume(stream: string, consumer: string, batch = 10): Promise<readonly string[]> {
     const client = this.cluster.client(this.at);
     const taken: Received[] = [];
@@ -75,7 +75,7 @@ export class World {
     return bodies;
   }
 
-  /** Until nothing comes for a while. */
+  /** Consumes until no message arrives for a while. */
   async drain(stream: string, consumer: string, into: Set<string>): Promise<void> {
     for (let quiet = 0; quiet < 8; ) {
       const bodies = await this.consume(stream, consumer);
@@ -110,7 +110,7 @@ export class World {
 const id = (name: string): string => `Nats-Msg-Id: ${name}\r\n`;
 const durable = (name: string): object => ({ durable_name: name });
 
-/** Who publishes again what was taken and removed hears that it is known. */
+/** Republishing a message that was consumed and removed must be reported as a duplicate. */
 function workQueue(): Story {
   const sent: string[] = [];
   const done = new Set<string>();
@@ -132,7 +132,7 @@ function workQueue(): Story {
     },
     check: async (world) => {
       await world.drain("WORK", "D", done);
-      // One whose confirmation was lost is not given again.
+      // A message is not redelivered if only the confirmation of its acknowledgement was lost.
       const missing = sent.filter((body) => !done.has(body));
       expect(missing.length).toBeLessThan(5);
       expect((await world.info("WORK")).state).toMatchObject({
@@ -192,7 +192,7 @@ function counter(): Story {
   };
 }
 
-/** One value a key is kept, and what expires leaves a marker. */
+/** One value is kept per key, and an expired key leaves a marker. */
 function values(): Story {
   const kept = new Map<string, string>();
   let next = 0;
@@ -223,13 +223,13 @@ function values(): Story {
         { last_by_subj: `$KV.values.t${next}` },
       );
       expect(atob(found.message.hdrs)).toContain("Nats-Marker-Reason: MaxAge");
-      // Each that expired has one marker.
+      // Each expired key has one marker.
       expect((await world.info("KV_values")).state.messages).toBe(kept.size + next / 3);
     },
   };
 }
 
-/** What is due later comes once. */
+/** Each scheduled message must be published once. */
 function schedules(): Story {
   let next = 0;
   return {
@@ -252,7 +252,7 @@ function schedules(): Story {
   };
 }
 
-/** All of a batch, or nothing. */
+/** A batch must be stored completely or not at all. */
 function batches(): Story {
   const whole: string[] = [];
   let next = 0;
@@ -371,7 +371,7 @@ function consumers(): Story {
   };
 }
 
-/** One client at a time is given messages, and another one takes over. */
+/** Only the pinned client receives messages, and another client must be able to take over. */
 function pinned(): Story {
   const received = new Set<string>();
   let next = 0;

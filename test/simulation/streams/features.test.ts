@@ -1,4 +1,4 @@
-// All that a stream can do, while those that lead are stepped down, killed, or lose their power or their disk.
+// Tests all stream features while leaders step down, are killed, or lose power or their disk.
 
 import { expect, test } from "bun:test";
 import { fastBatches } from "./fast-batch-story.ts";
@@ -8,7 +8,7 @@ import { StreamCluster } from "./stream-cluster.ts";
 const seeds = Number(process.env["MIDGE_SEEDS"] ?? 1);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 2);
 const only = process.env["MIDGE_STORY"];
-/** Half of the clusters. */
+/** Half of the simulated clusters use encryption and a domain. */
 const special = { key: "secret", domain: "hub" };
 const rounds = Number(process.env["MIDGE_ROUNDS"] ?? 2);
 
@@ -43,7 +43,7 @@ async function play(cluster: StreamCluster, history: string[]): Promise<void> {
     if (way === "kill") {
       cluster.kill(leader);
     } else if (way === "wipe") {
-      // Logs keep nothing of what is long ago.
+      // Wait until the Raft logs are trimmed.
       await cluster.pause(12_000);
       cluster.wipe(leader);
     } else {
@@ -54,7 +54,7 @@ async function play(cluster: StreamCluster, history: string[]): Promise<void> {
       await story.step(world);
     }
     cluster.start(leader);
-    // With a new disk it gets copies of all first.
+    // A server with a new disk must first receive snapshots of all streams.
     await cluster.pause(way === "wipe" ? 15_000 : 3000);
   }
   for (const story of stories) {

@@ -1,4 +1,4 @@
-// How soon a cluster serves when all of its servers start together.
+// Tests how soon a cluster serves requests when all of its servers start together.
 
 import { describe, expect, test } from "bun:test";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
@@ -49,7 +49,7 @@ describe.each([
         const client = servers.client(seed % 3);
         await servers.millisUntil(() => client.isConnected && servers.isMeshed([0, 1, 2]));
         const config = JSON.stringify({ name: "S", num_replicas: replicas });
-        // About twenty syncs of the simulated disks follow each other. The ticks that were waited for took 1.4 to 2 s.
+        // Startup needs about twenty consecutive disk syncs. Waiting for timer ticks instead would take 1.4 to 2 s.
         const reply = await servers.finish(
           client.request("$JS.API.STREAM.CREATE.S", config),
           startMillis,

@@ -7,18 +7,20 @@ import { StreamCluster } from "./stream-cluster.ts";
 const bodies = ["message-1", "message-2", "message-3", "message-4"];
 const done = ({ body }: Received): string | null => (body.includes('"error"') ? null : body);
 
-/** The first two are on `s.a`. The first server leads, and has this one damaged; with `isEverywhere` all have. */
+/**
+ * The first two messages are on `s.a`. Damages this body on the first server, which is the leader, or on all with `isEverywhere`.
+ */
 async function damage(cluster: StreamCluster, body: string, isEverywhere = false): Promise<void> {
   const stream = { name: "S", subjects: ["s.*"], num_replicas: 3, allow_direct: true };
   await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
   const config = { durable_name: "C", ack_policy: "explicit", filter_subjects: ["s.a", "s.b"] };
   await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.C", { stream_name: "S", config }, done);
-  // A start reads the first message, and what is near it.
+  // Padding, because startup reads the first message and the data near it.
   await cluster.ask(0, "s.c", "x".repeat(100_000), done);
   for (const [at, one] of bodies.entries()) {
     await cluster.ask(0, at < 2 ? "s.a" : "s.b", one, done);
   }
-  // So much that the log gives it away when nothing happens: then the stores alone have it.
+  // Enough data for the idle Raft log to be trimmed, so that only the stores have the messages.
   await cluster.ask(0, "s.c", "x".repeat(20_000), done);
   await cluster.pause(15_000);
   const damaged = isEverywhere ? [0, 1, 2] : [0];

@@ -1,4 +1,4 @@
-// Each API request gets one reply: also before the cluster has a leader, and while leaders change.
+// Tests that each API request gets exactly one reply, even before the cluster has a leader and during leader changes.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";
@@ -11,7 +11,7 @@ interface Answer {
   readonly streams?: readonly string[];
 }
 
-/** Requests that are sent at any time, and what came for each. */
+/** Sends requests and records the replies to each. */
 class Questions {
   readonly answers: Map<string, Answer[]> = new Map();
   readonly #cluster: StreamCluster;
@@ -26,7 +26,7 @@ class Questions {
     }
   }
 
-  /** `pause` between two requests, which go to all servers in turn. */
+  /** Sends requests to all servers in turn, `pause` milliseconds apart. */
   async askFor(millis: number, pause: number, requests: readonly string[]): Promise<void> {
     const { time } = this.#cluster.simulation;
     const end = time.monotonicMillis() + millis;
@@ -45,7 +45,7 @@ class Questions {
     }
   }
 
-  /** Of those requests that got any. */
+  /** Returns all replies received for this kind of request. */
   of(request: string): readonly Answer[] {
     return [...this.answers].flatMap(([reply, all]) => (reply.endsWith(request) ? all : []));
   }

@@ -90,7 +90,7 @@ test.each(Array.from({ length: Number(process.env["MIDGE_SEEDS"] ?? 2) }, (_, at
   60_000,
 );
 
-/** A stream and its mirror, led by the same server or by two, and one message in both. */
+/** Creates a stream and its mirror, led by the same server or by different ones, and stores one message in both. */
 async function mirrored(cluster: StreamCluster, areTogether: boolean): Promise<void> {
   await answered(cluster, 0, "$JS.API.STREAM.CREATE.O", {
     name: "O",
@@ -120,7 +120,7 @@ async function leaderOf(cluster: StreamCluster, stream: string): Promise<number>
   return cluster.at((await infoOf(cluster, stream)).cluster.leader);
 }
 
-/** For the mirror to have the second message, from when the origin has it. */
+/** Measures how long after the origin the mirror stores the second message. */
 async function millisBehind(cluster: StreamCluster, at: number): Promise<number> {
   const { time } = cluster.simulation;
   await answered(cluster, at, "o", "2");
@@ -194,7 +194,7 @@ test("purged messages are not sourced again after scaling down to one replica", 
     });
     const sourcing = { name: "W", sources: [{ name: "O" }], ...replicated };
     await answered(cluster, 0, "$JS.API.STREAM.CREATE.W", sourcing);
-    // What it knows of its origin is written down by then.
+    // Wait until the stream has persisted its source state.
     await cluster.pause(3000);
     for (let next = 0; next < 5; next++) {
       await answered(cluster, 0, "o", `m${next}`);

@@ -1,4 +1,4 @@
-// Limits of a stream with replicas while publishers do not wait for their answers: such messages are stored as runs.
+// Tests the limits of a replicated stream with pipelined publishes, which are stored in batches.
 
 import { expect, test } from "bun:test";
 import { agreedReplica } from "./replica-comparison.ts";

@@ -1,4 +1,4 @@
-// An account that is taken out of the configuration while servers run, and comes back.
+// Tests an account that is removed from the configuration of running servers and later added again.
 
 import { expect, test } from "bun:test";
 import {

@@ -58,7 +58,7 @@ function told({ state, consumer_detail = [] }: StreamDetail): string {
     return { name, delivered: sequencesOf(delivered), floor: sequencesOf(floor), open };
   });
   const { lost, ...others } = state;
-  // Damage to what holds no message takes nothing.
+  // Ignore damage that affected no message.
   const isLost = lost !== undefined && lost.msgs.length > 0;
   return JSON.stringify({ state: isLost ? state : others, consumers });
 }
@@ -68,7 +68,7 @@ function sequencesOf(place: object): readonly unknown[] {
   return [own, of];
 }
 
-/** What all three have, in short, when they have the same. */
+/** Returns a summary of the state of the three replicas, if they agree. */
 export async function agreedReplica(cluster: StreamCluster, stream: string): Promise<string> {
   const [replica = ""] = await untilAll(
     cluster,
@@ -165,7 +165,7 @@ function firstDifference(cluster: StreamCluster, stream: string): string | null 
   return null;
 }
 
-/** Until no replica lacks messages that it had. */
+/** Waits until no replica reports lost messages. */
 export async function untilNothingIsLost(cluster: StreamCluster, stream: string): Promise<void> {
   await untilAll(cluster, stream, "messages are lost", () => true);
 }

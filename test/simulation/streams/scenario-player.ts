@@ -32,10 +32,10 @@ const success = ({ body }: Received): string | null => (body.includes('"error"')
 export class ScenarioPlayer {
   readonly #cluster: StreamCluster;
   readonly #stream: string;
-  /** Subjects to which acknowledgements go. */
+  /** The acknowledgement subjects of the kept messages. */
   readonly #kept: Map<string, string> = new Map();
   #cut = 0;
-  /** As they were when they were noted. */
+  /** The servers' roles at the last "roles" command. */
   #roles: readonly number[] = [];
 
   constructor(cluster: StreamCluster, stream: string) {
@@ -129,7 +129,7 @@ export class ScenarioPlayer {
     return places.join(", ");
   }
 
-  /** Again until there is an answer: its id makes that safe. */
+  /** Retries until there is a response. The message id makes that safe. */
   async #publishOne(word: string): Promise<string> {
     const { alive } = this.#cluster;
     for (let tries = 0; tries < 100; tries++) {
@@ -227,7 +227,7 @@ export class ScenarioPlayer {
 
   // --- servers
 
-  /** Who is cut off is asked as a leader, and once. */
+  /** A partitioned server gets a single request of the kind that only a leader answers. */
   async #read(who: string): Promise<string> {
     const subject = this.#stream.toLowerCase();
     if (who === "cut") {
@@ -288,7 +288,7 @@ export class ScenarioPlayer {
     return Promise.resolve();
   }
 
-  /** Tells whether the leader is another one behind that. */
+  /** Floods a client that does not read, and reports whether the leader changed. */
   async #flood(at: number): Promise<string> {
     const leader = await this.#find("leader");
     const deaf = this.#cluster.deafClient(at);

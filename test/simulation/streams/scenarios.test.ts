@@ -9,7 +9,7 @@ import { StreamCluster } from "./stream-cluster.ts";
 
 const directory: string = join(import.meta.dir, "scenarios");
 const isWriting: boolean = process.env["MIDGE_TRANSCRIPTS"] === "write";
-/** All on one: starting servers costs more than what happens to them. */
+/** All scenarios share one cluster, because starting the servers takes longer than running a scenario. */
 const cluster: StreamCluster = new StreamCluster(1);
 
 for (const [at, file] of readdirSync(directory).sort().entries()) {

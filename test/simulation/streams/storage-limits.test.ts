@@ -1,4 +1,4 @@
-// Limits of storage hold for messages that are judged before those in front of them are stored.
+// Tests that storage limits hold for messages that are validated before the preceding ones are stored.
 
 import { expect, test } from "bun:test";
 import { emptyAccount, unlimitedJetStream } from "../../../src/config/options/options.ts";
@@ -11,11 +11,11 @@ const success = (answer: Received): string | null =>
 
 interface Stage {
   readonly client: SimulatedClient;
-  /** When nothing is on its way any more. */
+  /** Returns the message count once no publish is in flight. */
   messages(): Promise<number>;
 }
 
-/** An account with room for 30,000 bytes, and its stream S. */
+/** Sets up an account with a storage limit of 30,000 bytes, and its stream S. */
 async function play(
   config: object,
   story: (stage: Stage) => Promise<void>,
@@ -44,7 +44,7 @@ async function play(
   });
 }
 
-/** The code of the refusal; 0 is none. */
+/** Returns the error code, or 0 on success. */
 async function atomicBatch(client: SimulatedClient, count: number): Promise<number> {
   const headers = (at: number): string =>
     `Nats-Batch-Id: of${count}\r\nNats-Batch-Sequence: ${at}\r\n`;

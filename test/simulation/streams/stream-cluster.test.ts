@@ -19,7 +19,7 @@ const success = ({ body }: Received): Info | null => {
   return info.error === undefined ? info : null;
 };
 
-/** Publishes until each has its acknowledgement. */
+/** Publishes the messages, retrying each until it is acknowledged. */
 async function publish(
   cluster: StreamCluster,
   at: number,
@@ -31,7 +31,7 @@ async function publish(
   }
 }
 
-/** Takes and acknowledges so many. */
+/** Fetches and acknowledges the given number of messages. */
 async function consume(
   cluster: StreamCluster,
   at: number,
@@ -192,7 +192,7 @@ test("a server that lost its disk recovers all its data and counts towards the q
     await publish(cluster, 2, 5, 6);
     const info = await cluster.ask(1, "$JS.API.STREAM.INFO.S", "", success);
     expect(info.state.messages).toBe(6);
-    // Those who decide for all have a majority without the dead one, too.
+    // The meta group still has a quorum without the dead server.
     await cluster.ask(2, "$JS.API.STREAM.DELETE.S", "", success);
   });
 }, 60_000);
@@ -208,7 +208,7 @@ test("a replica that caught up by snapshot knows the ids of removed messages", a
     }
     await cluster.ask(0, "$JS.API.STREAM.PURGE.S", { seq: 3 }, success);
     await cluster.ask(0, "$JS.API.STREAM.MSG.DELETE.S", { seq: 3 }, success);
-    // A log of some length is not kept where nothing happens.
+    // Wait until the idle Raft log is trimmed.
     await cluster.pause(20_000);
     cluster.wipe(2);
     await cluster.pause(3000);

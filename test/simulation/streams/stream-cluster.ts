@@ -1,5 +1,5 @@
-// Three whole servers whose streams have replicas on each other, and a client that is connected to one of them. More may come later,
-// also in other clusters, which gateways join to the first, or which are leaf nodes of it.
+// Simulates a JetStream cluster of three complete servers, with clients. More servers can be added later, also in other clusters
+// that join the first through gateways or as leaf nodes.
 
 import type { Gradual } from "../../../src/base/gradual.ts";
 import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
@@ -23,7 +23,7 @@ const initialMembers = 3;
 const administrator = "sys";
 const maxMillis = 300_000;
 
-/** Of each server the cluster that it is in. */
+/** The name of each server's cluster. */
 type Regions = readonly string[];
 const oneRegion: Regions = names.map(() => "C");
 
@@ -37,13 +37,13 @@ export class StreamCluster {
   /** The warnings and errors logged by the most recently started processes. */
   readonly #complaints: (readonly string[])[] = [];
 
-  /** As each server was configured last. */
+  /** The latest options of each server. */
   readonly #options: Options[] = [];
   readonly #jetStream: Partial<Options["jetStream"]>;
   readonly #regions: Regions;
   readonly #joint: Joint;
 
-  /** `begun`: the servers that run from the start. `jetStream`: what is different on all of them. */
+  /** `begun` lists the servers that run from the start. `jetStream` overrides JetStream options on all servers. */
   constructor(
     seed: number,
     begun: readonly number[] = [0, 1, 2],
@@ -63,7 +63,7 @@ export class StreamCluster {
     }
   }
 
-  /** `change`: what is different this time. */
+  /** `change` overrides options for this start. */
   start(at: number, change: Partial<Options> = {}): void {
     const host = this.simulation.machine(addressOf(at)).begin();
     this.#complaints[at] = host.log.complaints;
@@ -88,7 +88,7 @@ export class StreamCluster {
     return this.#complaints[at] ?? [];
   }
 
-  /** With other options from now on. */
+  /** Reloads the server with changed options. */
   reload(at: number, change: Partial<Options>): void {
     this.#options[at] = { ...this.options(at), ...change };
     this.#servers[at]?.reloads.now();
@@ -113,7 +113,7 @@ export class StreamCluster {
     this.#servers[at] = null;
   }
 
-  /** From the other servers, not from its clients. */
+  /** Partitions the server from the other servers, but not from its clients. */
   cutOff(at: number): void {
     for (const other of names.keys()) {
       if (other !== at) {
@@ -122,14 +122,14 @@ export class StreamCluster {
     }
   }
 
-  /** What goes from one cluster to another takes so long, each way. */
+  /** Sets the one-way latency between clusters. */
   delay(millis: number): void {
     for (const [from, to] of this.#crossings) {
       this.simulation.network.link(addressOf(from), addressOf(to)).delayMillis = millis;
     }
   }
 
-  /** The same between any two servers. */
+  /** Sets the one-way latency between all servers. */
   delayAll(millis: number): void {
     for (const from of names.keys()) {
       for (const to of names.keys()) {
@@ -146,7 +146,7 @@ export class StreamCluster {
     }
   }
 
-  /** From each server to those of other clusters. */
+  /** All ordered pairs of servers that are in different clusters. */
   get #crossings(): readonly (readonly [number, number])[] {
     const all = [...this.#regions.keys()];
     return all.flatMap((from) =>
@@ -156,7 +156,10 @@ export class StreamCluster {
     );
   }
 
-  /** Its process ends, and one bit of what it stored is another one, of this text if it is there. Gives where. */
+  /**
+   * Kills the server and flips one bit in a file that `isMeant` selects, within `text` if the file contains it. Returns the
+   * location.
+   */
   damage(at: number, isMeant: (path: string) => boolean, text = ""): string {
     this.kill(at);
     const { random } = this.simulation;
@@ -174,7 +177,7 @@ export class StreamCluster {
     return `${path} at ${place}`;
   }
 
-  /** Its process ends, and its disk is another one. */
+  /** Kills the server and replaces its disk with an empty one. */
   wipe(at: number): void {
     this.kill(at);
     const { disk } = this.machine(at);
@@ -192,17 +195,17 @@ export class StreamCluster {
     return this.#clientOf(`${names[at]}`, at, {});
   }
 
-  /** For who has it stop reading. */
+  /** A separate client, for tests that make it stop reading. */
   deafClient(at: number): SimulatedClient {
     return this.#clientOf(`deaf-${names[at]}`, at, {});
   }
 
-  /** Of the system account. */
+  /** A client of the system account. */
   administrator(at: number): SimulatedClient {
     return this.#clientOf(`${administrator}-${names[at]}`, at, { user: administrator });
   }
 
-  /** Its password is its name. */
+  /** A client of this user, whose password equals its name. */
   user(at: number, user: string): SimulatedClient {
     return this.#clientOf(`${user}-${names[at]}`, at, { user });
   }
@@ -219,7 +222,7 @@ export class StreamCluster {
     return client;
   }
 
-  /** Those whose server runs. */
+  /** The indexes of the running servers. */
   get alive(): readonly number[] {
     return [...names.keys()].filter((at) => this.#servers[at] !== null);
   }
@@ -234,7 +237,7 @@ export class StreamCluster {
     return promise;
   }
 
-  /** Asks again until the answer is taken. */
+  /** Retries the request until the callback accepts the response. */
   async ask<T>(
     who: number | SimulatedClient,
     subject: string,
@@ -282,7 +285,7 @@ function* given(options: Options): Gradual<Options> {
   return options;
 }
 
-/** A server that knows no other one. */
+/** Options for a server without configured routes. */
 export const noRoutes: Partial<Options> = {
   cluster: { ...defaultClusterOptions, listen: { host: "0.0.0.0", port: routePort } },
 };
@@ -335,7 +338,7 @@ function gatewayOf(at: number, regions: Regions): Options["gateway"] {
       };
 }
 
-/** The global account and that of the system are linked. */
+/** Links the global account and the system account. */
 function leafnodesOf(at: number, regions: Regions): Options["leafnodes"] {
   const hubs = [...regions.keys()].filter((other) => regions[other] === regions[0]);
   if (hubs.includes(at)) {

@@ -1,5 +1,5 @@
-// Streams in two clusters that gateways join: one group of all servers decides where they are, each is in one cluster, and clients
-// use them from both.
+// Tests streams in two clusters joined by gateways. One meta group of all servers places each stream within one cluster, and
+// clients of both clusters can use it.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";

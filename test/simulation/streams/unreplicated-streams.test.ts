@@ -1,5 +1,5 @@
-// Streams with one replica in a cluster: those that a server had before it was in one, those that are made so, and those that get
-// more replicas while they are written to.
+// Tests R1 streams in a cluster: those that a server had before it joined, those created with one replica, and those scaled up
+// during publishing.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";
@@ -290,7 +290,7 @@ test("a stream's name can be reused immediately after deletion", async () => {
     await cluster.client(0).request("$JS.API.STREAM.DELETE.S");
     const made = await cluster.client(0).request("$JS.API.STREAM.CREATE.S", JSON.stringify(stream));
     expect(made?.body).toContain('"did_create":true');
-    // Less than what is looked at now and then would take.
+    // The response must not wait for a periodic check.
     expect(time.monotonicMillis() - began).toBeLessThan(500);
   });
 }, 60_000);

@@ -146,7 +146,7 @@ describe("a reload recompiles what changed and gives the same result as a fresh 
     });
   }
 
-  /** Everything that can be seen of the accounts; offers are named by the place where they stand. */
+  /** Returns the accounts' observable state. An import refers to its export by the export's index. */
   function seen(registry: AccountRegistry): unknown {
     return accountNames.map((name) => {
       const found = registry.find(name);

@@ -1,4 +1,4 @@
-// Short ways to write definitions in tests of accounts and of the paths between them.
+// Provides shorthand builders of account, import and export definitions for tests.
 
 import { AccountRegistry } from "../../../src/accounts/account-registry.ts";
 import {
@@ -65,7 +65,7 @@ export function withAccounts(
   return { ...defaultOptions, accounts, ...parts };
 }
 
-/** Repeatable numbers, or always the same one. */
+/** Returns a deterministic random source, or one that always returns `fixed`. */
 export function seededRandom(fixed?: number): Random {
   let state = 0x2545f491;
   const below = (bound: number): number => {
@@ -88,7 +88,7 @@ export function registryOf(
   return built.value;
 }
 
-/** In the order of the alphabet. */
+/** Returns the names in alphabetical order. */
 export function names(accounts: readonly { readonly name: string }[] = []): readonly string[] {
   return accounts.map(({ name }) => name).sort();
 }

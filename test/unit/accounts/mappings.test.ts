@@ -21,7 +21,7 @@ function refusal(...mappings: readonly MappingOptions[]): string {
   return compiled.ok ? "" : compiled.refusal;
 }
 
-/** How often each outcome comes, over draws that hit every percent once. */
+/** Counts each outcome over random draws that cover every percentile once. */
 function shares(
   mappings: readonly MappingOptions[],
   subject: string,

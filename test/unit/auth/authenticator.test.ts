@@ -17,7 +17,7 @@ import { TestCrypto } from "./test-crypto.ts";
 const crypto = new TestCrypto();
 const encoder = new TextEncoder();
 
-/** Of "s3cret", at the lowest cost. */
+/** The hash of "s3cret", at the lowest cost. */
 const hash = "$2a$04$iPmb9ha4/eFTH3Vvizumtegf0mQwTn4zJTi0nYm8xHsg337PxnArm";
 const seed = new Uint8Array(32).fill(5);
 const key = encodePublicNkey("user", crypto.ed25519PublicKey(seed));
@@ -97,7 +97,7 @@ interface Scenario {
   readonly options: Partial<Options>;
   /** INFO auth_required and nonce. */
   readonly announced: readonly [boolean, boolean];
-  /** Who gets in, by account. */
+  /** The account that each accepted client joins. */
   readonly admitted: Readonly<Record<string, string>>;
 }
 

@@ -1,4 +1,4 @@
-// The Crypto port for tests of auth, with a count of what was asked.
+// Implements the Crypto interface for authentication tests, and counts its calls.
 
 import {
   createHash,

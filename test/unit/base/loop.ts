@@ -11,7 +11,7 @@ export class Loop {
     this.#ends.push(run),
   );
 
-  /** Gives whether there was anything to do. */
+  /** Returns whether there was any work to do. */
   turn(): boolean {
     const ends = this.#ends.splice(0);
     const before = this.now;
@@ -25,7 +25,7 @@ export class Loop {
 
   finish(): void {
     while (this.turn()) {
-      // The next one.
+      // The loop condition runs one turn at a time.
     }
   }
 }

@@ -27,7 +27,7 @@ function plainRuns(plain: ReadonlySet<number>, from = 0): readonly (readonly [nu
   return runs;
 }
 
-/** Around the borders of pieces, where mistakes live. */
+/** Generates sequences near the set's internal block boundaries, where bugs are most likely. */
 const sequence = fc.oneof(
   fc.integer({ min: 0, max: 300 }),
   fc.integer({ min: 65_400, max: 65_700 }),

@@ -1,5 +1,5 @@
-// Several accounts over the plain fabric with the account imports between them, driven by protocol text: what connections
-// would do, without sockets and without waiting.
+// Provides several accounts with imports between them on the plain fabric. Tests drive it synchronously with protocol text,
+// without sockets.
 
 import { AccountRegistry } from "../../../src/accounts/account-registry.ts";
 import { AccountImports } from "../../../src/broker/imports/account-imports.ts";
@@ -38,7 +38,7 @@ export class TableClient {
     this.#table.ingest(this, `${lines.join("\r\n")}\r\n`);
   }
 
-  /** Everything that was written to it since. */
+  /** Returns everything written to this client since the last call. */
   received(): string {
     const { fabric } = this.#table;
     let text = "";

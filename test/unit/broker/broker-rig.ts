@@ -1,5 +1,5 @@
-// A broker on either fabric with everything outside played: sockets that say what they were given, a clock and timers
-// that move when told, chance from a counter. Nothing here waits.
+// Provides a broker on either fabric with a fake environment: sockets that record their output, a clock and timers that the test
+// advances, and a counter as the random source. Nothing waits for real time.
 
 import { readFileSync } from "node:fs";
 import { AccountRegistry } from "../../../src/accounts/account-registry.ts";
@@ -30,7 +30,7 @@ function wasmModule(): WebAssembly.Module {
   return compiled;
 }
 
-/** Both must behave alike: suites run over each. */
+/** Suites run on each fabric, because both must behave alike. */
 export const fabrics: readonly (readonly [string, () => Fabric])[] = [
   ["the plain fabric", (): Fabric => new PlainFabric(1)],
   ["the WASM fabric", (): Fabric => new WasmFabric(wasmModule(), 1)],
@@ -82,7 +82,7 @@ export class KeptLog implements Log {
 export const slowPassword = "slow";
 export const slowHash: string = `$2a$04$${"a".repeat(53)}`;
 
-/** Hashed passwords are compared later, when told. */
+/** A fake Crypto that completes password hash comparisons when the test says so. */
 class PlayedCrypto implements Crypto {
   readonly #waiting: (() => void)[] = [];
 
@@ -98,7 +98,7 @@ class PlayedCrypto implements Crypto {
       for (const finish of this.#waiting.splice(0)) {
         finish();
       }
-      // Lets the promises behind it run to their end, which may ask for further checks.
+      // Lets the dependent promises settle, which may request further checks.
       for (let step = 0; step < 10; step++) {
         await Promise.resolve();
       }
@@ -124,14 +124,14 @@ class PlayedCrypto implements Crypto {
 
 let nextPort = 40_000;
 
-/** One end of a played connection: what the server wrote, and how much it may write before it must wait. */
+/** The server's end of a fake connection. It records the server's output and limits how much can be written before a drain. */
 export class FakeSocket implements Socket {
   readonly kind: Socket["kind"];
   readonly remoteAddress = "127.0.0.1";
   readonly remotePort: number;
   readonly localAddress = "127.0.0.1";
   readonly localPort = 4222;
-  /** How many bytes the kernel still takes. */
+  /** How many more bytes the kernel accepts. */
   room: number = Number.POSITIVE_INFINITY;
   isPaused = false;
   isShutDown = false;
@@ -191,7 +191,7 @@ export class FakeSocket implements Socket {
     this.handlers = handlers;
   }
 
-  /** The peer goes away, or the end has come. */
+  /** Simulates the closing of the connection, by the peer or after the server ended it. */
   hangUp(error?: Error): void {
     if (!this.isClosed) {
       this.isClosed = true;
@@ -218,7 +218,7 @@ export class FakeSocket implements Socket {
   }
 }
 
-/** A client as a test plays it. */
+/** A fake client that the test controls. */
 export class FakeClient {
   readonly socket: FakeSocket;
   readonly #time: SimulatedTime;
@@ -237,19 +237,19 @@ export class FakeClient {
     this.info = socket.take();
   }
 
-  /** Says this, lets the turn end, and gives what came back. */
+  /** Sends the text, ends the turn, and returns the server's output. */
   say(text: string): string {
     this.sayOnly(text);
     this.#time.turn();
     return this.socket.take();
   }
 
-  /** Says this in the middle of a turn. */
+  /** Sends the text without ending the turn. */
   sayOnly(text: string): void {
     this.socket.handlers?.data(bytesOf(text));
   }
 
-  /** What came since. */
+  /** Returns the server's output since the last call. */
   hear(): string {
     this.#time.turn();
     return this.socket.take();
@@ -275,7 +275,7 @@ export interface Rig {
   readonly accounts: AccountRegistry;
   readonly serverInfo: ServerInfo;
   readonly security: PlayedSecurity;
-  /** A socket that was accepted and greeted. */
+  /** Returns a client that has been accepted and sent INFO. */
   client(kind?: Socket["kind"], origin?: ConnectionOrigin): FakeClient;
 }
 

@@ -37,7 +37,7 @@ function subscribeOnly(...allow: readonly string[]): PermissionOptions {
   };
 }
 
-/** As the server does it. */
+/** Applies changed options as a server reload does. */
 function reload(rig: Rig, changes: Partial<Options>): void {
   const next: Options = { ...defaultOptions, ...changes };
   const replaced = rig.accounts.replace(next);

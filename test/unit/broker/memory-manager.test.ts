@@ -1,4 +1,5 @@
-// What is kept of memory: outbox memory ready under load and given up after it, garbage collected as the process grows.
+// Tests the memory manager: outbox memory is prepared under load and released afterwards, and garbage is collected as the process
+// grows.
 
 import { describe, expect, test } from "bun:test";
 import { MemoryManager, maxReadyBytes } from "../../../src/broker/memory-manager.ts";
@@ -7,7 +8,7 @@ import { type Client, Stage } from "../../contract/fabric/fabric-stage.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
 
 const mebibyte = 1024 * 1024;
-/** Longer than the manager looks away, and than a reserve takes to be made. */
+/** Longer than the manager's check interval, and than it takes to prepare a reserve. */
 const aWhile = 1_500;
 const longIdle = 10_000;
 
@@ -56,7 +57,7 @@ function openScene(create: (seed: number) => Stage["fabric"]) {
 const body = "x".repeat(1000);
 const thousand = `PUB a ${body.length}\r\n${body}\r\n`.repeat(1000);
 
-/** So many megabytes, each read before the next comes. */
+/** Publishes this many megabytes, and reads each before publishing the next. */
 function pass(publisher: Client, receiver: Client, megabytes: number): void {
   for (let passed = 0; passed < megabytes; passed += 1) {
     publisher.send(thousand);
@@ -85,7 +86,7 @@ for (const { name, create } of wasmImplementationsFound) {
       expect(seen.prepared).toBeGreaterThan(maxReadyBytes - 2 * mebibyte);
       expect(seen.prepared).toBeLessThanOrEqual(maxReadyBytes);
       expect(seen.collected).toBe(0);
-      // It stops: no memory is touched that was not ready.
+      // The receiver stops reading. Its backlog must fit in the prepared memory.
       const { arenaBytes } = stage.fabric.memoryStatistics();
       for (let kept = 0; kept < 60; kept += 1) {
         publisher.send(thousand);
@@ -124,7 +125,7 @@ for (const { name, create } of wasmImplementationsFound) {
       seen.resident += 33 * mebibyte;
       await time.run(aWhile);
       expect(seen.collected).toBe(1);
-      // A large process must grow by more.
+      // A larger process must grow by more to trigger a collection.
       seen.resident += 800 * mebibyte;
       await time.run(aWhile);
       seen.resident += 33 * mebibyte;

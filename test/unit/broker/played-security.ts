@@ -1,4 +1,4 @@
-// TLS as a test plays it: it says how listeners are secured, and how each handshake ends.
+// Implements fake TLS for tests, which set the listeners' policy and the result of each handshake.
 
 import type { NetworkError } from "../../../src/base/server-error.ts";
 import type {
@@ -25,9 +25,9 @@ interface PlayedHandshake {
 
 export class PlayedSecurity implements TransportSecurity {
   policy: TlsPolicy | null = null;
-  /** Of how many bytes a hello must be. */
+  /** The number of bytes of a ClientHello that must have arrived. */
   enough = 1;
-  /** Handshakes that may still begin. */
+  /** The number of handshakes that may still begin. */
   left: number = Number.POSITIVE_INFINITY;
   readonly handshakes: PlayedHandshake[] = [];
   givenUp = 0;

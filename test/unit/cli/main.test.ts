@@ -114,7 +114,7 @@ describe("the program", () => {
   });
 
   test("names the location of an error that appears only when accounts are linked", () => {
-    // On the first line of a file the reference counts columns from 0.
+    // On the first line of a file, nats-server counts columns from 0.
     const expected = 'midge: accounts.conf:1:0: "Z" account not defined for stream import\n';
     expect(run("-t", "-c", "accounts.conf")).toMatchObject({ code: 1, err: expected });
     expect(run("-c", "accounts.conf")).toMatchObject({ code: 1, err: expected });

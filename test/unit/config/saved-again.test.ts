@@ -1,4 +1,4 @@
-// One configuration as different editors, systems and languages save it: the options are the same, and the digest.
+// Tests that a configuration gives the same options and digest however different editors, systems and languages encode it.
 
 import { describe, expect, test } from "bun:test";
 import { decodeText } from "../../../src/base/decode-text.ts";
@@ -76,7 +76,7 @@ describe.each(Object.keys(encodings))("saved in %s", (name) => {
   });
 });
 
-/** As the writers of other languages do. */
+/** Escaping styles that the JSON encoders of other languages use. */
 const writers: Readonly<Record<string, (text: string) => string>> = {
   "every character beyond ASCII escaped": (text) =>
     text.replace(

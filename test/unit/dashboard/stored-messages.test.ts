@@ -17,7 +17,7 @@ const plain = {
   isWhole: false,
 };
 
-/** The API of a stream that has these sequences. */
+/** A fake JetStream API for a stream with these sequences. */
 function apiOf(sequences: readonly number[], data = ""): { reads: number; request: typeof answer } {
   const api = { reads: 0, request: answer };
   function answer({ payload }: Request): Promise<ReturnType<typeof accepted<readonly object[]>>> {

@@ -6,7 +6,7 @@ const ciphers = new BunCiphers();
 const hex = (digits: string): Uint8Array => new Uint8Array(Buffer.from(digits, "hex"));
 const text = (words: string): Uint8Array => new TextEncoder().encode(words);
 
-/** Made with other implementations: the second is a test case of the standard. */
+/** Test vectors from other implementations. The second is from the standard. */
 const known: readonly (readonly [CipherName, Uint8Array, Uint8Array, Uint8Array, Uint8Array])[] = [
   [
     "chacha20-poly1305",

@@ -112,7 +112,7 @@ describe("a request is answered", () => {
   });
 });
 
-/** All that comes back until the server closes. */
+/** Returns everything that the server sends until it closes the connection. */
 function rawAnswer(port: number, request: string): Promise<string> {
   const { promise, resolve } = Promise.withResolvers<string>();
   let text = "";

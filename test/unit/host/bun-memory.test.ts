@@ -1,4 +1,4 @@
-// Copies of ranges of bytes, as a view and set() would make them.
+// Tests BunMemory: copying byte ranges with the same result as `subarray` and `set`, and garbage collection.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";

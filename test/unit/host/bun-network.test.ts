@@ -89,7 +89,7 @@ describe("listening", () => {
     const clients = 40;
     const listener = new BunNetwork().listen({ host: "127.0.0.1", port: 0 }, () => {
       inTurn.set(turn, (inTurn.get(turn) ?? 0) + 1);
-      // To answer takes a millisecond.
+      // Simulate one millisecond of work per response.
       for (const end = performance.now() + 1; performance.now() < end; ) {}
       return {
         data: (chunk) => {

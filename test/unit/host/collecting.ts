@@ -7,16 +7,16 @@ const memory = new BunMemory();
 
 /** Reports when objects that survived two collections are freed while the program keeps running. */
 async function collectInBackground(): Promise<void> {
-  // A server has such a memory, too.
+  // A real server also has a large WASM memory.
   const fabric = new WebAssembly.Memory({ initial: 1, maximum: 1 });
   const { promise, resolve } = Promise.withResolvers<string>();
-  // Something on the stack may still look like a reference to one or the other.
+  // A stale value on the stack may keep some of the objects alive.
   const registry = new FinalizationRegistry<number>((group) => group === 0 && resolve("freed"));
   const old: ({ readonly at: number } | null)[] = Array.from({ length: 1000 }, (_, at) => ({ at }));
   for (const one of old) {
     registry.register(one ?? {}, (one?.at ?? 0) % 100);
   }
-  // Collections of young garbage do not look at them any more.
+  // Promote the objects, so that minor collections no longer examine them.
   memory.collect();
   memory.collect();
   old.fill(null);
@@ -27,7 +27,7 @@ async function collectInBackground(): Promise<void> {
   clearInterval(awake);
 }
 
-/** Takes all addresses that WASM memories can have, and collects all the same. */
+/** Exhausts the address space for WASM memories, and then collects garbage. */
 function collectWithoutAddresses(): void {
   const all: WebAssembly.Memory[] = [];
   for (const pages of [65_535, 1024, 1]) {

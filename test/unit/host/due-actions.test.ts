@@ -18,7 +18,7 @@ test("actions that are due together run in order, over as many turns as needed",
     one.be();
   }
   expect(loop.now).toBe(turnBudgetMillis);
-  // It waits for its turn, and is not wanted any more.
+  // Cancel an action that is due but still queued.
   due[500]?.[Symbol.dispose]();
   loop.finish();
   expect(loop.longestMillis).toBeLessThanOrEqual(turnBudgetMillis + 0.5);

@@ -18,7 +18,7 @@ class Loop {
     this.#ends.push(run),
   );
 
-  /** Sockets give what they have, unless they are paused; then the turn ends. */
+  /** Delivers the available data of every socket that is not paused, then ends the turn. */
   turn(peers: readonly Peer[]): void {
     const start = this.now;
     for (const peer of peers) {
@@ -91,7 +91,7 @@ describe("sockets with a lot of input", () => {
       loop.turn(peers);
     }
     expect(peers.every(({ inOrder }) => inOrder)).toBe(true);
-    // Both halves of a turn have their budget, and each may end with one long piece.
+    // Each half of a turn has its own budget, and may exceed it by one long chunk.
     expect(loop.longestMillis).toBeLessThanOrEqual(2 * (turnBudgetMillis + 10));
   });
 
@@ -102,7 +102,7 @@ describe("sockets with a lot of input", () => {
     for (const { reading } of steady) {
       reading.take(new Uint8Array(10_000), true);
     }
-    // More than their own budget has time for in one turn.
+    // There is more input than their budget allows in one turn.
     expect(steady.at(-1)?.taken).toBe(0);
     for (let turn = 0; turn < 10; turn++) {
       loop.turn([]);
@@ -136,7 +136,7 @@ describe("sockets with a lot of input", () => {
         data: (chunk): void => {
           loop.now += 1;
           taken.push(chunk.length);
-          // As who has a copy of it does.
+          // The chunk is a copy, so it has its own buffer.
           expect(chunk.buffer.byteLength).toBe(chunk.length);
           (chunk.buffer as ArrayBuffer).transfer(0);
         },
@@ -178,7 +178,7 @@ describe("sockets with a lot of input", () => {
       }
       return loop.longestMillis;
     };
-    // Both halves of a turn may have one piece.
+    // Each half of a turn may process one chunk.
     expect(longestOf(100)).toBeLessThanOrEqual(2 * 10);
     bytesAMilli = 1_000_000;
     longestOf(100);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { OpenLimit } from "../../../src/host/open-limit.ts";
 
-/** A system that gives no more until something was closed. */
+/** A fake system that fails with EMFILE until a file is closed. */
 function full(): { open: () => string; close: () => void; tries: () => number } {
   let isFull = true;
   let tries = 0;

@@ -6,7 +6,7 @@ import type { OnSynced } from "../../../src/ports/disk.ts";
 interface Stage {
   /** Requests a sync of `key` under a name. Returns whether a separate sync was started. */
   readonly want: (key: string, name: string) => boolean;
-  /** Syncs that began and did not end, by the name of who began them. */
+  /** The syncs in progress, by the name of the request that started them. */
   readonly running: Map<string, OnSynced>;
   readonly told: string[];
 }

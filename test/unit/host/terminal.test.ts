@@ -3,7 +3,7 @@ import { closeSync, existsSync, openSync } from "node:fs";
 import { devNull } from "node:os";
 import { isTerminal } from "../../../src/host/terminal.ts";
 
-/** Opening it makes a new terminal. */
+/** Opening this device creates a new pseudo-terminal. */
 const terminalMaker = "/dev/ptmx";
 
 function answerFor(path: string): boolean {

@@ -1,5 +1,5 @@
-// A rig for the engine: accounts over the plain fabric, stores in memory that outlive a restart and can be held back,
-// time by hand.
+// Provides a test rig for the JetStream engine: accounts on the plain fabric, memory stores that survive a restart and whose
+// completions can be delayed, and a clock that the test advances.
 
 import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../src/broker/internal-client.ts";
@@ -46,7 +46,7 @@ export const plainSettings: EngineSettings = {
   stream: defaultStreamSettings,
 };
 
-/** Stores that keep back when something is durable, or refuse to describe. */
+/** Memory stores that can delay durability notifications, or fail to save a configuration. */
 class HeldStores extends MemoryStores {
   isHolding = false;
   refusal: string | null = null;
@@ -128,7 +128,7 @@ export class EngineRig {
     return this;
   }
 
-  /** Another engine over what is stored. */
+  /** Starts a new engine on the same stores. */
   async restart(): Promise<void> {
     const stopped = this.engine.stop();
     this.turn();
@@ -160,14 +160,14 @@ export class EngineRig {
     return client;
   }
 
-  /** What the account hears on a subject, from now on. */
+  /** Collects the messages published on a subject in the account from now on. */
   heard(subject: string, account = "A"): KeptMessage[] {
     const messages: KeptMessage[] = [];
     this.client(account).subscribe(subject, { deliver: (one) => messages.push(one.keep()) });
     return messages;
   }
 
-  /** Asked for; settled after a turn unless something is held back. */
+  /** Requests a stream. The outcome is set after one turn, unless the stores are holding completions. */
   create(config: Partial<StreamConfig>, account = "A"): Outcome<AccountStream> {
     const outcome = pending<AccountStream>();
     const whole = { ...plainConfig, ...config };

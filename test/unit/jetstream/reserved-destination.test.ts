@@ -1,4 +1,4 @@
-// Nothing that a user addresses reaches a subject on which the server acts.
+// Tests that a destination configured by a user can never be a subject on which the server itself acts.
 
 import { expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../src/jetstream/consumer/config/consumer-config.ts";
@@ -27,7 +27,7 @@ class Rig extends EngineRig {
     this.time.advance(100);
   }
 
-  /** The code of the refusal; 0 is none. */
+  /** Returns the error code, or 0 on success. */
   ask(request: string, body: object): number {
     const answers = this.heard("answer");
     this.publish(`$JS.API.${request}`, JSON.stringify(body), "answer");
@@ -39,7 +39,7 @@ class Rig extends EngineRig {
     return this.ask("CONSUMER.CREATE.S.C", { stream_name: "S", config: whole });
   }
 
-  /** As one comes from the disk that no request was checked for. */
+  /** Creates a consumer as if it were recovered from disk, without the validation of an API request. */
   async store(config: Partial<ConsumerConfig>): Promise<void> {
     expect(this.addConsumer("S", config).failure).toBeNull();
     this.log.lines.length = 0;

@@ -38,7 +38,7 @@ beforeEach(() => {
   view.addAccount("A");
 });
 
-/** The page as it would be read. */
+/** Returns the endpoint's response as a client would decode it. */
 function pageOf(options: Partial<ConnzOptions>): Page {
   const result = connz(view, { ...plain, ...options });
   expect(result.ok).toBe(true);

@@ -1,4 +1,4 @@
-// A server to look at: everything a page asks for, as plain fields that a test sets.
+// Implements a fake server view for the monitoring endpoints, with plain fields that a test sets.
 
 import type {
   ClosedConnectionRecord,
@@ -268,7 +268,7 @@ export class FakeView implements ServerView {
   }
 }
 
-/** A connection that came `id` seconds after the start. */
+/** A connection that was opened `id` seconds after the server started. */
 export function connectionOf(
   id: number,
   changes: Partial<ConnectionRecord> = {},

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { goQuote, goQuoteBytes } from "../../../src/protocol/go-quote.ts";
 
-// Answers of Go's %q.
+// The expected values are the output of Go's %q.
 test.each([
   ["foo.bar", '"foo.bar"'],
   ['a"b\\c', '"a\\"b\\\\c"'],

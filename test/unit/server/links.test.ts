@@ -28,7 +28,7 @@ async function startServer(): Promise<Server> {
   return server;
 }
 
-/** Where other servers come in to speak lines. */
+/** Opens a listener for peers that use the test line protocol. */
 function listenForLines({ host, broker, accounts }: Server): Listener {
   const sessions = lineSessions(broker, accounts.global);
   return host.network.listen({ host: loopback, port: 0 }, (socket) =>
@@ -36,7 +36,7 @@ function listenForLines({ host, broker, accounts }: Server): Listener {
   );
 }
 
-/** Takes over what the other server publishes on news. */
+/** Dials the other server and subscribes to its messages on `news`. */
 function dial({ host, broker, accounts }: Server, port: number): Promise<void> {
   const sessions = lineSessions(broker, accounts.global, "sub news\n");
   return new Promise((resolve, reject) => {

@@ -9,7 +9,7 @@ import { reloadBudgetMillis } from "../../../src/server/reload-queue.ts";
 import { Server } from "../../../src/server/server.ts";
 import { optionsOf } from "../config/loading.ts";
 
-/** Each look at the clock is a part of the work, and takes this long. */
+/** Each clock reading marks one step of work, and advances the clock by this much. */
 const partMillis = 0.1;
 const partsOfTurn = reloadBudgetMillis / partMillis;
 
@@ -29,7 +29,7 @@ function configuration(password: string, accounts = 300): Options {
   return optionsOf(`accounts { ${lines.join("\n")} }`);
 }
 
-/** Each account takes its neighbour's service. */
+/** Each account imports its neighbour's service. */
 function services(subject: string, accounts = 300): Options {
   const lines = Array.from({ length: accounts }, (_, at) => {
     const neighbour = (at + 1) % accounts;
@@ -85,7 +85,7 @@ class Rig {
     return read;
   }
 
-  /** At the clock: others may have a turn at each. */
+  /** The number of clock readings. The reload can yield to other work at each one. */
   get looks(): number {
     return this.#looks;
   }

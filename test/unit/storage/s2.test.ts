@@ -16,7 +16,7 @@ const madeElsewhere = {
   short: "ff06000053327354774f010900005eac794f73686f7274",
 };
 
-/** Repeats in it, near and far, beside what does not repeat. */
+/** Generates data with near and distant repeats, mixed with incompressible bytes. */
 const compressible = fc
   .array(
     fc.oneof(
@@ -119,7 +119,7 @@ describe("a stream of S2", () => {
       const changed = good.slice();
       changed[bit >> 3] = (changed[bit >> 3] ?? 0) ^ (1 << (bit & 7));
       try {
-        // A chunk that may be passed over is the one change that no checksum sees.
+        // Turning a chunk into a skippable one is the only change that no checksum detects.
         expect(readAll(changed, 1000)).toEqual(new Uint8Array(0));
       } catch (failure) {
         expect(failure).toBeInstanceOf(S2Error);

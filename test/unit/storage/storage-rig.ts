@@ -1,4 +1,4 @@
-// Storage on a simulated disk, for tests of its parts.
+// Provides the storage layer on a simulated disk, for tests of its components.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,13 +18,13 @@ export interface StorageRig {
   readonly time: SimulatedTime;
   readonly disk: SimulatedDisk;
   readonly deps: LogDeps;
-  /** How often an end of turn was asked for. */
+  /** How often an end-of-turn callback was requested. */
   readonly wakes: () => number;
 }
 
 export interface RigOptions {
   readonly smallFilesBytes?: number;
-  /** Whose power goes: what is left of it is found. */
+  /** A rig that loses power. The new rig starts from what remains on its disk. */
   readonly before?: StorageRig;
 }
 

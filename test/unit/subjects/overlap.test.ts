@@ -22,7 +22,7 @@ const pattern = fc
   .map((tokens) => tokens.join("."))
   .filter(isValidSubject);
 
-/** The definition, by regular expression, to judge the walk by. */
+/** A reference implementation of matching, by regular expression. */
 function matchesByDefinition(of: string, subject: string): boolean {
   const source = of
     .split(".")
@@ -46,7 +46,8 @@ describe("patterns", () => {
         const all = universe
           .filter((subject) => matches(inner, subject))
           .every((subject) => matches(outer, subject));
-        // Over two letters "a.*" equals "a.a" with "a.b"; the rule speaks of all letters, so it may only say no more.
+        // With only two letters, "a.*" covers no more than "a.a" and "a.b". `isSubset` considers all tokens, so check one
+        // direction only.
         if (isSubset(inner, outer)) {
           expect(all).toBe(true);
         }

@@ -106,7 +106,7 @@ describe("a tree of subjects", () => {
           alsoInParts((visit, after) => tree.match([pattern], visit, after));
           const all = alsoInParts((visit, after) => tree.each(visit, after));
           const behind: string[] = [];
-          // Also from one that is not there, or not any more.
+          // A walk can also resume after a subject that is not in the tree.
           tree.each((_, subject) => {
             behind.push(subject.text);
             return true;

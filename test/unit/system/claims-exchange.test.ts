@@ -6,7 +6,7 @@ import { SystemRig } from "./system-rig.ts";
 const intervalMillis = 60_000;
 const pack = "$SYS.REQ.CLAIMS.PACK";
 
-/** Tokens are any text; their digest is how many there are. */
+/** A fake store that accepts any text as a JWT, and uses the number of JWTs as its digest. */
 class FakeStore implements ClaimsStore {
   readonly tokens: Map<string, string> = new Map([["A", "a1"]]);
   readonly merged: string[] = [];

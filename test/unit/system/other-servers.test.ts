@@ -34,7 +34,7 @@ describe("other servers", () => {
     });
   });
 
-  /** As it comes over a link. */
+  /** Delivers a message as if it had arrived over a link. */
   function hear(subject: string, body: object): void {
     rig.operator.publish(subject, JSON.stringify(body), { origin: elsewhere });
   }

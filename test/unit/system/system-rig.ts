@@ -1,4 +1,4 @@
-// The system account on a plain fabric, with a clock and timers that stand still until moved, and a client that asks.
+// Provides the system account on a plain fabric, with a clock and timers that the test advances, and a client for requests.
 
 import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../src/broker/internal-client.ts";
@@ -26,7 +26,7 @@ import { Loop } from "../base/loop.ts";
 const startNanos = 1_795_390_340_000_000_000n;
 export const startText = "2026-11-22T23:32:20Z";
 
-/** Zero, one, two...: names made of it repeat from run to run. */
+/** Returns 0, 1, 2 and so on, so that generated names are the same in every run. */
 class CountingRandom implements Random {
   #next = 0;
 
@@ -149,7 +149,7 @@ const decoder = new TextDecoder();
 
 export class SystemRig {
   readonly time: SimulatedTime = new SimulatedTime(0);
-  /** Where long replies are made. */
+  /** The event loop on which long replies are built. */
   readonly loop: Loop = new Loop();
   readonly view: FakeSystemView = new FakeSystemView();
   readonly channel: SystemChannel;
@@ -198,7 +198,7 @@ export class SystemRig {
     });
   }
 
-  /** Everything that comes on a subject from now on. */
+  /** Collects the messages published on a subject from now on. */
   hear(subject: string): Heard[] {
     const heard: Heard[] = [];
     this.operator.subscribe(subject, {
@@ -209,7 +209,7 @@ export class SystemRig {
     return heard;
   }
 
-  /** The answer, or null when none comes. */
+  /** Returns the response, or null if there is none. */
   ask(subject: string, body: string | object = "", headers?: Uint8Array): KeptMessage | null {
     const answers: KeptMessage[] = [];
     const inbox = this.operator.subscribe("inbox", {
@@ -226,7 +226,7 @@ export class SystemRig {
     return answers[0] ?? null;
   }
 
-  /** The answer's JSON, or null when none comes. */
+  /** Returns the response's JSON, or null if there is none. */
   askJson(subject: string, body: string | object = ""): Record<string, unknown> | null {
     const answer = this.ask(subject, body);
     return answer ? JSON.parse(decoder.decode(answer.body)) : null;

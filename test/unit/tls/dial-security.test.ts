@@ -68,7 +68,7 @@ function urlOf(host: string) {
   return { scheme: "nats", host, port: 0, user: "", password: "" };
 }
 
-/** What the server says, or why there is no connection. */
+/** Returns the server's greeting, or the connection error. */
 function dial(port: number, security: DialSecurity, host = "127.0.0.1"): Promise<string> {
   const { promise, resolve } = Promise.withResolvers<string>();
   securedDialling(network, "route", security).dial(
@@ -109,7 +109,7 @@ describe("TLS on outbound connections", () => {
       urlOf("other.example"),
     ]);
     expect(await dial(listen("other"), security)).toBe("hello");
-    // Or its own, from the second time on.
+    // From the second attempt on, a certificate for the address itself is accepted too.
     const member = listen("member");
     expect(await dial(member, security)).toContain("other.example");
     expect(await dial(member, security)).toBe("hello");

@@ -12,7 +12,7 @@ import { plainSession } from "../broker/played-security.ts";
 const hello = new Uint8Array([22]);
 const heard: SocketHandlers = { data() {}, drain() {}, close() {} };
 
-/** Both sides agree at once, and the client shows a certificate with this key. */
+/** The handshake completes immediately, and the client presents a certificate with this key. */
 function openSecurity(
   options: Partial<TlsOptions>,
   publicKeyDigest = "",

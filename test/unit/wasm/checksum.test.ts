@@ -1,4 +1,4 @@
-// The checksum module, both builds, against the plain twin and against Bun's own xxHash.
+// Compares both builds of the checksum module with the plain twin and with Bun's xxHash.
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-// The compression module, both builds, against the plain twin.
+// Compares both builds of the compression module with the plain twin.
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
@@ -16,7 +16,7 @@ function bodyOf(sum: number, content: Uint8Array): Uint8Array {
   return body;
 }
 
-/** Words that come again, in between bytes that do not. */
+/** Generates repeated words between random bytes. */
 const texts = fc
   .array(
     fc.oneof(
@@ -28,7 +28,7 @@ const texts = fc
   )
   .map((parts) => new TextEncoder().encode(parts.join("")));
 
-/** Elements of blocks, right and wrong ones. */
+/** Generates valid and invalid block elements. */
 const elements = fc
   .array(
     fc.oneof(fc.constantFrom(0x00, 0x04, 0x01, 0x05, 0x15, 0x19, 0x1d, 0x02, 0x03), fc.nat(255)),

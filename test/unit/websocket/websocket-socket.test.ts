@@ -3,7 +3,7 @@ import type { SocketHandlers } from "../../../src/ports/network.ts";
 import type { Wire } from "../../../src/ports/websocket.ts";
 import { WebsocketSocket } from "../../../src/websocket/websocket-socket.ts";
 
-/** Takes `room` bytes into the system; what is sent beyond waits here. */
+/** A fake wire whose kernel buffer accepts `room` bytes. Anything beyond that is queued here. */
 class ScriptedWire implements Wire {
   readonly remoteAddress = "10.1.2.3";
   readonly remotePort = 40_000;

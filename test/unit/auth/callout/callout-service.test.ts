@@ -42,7 +42,7 @@ class UnusedBoxes extends BunBoxes {
   }
 }
 
-/** What the service was asked. */
+/** Returns the request that the callout service received. */
 async function askedOf(about: CalloutRequest): Promise<unknown> {
   const asked: Uint8Array[] = [];
   const service = new CalloutService({

@@ -25,13 +25,13 @@ function withUsers(...users: readonly UserOptions[]): Partial<Options> {
   return { authorization: { ...defaultOptions.authorization, users } };
 }
 
-/** The users of the server are these from now on. */
+/** Replaces the server's users. */
 function reload(rig: Rig, ...users: readonly UserOptions[]): void {
   const next = { ...rig.options, ...withUsers(...users) };
   rig.broker.applyAuthentication(new Authenticator(next, rig.crypto), null);
 }
 
-/** Its password is being checked. */
+/** Returns a client whose password check is in progress. */
 function judged(rig: Rig): FakeClient {
   const client = rig.client();
   client.connect({ user: "h", pass: slowPassword });
@@ -119,7 +119,7 @@ test("a client behind a proxy gets the full authentication timeout, and no more"
   expect(client.hear()).toBe("-ERR 'Authentication Timeout'\r\n");
 });
 
-/** Answers when told; keeps what was asked and heard. */
+/** An authentication check that completes when the test says so, and records its calls. */
 class PlayedInquiry implements AuthenticationCheck<string> {
   readonly pending: PromiseWithResolvers<string>[] = [];
   readonly signals: AbortSignal[] = [];

@@ -4,7 +4,7 @@ import { ClosingSlots } from "../../../../src/broker/connection/closing-slots.ts
 import type { SlotIndex } from "../../../../src/wasm/fabric.ts";
 import { Loop } from "../../base/loop.ts";
 
-/** Slots that are closed in so many parts, each of which takes a millisecond. */
+/** Creates slots that each take the given number of steps to close. A step takes one millisecond. */
 function closing(parts: readonly number[]): { loop: Loop; left: number[]; slots: ClosingSlots } {
   const loop = new Loop();
   const left = [...parts];

@@ -23,7 +23,7 @@ function rigWith(policy: Partial<TlsPolicy>, options: Partial<Options> = {}): Ri
   return rig;
 }
 
-/** Ends the only handshake well, and gives the client its encrypted socket. */
+/** Completes the only pending handshake, and gives the client its encrypted socket. */
 function agree(rig: Rig): FakeSocket {
   const [handshake] = rig.security.handshakes.splice(0);
   const socket = new FakeSocket();

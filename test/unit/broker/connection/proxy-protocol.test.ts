@@ -23,7 +23,7 @@ function readWhole(bytes: Uint8Array): ProxyRead {
   return new ProxyHeaderReader().read(bytes);
 }
 
-/** Byte by byte; the last answer. */
+/** Feeds the input byte by byte and returns the last result. */
 function readDripping(bytes: Uint8Array): ProxyRead {
   const reader = new ProxyHeaderReader();
   let read: ProxyRead = { kind: "more" };

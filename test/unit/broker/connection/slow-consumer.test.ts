@@ -10,7 +10,7 @@ import type { Options } from "../../../../src/config/options/options.ts";
 import type { SlotIndex } from "../../../../src/wasm/fabric.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../broker-rig.ts";
 
-/** Long enough to be called stuck, whatever the probe's rhythm. */
+/** Long enough for a receiver to count as stuck, regardless of when the probe runs. */
 const untilStuck = stuckGraceMillis + 20;
 
 const body = "x".repeat(64 * 1024);
@@ -23,7 +23,7 @@ interface Scene {
   readonly healthy: FakeClient;
 }
 
-/** One publisher, a receiver whose socket is full, and one that takes everything. */
+/** Sets up one publisher, a receiver whose socket is full, and a receiver that reads everything. */
 function openScene(
   makeFabric: Parameters<typeof openRig>[0],
   changes: Partial<Options> = {},
@@ -39,7 +39,7 @@ function openScene(
   return { rig, publisher, slow, healthy };
 }
 
-/** Publishes until it is made to wait, at most so often; gives how often it could. */
+/** Publishes until the publisher is stalled, at most `max` times. Returns the number of publishes. */
 function publishUntilHeld({ publisher }: Scene, max: number): number {
   for (let count = 0; count < max; count++) {
     if (publisher.socket.isPaused) {
@@ -57,7 +57,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(held).toBeGreaterThan(10);
     expect(held).toBeLessThan(30);
     expect(scene.rig.broker.status().stalledClients).toBe(1);
-    // The publisher's next words wait with it.
+    // The publisher's further input is held too.
     expect(scene.publisher.say("PING\r\n")).toBe("");
     scene.slow.socket.makeRoom(Number.POSITIVE_INFINITY);
     expect(scene.publisher.hear()).toBe("PONG\r\n");
@@ -74,13 +74,13 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.publisher.socket.isPaused).toBeTrue();
     scene.rig.time.advance(pauseMillis);
     expect(scene.publisher.socket.isPaused).toBeFalse();
-    // For a while it may only pause: so much and no more is kept for it.
+    // At first the receiver counts as merely pausing, and a limited amount is buffered for it.
     const kept = publishUntilHeld(scene, 1000) * body.length;
     expect(kept).toBeGreaterThan(maxPauseBytes / 2);
     expect(kept).toBeLessThan(maxPauseBytes);
     scene.rig.time.advance(untilStuck);
     expect(scene.publisher.socket.isPaused).toBeFalse();
-    // It is stuck, so publishing more does not wait for it.
+    // The receiver now counts as stuck, so it no longer stalls the publisher.
     expect(publishUntilHeld(scene, 50)).toBe(50);
     expect(scene.healthy.socket.take().length).toBeGreaterThan(50 * body.length);
   });
@@ -143,7 +143,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     publishUntilHeld(scene, 100);
     scene.rig.time.advance(untilStuck);
     expect(scene.publisher.socket.isPaused).toBeFalse();
-    // Bytes taken at once are the kernel's doing.
+    // A single accepted write may be due to kernel buffering, and does not count as recovery.
     scene.slow.socket.makeRoom(1000);
     expect(publishUntilHeld(scene, 50)).toBe(50);
     for (let millis = 0; millis <= recoveryMillis; millis++) {
@@ -189,7 +189,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
 
   test("that reads in bursts stalls its publishers before it would be disconnected", () => {
     const scene = openScene(makeFabric, { maxPending: 8 * 1024 * 1024 });
-    // Every 40 ms it takes 14 messages at once, while 16 are sent little by little.
+    // Every 40 ms the receiver reads 14 messages at once, while 16 are published gradually.
     for (let round = 0; round < 200; round++) {
       for (let gulp = 0; gulp < 7; gulp++) {
         scene.slow.socket.makeRoom(2 * body.length);

@@ -219,7 +219,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     for (const user of ["a", "zz"]) {
       const client = rig.client();
       const atOnce = client.connect({ user, pass: "no" });
-      // An unknown user costs the dearest check there is.
+      // An unknown user is checked against the most expensive hash.
       await rig.crypto.finishBcrypt();
       expect(atOnce + client.hear()).toBe("-ERR 'Authorization Violation'\r\n");
       expect(client.socket.isShutDown).toBeTrue();

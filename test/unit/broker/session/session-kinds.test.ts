@@ -5,7 +5,7 @@ import { lineSessions } from "../../../support/line-protocol.ts";
 import { account } from "../../accounts/account-options.ts";
 import { bytesOf, FakeSocket, fabrics, openRig, type Rig } from "../broker-rig.ts";
 
-/** The peer of a session that speaks lines. */
+/** The peer of a session that uses the test line protocol. */
 class LinePeer {
   readonly socket: FakeSocket = new FakeSocket();
   readonly #rig: Rig;
@@ -58,7 +58,7 @@ describe.each(fabrics)("a non-client session over %s", (_name, makeFabric) => {
     expect(connections.findClient(1)).toBeUndefined();
     expect(rig.broker.status()).toMatchObject({ connections: 0, totalConnections: 0 });
     expect(rig.broker.kick(1)).toBeFalse();
-    // There is still room for the one client, and a lower limit of clients is not its concern.
+    // The session does not count towards the client limit, so one client can still connect and a lower limit does not close it.
     expect(rig.client().say("PING\r\n")).toBe("PONG\r\n");
     rig.broker.applyLimits({ ...rig.broker.limits, maxConnections: 1 });
     expect(connections.openCount).toBe(2);

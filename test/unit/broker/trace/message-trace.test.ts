@@ -68,7 +68,7 @@ function hpub(subject: string, lines: readonly string[], body = "hi"): string {
   return `HPUB ${subject} ${block.length} ${block.length + body.length}\r\n${block}${body}\r\n`;
 }
 
-/** The traces in what a client heard, as the events say them, without their times. */
+/** Extracts the trace events from a client's input, without their timestamps. */
 function tracesIn(heard: string): readonly string[][] {
   return [...heard.matchAll(/\{"server".*\}/g)].map(([text]) => {
     const { server, request, events } = JSON.parse(text);

@@ -4,7 +4,7 @@ import { applyFlags } from "../../../../src/config/flags.ts";
 import type { Options } from "../../../../src/config/options/options.ts";
 import { optionsOf } from "../loading.ts";
 
-/** Without the refusal of what is not built. */
+/** Parses the options without the check that rejects unsupported features. */
 function read(text: string): Options {
   return applyFlags(optionsOf(text), {});
 }

@@ -4,7 +4,7 @@ import { errorOf, load, optionsOf } from "../loading.ts";
 
 const accountKey = "ACY3HU6ZITXDJRK22BYW5ITVF7BISGS6YKXLPD4HRR4RX5JN3XACPA2K";
 
-/** The account A beside an account B. */
+/** Parses the text as account A, in a configuration that also has an account B. */
 function accountOf(text: string): AccountOptions | undefined {
   return optionsOf(`accounts { A ${text}, B {} }`).accounts[0];
 }

@@ -1,4 +1,4 @@
-// The key decides the type of its value, not how that looks.
+// Tests that the type of a value is determined by its key, not by how the value is written.
 
 import { describe, expect, test } from "bun:test";
 import { errorOf, load, optionsOf } from "../loading.ts";

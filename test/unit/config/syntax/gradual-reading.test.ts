@@ -9,7 +9,7 @@ import { parseFile } from "../../../../src/config/syntax/parser.ts";
 import { checkImportsAndExports } from "../../../../src/config/validate.ts";
 import { fileName, memoryPorts } from "../loading.ts";
 
-/** The result, and into how many parts the work came. */
+/** Runs the work, and returns its result and the number of steps that it took. */
 function counted<T>(work: Gradual<T>): { readonly value: T; readonly parts: number } {
   for (let parts = 1; ; parts++) {
     const part = work.next();

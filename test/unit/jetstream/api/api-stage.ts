@@ -166,7 +166,7 @@ export class StageStream implements ApiStream {
     },
   };
 
-  /** Whom to call when what is stored has become durable; null: it is. */
+  /** The callbacks that wait for stored data to become durable, or null if it already is. */
   waiting: (() => void)[] | null = null;
 
   whenDurable(onDone: () => void): void {
@@ -206,7 +206,7 @@ export class StageAccount implements ApiAccount {
   readonly all: Map<string, StageStream> = new Map();
   isSystem = false;
   isEnabled = true;
-  /** What creations are refused with. */
+  /** If set, creates fail with this error. */
   refusal: ApiError | null = null;
 
   constructor(name: string) {
@@ -285,12 +285,12 @@ export class Stage {
   /** Whether a client of the system account is connected. */
   hasWatchers = false;
   readonly warnings: string[] = [];
-  /** Of the whole server. */
+  /** The API counters of the whole server. */
   readonly counts: ApiCounts = new ApiCounts();
   readonly router: ApiRouter;
   settings = { isStrict: true, domain: "", requestQueueLimit: 10, infoQueueLimit: 10 };
   monotonicMillis = 0;
-  /** What a look at the clock takes: 0 while time stands still. */
+  /** The time that passes with each clock reading. 0 freezes the clock. */
   lookMillis = 0;
   #endings: (() => void)[] = [];
   #timers: (() => void)[] = [];

@@ -200,9 +200,9 @@ test("mirrors and sources receive the identity of their origin stream", () => {
   expect(stage.account.accountClient.lastHeaders).toBe(of("#30", 0));
   expect(ask(reader, "NATS/1.0\r\nNats-Stream-Identity: #31\r\n\r\n")).toBe(10225);
   expect(stage.account.accountClient.lastHeaders).toBe("");
-  // It has what the stream lost.
+  // The requester has a sequence that the stream has lost.
   expect(ask(reader, of("#30", 1))).toBe(10225);
-  // Those of clients follow nothing.
+  // The identity headers are ignored for ordinary client consumers.
   expect(ask('{"name":"c"}', of("#31", 1))).toBe(0);
   expect(stage.account.accountClient.lastHeaders).toBe("");
   expect(stage.errCode("$JS.API.CONSUMER.RESET.S.c")).toBe(0);

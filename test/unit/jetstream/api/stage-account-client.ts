@@ -11,7 +11,7 @@ import { PlainAnswers } from "../../../reference/plain-answers.ts";
 
 const encoder = new TextEncoder();
 
-/** One message as a receiver inside is given it. */
+/** Builds a message in the form that an internal subscriber receives. */
 export function passing(
   subject: string,
   body: Uint8Array,
@@ -48,7 +48,7 @@ export class StageAccountClient implements AccountClient {
   readonly linkReads: number = 0;
   readonly published: { readonly subject: string; readonly body: string }[] = [];
   readonly interest: Set<string> = new Set();
-  /** Of what was published last; "" is none. */
+  /** The headers of the last published message, or "" if it had none. */
   lastHeaders = "";
   readonly #subscribers: Map<Subscriber, string> = new Map();
 
@@ -99,7 +99,7 @@ export class StageAccountClient implements AccountClient {
     return false;
   }
 
-  /** Gives how many heard it. */
+  /** Returns the number of subscribers that received the message. */
   arrive(message: PassingMessage): number {
     const receivers = [...this.#subscribers].filter(([, own]) => matches(own, message.subject));
     for (const [subscriber] of receivers) {

@@ -193,7 +193,7 @@ test("subject counting that exceeds a turn continues in later turns if the strea
   if (stream !== null) {
     stream.subjects = Array.from({ length: 20_000 }, (_, at) => [`s.${10_000 + at}`, 1]);
   }
-  // Each look at the clock is a part of the count.
+  // Counting reads the clock once per step.
   stage.lookMillis = 1;
   const wanted = '{"subjects_filter":">"}';
   let answer = stage.ask("$JS.API.STREAM.INFO.S", wanted);

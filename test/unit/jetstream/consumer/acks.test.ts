@@ -1,4 +1,4 @@
-// Acknowledgements: what each word does, and what becomes of messages that get none.
+// Tests each kind of acknowledgement, and the handling of messages that are not acknowledged.
 
 import { expect, test } from "bun:test";
 import { ConsumerRig, type Received, seconds } from "./consumer-rig.ts";

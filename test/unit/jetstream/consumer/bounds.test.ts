@@ -1,4 +1,4 @@
-// Many of everything: waiting requests, receivers that are too full, consumers that do nothing.
+// Tests consumers with large numbers of waiting requests, full receivers and idle consumers.
 
 import { expect, test } from "bun:test";
 import { turnBudgetMillis } from "../../../../src/base/turn-budget.ts";
@@ -113,7 +113,7 @@ test("the work per turn is bounded by messages scanned, however few match", () =
   let looked = 0;
   let lookedBefore = 0;
   let messages = 0;
-  // Each message that is passed costs a hundredth of a millisecond.
+  // Each scanned message advances the clock by 0.01 ms.
   const next = store.next.bind(store);
   store.next = (filter, from, view): boolean => {
     const isFound = next(filter, from, view);

@@ -1,5 +1,5 @@
-// Random lives of pull consumers against the plain model: messages, requests, acknowledgements of every kind, time,
-// removals, restarts from what was written; and a replica that follows each of them. A failure names its seed: CONSUMER_SEED=n runs that one alone.
+// Compares pull consumers with a simple model, and with a replica, over random sequences of publishes, pulls, acknowledgements,
+// timeouts, removals and restarts. A failure reports its seed, and CONSUMER_SEED=n runs only that seed.
 
 import { expect, test } from "bun:test";
 import { nanosPerMilli } from "../../../../src/base/time-units.ts";
@@ -26,14 +26,14 @@ import { plainConfig } from "../stream/stream-rig.ts";
 import { ConsumerModel, type ModelRules } from "./consumer-model.ts";
 import { askedConfig } from "./consumer-rig.ts";
 
-/** More of them: CONSUMER_SEEDS. */
+/** CONSUMER_SEEDS sets the number of seeds. */
 const seeds = Number(process.env["CONSUMER_SEEDS"] ?? 600);
 const steps = 60;
-/** The replica is compared each so many steps. */
+/** The number of steps between comparisons with the replica. */
 const replicaSteps = 20;
 const subjects = ["a", "b", "c"];
 
-/** Small and good enough: mulberry32. */
+/** The mulberry32 random generator. */
 class Chance {
   #state: number;
 
@@ -102,7 +102,7 @@ class Life {
   readonly #rules: ModelRules;
   readonly #model: ConsumerModel;
   readonly #told: string[] = [];
-  /** Of deliveries: their replies. */
+  /** The reply subjects of the deliveries. */
   readonly #replies: string[] = [];
   readonly done: string[] = [];
   readonly #entries: ConsumerRecorder = new ConsumerRecorder((entry) => this.#follow(entry));
@@ -132,7 +132,7 @@ class Life {
     this.done.push(JSON.stringify(this.#rules));
   }
 
-  /** What differs from the model; null is nothing. */
+  /** Runs one step. Returns how the consumer differs from the model, or null if they match. */
   step(): string | null {
     const [name, act] = this.#chance.pick(this.#acts);
     this.done.push(`${name} ${act()}`);
@@ -154,7 +154,7 @@ class Life {
       : `${this.done.join("\n")}\nis:     ${status} ${told}\nshould: ${this.#model.status} ${expected}`;
   }
 
-  /** What its replica does not have; null is nothing. */
+  /** Returns how the replica differs from the consumer, or null if they match. */
   replicaDifference(): string | null {
     this.#entries.flush();
     const found = consumerDifference(this.#consumer, this.#replica, this.#clock);
@@ -188,7 +188,7 @@ class Life {
   #pull(): string {
     const batch = 1 + this.#chance.below(5);
     const noWait = this.#chance.isOneIn(3);
-    // Never at the very moment in which something falls due.
+    // The fraction keeps an expiry from coinciding with another deadline.
     const expires = this.#chance.isOneIn(2) ? 0 : 300.25 + 100 * this.#chance.below(30);
     const wanted = { batch, no_wait: noWait, expires: expires * nanosPerMilli };
     this.#accountClient.arrive("$JS.API.CONSUMER.MSG.NEXT.S.C", JSON.stringify(wanted), "in");
@@ -251,7 +251,7 @@ class Life {
     this.#journal = this.#open(this.#journal.contents);
     this.#consumer = this.#start();
     this.#model.restart();
-    // What fell due meanwhile.
+    // Fire the timers that became due meanwhile.
     this.#time.advance(2);
     this.#model.advance(2);
     return "restart";

@@ -1,4 +1,4 @@
-// A pull consumer in the plainest words: maps, lists and loops over all of them. What the real one must agree with.
+// Implements a simple model of a pull consumer with maps, lists and linear scans. The real consumer must agree with it.
 
 export interface ModelMessage {
   readonly sequence: number;
@@ -12,7 +12,7 @@ export interface ModelRules {
   readonly maxDeliver: number;
   readonly maxAckPending: number;
   readonly maxWaiting: number;
-  /** Null is all. */
+  /** Null matches all subjects. */
   readonly filter: string | null;
 }
 
@@ -21,13 +21,13 @@ interface Waiting {
   readonly consumer: number;
   deliveries: number;
   time: number;
-  /** Its turn in the queue of redeliveries; null is none. */
+  /** The position in the redelivery queue, or null if the message is not queued. */
   queued: number | null;
 }
 
 interface Request {
   readonly noWait: boolean;
-  /** Infinity is never. */
+  /** Infinity if the request never expires. */
   readonly expiresAt: number;
   left: number;
   delivered: number;

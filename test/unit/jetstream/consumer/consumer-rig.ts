@@ -1,5 +1,5 @@
-// A rig for one consumer: over a real stream in memory (stream-rig.ts), with clients that ask, hear and acknowledge.
-// Time passes by hand; what the consumer wrote down survives a restart.
+// Provides a test rig for one consumer on a real memory stream (stream-rig.ts), with clients that pull, receive and acknowledge.
+// The test advances the time, and the consumer's saved state survives a restart.
 
 import type { PassingMessage } from "../../../../src/broker/message.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
@@ -61,15 +61,15 @@ export const askedConfig: ConsumerConfig = {
 
 export const seconds = (count: number): bigint => BigInt(Math.round(count * 1e9));
 
-/** What a client is given: a message, or a status. */
+/** A message or status that a client received. */
 export interface Received {
-  /** "" is a message. */
+  /** Empty for an ordinary message. */
   readonly status: string;
   readonly subject: string;
   readonly body: string;
   readonly reply: string;
   readonly headers: Headers;
-  /** Of a message, from its reply. */
+  /** The delivery count, parsed from the message's reply subject. */
   readonly deliveries: number;
   readonly stream: number;
   readonly consumer: number;
@@ -90,7 +90,7 @@ export class ConsumerRig {
   readonly log: KeptLog = new KeptLog();
   readonly failures: string[] = [];
   inactive = 0;
-  /** What was written is not durable by itself while set. */
+  /** While set, writes do not become durable automatically. */
   isHolding = false;
   journal: MemoryJournal;
   consumer: Consumer;
@@ -119,7 +119,7 @@ export class ConsumerRig {
     return this.advice.map(({ subject }) => subject);
   }
 
-  /** With defaults; it must be one that is allowed. */
+  /** Fills in the defaults. The configuration must be valid. */
   settled(config: Partial<ConsumerConfig>): ConsumerConfig {
     const stream = this.rig.stream.config;
     const filled = withConsumerDefaults(
@@ -145,7 +145,7 @@ export class ConsumerRig {
     return this;
   }
 
-  /** Stores as many messages: "s.1", "s.2"... unless a subject is given. */
+  /** Stores `count` messages, on "s.1", "s.2" and so on unless a subject is given. */
   store(count: number, subject = ""): this {
     for (let at = 1; at <= count; at++) {
       const last = this.rig.store.state.lastSequence;
@@ -160,7 +160,7 @@ export class ConsumerRig {
     return new Inbox(this, subject);
   }
 
-  /** Asks for messages; the answers come to the inbox. */
+  /** Sends a pull request whose responses go to the inbox. */
   pull(
     inbox: Inbox,
     wanted: string | Readonly<Record<string, unknown>> = "",
@@ -170,7 +170,7 @@ export class ConsumerRig {
     this.time.turn();
   }
 
-  /** The same, without ending the turn. */
+  /** Like `pull`, but does not end the turn. */
   ask(
     inbox: Inbox,
     wanted: string | Readonly<Record<string, unknown>>,
@@ -185,7 +185,7 @@ export class ConsumerRig {
     );
   }
 
-  /** Acknowledges; the answer, if one is asked for, comes to the inbox. */
+  /** Acknowledges a message. If an inbox is given, the confirmation goes there. */
   ack(message: Received | undefined, body = "", inbox: Inbox | null = null): void {
     this.say(message?.reply ?? "", body, inbox);
     this.time.turn();
@@ -201,13 +201,13 @@ export class ConsumerRig {
     this.time.turn();
   }
 
-  /** Stops in good order, and starts again from what was written. */
+  /** Stops cleanly, and restarts from the saved state. */
   async restart(): Promise<void> {
     await this.consumer.stop();
     this.#reopen();
   }
 
-  /** The process is gone: what was not written at the end of a turn is lost. */
+  /** Simulates a crash, which loses any state not written at the end of a turn. */
   crash(): void {
     const { consumer } = this;
     const contents = this.journal.contents;
@@ -309,12 +309,12 @@ export class Inbox {
     this.#rig.rig.interests.turnEnded();
   }
 
-  /** What came since the last call. */
+  /** Returns everything received since the last call. */
   take(): readonly Received[] {
     return this.all.splice(0);
   }
 
-  /** Sequences in the stream of the messages that came, and the statuses. */
+  /** Returns the stream sequence of each message received, and each status. */
   brief(): readonly (number | string)[] {
     return this.take().map(({ stream, status }) => (status === "" ? stream : status));
   }

@@ -1,4 +1,5 @@
-// What a consumer gives up: stored on the subject that its metadata names, and only then done with.
+// Tests dead letters: a message that a consumer gives up on is stored on the subject named in the consumer's metadata, and is
+// settled only after that.
 
 import { describe, expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
@@ -67,7 +68,7 @@ class Shop {
     }
   }
 
-  /** Waits for acknowledgements are over. */
+  /** Advances time until the ack wait has expired. */
   wait(): void {
     this.rig.time.advance(1100);
     this.settle();

@@ -1,4 +1,4 @@
-// Where consumers start, how many messages they say are left, and what they still know after a restart.
+// Tests consumers' start positions, their pending counts, and the state that survives a restart.
 
 import { expect, test } from "bun:test";
 import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
@@ -211,7 +211,7 @@ test("state changes after a purge of undelivered messages survive a crash", () =
   for (const message of fetched(rig, 2)) {
     rig.ack(message);
   }
-  // Delivered and acknowledged up to 2; 3 and 4 go without having been seen.
+  // Messages up to 2 are delivered and acknowledged. 3 and 4 are purged before they are delivered.
   rig.rig.stream.purge({ filter: "", sequence: 0, keep: 0 }, () => undefined);
   rig.store(4);
   const messages = fetched(rig, 3);

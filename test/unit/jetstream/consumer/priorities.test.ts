@@ -1,4 +1,4 @@
-// Groups of clients that share a pull consumer: helpers, the pinned one, and the most important first.
+// Tests priority groups of pull consumers with the overflow, pinned client and prioritized policies.
 
 import { expect, test } from "bun:test";
 import { ConsumerRig, seconds } from "./consumer-rig.ts";

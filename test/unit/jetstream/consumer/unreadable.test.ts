@@ -1,4 +1,4 @@
-// A disk that does not give what is stored, for a while: a consumer waits for it and skips nothing.
+// Tests temporary disk read errors. A consumer must wait for the disk to recover and skip no message.
 
 import { expect, test } from "bun:test";
 import { ConsumerRig } from "./consumer-rig.ts";
@@ -14,7 +14,7 @@ test("a consumer waits for an unreadable next message and skips none", () => {
   rig.store(1);
   rig.time.advance(30_000);
   expect(inbox.brief()).toEqual([]);
-  // Later and later, whatever is published and asked meanwhile.
+  // Retries back off, regardless of publishes and pulls in the meantime.
   expect(rig.rig.store.readErrors).toBeLessThan(15);
   rig.rig.store.isUnreadable = false;
   rig.time.advance(retryMillis);

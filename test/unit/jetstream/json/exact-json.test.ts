@@ -103,7 +103,7 @@ test("the JSON.parse fast path gives the same result as the full parser", () => 
     "0.5",
   ];
   for (const text of texts) {
-    // With a second value behind it, a text is read step by step.
+    // A second value after the first forces the text through the step-by-step parser.
     const [alone] = parseJsonTexts(text).values;
     const [first] = parseJsonTexts(`${text} null`).values;
     expect([alone]).toEqual([first] as never);

@@ -43,7 +43,7 @@ export class HeldRig extends StreamRig {
     this.stream.start();
   }
 
-  /** All that is proposed by now, and what follows from it. */
+  /** Commits all entries proposed so far, and any that they cause. */
   commit(): void {
     for (let done = -1; done < this.entries.length; ) {
       done = this.entries.length;

@@ -1,4 +1,4 @@
-// A stream whose entries are committed when the test says so.
+// Tests the log committer with a stream whose entries are committed when the test says so.
 
 import { expect, test } from "bun:test";
 import { utf8Text } from "../../../../src/base/bytes.ts";
@@ -209,7 +209,7 @@ test("a deposed leader answers none of its proposals, and starts clean when it i
   held.committer.abandon();
   held.stream.stop();
   expect(failures).toEqual(["JetStream system temporarily unavailable"]);
-  // The places in the log are another leader's now.
+  // These log indexes now belong to another leader's entries.
   held.committer.committed(held.entries.length);
   held.stream.start();
   const answers = ["1", "2", "3"].map((body) => held.ask("s.a", body));

@@ -1,4 +1,4 @@
-// A copy of a stream, taken by a replica that has something already.
+// Tests installing a stream snapshot on a replica that already has some messages.
 
 import { expect, test } from "bun:test";
 import { SequenceSet } from "../../../../src/base/sequence-set.ts";

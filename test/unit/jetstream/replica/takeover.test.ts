@@ -24,7 +24,7 @@ const origin: StreamSourceConfig = {
   consumer: null,
 };
 
-/** A stream that does not run, and has what the entries say. */
+/** Builds a stopped stream from the log entries of `former`. */
 function replicaOf(former: Stream, deps: StreamDeps, time: SimulatedTime): StreamReplica {
   const store = new MemoryStore({
     firstSequence: former.config.firstSequence,

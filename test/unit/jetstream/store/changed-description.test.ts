@@ -1,5 +1,4 @@
-// A stream's description may be changed when messages are there already, to another first sequence or compression: they
-// stay what they are.
+// Tests that existing messages are unaffected when a stream's first sequence or compression setting changes.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -87,7 +86,7 @@ test.each([1000, 2, 1])(
         append(store, 3);
         store.remove(1, false);
       });
-      // With and without what was written down of the index.
+      // Once with the saved index and once without it.
       for (let round = 0; round < 2; round += 1) {
         await withStore(directory, { firstSequence: other }, (store) => {
           expect(store.state).toMatchObject({ messages: 2, firstSequence: 2, lastSequence: 3 });

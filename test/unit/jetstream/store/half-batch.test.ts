@@ -1,4 +1,4 @@
-// What a crash leaves of an atomic batch: all of it or nothing, wherever the file ends.
+// Tests that a crash leaves all of an atomic batch or none of it, wherever the file is truncated.
 
 import { afterAll, expect, test } from "bun:test";
 import {
@@ -129,7 +129,7 @@ test("a file truncated inside a batch has none of the batch, and one truncated a
     await stores.close();
     rmSync(path, { recursive: true });
   }
-  // The removal of the first is written behind them all: it may be lacking.
+  // The removal of the first message is written after the batch, so it may be missing.
   for (const held of found) {
     expect(["1 2", "1 2 3 4 5", "1 2 3 4 5 6", "2 3 4 5 6"]).toContain(held);
   }

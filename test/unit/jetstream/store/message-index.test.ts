@@ -6,7 +6,7 @@ import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
 
-/** A store that knows no neighbours, as files do: the index must ask. */
+/** Like a file store, it keeps no links between the messages of a subject, so the index must query it. */
 class Listed implements IndexedStore {
   readonly subjects: Map<number, string> = new Map();
   readonly index: MessageIndex = new MessageIndex(this, 1);

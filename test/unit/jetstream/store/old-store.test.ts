@@ -1,4 +1,4 @@
-// Stores that older versions left behind open whole.
+// Tests that stores written by older versions open without losing data.
 
 import { expect, test } from "bun:test";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";

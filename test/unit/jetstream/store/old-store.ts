@@ -1,7 +1,7 @@
-// A store as it lay on disk before descriptions had a journal and consumers a first state: a stream with five messages, of
-// which the second was removed, and a consumer that has acknowledged two. Its process was killed.
+// Contains a store from before stored configurations had a journal and consumers had an initial state. It has a stream with five
+// messages, of which the second was removed, and a consumer that has acknowledged two. Its process was killed.
 
-/** By path below the folder of JetStream, in base64. */
+/** The files' contents in base64, by path within the JetStream directory. */
 export const oldStore: Readonly<Record<string, string>> = {
   "$G/streams/OLD/consumers/C/meta": [
     "TURHMVABAAB7Im5hbWUiOiJDIiwiY3JlYXRlZCI6IjIwMjYtMTItMjBUMTY6MTc6MTIuMjU2MjAzWiIsImNvbmZp",

@@ -77,7 +77,7 @@ describe("Nats-TTL", () => {
     };
     const remove = rig.store.remove.bind(rig.store);
     rig.store.remove = (sequence, erases): boolean => {
-      // The first goes alone: each is a microsecond younger.
+      // The first message expires alone, because each is one microsecond newer than the previous one.
       if (sequence === 2) {
         rig.time.endOfTurn(look);
       }
@@ -156,7 +156,7 @@ describe("subject delete markers", () => {
 
 test("an idle stream has no timer", () => {
   const rig = new StreamRig({ maxAgeNanos: second, allowMessageTtl: true });
-  // The rig has its own.
+  // The rig has timers of its own.
   const ofRig = new StreamRig().time.armedCount;
   expect(rig.time.armedCount).toBe(ofRig);
   rig.publish("s.a", "", { "Nats-Msg-Id": "1" });

@@ -1,5 +1,5 @@
-// A rig for the features of streams: real streams over memory stores, in one account of the plain fabric, with a client
-// that publishes and hears its answers. Time passes by hand, and every turn ends with a commit.
+// Provides a test rig for stream features: real streams on memory stores in one account of the plain fabric, with a client that
+// publishes and collects the responses. The test advances the time, and every turn ends with a commit.
 
 import { TurnWork } from "../../../../src/base/turn-work.ts";
 import { InterestFeed } from "../../../../src/broker/interest-feed.ts";
@@ -80,7 +80,7 @@ export class FeatureRig {
   readonly client: InternalClient;
   readonly accountClient: RoutingClient;
   readonly batchTotals: BatchTotals = { atomic: 0, fast: 0 };
-  /** Batches that were given up: id and reason. */
+  /** The id and reason of each abandoned batch. */
   readonly abandoned: string[] = [];
   readonly warnings: string[] = [];
   readonly #stores: MemoryStores;
@@ -102,7 +102,7 @@ export class FeatureRig {
     this.#stores = new MemoryStores({ wake });
   }
 
-  /** A stream that runs. Opened a second time, it finds what it stored before. */
+  /** Opens and starts a stream. If it was opened before, it recovers its stored messages. */
   open(config: Partial<StreamConfig>, settings: Partial<StreamSettings> = {}): Stream {
     return this.openWith(this.deps(config, settings));
   }
@@ -113,7 +113,7 @@ export class FeatureRig {
     return stream;
   }
 
-  /** What a stream of this rig is made of. */
+  /** Returns the dependencies for a stream in this rig. */
   deps(config: Partial<StreamConfig>, settings: Partial<StreamSettings> = {}): StreamDeps {
     const whole = { ...plainConfig, ...config };
     const place = { account: "A", stream: whole.name };
@@ -155,7 +155,7 @@ export class FeatureRig {
     };
   }
 
-  /** Publishes, ends the turn, and gives what was answered: the texts, in order. */
+  /** Publishes, ends the turn, and returns the response bodies in order. */
   publish(subject: string, headers: Headers, body = "", reply = ""): readonly string[] {
     return this.send(subject, headers, body, reply).map((answer) => decoder.decode(answer.body));
   }
@@ -177,7 +177,7 @@ export class FeatureRig {
     return answers;
   }
 
-  /** All that a stream holds. */
+  /** Returns all messages in the stream. */
   stored(stream: Stream): readonly StoredMessage[] {
     const { firstSequence, lastSequence } = stream.store.state;
     const view = new MessageView();

@@ -23,7 +23,7 @@ function filledRig(): StreamRig {
   return rig;
 }
 
-/** Lets turns pass until `isDone`, with a publish in each; gives how many messages went in each. */
+/** Runs turns until `isDone`, with one publish in each. Returns the number of messages removed in each turn. */
 function turnsUntil(rig: StreamRig, isDone: () => boolean): number[] {
   const removed: number[] = [];
   const look = (before: number): void => {
@@ -99,7 +99,7 @@ describe("lowered limits", () => {
     });
     expect(isDone).toBe(false);
     const steps = turnsUntil(rig, () => isDone);
-    // A message that comes meanwhile pushes out two others.
+    // A message published meanwhile evicts two others.
     expect(Math.max(...steps)).toBeLessThanOrEqual(maxRemovalsPerStep + 2);
     const atOnce = new StreamRig(limits);
     for (const { subject, body } of filledRig().stored()) {

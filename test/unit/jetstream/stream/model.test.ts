@@ -31,7 +31,7 @@ class Dice {
   }
 }
 
-/** One stream, its plain twin, and a consumer that counts along. */
+/** Compares one stream with its model, and with the counts of a listening consumer. */
 class Comparison {
   readonly #dice: Dice;
   readonly #windowMillis: number;
@@ -132,7 +132,7 @@ class Comparison {
     );
   }
 
-  /** Timers may be late by a little: time passes until nothing has just fallen due. */
+  /** Timers may fire slightly late, so advance time until no deadline has only just passed. */
   #settle(): void {
     this.#rig.time.advance(0);
     let quiet = 0;

@@ -1,4 +1,5 @@
-// Stands for the origin of mirrors and sources: answers requests for consumers as told, and delivers by hand.
+// Implements a fake origin stream for mirrors and sources. The test scripts its responses to consumer requests and its
+// deliveries.
 
 import { OutgoingMessage } from "../../../../src/base/outgoing-message.ts";
 import type { KeptMessage } from "../../../../src/broker/message.ts";
@@ -11,9 +12,9 @@ const statusLine = "NATS/1.0 100 ";
 
 export interface ConsumerRequest {
   readonly subject: string;
-  /** Which stream is expected. */
+  /** The identity of the stream that the requester expects. */
   readonly identity: string | null;
-  /** The last sequence that the asker has. */
+  /** The last sequence that the requester has. */
   readonly position: number;
   readonly stream: string;
   readonly config: Readonly<Record<string, unknown>>;
@@ -33,15 +34,15 @@ export interface Delivery {
 
 export class OriginTwin {
   readonly requests: ConsumerRequest[] = [];
-  /** What was said in answer to flow control. */
+  /** The responses to flow control requests. */
   readonly flow: KeptMessage[] = [];
-  /** The next answers, instead of a consumer. */
+  /** Errors to return for the next requests, instead of creating a consumer. */
   readonly refusals: object[] = [];
-  /** Up to where the origin delivered already. */
+  /** The sequence up to which the origin has already delivered. */
   deliveredSequence = 0;
   pending = 0;
   ackPolicy = "none";
-  /** "" is a server that knows nothing of identities. */
+  /** "" simulates a server that does not support stream identities. */
   identity = "";
   lastSequence = 0;
   isSilent = false;
@@ -67,7 +68,7 @@ export class OriginTwin {
     return String(this.last.config["deliver_subject"]);
   }
 
-  /** As the consumer that was made last. */
+  /** Delivers a message from the most recently created consumer. */
   deliver(delivery: Delivery): void {
     const { streamSequence, consumerSequence, pending = 0, deliveries = 1 } = delivery;
     const consumer = delivery.consumer ?? this.consumerName;
@@ -99,7 +100,7 @@ export class OriginTwin {
     );
   }
 
-  /** The origin puts something behind the name it was asked for. */
+  /** The origin appends a suffix to the requested name. */
   get consumerName(): string {
     return `${String(this.last.config["name"] ?? "named")}-x`;
   }

@@ -7,11 +7,11 @@ export interface PlainPublish {
   readonly subject: string;
   readonly body: string;
   readonly id: string;
-  /** Null is not given. */
+  /** Null if the header is absent. */
   readonly expectedLast: number | null;
   readonly expectedOfSubject: number | null;
   readonly rollup: "" | "sub" | "all";
-  /** Seconds; 0 is none, -1 is never. */
+  /** In seconds. 0 means no TTL, and -1 means that the message never expires. */
   readonly ttl: number;
 }
 
@@ -52,7 +52,7 @@ export class PlainStream {
     return this.messages[0]?.sequence ?? this.last + 1;
   }
 
-  /** "ok 5", "duplicate 3", or the number and text of the refusal. */
+  /** Returns "ok 5", "duplicate 3", or the code and text of the error. */
   publish(asked: PlainPublish, cost: number, millis: number): string {
     const known = this.#ids.findLast(
       ({ id, millis: at }) => id === asked.id && millis - at < this.config.windowMillis,
@@ -70,7 +70,7 @@ export class PlainStream {
     if (asked.id !== "") {
       this.#ids.push({ id: asked.id, sequence: this.last, millis });
     }
-    // What the message replaces makes room first: nothing else is pushed out for it.
+    // The messages that a rollup replaces are removed first, so that limits evict no others.
     if (asked.rollup === "sub") {
       this.purge(subject, 0, 1);
     } else if (asked.rollup === "all") {
@@ -110,13 +110,13 @@ export class PlainStream {
     }
   }
 
-  /** Ids are found again in the messages: those of messages that are gone are gone. */
+  /** Message ids are recovered from the stored messages, so the ids of removed messages are lost. */
   restart(): void {
     const sequences = new Set(this.messages.map(({ sequence }) => sequence));
     this.#ids = this.#ids.filter(({ sequence }) => sequences.has(sequence));
   }
 
-  /** What is too old goes. */
+  /** Removes the expired messages. */
   expire(millis: number): void {
     const { maxAgeMillis } = this.config;
     this.messages = this.messages.filter(({ millis: at, ttl }) => {

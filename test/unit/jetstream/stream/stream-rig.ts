@@ -1,5 +1,5 @@
-// A rig for one stream: over a store in memory that becomes durable when the test says so, in one account of the plain
-// fabric, with a client that publishes and hears its answers. Time passes by hand.
+// Provides a test rig for one stream in one account of the plain fabric, with a client that publishes and collects the responses.
+// The test advances the time and controls when the memory store reports durability.
 
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
 import { TurnWork } from "../../../../src/base/turn-work.ts";
@@ -96,7 +96,7 @@ export interface TogetherPublished {
   readonly reply: string;
 }
 
-/** A store in memory that can break, or be as one on a disk that gives nothing for a while. */
+/** A memory store that can fail, or simulate temporary disk read errors. */
 export class BreakableStore extends MemoryStore {
   override failure: string | null = null;
   isUnreadable = false;
@@ -173,7 +173,7 @@ export class StreamRig {
   readonly failures: string[] = [];
   /** The messages and bytes reported to the budget. */
   readonly usage: { messages: number; bytes: number } = { messages: 0, bytes: 0 };
-  /** Answers every publish, when set. */
+  /** If set, every publish is rejected with this error. */
   overBudget: ApiError | null = null;
   /** Publishes above it are refused. */
   maxBytes: number = Number.POSITIVE_INFINITY;
@@ -215,7 +215,7 @@ export class StreamRig {
     this.stream = this.open(whole);
   }
 
-  /** Another stream over what is stored: as after a restart. */
+  /** Opens a new stream on the same store, as after a restart. */
   open(config: Partial<StreamConfig>): Stream {
     this.stream?.stop();
     const whole = { ...plainConfig, ...config };
@@ -224,7 +224,7 @@ export class StreamRig {
     return this.stream;
   }
 
-  /** What a stream over this store is made of. */
+  /** Returns the dependencies for a stream on this store. */
   deps(whole: StreamConfig): StreamDeps {
     return {
       place: { account: "A", stream: whole.name },
@@ -257,26 +257,26 @@ export class StreamRig {
     };
   }
 
-  /** What was written is durable from now on. */
+  /** Makes the writes durable and stops holding them back. */
   release(): void {
     this.isHolding = false;
     this.#settle();
     this.time.turn();
   }
 
-  /** Publishes, ends the turn, and gives what was answered. */
+  /** Publishes, ends the turn, and returns the responses. */
   send(subject: string, body = "", headers: Headers = {}): readonly Answer[] {
     const heard = this.ask(subject, body, headers);
     this.time.turn();
     return heard;
   }
 
-  /** The answer's text; "" when there is none. */
+  /** Publishes and returns the response body, or "" if there is none. */
   publish(subject: string, body = "", headers: Headers = {}): string {
     return this.send(subject, body, headers)[0]?.body ?? "";
   }
 
-  /** Publishes; the answers come into the list when they come. */
+  /** Publishes and returns a list that fills as responses arrive. */
   ask(subject: string, body = "", headers: Headers = {}): readonly Answer[] {
     const heard: Answer[] = [];
     this.#inbox++;
@@ -308,14 +308,14 @@ export class StreamRig {
     this.#router.route();
   }
 
-  /** All that is published on the subject from now on. */
+  /** Collects the messages published on the subject from now on. */
   listen(subject: string): readonly KeptMessage[] {
     const heard: KeptMessage[] = [];
     this.client.subscribe(subject, { deliver: (message) => heard.push(message.keep()) });
     return heard;
   }
 
-  /** All that the stream holds. */
+  /** Returns all messages in the stream. */
   stored(): readonly StoredMessage[] {
     const { firstSequence, lastSequence } = this.store.state;
     const view = new MessageView();
@@ -344,7 +344,7 @@ export class StreamRig {
   }
 }
 
-/** A consumer that writes down what it hears. */
+/** A stream listener that records its notifications. */
 export class TestListener implements StreamListener {
   readonly filter: SubjectFilter;
   readonly heard: string[] = [];

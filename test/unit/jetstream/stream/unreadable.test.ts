@@ -1,4 +1,4 @@
-// A disk that does not give what is stored, for a while: nothing counts as gone, and what is published is taken.
+// Tests temporary disk read errors. No message may be treated as deleted, and publishes must still be accepted.
 
 import { expect, test } from "bun:test";
 import type { ApiError } from "../../../../src/jetstream/api-error.ts";
@@ -86,7 +86,7 @@ test("old messages expire when they can be read again", () => {
   rig.store.isUnreadable = true;
   rig.time.advance(5000);
   expect(rig.store.state.messages).toBe(1);
-  // Not every few milliseconds.
+  // Retries must back off.
   expect(rig.store.readErrors).toBeLessThan(40);
   rig.store.isUnreadable = false;
   rig.time.advance(retryMillis);

@@ -18,7 +18,7 @@ function packed(text: string): Uint8Array {
   return chunks.make(bytes, 0, bytes.length, true).slice();
 }
 
-/** Text that these bytes hold, behind `plain` bytes that are no stream. */
+/** Decompresses the output, whose first `plain` bytes are not compressed. */
 function unpacked(written: Uint8Array, plain = 0): string {
   const reader = new StreamReader(chunks);
   reader.push(written.subarray(plain));
@@ -33,7 +33,7 @@ class Rig implements SocketHandlers {
   readonly inner: FakeSocket = new FakeSocket();
   readonly heard: string[] = [];
   readonly socket: CompressedSocket;
-  /** What waits for a later turn. */
+  /** The actions deferred to a later turn. */
   readonly later: (() => void)[] = [];
   onData: (socket: Socket) => void = () => undefined;
 

@@ -7,14 +7,14 @@ export interface GoStream {
   readonly stream: string;
 }
 
-/** As on a route. */
+/** Protocol lines like those on a route. */
 export const lines: string = Array.from(
   { length: 24 },
   (_, index) => `RMSG A orders.eu.${index % 7} inbox.${index * 37} 12\r\nhello, world\r\n`,
 ).join("");
 /** Repeats of every length. */
 export const long: string = `${"ab".repeat(150_000)}tail`;
-/** Hardly worth it. */
+/** Barely compressible text. */
 export const mixed: string = Array.from({ length: 400 }, (_, index) =>
   String.fromCharCode(32 + (((index * index * 31) >> 3) % 90)),
 ).join("");

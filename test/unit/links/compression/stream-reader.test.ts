@@ -12,7 +12,7 @@ const chunks = new S2Chunks(
 
 const identifier = Buffer.from("\xff\x06\0\0S2sTwO", "latin1");
 
-/** Everything that comes of these pieces. */
+/** Feeds the pieces to the reader and returns all of its output. */
 function read(pieces: readonly Uint8Array[], reader = new StreamReader(chunks)): string {
   const parts: Uint8Array[] = [];
   for (const piece of pieces) {

@@ -21,7 +21,7 @@ function peerOf(gateway: string, said: Partial<LinkInfo> = {}): PlayedPeer {
   return new PlayedPeer(`${gateway}1`, { cluster: "", gateway, ...said });
 }
 
-/** Comes in as a server of that cluster. */
+/** Connects as a server of that cluster. */
 async function join(
   rig: RouteRig,
   gateway: string,

@@ -1,4 +1,4 @@
-// A server with leaf nodes, and others that are played, in one process without any delay.
+// Provides a server with leaf node support and fake peers, in one process and without latency.
 
 import {
   defaultLeafnodeOptions,
@@ -60,7 +60,7 @@ export class LeafnodeRig {
     return server;
   }
 
-  /** Comes in as a leaf node; with `connect` it says who it is. */
+  /** Connects as a leaf node, and sends CONNECT unless `connect` is null. */
   async dial(connect: Partial<LinkConnect> | null = {}): Promise<PlayedPeer> {
     const peer = new PlayedPeer("leaf");
     await this.run();
@@ -87,7 +87,7 @@ export class LeafnodeRig {
     return peer;
   }
 
-  /** A connection to it stands, be it the first or the next. */
+  /** Waits until the server has connected or reconnected to the hub. */
   async dialled(hub: PlayedPeer): Promise<PlayedPeer> {
     while (hub.connections === 0 || hub.isClosed) {
       await this.run(10);
@@ -109,7 +109,7 @@ export class LeafnodeRig {
   }
 }
 
-/** Of what a peer heard: without what every server asks of every other. */
+/** Filters out the system and inbox interest that every server advertises. */
 export function interesting(lines: readonly string[]): string[] {
   return lines
     .filter((line) => !/ \$SYS| _INBOX/.test(line))

@@ -72,7 +72,7 @@ export class PlayedPeer implements SocketHandlers {
     this.#socket?.end();
   }
 
-  /** As one that dials does it. */
+  /** Performs the handshake of the dialling side. */
   introduce(connect: Partial<LinkConnect> = {}, info: Partial<LinkInfo> = {}): void {
     const said = { name: `N${this.name}`, cluster: "c", headers: true, ...connect };
     this.send(linkConnectLine({ ...emptyLinkConnect, ...said }, false));

@@ -1,4 +1,4 @@
-// A server in a cluster, and others that are played, in one process without any delay.
+// Provides a clustered server and fake peers, in one process and without latency.
 
 import type { Gradual } from "../../../../src/base/gradual.ts";
 import {
@@ -45,14 +45,14 @@ export class RouteRig {
     return this.#next;
   }
 
-  /** As if the configuration file said this now. */
+  /** Reloads the configuration with these changes. */
   async reload(changes: Partial<Options>): Promise<void> {
     this.#next = { ...this.#next, ...changes };
     this.server.reloads.now();
     await this.run();
   }
 
-  /** Comes in at the port of routes, or of clients. */
+  /** Connects the peer to the cluster port, or to another port such as the client port. */
   async dial(peer: PlayedPeer, port = 6222): Promise<PlayedPeer> {
     this.#peers.network.dial(
       { host: here, port, timeoutMillis: 1000 },
@@ -65,7 +65,7 @@ export class RouteRig {
     return peer;
   }
 
-  /** A member of the cluster, as one connection for everything unless it says otherwise. */
+  /** Connects a peer as a cluster member. By default it uses one connection for all accounts. */
   async join(
     name: string,
     said: ConstructorParameters<typeof PlayedPeer>[1] = {},
@@ -76,7 +76,7 @@ export class RouteRig {
     return peer;
   }
 
-  /** Waits to be dialled. */
+  /** Makes the peer listen for the server's connection. */
   listen(peer: PlayedPeer, port: number = peerUrl.port): void {
     this.#peers.network.listen({ host: peers, port }, (socket) => peer.opened(socket));
   }

@@ -53,7 +53,7 @@ class Table {
     return peer;
   }
 
-  /** The events told to `t`, without times and ids. */
+  /** Returns the trace events published to `t`, without times and ids. */
   async events(): Promise<readonly string[]> {
     await this.rig.run();
     const told = this.client.heard().filter((line) => line.startsWith('{"server"'));

@@ -16,7 +16,7 @@ interface Keys {
   readonly cipher?: CipherName;
 }
 
-/** An asset on disk: its saved key survives what opens it. */
+/** An asset on disk, whose saved key persists across reopening. */
 class Asset {
   saved: Uint8Array | null = null;
   saves = 0;
@@ -140,7 +140,7 @@ describe("sealers", () => {
         } catch (failure) {
           expect(failure).toBeInstanceOf(SealError);
         }
-        // Marks that say "plain" make it other bytes, which the log's checksum refuses; never the secret.
+        // If the flags now say "plaintext", the result is garbage that the log's checksum rejects. It is never the secret.
         expect(opened === null || !isIn(text("secret"), opened)).toBe(true);
       }
       for (let length = 0; length < sealed.length; length++) {

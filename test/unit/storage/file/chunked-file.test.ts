@@ -41,7 +41,7 @@ for (const sealer of [null, new ToySealer()]) {
         using other = disk.openFile("/data/other", "create");
         other.write(content, 0, content.length, 0);
         const taken = new ChunkedReader(other, checksum, sealer).take(200);
-        // Behind the last chunk stands only the mark of the end.
+        // Only the end marker follows the last chunk.
         const isBehind = at >= whole.length - 12;
         expect(taken === null || (isBehind && taken.every((byte) => byte === 9))).toBe(true);
       }

@@ -1,4 +1,4 @@
-// Folders that are made for something that has to last.
+// Tests that directories are created durably.
 
 import { expect, test } from "bun:test";
 import { Directories } from "../../../../src/storage/file/directories.ts";

@@ -12,7 +12,7 @@ function fill(directory: string, files: number, bytes: number): void {
   }
 }
 
-/** How many folders were left in /data, each time that there was another number of them. */
+/** Returns the number of directories left in /data after each change of that number. */
 async function countsUntilGone(): Promise<number[]> {
   const counts: number[] = [];
   while (counts.at(-1) !== 0) {

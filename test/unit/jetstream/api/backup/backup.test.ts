@@ -227,7 +227,7 @@ describe("a backup", () => {
       changed[at] = (changed[at] ?? 0) ^ 0x10;
       const restored = new Restored();
       const refusal = refusalOf(restored, changed);
-      // A repetition may be copied from another place where the same stands.
+      // A changed back-reference may point to identical bytes, which leaves the result the same.
       expect([at, refusal !== "" || isSame(restored.store, store)]).toEqual([at, true]);
     }
   });

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { HighwayHash } from "../../../../../src/jetstream/api/backup/highway-hash.ts";
 
-/** Of 0, 1, 2... bytes that count 3, 10, 17..., under the digest of "S-1"; made with another implementation. */
+/** Hashes of the first `length` bytes of 3, 10, 17..., keyed with the digest of "S-1". They come from another implementation. */
 const known: readonly (readonly [length: number, hash: string])[] = [
   [0, "c52c83b3b367ea67"],
   [1, "473d32c1efb2c76f"],

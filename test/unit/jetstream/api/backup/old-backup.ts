@@ -52,7 +52,7 @@ function record(entry: BlockEntry, hash: HighwayHash): Uint8Array {
   return bytes;
 }
 
-/** Plain files; names longer than a header's field get an extended one. */
+/** Builds a tar archive of regular files. A name that is too long for the header gets an extended header. */
 export function tarOf(
   files: readonly (readonly [name: string, content: Uint8Array | string])[],
 ): Uint8Array {
@@ -83,7 +83,7 @@ function tarEntry(name: string, content: Uint8Array, kind: string): readonly Uin
   return [head, padded];
 }
 
-/** As it travels. */
+/** Compresses the archive as it is sent on the wire. */
 export function compressed(bytes: Uint8Array): Uint8Array {
   const parts: Uint8Array[] = [];
   const writer = new S2StreamWriter((part) => parts.push(part.slice()));

@@ -1,4 +1,4 @@
-// What waits for acknowledgements: the columns, the order in which it falls due, and how much memory it takes.
+// Tests the table of unacknowledged messages: its columns, the order in which they time out, and its memory use.
 
 import { expect, test } from "bun:test";
 import { Pending } from "../../../../../src/jetstream/consumer/ack/pending.ts";

@@ -1,5 +1,5 @@
-// Which consumers may be made, what they get where nothing was said, and what may change: each refusal with the number
-// that clients switch on.
+// Tests validation of consumer configurations: valid settings, defaults and allowed updates. Each rejection must have the error
+// code that clients depend on.
 
 import { expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
@@ -38,7 +38,7 @@ function filled(changes: Changes, stream: Partial<StreamConfig> = {}): ConsumerC
   return withLifetime(result.value);
 }
 
-/** 0 is fine. */
+/** Returns the error code, or 0 if the configuration is valid. */
 function refusal(changes: Changes, stream: Partial<StreamConfig> = {}): number {
   const whole = { ...plainConfig, ...stream };
   const config = filled(changes, stream);

@@ -1,4 +1,4 @@
-// Which subjects for dead letters a consumer may name.
+// Tests which dead-letter subjects a consumer may be configured with.
 
 import { expect, test } from "bun:test";
 import { decodeConsumerRequest } from "../../../../../src/jetstream/consumer/config/consumer-config-json.ts";

@@ -28,14 +28,14 @@ class Stage {
   }
 
   onJournalFailed(): void {
-    // None does.
+    // The journal never fails in these tests.
   }
 
   writeLater(action: () => void): void {
     this.later.push(action);
   }
 
-  /** One message, and the end of its turn. */
+  /** Processes one message and ends the turn. */
   turn(sequence: number): void {
     this.ledger.deliver(sequence, this.now);
     this.store.settle();

@@ -14,7 +14,7 @@ class BatchRig extends FeatureRig {
     this.stream = this.open({ allowAtomic: true, ...config }, settings);
   }
 
-  /** One message of a batch; "" is the answer to one that is not the last. */
+  /** Publishes one message of a batch. The response is "" unless it is the last message. */
   add(id: string, sequence: number, more: Headers = {}, subject = "s.a"): readonly string[] {
     const headers = { "Nats-Batch-Id": id, "Nats-Batch-Sequence": String(sequence), ...more };
     return this.publish(subject, headers, `${id}${sequence}`);

@@ -22,7 +22,7 @@ class FastRig extends FeatureRig {
     this.stream = this.open({ allowBatched: true, ...config }, settings);
   }
 
-  /** One publish of a batch; the answers in order. */
+  /** Publishes one message of a batch, and returns the responses in order. */
   sendBatch(
     operation: keyof typeof operations,
     sequence: number,

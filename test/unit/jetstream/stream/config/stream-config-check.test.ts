@@ -11,7 +11,7 @@ import { plainConfig } from "../stream-rig.ts";
 
 const second = 1_000_000_000n;
 
-/** As it is asked for: nothing said. */
+/** A requested configuration in which no optional field is set. */
 const asked: StreamConfig = {
   ...plainConfig,
   subjects: [],

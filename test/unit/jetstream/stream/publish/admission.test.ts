@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { StreamRig } from "../stream-rig.ts";
 
-/** The number and the text of a refusal, or "ok". */
+/** Returns the code and text of an error response, or "ok". */
 function outcome(answer: string): string {
   const found = /"err_code":(\d+),"description":"(.*?)"[,}]/.exec(answer);
   return found === null ? "ok" : `${found[1]} ${found[2]?.replaceAll('\\"', "'")}`;

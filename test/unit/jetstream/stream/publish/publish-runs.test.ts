@@ -1,5 +1,5 @@
-// Publishes that come together are stored together, and nothing tells it: a stream that gets them in one go is compared
-// with one that gets each by itself, whatever its rules and limits.
+// Tests that storing consecutive publishes as a batch is not observable. Under any limits and settings, a stream that receives
+// them together must match one that receives them singly.
 
 import { describe, expect, test } from "bun:test";
 import { utf8Text } from "../../../../../src/base/bytes.ts";
@@ -47,7 +47,7 @@ const cases: Readonly<Record<string, Case>> = {
   "that takes batches": { config: { allowBatched: true } },
 };
 
-/** Small and the same everywhere: a seed gives the same run for ever. */
+/** A small portable random generator, so that a seed always gives the same run. */
 function diceOf(seed: number): (below: number) => number {
   let state = (seed * 2_654_435_761 + 1) >>> 0;
   return (below) => {
@@ -60,7 +60,7 @@ function pick<Item>(below: (max: number) => number, from: readonly Item[]): Item
   return from[below(from.length)] as Item;
 }
 
-/** Streaks on one subject, with strangers among them. */
+/** Generates runs of messages on one subject, interspersed with other messages. */
 function messagesOf(seed: number): readonly TogetherPublished[] {
   const below = diceOf(seed);
   let subject = "s.a";

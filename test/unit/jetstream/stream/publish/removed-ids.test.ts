@@ -1,4 +1,4 @@
-// Message ids survive a restart, whatever became of their messages.
+// Tests that message ids survive a restart, even if their messages were removed.
 
 import { expect, test } from "bun:test";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
@@ -10,7 +10,7 @@ const publish = (rig: FeatureRig, id: string): string =>
 const stored = (sequence: number): string => `{"stream":"S","seq":${sequence}}`;
 const known = (sequence: number): string => `{"stream":"S","seq":${sequence},"duplicate": true}`;
 
-/** The process is gone after this turn; another one opens what was written. */
+/** Simulates a crash after this turn, and reopens the stream from its store. */
 function crash(rig: FeatureRig, stream: Stream): Stream {
   rig.time.turn();
   stream.stop();
@@ -29,7 +29,7 @@ test("an id is known after a crash when its message was removed in the last turn
     known(3),
     stored(4),
   ]);
-  // What was recovered is written once more when it is needed.
+  // Recovered ids are written again when their messages are removed.
   next.removeMessage(3, false, () => {});
   crash(rig, next);
   expect([publish(rig, "b"), publish(rig, "c")]).toEqual([known(2), known(3)]);
@@ -51,7 +51,7 @@ test("the ids of purged messages survive a crash one second later, and a clean s
   const closed = next.close();
   rig.time.turn();
   await closed;
-  // What only replicas know is the id of the last message, when that is gone.
+  // Skip the replica comparison: only a replica still knows the id of the last message after it was removed.
   endFollowing(rig.open({}));
   expect([publish(rig, "id 1"), publish(rig, "last")]).toEqual([known(1), known(41)]);
 });

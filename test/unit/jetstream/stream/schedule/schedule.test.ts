@@ -26,7 +26,7 @@ class ScheduleRig extends FeatureRig {
     return this.publish("s.schedule", headers, body);
   }
 
-  /** In so many milliseconds, as headers say it. */
+  /** Formats the time `millis` from now as a schedule header expects it. */
   at(millis: number): string {
     return `@at ${goTime(this.time.wallNanos() + BigInt(millis) * 1_000_000n)}`;
   }

@@ -97,7 +97,7 @@ test("a source sends no request while its position cannot be read", () => {
   const failing = spyOn(MemoryStore.prototype, "previous").mockImplementation(() => {
     throw new UnreadableError("input/output error");
   });
-  // Not stopped before: nothing was written down.
+  // The stream was not stopped first, so its position was not saved.
   rig.open({ subjects: [], sources: [origin] });
   rig.time.advance(200);
   expect(rig.origin.last).toBe(first);
@@ -186,7 +186,7 @@ test("a re-created origin is also detected through an existing consumer", () => 
 test("legacy source headers are sufficient when nothing else is stored", () => {
   const rig = new FeatureRig();
   const twin = new OriginTwin(rig);
-  // A mirror stores headers as they come.
+  // A mirror stores headers unchanged.
   const mirror = rig.open({ subjects: [], mirror: origin });
   rig.time.advance(200);
   const header = "$JS.ACK.O.c.1.33.1.1700000000123456789.0";
@@ -244,7 +244,7 @@ test("deleting a stream deletes its consumers on the origins, but stopping it do
   rig.time.turn();
   expect(rig.origin.requests).toHaveLength(1);
   rig.stream = rig.open({ subjects: [], sources: [origin] });
-  // It did not ask yet since it began again.
+  // The stream has sent no request since it was reopened.
   rig.stream.abandon();
   expect(rig.origin.last.subject).toBe("$JS.API.CONSUMER.DELETE.O.JS_SRC_#3");
   rig.stream = rig.open({ subjects: [], sources: [origin] });
@@ -294,7 +294,7 @@ test("counters of several origins add up, each origin's total once", () => {
   });
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1, ...total(5) });
   rig.publish("o.a", { "Nats-Incr": "100" });
-  // Totals between were lost at the origin.
+  // The intermediate totals were lost at the origin.
   rig.origin.deliver({ streamSequence: 4, consumerSequence: 2, ...total(8) });
   const last = rig.stored(rig.stream).at(-1);
   expect(last?.body).toBe('{"val":"108"}');
