@@ -53,7 +53,7 @@ async function read(client: NatsConnection): Promise<string> {
   return `${message?.string()} ${info.ack_floor.stream_seq}`;
 }
 
-/** Names of consumers are names of folders, and stay readable. */
+/** Consumer names are directory names, and are not encrypted. */
 function readable(): readonly string[] {
   const files = readdirSync(directory, { recursive: true, withFileTypes: true });
   return files
