@@ -76,7 +76,7 @@ if (read.hasServer) {
   print(`\n${text}\n`);
   print(`Medians of ${runs} runs of ${millis} ms, a fresh server for each run, servers in turn.`);
   print(
-    "Rates: published messages, or requests. CPU: the server's own. Ratios: midge to reference.",
+    "Rates: published messages, or requests. CPU: the server's own. Ratios: midge to nats-server.",
   );
   if (reference === null) {
     print("Nothing was compared: give --reference PATH to a nats-server for ratios.");
