@@ -2,7 +2,7 @@
 // cluster replicas both go through it. It validates nothing, and keeps the subject index and the reservations in step with each
 // stream's configuration.
 
-import { messageOf } from "../../base/server-error.ts";
+import { messageOf, ServerError } from "../../base/server-error.ts";
 import type { OnApiDone } from "../api/api-context.ts";
 import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -88,6 +88,12 @@ export class StreamHost {
     store: MessageStore = openStore(this.#deps.stores, this.#account.name, config),
     replica: ReplicaDeps | null = null,
   ): AccountStream {
+    const { failure } = store;
+    if (failure !== null) {
+      // A store whose recovery failed appears to be empty. Consumers, mirrors and replicas would take that for the stream's state.
+      void store.close();
+      throw new ServerError("storage", failure);
+    }
     const deps = this.#deps;
     const { clock, timers, longWork, random, log, settings, stores } = deps;
     const { accountClient, advisories, resources } = this.#account;

@@ -145,7 +145,8 @@ export class LocalReplicas implements ReplicaHost {
     const replica = this.#registry.get(id);
     if (replica !== null) {
       const { state } = replica;
-      if (state.kind === "standalone") {
+      // A stream that could not be opened has no consumer state to start its group with. It is promoted after a restart.
+      if (state.kind === "standalone" && state.local.stream !== null) {
         void promote(this.#registry, replica, state.local, stream);
       }
       return state.kind === "replicated" && state.replicated.group === null
