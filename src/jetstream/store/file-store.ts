@@ -6,6 +6,7 @@ import type { Block } from "../../storage/block/block.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
 import { SegmentedLog } from "../../storage/log/segmented-log.ts";
+import { RetryTimer } from "../retry-timer.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
 import { FileIntegrity } from "./file-integrity.ts";
 import { attemptRecovery, type FileStoreContext } from "./file-store-recovery.ts";
@@ -35,6 +36,7 @@ export class FileStore implements MessageStore {
   wasPurged: boolean;
   /** True if the first message's timestamp could not be read and must be retried. */
   #owesFirstTime = false;
+  readonly #firstTimeRetry: RetryTimer;
   readonly index: MessageIndex;
   readonly #search: MessageSearch = new MessageSearch(this);
   readonly #log: SegmentedLog;
@@ -56,6 +58,7 @@ export class FileStore implements MessageStore {
     this.#lost = lost;
     const { deps, directory, sealer, isRelaxed } = context;
     this.#deps = deps;
+    this.#firstTimeRetry = new RetryTimer(deps.timers);
     this.#cost = context.cost;
     this.#readErrors = new ReadErrorLog(deps, context.name);
     const { firstSequence, lastTimeMicros, lastRestNanos } = index.state;
@@ -310,6 +313,7 @@ export class FileStore implements MessageStore {
       // Otherwise a message could be acknowledged for a stream that does not exist on disk.
       this.described("closed before the stream's configuration was stored");
     }
+    this.#firstTimeRetry[Symbol.dispose]();
     this.integrity.close();
     await this.#log.settle();
     await this.#checkpoints.close();
@@ -409,7 +413,7 @@ export class FileStore implements MessageStore {
     }
   }
 
-  /** Never throws: after a disk error the timestamp stays outdated until `next` reads it again. */
+  /** Never throws: after a disk error the timestamp stays outdated until a retry or `next` reads it. */
   #readFirstTime(): void {
     const { state } = this.index;
     const view = this.#own;
@@ -421,11 +425,21 @@ export class FileStore implements MessageStore {
       }
     } catch (failure) {
       unavailableOrRethrow(failure);
+      this.#firstTimeRetry.again(() => this.#retryFirstTime());
       return;
     }
     this.#owesFirstTime = false;
     if (state.messages > 0) {
       this.index.setFirstTime(view.timeMicros, view.restNanos);
+    }
+  }
+
+  #retryFirstTime(): void {
+    if (this.#log.failure === null) {
+      this.#readFirstTime();
+    }
+    if (!this.#owesFirstTime) {
+      this.#firstTimeRetry.succeeded();
     }
   }
 
