@@ -21,6 +21,7 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
+import type { ApiStream } from "./api-context.ts";
 
 const deleteKind = shape("server.JSApiMsgDeleteRequest", { seq: sequence, no_erase: flag });
 
@@ -51,15 +52,35 @@ export function getMessage(call: ApiCall): void {
   if (stream === null) {
     return;
   }
+  const { access } = stream;
   const view = new MessageView();
-  const result = find(stream.access, wanted, view);
+  let result = find(access, wanted, access.visibleSequence, view);
+  const { lastSequence } = access.store.state;
+  const isBySubject = wanted.last_by_subj !== "" || wanted.next_by_subj !== "";
+  if (result === "absent" && isBySubject && access.visibleSequence < lastSequence) {
+    // A message that is not durable yet may have replaced the subject's durable ones, through a rollup or a limit.
+    result = find(access, wanted, lastSequence, view);
+  }
   if (result === "found") {
-    call.answerUncounted({ message: messageJson(view, wanted.no_hdr) });
+    answerWhenDurable(call, stream, view.sequence, messageJson(view, wanted.no_hdr));
   } else if (result === "unavailable") {
     call.refuse(apiErrors.streamGeneral(unreadableNow));
   } else {
     call.refuse(apiErrors.noMessageFound);
   }
+}
+
+function answerWhenDurable(call: ApiCall, stream: ApiStream, found: number, message: object): void {
+  const isDurable = (): boolean => found <= stream.access.visibleSequence;
+  if (isDurable()) {
+    call.answerUncounted({ message });
+    return;
+  }
+  stream.whenDurable(() =>
+    isDurable()
+      ? call.answerUncounted({ message })
+      : call.refuse(apiErrors.streamGeneral(unreadableNow)),
+  );
 }
 
 /** `STREAM.MSG.DELETE.<stream>` */
@@ -105,9 +126,13 @@ function isConsistent(wanted: GetRequest): boolean {
   return !(isBatch || namesNone || namesTwo || (hasSequence && hasStart));
 }
 
-/** Only durable messages are visible. */
-function find(access: StreamAccess, wanted: GetRequest, view: MessageView): ReadResult {
-  const { store, visibleSequence } = access;
+/** Considers only the messages up to the sequence `upTo`. */
+function find(
+  { store }: StreamAccess,
+  wanted: GetRequest,
+  upTo: number,
+  view: MessageView,
+): ReadResult {
   const { start_time: time, next_by_subj: filter } = wanted;
   const from =
     time === null
@@ -117,12 +142,12 @@ function find(access: StreamAccess, wanted: GetRequest, view: MessageView): Read
     return from;
   }
   if (filter !== "") {
-    return readNext(store, new SubjectFilter([filter]), Math.max(from, 1), view, visibleSequence);
+    return readNext(store, new SubjectFilter([filter]), Math.max(from, 1), view, upTo);
   }
   if (from === 0) {
-    return readLast(store, new SubjectFilter([wanted.last_by_subj]), visibleSequence, view);
+    return readLast(store, new SubjectFilter([wanted.last_by_subj]), upTo, view);
   }
-  return from <= visibleSequence ? readMessage(store, from, view) : "absent";
+  return from <= upTo ? readMessage(store, from, view) : "absent";
 }
 
 function messageJson(view: MessageView, isWithoutHeaders: boolean): object {
