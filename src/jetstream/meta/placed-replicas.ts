@@ -35,6 +35,8 @@ export interface ReplicaHost {
    * never.
    */
   separate(replica: ReplicaId, onReady: () => void): void;
+  /** Whether the stream is being opened, or converted to or from an unreplicated one. */
+  isInTransition(account: string, stream: string): boolean;
   /**
    * Opens the replica's stored state, which is empty for a new replica and complete for a stream that was unreplicated. Returns
    * null if that is not possible yet; the caller retries.
@@ -146,6 +148,10 @@ export class PlacedReplicas {
     }
     if (!group.isLeading) {
       return group.leader.length > 0;
+    }
+    if (!isOnly(placed) && host.isInTransition(placed.stream.account, placed.stream.name)) {
+      // A scale-down is about to discard this log. A member that was added now would keep entries that the next log contradicts.
+      return false;
     }
     const isDone = this.#lead(group, placed);
     if (isOnly(placed) && isLeftAlone(group, state)) {

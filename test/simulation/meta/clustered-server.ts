@@ -92,6 +92,7 @@ export class ClusteredServer {
       serve: () => false,
       isSettled: () => false,
       separate: () => undefined,
+      isInTransition: () => false,
       open: (replica) => new KeyValueState(storage, stateDirectory, replica),
       placed: () => undefined,
       erase: (replica, onDone) => {

@@ -144,8 +144,7 @@ class ReadErrorRun {
   async #scale(round: number): Promise<void> {
     if (this.#topology !== "standalone" && round % 8 === 4) {
       const stream = this.cluster.simulation.random.pick(["LOG", "KV", "WORK"]);
-      const replicas = this.#topology === "R1" ? this.cluster.simulation.random.pick([1, 2]) : 2;
-      await this.#workload.scale(stream, replicas);
+      await this.#workload.scale(stream, this.cluster.simulation.random.pick([1, 2]));
       await this.cluster.pause(500);
       await this.#workload.scale(stream, 3);
     }
