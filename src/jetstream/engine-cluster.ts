@@ -269,6 +269,7 @@ export class EngineCluster {
     this.#deps.messages[Symbol.dispose]();
     this.dispatch[Symbol.dispose]();
     await this.#service.stop();
+    this.#replicas.stopped();
   }
 
   turnEnded(): void {

@@ -10,6 +10,7 @@ import type { StreamSettings } from "../stream/stream-deps.ts";
 const maxHoldTicks = 30;
 
 export class HeldPublishes implements Subscriber {
+  readonly account: string;
   readonly #settings: StreamSettings;
   readonly #subscriptions: DisposableStack = new DisposableStack();
   readonly #messages: KeptMessage[] = [];
@@ -17,7 +18,8 @@ export class HeldPublishes implements Subscriber {
   #ticks = 0;
 
   /** Takes over the subjects of a stream that is about to stop. */
-  constructor({ accountClient, config, settings }: Stream) {
+  constructor({ account, accountClient, config, settings }: Stream) {
+    this.account = account;
     this.#settings = settings;
     for (const subject of config.subjects) {
       this.#subscriptions.use(accountClient.subscribe(subject, this));

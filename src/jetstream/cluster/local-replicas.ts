@@ -265,11 +265,17 @@ export class LocalReplicas implements ReplicaHost {
 
   /** The account is about to be removed from this server. The other replicas continue without it. */
   haltAll(account: AccountAssets): void {
+    this.#registry.dropHolds(account.name);
     for (const replica of this.#registry.all.values()) {
       if (replica.account === account && "replicated" in replica.state) {
         this.#halt(replica, replica.state);
       }
     }
+  }
+
+  /** JetStream has stopped, so no stream will take the publishes that are held for it. */
+  stopped(): void {
+    this.#registry.dropHolds(null);
   }
 
   #halt(replica: Replica, { replicated: { group } }: LocalReplica): void {

@@ -130,6 +130,15 @@ export class ReplicaRegistry {
     }
   }
 
+  /** Drops the holds of one account, or of all if it is null. Their subscriptions must end before the broker closes the account. */
+  dropHolds(account: string | null): void {
+    for (const [id, held] of this.#held) {
+      if (account === null || held.account === account) {
+        this.endHold(id, null);
+      }
+    }
+  }
+
   /** Called once a second. */
   expireHolds(): void {
     for (const [id, held] of this.#held) {

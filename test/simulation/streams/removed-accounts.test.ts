@@ -1,11 +1,13 @@
 // Tests an account that is removed from the configuration of running servers and later added again.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import {
   emptyAccount,
   type Options,
   unlimitedJetStream,
 } from "../../../src/config/options/options.ts";
+import { HeldPublishes } from "../../../src/jetstream/cluster/held-publishes.ts";
+import { ReplicaRegistry } from "../../../src/jetstream/cluster/replica-registry.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
@@ -42,5 +44,63 @@ test("an account that is removed and added again gets its replicated streams bac
       body.includes('"seq"') ? (JSON.parse(body).seq as number) : null,
     );
     expect(seq).toBe(2);
+  });
+}, 60_000);
+
+/** Starts the servers and a stream with one message, and returns when scaling has begun to hold the stream's publishes. */
+async function beginScaling(cluster: StreamCluster, from: number, to: number): Promise<void> {
+  using holds = spyOn(ReplicaRegistry.prototype, "stopAndHold");
+  for (const at of [0, 1, 2]) {
+    cluster.start(at, withUser(cluster.options(at)));
+  }
+  const user = cluster.user(0, "u");
+  const stream = { name: "S", subjects: ["s"], num_replicas: from };
+  await cluster.ask(user, "$JS.API.STREAM.CREATE.S", stream, success);
+  await cluster.ask(user, "s", "before", success);
+  void user.request("$JS.API.STREAM.UPDATE.S", JSON.stringify({ ...stream, num_replicas: to }));
+  while (holds.mock.calls.length === 0) {
+    await cluster.pause(1);
+  }
+}
+
+test.each([
+  [1, 3],
+  [3, 1],
+])(
+  "removing an account while its stream scales from %d to %d replicas leaves no subscription in the closed account",
+  async (from, to) => {
+    const cluster = new StreamCluster(51, []);
+    await cluster.play(async () => {
+      await beginScaling(cluster, from, to);
+      using endedHolds = spyOn(HeldPublishes.prototype, "take");
+      for (const at of [0, 1, 2]) {
+        cluster.reload(at, {});
+      }
+      // A subscription that ends later would be removed from freed memory, which hangs the server.
+      expect(endedHolds).toHaveBeenCalledTimes(1);
+      await cluster.pause(3000);
+      for (const at of [0, 1, 2]) {
+        cluster.reload(at, withUser(cluster.options(at)));
+      }
+      const seq = await cluster.ask(cluster.user(1, "u"), "s", "after", ({ body }) =>
+        body.includes('"seq"') ? (JSON.parse(body).seq as number) : null,
+      );
+      expect(seq).toBe(2);
+    });
+  },
+  60_000,
+);
+
+test("disabling JetStream while a stream scales down leaves no responder on its subjects", async () => {
+  const cluster = new StreamCluster(51, []);
+  await cluster.play(async () => {
+    await beginScaling(cluster, 3, 1);
+    for (const at of [0, 1, 2]) {
+      const options = cluster.options(at);
+      const jetStream = { ...options.jetStream, isEnabled: false };
+      cluster.reload(at, { ...withUser(options), jetStream });
+    }
+    await cluster.pause(10_000);
+    expect((await cluster.user(0, "u").request("s", "after"))?.headers).toContain("503");
   });
 }, 60_000);
