@@ -2,6 +2,7 @@
 // travel in the system account and interest in the client's account, over different connections. A reply can therefore
 // overtake the subscription of a new stream, consumer or restore, and the client's next request would get "no responders".
 
+import { byteTextOf } from "../../base/byte-text.ts";
 import { Fields, parseJsonObject } from "../../base/decode.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import type { AccountClient, SubjectChange } from "../client/account-client.ts";
@@ -14,19 +15,20 @@ const maxHoldMillis = 500;
 const maxHeldReplies = 10_000;
 
 interface NamedSubject {
+  /** As byte text, the form in which the fabric knows subjects. */
   readonly subject: string;
   /** "" for a plain subscription. */
   readonly queue: string;
 }
 
 function plain(subject: string): NamedSubject {
-  return { subject, queue: "" };
+  return { subject: byteTextOf(subject), queue: "" };
 }
 
 function ofStream(reply: Fields): readonly NamedSubject[] {
   const config = new Fields(reply.object("config") ?? {});
   const direct = {
-    subject: `$JS.API.DIRECT.GET.${config.string("name", "")}.>`,
+    subject: byteTextOf(`$JS.API.DIRECT.GET.${config.string("name", "")}.>`),
     queue: reservedQueue,
   };
   const subjects = config.boolean("sealed", false) ? [] : config.strings("subjects").map(plain);

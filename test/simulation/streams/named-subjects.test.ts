@@ -101,6 +101,23 @@ describe("subjects that a reply names can be used at once", () => {
   });
 });
 
+test.each([
+  ["a server with JetStream", 2, "$JS.API"],
+  ["a server without JetStream", withoutJetStream, "$JS.API"],
+  ["a gateway", otherCluster, "$JS.API"],
+  ["a leaf node", leaf, "$JS.hub.API"],
+])("a reply that names a non-ASCII subject is not delayed through %s", async (_name, at, api) => {
+  const servers = await topology();
+  const client = servers.client(at, "a");
+  await servers.run(100);
+  const { time } = servers.simulation;
+  const began = time.monotonicMillis();
+  const config = '{"name":"S","subjects":["caf\\u00e9"],"placement":{"cluster":"c"}}';
+  const reply = await servers.finish(ask(client, `${api}.STREAM.CREATE.S`, config));
+  expect(reply).toContain('"did_create":true');
+  expect(time.monotonicMillis() - began).toBeLessThan(500);
+});
+
 describe("a server without JetStream holds a reply until the interest has reached it", () => {
   const relay = 3;
   const login = (name: string): string => `users: [{ user: ${name}, password: ${name} }]`;
