@@ -10,6 +10,8 @@ const drainPulls = 60;
 export class CheckedConsumer {
   /** The stream sequence of each message id that was delivered. */
   readonly #delivered: Map<string, number> = new Map();
+  /** When each message id was last received. */
+  readonly receivedMillis: Map<string, number> = new Map();
   readonly #confirmed: Set<string> = new Set();
   readonly #load: Load;
   readonly #stream: string;
@@ -98,6 +100,7 @@ export class CheckedConsumer {
       throw new Error(`${id} was redelivered after its acknowledgement was confirmed`);
     }
     this.#delivered.set(id, sequence);
+    this.receivedMillis.set(id, this.#load.cluster.simulation.time.monotonicMillis());
   }
 
   async #acknowledgeAndWait(client: SimulatedClient, { reply, body }: Received): Promise<void> {

@@ -275,6 +275,12 @@ export class ClusterFaults {
     const way = this.#cluster.simulation.random.pick(["kill", "power", "stop"] as const);
     this.note(`${way} ${at}`);
     if (way === "power") {
+      const stream = localReplicas(this.#cluster, this.#stream).get(at);
+      if (stream?.isReplicated === false) {
+        const millis = this.#cluster.simulation.time.monotonicMillis();
+        const { lastSequence } = stream.store.state;
+        this.#load.unreplicatedPowerCuts.push({ millis, lastSequence });
+      }
       this.#cluster.losePower(at);
       return;
     }

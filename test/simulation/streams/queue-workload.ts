@@ -6,6 +6,7 @@ import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
 import { type Load, Publisher, success, type Workload } from "./workload.ts";
 
 const hourNanos = 3_600_000_000_000;
+const idSyncMillis = 1000;
 
 export class QueueWorkload implements Workload {
   readonly config: Workload["config"];
@@ -56,12 +57,21 @@ export class QueueWorkload implements Workload {
     }
     for (const [at, { view }] of localReplicas(cluster, "Q")) {
       const forgotten = [...acknowledged].filter(
-        ([sequence, id]) => view.sequenceOfMessageId(id) !== sequence,
+        ([sequence, id]) =>
+          view.sequenceOfMessageId(id) !== sequence && !this.#mayBeForgotten(sequence, id),
       );
       if (forgotten.length > 0) {
         const ids = forgotten.map(([, id]) => id).join(" ");
         throw new Error(`server ${at} has forgotten the message ids ${ids}`);
       }
     }
+  }
+
+  /** An unreplicated stream syncs the ids of removed messages a second later, so a power cut can lose those of the last second. */
+  #mayBeForgotten(sequence: number, id: string): boolean {
+    const received = Math.max(...this.#consumers.map((one) => one.receivedMillis.get(id) ?? 0));
+    return this.#load.unreplicatedPowerCuts.some(
+      ({ millis, lastSequence }) => sequence <= lastSequence && received >= millis - idSyncMillis,
+    );
   }
 }

@@ -25,6 +25,8 @@ export class Load {
   /** The number of servers that clients connect to. */
   readonly size: number;
   isOver = false;
+  /** The power cuts that hit the only copy of the workload's stream. */
+  readonly unreplicatedPowerCuts: { readonly millis: number; readonly lastSequence: number }[] = [];
   #busyUntil = 0;
   #wake: PromiseWithResolvers<void> = Promise.withResolvers();
 
