@@ -111,7 +111,7 @@ export class Server implements RunningState {
       requestCounts: () => this.monitor.pages.requestCounts(),
       hasReplicas: () => this.jetStream.hasReplicas,
       claimsStore: this.accountSource.claimsStore,
-      sharesStreams: (cluster) => this.gateways.mesh.sharesStreams(cluster),
+      keepsOwnStreams: (cluster) => this.gateways.mesh.keepsOwnStreams(cluster),
     });
     this.accountSource.join(this);
     this.services = this.#listServices();

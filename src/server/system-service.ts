@@ -49,8 +49,8 @@ export interface SystemServiceDeps {
   readonly hasReplicas: () => boolean;
   /** Null if accounts are defined in the configuration file. */
   readonly claimsStore: ClaimsStore | null;
-  /** Whether the named cluster shares a meta group with this one. */
-  readonly sharesStreams: (cluster: string) => boolean;
+  /** Whether the named cluster is connected and does not share a meta group with this one. */
+  readonly keepsOwnStreams: (cluster: string) => boolean;
 }
 
 /** Returns null if the configuration disables the system account. */
@@ -203,7 +203,7 @@ export class SystemService implements Service {
         if (runsJetStreamInOtherCluster(view, other)) {
           // The server may be discovered before a gateway has reported whether its cluster shares our meta group.
           timers.after(evaluationMillis, () => {
-            if (!this.#resources.disposed && !this.#deps.sharesStreams(other.cluster)) {
+            if (!this.#resources.disposed && this.#deps.keepsOwnStreams(other.cluster)) {
               const both = `JetStream is enabled on this server and on ${goQuote(other.name)} in cluster ${goQuote(other.cluster)}`;
               log.warn(
                 `${both}: messages that match streams in both clusters are stored twice. Disable JetStream in one of the clusters`,

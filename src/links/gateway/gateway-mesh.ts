@@ -363,6 +363,12 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     return all.some((gateway) => gateway.cluster === cluster && gateway.info.hasReplicas);
   }
 
+  /** Whether that cluster is known not to share the meta group. Nothing is known about it while no gateway is connected. */
+  keepsOwnStreams(cluster: string): boolean {
+    const all = [...this.outbound, ...this.#inbound];
+    return all.some((gateway) => gateway.cluster === cluster) && !this.sharesStreams(cluster);
+  }
+
   /**
    * JetStream may have been enabled here. Closes the gateways whose peers now conflict; they are rejected when they reconnect.
    */
