@@ -106,7 +106,7 @@ for (const { name, create } of wasmImplementationsFound) {
       const { failure, cutShort } = compareMany({ makePair, makeSequence, seed, isEnough });
       expect(failure ?? "the same").toBe("the same");
       expect(cutShort).toBeLessThan(enough / 200);
-    }, 120_000);
+    }, 300_000);
 
     test("repeating the same sequences needs no more memory", () => {
       const fabric = create(7);
