@@ -89,7 +89,7 @@ export class AccountRestore implements StreamRestore {
     });
   }
 
-  /** Opens the stream over the filled store, and goes on to `onDone` unless it returns an error. */
+  /** Opens the stream on the restored store. Either returns an error at once, or returns null and calls `onDone` later. */
   #open(onDone: OnStream): ApiError | null {
     const { host } = this.#account;
     if (this.#abandoned !== null) {
