@@ -4,6 +4,7 @@ import { availableParallelism, hostname, totalmem } from "node:os";
 import { basename } from "node:path";
 import { microsPerSecond } from "../base/time-units.ts";
 import type { ProcessInfo } from "../ports/process.ts";
+import { findProcesses } from "./process-list.ts";
 
 /** Over a shorter interval, the work of serving the monitoring request itself would distort the CPU percentage. */
 const minSampleMillis = 500;
@@ -64,11 +65,10 @@ export class BunProcess implements ProcessInfo {
     return usedMicros() / microsPerSecond;
   }
 
-  /** Returns the IDs of other running processes with this name, or null if they cannot be listed. */
+  /** Returns the IDs of other running processes with this name or this script, or null if they cannot be listed. */
   othersNamed(name: string): readonly number[] | null {
     try {
-      const found = Bun.spawnSync(["pgrep", name], { stdin: "ignore", stderr: "ignore" });
-      const pids = found.stdout.toString().split("\n").filter(Boolean).map(Number);
+      const pids = findProcesses(name, isCompiled() ? null : Bun.main);
       return pids.filter((pid) => pid !== this.pid);
     } catch {
       return null;

@@ -49,6 +49,6 @@ import { BunProcess } from ${host};
     const own = new BunProcess();
     expect(own.environment("PATH")).toContain("/");
     expect(own.environment("MIDGE_NOT_SET")).toBeUndefined();
-    expect(own.othersNamed("no-such-program-anywhere") ?? []).toEqual([]);
+    expect(own.othersNamed("no-such-program-anywhere")).toEqual([]);
   });
 });
