@@ -230,6 +230,7 @@ export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
   dashboard: ["web/dashboard.txt"],
   host: ["wasm/checksum.wasm", "wasm/compression.wasm", "wasm/fabric.wasm"],
   "index.ts": ["types/index.d.ts"],
+  protocol: ["package.json"],
 };
 
 /**
