@@ -23,7 +23,6 @@ type Value = string | number | boolean;
 interface Scan {
   readonly values: Map<FlagDefinition, Value>;
   readonly fields: Record<string, Value>;
-  readonly unsupported: string[];
   readonly words: readonly string[];
 }
 
@@ -72,7 +71,7 @@ function requestOf(scan: Scan): Request {
     return { kind: "signal", command };
   }
   // The cast is safe: each field was set by a flag whose definition has the matching type.
-  const flags = { ...scan.fields, unsupported: scan.unsupported } as Flags;
+  const flags = scan.fields as Flags;
   return { kind: asks("t") ? "check" : "serve", flags };
 }
 
@@ -93,7 +92,7 @@ function givenValue(scan: Scan, name: string): Value | undefined {
 }
 
 function scanArguments(args: readonly string[]): Scan {
-  const scan = { values: new Map<FlagDefinition, Value>(), fields: {}, unsupported: [] };
+  const scan = { values: new Map<FlagDefinition, Value>(), fields: {} };
   let index = 0;
   while (index < args.length) {
     const arg = args[index] ?? "";
@@ -125,30 +124,21 @@ function takeFlag(scan: Omit<Scan, "words">, arg: string, next: string | undefin
   }
   const attached = cut < 0 ? undefined : text.slice(cut + 1);
   if (definition.kind === "boolean") {
-    record(scan, name, definition, booleanOf(name, attached ?? "true"));
+    record(scan, definition, booleanOf(name, attached ?? "true"));
     return 0;
   }
   const given = attached ?? next;
   if (given === undefined) {
     throw new Misuse(`flag needs an argument: -${name}`);
   }
-  record(scan, name, definition, valueOfKind(definition.kind, name, given));
+  record(scan, definition, valueOfKind(definition.kind, name, given));
   return attached === undefined ? 1 : 0;
 }
 
-function record(
-  scan: Omit<Scan, "words">,
-  name: string,
-  definition: FlagDefinition,
-  value: Value,
-): void {
+function record(scan: Omit<Scan, "words">, definition: FlagDefinition, value: Value): void {
   scan.values.set(definition, value);
   for (const field of definition.fields) {
     scan.fields[field] = value;
-  }
-  // An unsupported flag set to 0, "" or false requests nothing, so it is accepted.
-  if (definition.meaning === "unsupported" && value !== false && value !== "" && value !== 0) {
-    scan.unsupported.push(name);
   }
 }
 

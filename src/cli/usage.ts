@@ -31,6 +31,7 @@ Cluster
 JetStream
     -js,--jetstream                  enable JetStream; messages are synced to disk before they are acknowledged
     -sd,--store_dir DIR              storage directory for streams
+        --default_store_dir DIR      storage directory if neither -sd nor the configuration sets one
 
 Logging
     -l, --log FILE                   log to a file
@@ -60,8 +61,8 @@ TLS
     -h, --help                       show this help
     -v, --version                    show the version
 
-Recognized but not supported yet (the server refuses to start with these flags)
-    --profile
+Accepted for compatibility with nats-server, without effect
+        --profile PORT
 `;
 
 export function usage(program: string): string {

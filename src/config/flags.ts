@@ -1,11 +1,13 @@
 // Defines the command-line flags and applies them on top of the options from the file. Arguments are parsed in cli/arguments.ts.
 
 import { parseSyslogAddress, syslogForm } from "../base/syslog-address.ts";
+import { trimEnd } from "../base/trim.ts";
 import { type ClusterFlags, clusterOf } from "./cluster-flags.ts";
 import { ConfigError } from "./config-error.ts";
 import type { ListenOptions } from "./options/listen-options.ts";
 import { defaultOptions, type LogOptions, type Options } from "./options/options.ts";
 import { defaultTlsOptions, type TlsOptions } from "./options/tls-options.ts";
+import { noProfiler } from "./sections/limits.ts";
 
 /** Only what was given on the command line is present. Combined flags (-DV, -VV, -DVV) are given as their parts. */
 export interface Flags extends ClusterFlags {
@@ -53,17 +55,19 @@ export interface Flags extends ClusterFlags {
   readonly jetStream?: boolean;
   /** -sd, --store_dir */
   readonly storeDir?: string;
-  /** The names, without dashes, of the unsupported flags that were given. `applyFlags` rejects them. */
-  readonly unsupported?: readonly string[];
+  /** --default_store_dir: applies only if neither -sd nor the file sets a store directory. */
+  readonly defaultStoreDir?: string;
+  /** --profile: the port of nats-server's Go profiler. It has no effect. */
+  readonly profilePort?: number;
 }
 
 /** Defines one command-line flag. An "action" flag is handled by the CLI itself and sets no field. */
 export interface FlagDefinition {
   readonly names: readonly string[];
   readonly kind: "string" | "integer" | "port" | "boolean";
-  readonly meaning: "option" | "action" | "unsupported";
+  readonly meaning: "option" | "action";
   /** The fields of Flags that the value sets. */
-  readonly fields: readonly Exclude<keyof Flags, "unsupported">[];
+  readonly fields: readonly (keyof Flags)[];
 }
 
 export const flagDefinitions: readonly FlagDefinition[] = [
@@ -105,19 +109,17 @@ export const flagDefinitions: readonly FlagDefinition[] = [
   option("string", ["tlscacert"], "tlsAuthority"),
   option("boolean", ["js", "jetstream"], "jetStream"),
   option("string", ["sd", "store_dir"], "storeDir"),
+  option("string", ["default_store_dir"], "defaultStoreDir"),
+  option("integer", ["profile"], "profilePort"),
   { names: ["t"], kind: "boolean", meaning: "action", fields: [] },
   { names: ["sl", "signal"], kind: "string", meaning: "action", fields: [] },
   { names: ["h", "help"], kind: "boolean", meaning: "action", fields: [] },
   { names: ["v", "version"], kind: "boolean", meaning: "action", fields: [] },
   { names: ["help_tls"], kind: "boolean", meaning: "action", fields: [] },
-  unsupported("integer", "profile"),
 ];
 
-/** Overrides the file's options with the flags. Throws ConfigError for an unsupported or invalid flag. */
+/** Overrides the file's options with the flags. Throws ConfigError for an invalid flag. */
 export function applyFlags(options: Options, flags: Flags): Options {
-  for (const name of flags.unsupported ?? []) {
-    throw new ConfigError(`flag ${JSON.stringify(`-${name}`)} is not supported yet`);
-  }
   const client = clientListen(options, flags);
   return {
     ...options,
@@ -141,9 +143,24 @@ export function applyFlags(options: Options, flags: Flags): Options {
     jetStream: {
       ...options.jetStream,
       isEnabled: flags.jetStream || options.jetStream.isEnabled,
-      storeDir: flags.storeDir || options.jetStream.storeDir,
+      storeDir: flags.storeDir || options.jetStream.storeDir || flags.defaultStoreDir || null,
     },
   };
+}
+
+/** Returns log lines about flags that may not do what the operator expects. `fromFile` is the options before `applyFlags`. */
+export function notesOnFlags(fromFile: Options, { storeDir, profilePort }: Flags): string[] {
+  const notes: string[] = [];
+  const configured = fromFile.jetStream.storeDir;
+  if (storeDir && configured && trimEnd(storeDir, "/") !== trimEnd(configured, "/")) {
+    notes.push(
+      `flag -sd ${JSON.stringify(storeDir)} overrides store_dir ${JSON.stringify(configured)} of the configuration file: streams stored there are not loaded`,
+    );
+  }
+  if (profilePort) {
+    notes.push(`flag -profile has no effect: ${noProfiler}`);
+  }
+  return notes;
 }
 
 function logOf(fromFile: LogOptions, flags: Flags): LogOptions {
@@ -243,8 +260,4 @@ function option(
   ...fields: FlagDefinition["fields"][number][]
 ): FlagDefinition {
   return { names, kind, meaning: "option", fields };
-}
-
-function unsupported(kind: FlagDefinition["kind"], ...names: string[]): FlagDefinition {
-  return { names, kind, meaning: "unsupported", fields: [] };
 }

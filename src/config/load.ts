@@ -2,7 +2,7 @@
 
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Crypto } from "../ports/crypto.ts";
-import { applyFlags, type Flags } from "./flags.ts";
+import { applyFlags, type Flags, notesOnFlags } from "./flags.ts";
 import { defaultOptions, type Options } from "./options/options.ts";
 import { Diagnostics } from "./sections/diagnostics.ts";
 import { type Draft, finished } from "./sections/draft.ts";
@@ -25,7 +25,7 @@ export interface LoadedOptions {
   readonly options: Options;
   /** Complete warning lines for the operator. As in nats-server, any warning makes -t fail. */
   readonly warnings: readonly string[];
-  /** Whole lines about keys that are accepted for compatibility and have no effect. */
+  /** Whole lines about keys and flags that are accepted but have no effect. */
   readonly notes: readonly string[];
   /** file:line:column of the accounts block, for errors that are only detected when the accounts are built. */
   readonly accountsLocation: string | null;
@@ -64,7 +64,7 @@ export function* configureGradually(flags: Flags, ports: ConfigPorts): Gradual<L
   yield;
   const options = applyFlags(loaded.options, flags);
   validateOptions(options);
-  return { ...loaded, options };
+  return { ...loaded, options, notes: [...loaded.notes, ...notesOnFlags(loaded.options, flags)] };
 }
 
 function readFile(path: string, ports: ConfigPorts): Gradual<LoadedOptions> {

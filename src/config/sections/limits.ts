@@ -13,6 +13,8 @@ import {
   integerOf,
 } from "./expect.ts";
 
+export const noProfiler = "the Go profiler exists only in nats-server";
+
 type NumberKey = {
   [Key in keyof Options]: Options[Key] extends number ? Key : never;
 }[keyof Options];
@@ -99,6 +101,11 @@ export const limitKeys: KeyTable = {
     draft.disableSublistCache = booleanOf(node);
     if (draft.disableSublistCache) {
       diagnostics.noEffect(node, "the match cache has a fixed size and is always on");
+    }
+  }),
+  ...named(["prof_port", "prof_block_rate"], (node, _draft, diagnostics) => {
+    if (integerOf(node) !== 0) {
+      diagnostics.noEffect(node, noProfiler);
     }
   }),
 };

@@ -20,7 +20,7 @@ const mqtt = block(
 const value: UnimplementedKey = { blockKeys: null, isOffWhenEmpty: false };
 
 export const unimplementedTopKeys: ReadonlyMap<string, UnimplementedKey> = new Map([
-  ...rows(value, "prof_port prof_block_rate max_connect_line allowed_algorithms"),
+  ...rows(value, "max_connect_line allowed_algorithms"),
   ...rows(mqtt, "mqtt"),
 ]);
 

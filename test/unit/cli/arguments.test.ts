@@ -16,7 +16,7 @@ function flagsOf(line: string): Flags {
 
 describe("the command line", () => {
   test("without arguments starts a server with the defaults", () => {
-    expect(parse("")).toEqual({ kind: "serve", flags: { unsupported: [] } });
+    expect(parse("")).toEqual({ kind: "serve", flags: {} });
   });
 
   test("accepts one or two dashes, and a value after a space or an equals sign", () => {
@@ -57,13 +57,12 @@ describe("the command line", () => {
     expect(parse("-- -D")).toMatchObject({ kind: "refused" });
   });
 
-  test("collects flags of unsupported features, unless they leave the feature off", () => {
+  test("reads the syslog and profiler flags", () => {
     expect(flagsOf("-s -r x --profile 6000")).toMatchObject({
       syslog: true,
       remoteSyslog: "x",
-      unsupported: ["profile"],
+      profilePort: 6000,
     });
-    expect(flagsOf("-s=false --profile 0").unsupported).toEqual([]);
   });
 
   test("reports an invalid flag with Go's wording and a suggestion", () => {

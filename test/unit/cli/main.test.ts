@@ -92,13 +92,11 @@ describe("the program", () => {
     expect(run("-c", "broken.conf").err).toStartWith("midge: Parse error on line 3: '");
   });
 
-  test("rejects unsupported features, in the file and in flags", () => {
+  test("rejects unsupported features", () => {
     const byFile = run("-c", "unbuilt.conf");
     expect(byFile.code).toBe(1);
     expect(byFile.err).toContain("unbuilt.conf:2:1");
     expect(byFile.err).toContain("not supported yet");
-    expect(run("--profile", "1")).toMatchObject({ code: 1 });
-    expect(run("--profile", "1").err).toContain("not supported yet");
   });
 
   test("checks a file without serving it", () => {

@@ -1,7 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { applyFlags, type Flags, flagDefinitions } from "../../../src/config/flags.ts";
+import {
+  applyFlags,
+  type Flags,
+  flagDefinitions,
+  notesOnFlags,
+} from "../../../src/config/flags.ts";
 import { defaultOptions } from "../../../src/config/options/options.ts";
-import { configured, messageOf } from "./loading.ts";
+import { configured } from "./loading.ts";
 
 describe("the command line", () => {
   test("overrides the file, and leaves alone what it does not name", () => {
@@ -78,10 +83,31 @@ describe("the command line", () => {
     expect(configured("http: 127.0.0.1:8222", { host: "::1" }).http?.host).toBe("127.0.0.1");
   });
 
-  test("is rejected for unsupported features", () => {
-    expect(messageOf(() => configured("port: 1", { unsupported: ["profile"] }))).toBe(
-      'flag "-profile" is not supported yet',
+  test("takes the store directory from -sd, then from the file, then from --default_store_dir", () => {
+    const file = "jetstream { store_dir: /file }";
+    const defaultStoreDir = "/default";
+    expect(configured(file, { storeDir: "/flag", defaultStoreDir }).jetStream.storeDir).toBe(
+      "/flag",
     );
+    expect(configured(file, { defaultStoreDir }).jetStream.storeDir).toBe("/file");
+    expect(configured("jetstream {}", { defaultStoreDir }).jetStream.storeDir).toBe("/default");
+  });
+
+  test("names both directories when -sd overrides a different store_dir", () => {
+    const fromFile = configured("jetstream { store_dir: /file }", {});
+    expect(notesOnFlags(fromFile, { storeDir: "/flag" })).toEqual([
+      expect.stringContaining('-sd "/flag" overrides store_dir "/file"'),
+    ]);
+    expect(notesOnFlags(fromFile, { storeDir: "/file/" })).toEqual([]);
+    expect(notesOnFlags(fromFile, { defaultStoreDir: "/default" })).toEqual([]);
+    expect(notesOnFlags(defaultOptions, { storeDir: "/flag" })).toEqual([]);
+  });
+
+  test("notes that --profile has no effect, unless it is 0", () => {
+    expect(notesOnFlags(defaultOptions, { profilePort: 6000 })).toEqual([
+      expect.stringContaining("-profile has no effect"),
+    ]);
+    expect(notesOnFlags(defaultOptions, { profilePort: 0 })).toEqual([]);
   });
 
   test("has each name once", () => {

@@ -131,6 +131,8 @@ describe("a key that does not apply to its block says so", () => {
       "permissions",
       "gateway { authorization { user: u, password: p, permissions { publish: a } } }",
     ],
+    ["prof_port", "prof_port: 65432"],
+    ["prof_block_rate", "prof_block_rate: 1"],
     ["proxy_required", "cluster { authorization { user: u, password: p, proxy_required: true } }"],
   ])("%s", (key, config) => {
     const { notes, warnings } = decode(config).diagnostics;

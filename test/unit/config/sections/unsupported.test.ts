@@ -4,8 +4,6 @@ import { errorOf } from "../loading.ts";
 describe("keys of unsupported features", () => {
   const refused: readonly string[] = [
     "mqtt { port: 1883 }",
-    "prof_port: 1",
-    "prof_block_rate: 1",
     "max_connect_line: 65536",
     "allowed_algorithms: [ed25519]",
   ];
@@ -22,7 +20,6 @@ describe("keys of unsupported features", () => {
     "mqtt {}",
     "proxies {}",
     "https_port: 0",
-    "prof_port: 0",
     "ocsp: false",
     "ocsp_cache: false",
     "allow_non_tls: false",
