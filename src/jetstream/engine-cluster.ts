@@ -24,6 +24,7 @@ import { StreamPlacement } from "./cluster/stream-placement.ts";
 import { ClusterService } from "./meta/cluster-service.ts";
 import { StoredReplicas } from "./meta/stored-replicas.ts";
 import type { FoundStream } from "./store/stores.ts";
+import type { StreamConfig } from "./stream/config/stream-config.ts";
 
 const tendMillis = 1000;
 /** A server that is alone in its cluster waits at most this long to become the meta leader before it reports ready. */
@@ -195,6 +196,10 @@ export class EngineCluster {
   /** Returns the stored streams that run without a Raft log. The caller recovers and adopts them. */
   found(found: readonly FoundStream[]): readonly FoundStream[] {
     return this.#markers.found(this.#stored.repair(found));
+  }
+
+  configOf(account: string, stream: string): StreamConfig | null {
+    return this.#known.ofAccount(this.#service.meta.state, account).configs.get(stream) ?? null;
   }
 
   leave(account: AccountAssets): void {

@@ -375,6 +375,10 @@ export class Engine {
         return settings();
       },
       recorderOf: this.#deps.recorderOf ?? ((): null => null),
+      configOf: (account, stream) =>
+        this.#cluster?.configOf(account, stream) ??
+        this.account(account)?.stream(stream)?.access.config ??
+        null,
       newId: this.#newId,
       onFailed: (failure) => this.#onFailed(failure),
     };

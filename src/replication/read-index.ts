@@ -7,6 +7,7 @@ import type { GroupOwner, ReplicaGroup } from "./replica-group.ts";
 
 interface Request {
   readonly id: number;
+  readonly allowsEstimate: boolean;
   readonly onIndex: (index: number) => void;
 }
 
@@ -21,11 +22,14 @@ export class ReadIndex {
     this.#owner = owner;
   }
 
-  /** Replaces any earlier request. `onIndex` is called at most once, and never while there is no leader with a quorum. */
-  request(onIndex: (index: number) => void): void {
+  /**
+   * Replaces any earlier request. `onIndex` is called at most once, and never while there is no leader with a quorum. With
+   * `allowsEstimate`, the local log stands in for a leader whose release cannot respond.
+   */
+  request(allowsEstimate: boolean, onIndex: (index: number) => void): void {
     // A random start keeps a late response to an earlier process from matching.
     this.#lastId = (this.#lastId || this.#owner.draw.below(2 ** 32)) + 1;
-    this.#request = { id: this.#lastId, onIndex };
+    this.#request = { id: this.#lastId, allowsEstimate, onIndex };
     this.retry();
   }
 
@@ -44,8 +48,7 @@ export class ReadIndex {
     const level = this.#owner.levelOf(leader);
     if (level !== null && level >= readIndexLevel) {
       this.#send("askReadIndex", leader, id, 0);
-    } else if (level !== null) {
-      // During a rolling upgrade the leader may be unable to respond. The local log is then the best estimate.
+    } else if (level !== null && this.#request?.allowsEstimate) {
       this.#finish(id, group.log.lastIndex);
     }
   }

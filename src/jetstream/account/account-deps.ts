@@ -10,6 +10,7 @@ import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { ServerResources } from "../resources.ts";
 import type { Stores } from "../store/stores.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { BatchTotals, RecorderOf } from "../stream/stream-deps.ts";
 
 export interface AssetFailure {
@@ -37,6 +38,8 @@ export interface AccountDeps {
   /** The current settings. A reload may change some of them. */
   readonly settings: EngineSettings;
   readonly recorderOf: RecorderOf;
+  /** Returns the configuration of a stream on this or another server, or null if it is not known. */
+  configOf(account: string, stream: string): StreamConfig | null;
   /** Returns a unique ID of 22 letters and digits. */
   newId(): string;
   /** Returns a hash of the name as eight letters and digits. */

@@ -124,6 +124,7 @@ export class StreamHost {
       entries: deps.recorderOf({ ...place, name: config.name, config, createdNanos, store }),
       openIds: (isWanted) => stores.openIds(files, journalStorage, isWanted),
       openOrigins: () => stores.openOrigins(files, journalStorage),
+      configOf: (name) => deps.configOf(place.account, name),
       hashOf: deps.hashOf,
       batchTotals: deps.batchTotals,
       ...(replica === null ? {} : { makeCommitter: replica.makeCommitter }),

@@ -19,6 +19,7 @@ import { type ReadResult, readLast, readMessage, readNext } from "../store/messa
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
+import { readModeOf } from "../stream/config/read-config.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
@@ -52,6 +53,18 @@ export function getMessage(call: ApiCall): void {
   if (stream === null) {
     return;
   }
+  const { readGate, config } = stream.access;
+  if (readGate && readModeOf(config) === "linearizable") {
+    // This server may have been replaced as the leader without knowing it.
+    readGate.wait({ count: 1, byteLength: call.text.length }, (mayServe) =>
+      mayServe ? replyWithMessage(call, stream, wanted) : call.refuse(apiErrors.clusterNotAvail),
+    );
+  } else {
+    replyWithMessage(call, stream, wanted);
+  }
+}
+
+function replyWithMessage(call: ApiCall, stream: ApiStream, wanted: GetRequest): void {
   const { access } = stream;
   const view = new MessageView();
   let result = find(access, wanted, access.visibleSequence, view);

@@ -1,13 +1,12 @@
-// Decides when a replica may answer direct gets. It never misses a write that was acknowledged through this server, and its answers
-// are at most `maxStaleMillis` old. Both follow from a read index (replication/read-index.ts), which the replica requests if
-// another server has sent anything in the account since the last one, or if that one is getting old. Otherwise reads are local.
+// Decides when a replica may respond to gets, using a read index (replication/read-index.ts). By default the replica requests one if
+// another server has sent anything in the account since the last one, or if that one is getting old; otherwise reads are local. With
+// linearizable reads, every get waits for a read index that was requested after the get arrived.
 
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
-import type { ReadGate } from "../stream/read/direct-get.ts";
+import { type ReadMode, readModeOf } from "../stream/config/read-config.ts";
+import type { ReadGate, WaitingSize } from "../stream/read/read-gate.ts";
 import type { Stream } from "../stream/stream.ts";
 
-/** Stream metadata. With the value "true", replicas answer from what they have, with or without a leader. */
-const allowStaleKey = "midge.direct_get.allow_stale";
 const maxStaleMillis = 3000;
 /** A read index of this age is renewed in the background, so that steady readers never wait for it. */
 const renewMillis = 1000;
@@ -16,9 +15,12 @@ const maxWaitMillis = 3000;
 /** Where stale reads are allowed, a read waits this long for the entries that the replica has already received. */
 const maxStaleWaitMillis = 250;
 const retryMillis = 100;
-const maxWaitingReads = 10_000;
+const maxWaitingReads = 100_000;
+const maxWaitingBytes = 32 * 1024 * 1024;
 
+/** One or more requests that arrived in the same turn. */
 interface WaitingRead {
+  readonly size: WaitingSize;
   /** The index that must be applied first. Infinite until a read index covers this read. */
   index: number;
   readonly deadlineMillis: number;
@@ -41,11 +43,13 @@ export class ReplicaReads implements ReadGate {
   #requested: Moment | null = null;
   #confirmed: (Moment & { readonly index: number }) | null = null;
   #waiting: WaitingRead[] = [];
+  #waitingCount = 0;
+  #waitingBytes = 0;
   #timer: Disposable | null = null;
 
   constructor(stream: Stream) {
     this.#stream = stream;
-    stream.direct.gate = this;
+    stream.readGate = this;
   }
 
   /** Called every second on a follower. Subscribes to direct gets while the replica is fit to answer them. */
@@ -96,7 +100,11 @@ export class ReplicaReads implements ReadGate {
     if (group === null) {
       return false;
     }
-    if (this.#allowsStale) {
+    const mode = this.#mode;
+    if (mode === "linearizable") {
+      return true;
+    }
+    if (mode === "stale") {
       return !group.isLeading && group.applied < group.log.lastIndex;
     }
     const now = this.#now;
@@ -110,19 +118,29 @@ export class ReplicaReads implements ReadGate {
     return false;
   }
 
-  wait(onDone: (mayAnswer: boolean) => void): void {
+  wait(size: WaitingSize, onDone: (mayAnswer: boolean) => void): void {
     const allowsStale = this.#allowsStale;
-    if (this.#waiting.length >= maxWaitingReads) {
+    if (!this.#isServing) {
+      // The replica was stopped in the turn in which the requests arrived.
+      onDone(false);
+      return;
+    }
+    if (this.#waitingCount >= maxWaitingReads || this.#waitingBytes >= maxWaitingBytes) {
       onDone(allowsStale);
       return;
     }
+    this.#waitingCount += size.count;
+    this.#waitingBytes += size.byteLength;
     this.#waiting.push({
+      size,
       index: allowsStale ? (this.#group?.log.lastIndex ?? 0) : Number.POSITIVE_INFINITY,
       deadlineMillis: this.#now + (allowsStale ? maxStaleWaitMillis : maxWaitMillis),
       onDone,
     });
     this.#timer ??= this.#stream.timers.every(retryMillis, () => this.#checkWaiting());
-    if (!allowsStale && this.#requested === null) {
+    if (allowsStale) {
+      this.applied(this.#group?.applied ?? 0);
+    } else if (this.#requested === null) {
       this.#requestIndex();
     }
   }
@@ -135,8 +153,12 @@ export class ReplicaReads implements ReadGate {
     return this.#stream.accountClient.linkReads;
   }
 
+  get #mode(): ReadMode {
+    return readModeOf(this.#stream.config);
+  }
+
   get #allowsStale(): boolean {
-    return this.#stream.config.metadata?.[allowStaleKey] === "true";
+    return this.#mode === "stale";
   }
 
   #hasAppliedRecentIndex(now: number): boolean {
@@ -163,7 +185,7 @@ export class ReplicaReads implements ReadGate {
     const requested = { millis: this.#now, linkReads: this.#linkReads };
     const covered = this.#waiting.filter(isUncovered);
     this.#requested = requested;
-    this.#group?.readIndex.request((index) => {
+    this.#group?.readIndex.request(this.#mode !== "linearizable", (index) => {
       if (this.#requested !== requested) {
         return;
       }
@@ -199,7 +221,9 @@ export class ReplicaReads implements ReadGate {
     const due = this.#waiting.filter(isDue);
     if (due.length > 0) {
       this.#waiting = this.#waiting.filter((read) => !isDue(read));
-      for (const { onDone } of due) {
+      for (const { size, onDone } of due) {
+        this.#waitingCount -= size.count;
+        this.#waitingBytes -= size.byteLength;
         onDone(mayAnswer);
       }
     }

@@ -5,6 +5,7 @@ import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { HeldMessages } from "./held-messages.ts";
+import type { ReadGate } from "./read/read-gate.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
 export interface PurgeRequest {
@@ -26,6 +27,8 @@ export interface StreamAccess {
   readonly accountClient: AccountClient;
   /** Absent if the stream is offline. */
   readonly committer?: { hasLease(nowMillis: number): boolean };
+  /** Absent or null if the local store is always up to date. */
+  readonly readGate?: ReadGate | null;
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
   readonly held?: HeldMessages;
   /** Messages up to this sequence are durable and may be delivered. */

@@ -3,7 +3,9 @@
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { Committer } from "./committer.ts";
+import type { StreamConfig } from "./config/stream-config.ts";
 import type { PublishedStream, Publishing } from "./publish/publishing.ts";
+import type { ReadGate } from "./read/read-gate.ts";
 import type { OnStreamDone, StreamAccess } from "./stream-access.ts";
 import type { StreamEvents } from "./stream-deps.ts";
 
@@ -14,6 +16,9 @@ export interface StreamCore extends StreamAccess, PublishedStream {
   readonly committer: Committer;
   readonly publishing: Publishing;
   readonly isReplicated: boolean;
+  readonly readGate: ReadGate | null;
+  /** Returns the configuration of another stream of the account, or null if this server knows no such stream. */
+  readonly configOf: (stream: string) => StreamConfig | null;
   /** All sequences below `next` count as deleted. */
   skipTo(next: number): void;
   /** Also serves direct gets under another stream name, such as a mirror's origin, until the result is disposed. */

@@ -112,6 +112,8 @@ export interface StreamDeps {
   readonly openIds?: OpenIds;
   /** Opens the journal for the stream's positions in its mirror or sources. Called at most once. */
   readonly openOrigins: () => StateJournal;
+  /** Looks up another stream of the account, also on other servers. If omitted, no other stream is known. */
+  readonly configOf?: (stream: string) => StreamConfig | null;
   readonly hashOf: HashOf;
   readonly batchTotals: BatchTotals;
 }

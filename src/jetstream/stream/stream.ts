@@ -32,6 +32,7 @@ import { PublishRuns } from "./publish/publish-runs.ts";
 import { Publishing } from "./publish/publishing.ts";
 import { purgeEntryOf } from "./purge-plan.ts";
 import { DirectGet } from "./read/direct-get.ts";
+import type { ReadGate } from "./read/read-gate.ts";
 import { recoverInto } from "./recovery.ts";
 import { Removal } from "./removal.ts";
 import { purgeRequested, removeRequested } from "./requested-removals.ts";
@@ -60,6 +61,9 @@ export class Stream implements StreamCore {
   readonly events: StreamEvents;
   readonly budget: StorageBudget;
   readonly isReplicated: boolean;
+  readonly configOf: StreamCore["configOf"];
+  /** Set by the stream's replica, if it has a Raft group. */
+  readGate: ReadGate | null = null;
   readonly batches: Batches;
   readonly origins: Origins;
   /** Only `reconfigure` replaces them. */
@@ -108,6 +112,7 @@ export class Stream implements StreamCore {
     this.events = deps.events;
     this.budget = deps.budget;
     this.settings = deps.settings;
+    this.configOf = deps.configOf ?? ((): null => null);
     this.isReplicated = deps.makeCommitter !== undefined;
     this.#followed = config;
     const clock = new MessageClock(deps.clock);
@@ -166,9 +171,14 @@ export class Stream implements StreamCore {
     this.ingest = new Ingest(this.publishing, new PublishRuns(publishing, view));
     this.direct = new DirectGet(this, this.#queue);
     this.#openSchedules();
+    this.#recover();
+  }
+
+  #recover(): void {
+    const { store } = this;
     store.onDurable = (): void => this.#onDurable();
     store.onFailed = (reason): void => this.#onFailed(reason);
-    recoverInto(store, view, this.schedules, deps.log);
+    recoverInto(store, this.#view, this.schedules, this.log);
   }
 
   #makeApply(): Apply {
@@ -385,7 +395,7 @@ export class Stream implements StreamCore {
   }
 
   serveDirect(stream: string): Disposable {
-    return this.direct.serve(stream);
+    return this.direct.serveAs(stream);
   }
 
   // --- proposals and store events

@@ -8,6 +8,7 @@ import { accepted, type Result, refused } from "../../../base/result.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { largestJump } from "../publish/rules/limits.ts";
+import { readModeRefusal } from "./read-config.ts";
 import { originRefusal } from "./source-config-check.ts";
 import {
   firstBroken,
@@ -50,6 +51,7 @@ const checks: readonly StreamCheck[] = [
   transformRefusal,
   republishRefusal,
   placementRefusal,
+  readModeRefusal,
 ];
 
 /** Returns the configuration to store, with defaults filled in. */

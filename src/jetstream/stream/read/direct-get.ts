@@ -12,6 +12,7 @@ import {
 } from "../../store/message-reads.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
+import { readModeOf } from "../config/read-config.ts";
 import { NatsHeaders } from "../publish/nats-headers.ts";
 import type { AckQueue } from "../publish/publish-ack.ts";
 import { needsLaterApi } from "../publish/rules/headers.ts";
@@ -23,23 +24,17 @@ import {
   readLastRequest,
   readRequest,
 } from "./direct-get-request.ts";
-import { DirectResponder, missingStatus, noHeaders, replyOf } from "./direct-responder.ts";
+import { DirectResponder, missingStatus, noHeaders } from "./direct-responder.ts";
+import { type DirectRequest, HeldRequests } from "./held-requests.ts";
+import { OriginService } from "./origin-service.ts";
+import type { ReadGate } from "./read-gate.ts";
 
 const requiredLevel = "412 Required Api Level";
 /** A replica that cannot serve a request responds as if it were absent. */
 const noResponders = "503";
-
-/** The parts of a request message that a direct get uses. */
-type DirectRequest = Pick<
-  PassingMessage,
-  "bytes" | "replyStart" | "replyLength" | "headerStart" | "headerLength" | "body" | "bodyLength"
->;
-
-/** Holds back the requests to a replica that may be out of date. */
-export interface ReadGate {
-  mustWait(): boolean;
-  wait(onDone: (mayAnswer: boolean) => void): void;
-}
+/** The requests of one turn wait together, in groups that are small against the limits of the read gate. */
+const maxRequestsPerWait = 1024;
+const maxBytesPerWait = 1024 * 1024;
 
 export class DirectGet {
   readonly #stream: StreamCore;
@@ -48,8 +43,8 @@ export class DirectGet {
   readonly #headers: NatsHeaders = new NatsHeaders();
   #own: Disposable | null = null;
   #origin: { readonly name: string; readonly service: Disposable } | null = null;
-  /** Null if the local store is always up to date. */
-  gate: ReadGate | null = null;
+  /** The requests of this turn that must wait for the read gate. */
+  #held: HeldRequests | null = null;
 
   constructor(stream: StreamCore, queue: AckQueue) {
     this.#stream = stream;
@@ -59,7 +54,9 @@ export class DirectGet {
   /** Starts or stops serving requests under the stream's own name. */
   serveOwn(isServed: boolean): void {
     if (isServed) {
-      this.#own ??= this.serve(this.#stream.name);
+      this.#own ??= this.#subscribe(this.#stream.name, (passing, lastOf) =>
+        this.#take(passing, lastOf),
+      );
     } else {
       this.#own?.[Symbol.dispose]();
       this.#own = null;
@@ -70,7 +67,7 @@ export class DirectGet {
   serveOrigin(name: string): void {
     if (name !== (this.#origin?.name ?? "")) {
       this.#origin?.service[Symbol.dispose]();
-      this.#origin = name === "" ? null : { name, service: this.serve(name) };
+      this.#origin = name === "" ? null : { name, service: this.serveAs(name) };
     }
   }
 
@@ -79,28 +76,46 @@ export class DirectGet {
     this.serveOrigin("");
   }
 
-  /** Serves requests under this stream name, which may be a mirror's origin, until the result is disposed. */
-  serve(stream: string): Disposable {
+  /** Serves requests under the name of a mirror's origin until the result is disposed. */
+  serveAs(origin: string): Disposable {
+    const { timers, configOf } = this.#stream;
+    const isAllowed = (): boolean => {
+      const config = configOf(origin);
+      return config === null || readModeOf(config) !== "linearizable";
+    };
+    const service: OriginService = new OriginService(timers, isAllowed, () =>
+      this.#subscribe(origin, (passing, lastOf) =>
+        service.check()
+          ? this.#take(passing, lastOf)
+          : this.#responder.sendStatus(passing, noResponders),
+      ),
+    );
+    return service;
+  }
+
+  #subscribe(
+    stream: string,
+    take: (passing: PassingMessage, lastOf: string | null) => void,
+  ): Disposable {
     const { accountClient, settings } = this.#stream;
     const prefixes = ["$JS.API.DIRECT.GET."];
     if (settings.domain !== "") {
       prefixes.push(`$JS.${settings.domain}.API.DIRECT.GET.`);
     }
-    const subscribe = (subject: string, deliver: (passing: PassingMessage) => void): Disposable =>
-      accountClient.subscribe(subject, { deliver }, reservedQueue);
-    const subscriptions = prefixes.flatMap((prefix) => [
-      subscribe(`${prefix}${stream}`, (passing) => this.#take(passing, null)),
-      subscribe(`${prefix}${stream}.>`, (passing) =>
-        this.#take(passing, passing.subject.slice(prefix.length + stream.length + 1)),
-      ),
-    ]);
-    return {
-      [Symbol.dispose]: (): void => {
-        for (const subscription of subscriptions.splice(0)) {
-          subscription[Symbol.dispose]();
+    const subscriptions = new DisposableStack();
+    const subscribe = (subject: string, lastOfStart: number): void => {
+      const deliver = (passing: PassingMessage): void => {
+        if (passing.replyLength > 0) {
+          take(passing, lastOfStart === 0 ? null : passing.subject.slice(lastOfStart));
         }
-      },
+      };
+      subscriptions.use(accountClient.subscribe(subject, { deliver }, reservedQueue));
     };
+    for (const prefix of prefixes) {
+      subscribe(`${prefix}${stream}`, 0);
+      subscribe(`${prefix}${stream}.>`, prefix.length + stream.length + 1);
+    }
+    return subscriptions;
   }
 
   /**
@@ -108,18 +123,36 @@ export class DirectGet {
    * if the request is entirely in the body.
    */
   #take(passing: PassingMessage, lastOf: string | null): void {
-    if (passing.replyLength === 0) {
-      return;
-    }
+    const { readGate } = this.#stream;
     if (lastOf === "") {
       this.#responder.sendStatus(passing, badRequest);
-    } else if (this.gate?.mustWait()) {
-      const kept = keptRequest(passing);
-      this.gate.wait((mayServe) =>
-        mayServe ? this.#respond(kept, lastOf) : this.#responder.sendStatus(kept, noResponders),
-      );
+    } else if (readGate !== null && (this.#held !== null || readGate.mustWait())) {
+      this.#held ??= this.#beginHolding(readGate);
+      this.#held.add(passing, lastOf);
+      if (this.#held.count >= maxRequestsPerWait || this.#held.byteLength >= maxBytesPerWait) {
+        this.#passToGate(readGate);
+      }
     } else {
       this.#respond(passing, lastOf);
+    }
+  }
+
+  #beginHolding(gate: ReadGate): HeldRequests {
+    this.#stream.timers.endOfTurn(() => this.#passToGate(gate));
+    return new HeldRequests();
+  }
+
+  #passToGate(gate: ReadGate): void {
+    const held = this.#held;
+    this.#held = null;
+    if (held !== null) {
+      gate.wait(held, (mayServe) =>
+        held.each((request, lastOf) =>
+          mayServe
+            ? this.#respond(request, lastOf)
+            : this.#responder.sendStatus(request, noResponders),
+        ),
+      );
     }
   }
 
@@ -182,21 +215,4 @@ export class DirectGet {
       responder.sendStatus(passing, missingStatus[result]);
     }
   }
-}
-
-function keptRequest(passing: PassingMessage): DirectRequest {
-  const { replyLength, headerLength, bodyLength } = passing;
-  const bytes = new Uint8Array(replyLength + headerLength);
-  bytes.set(replyOf(passing));
-  bytes.set(passing.headers, replyLength);
-  const body = passing.body.slice();
-  return {
-    bytes,
-    replyStart: 0,
-    replyLength,
-    headerStart: replyLength,
-    headerLength,
-    body,
-    bodyLength,
-  };
 }

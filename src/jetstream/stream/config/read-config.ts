@@ -1,0 +1,36 @@
+// Reads and validates the stream metadata that sets how up to date the response to a get must be.
+
+import type { ApiError } from "../../api-error.ts";
+import { firstBroken, invalid } from "./stream-check.ts";
+import type { StreamConfig } from "./stream-config.ts";
+
+const readsKey = "midge.reads";
+const linearizable = "linearizable";
+const allowStaleKey = "midge.direct_get.allow_stale";
+
+/**
+ * - "linearizable": a get reflects every write that was acknowledged before it began.
+ * - "recent": a direct get reflects the writes acknowledged through the same server, and is at most a few seconds old.
+ * - "stale": a replica responds to direct gets from what it has, with or without a leader.
+ */
+export type ReadMode = "linearizable" | "recent" | "stale";
+
+export function readModeOf({ metadata }: Pick<StreamConfig, "metadata">): ReadMode {
+  if (metadata?.[readsKey] === linearizable) {
+    return "linearizable";
+  }
+  return metadata?.[allowStaleKey] === "true" ? "stale" : "recent";
+}
+
+export function readModeRefusal({ metadata, mirror }: StreamConfig): ApiError | null {
+  const value = metadata?.[readsKey];
+  if (value === undefined) {
+    return null;
+  }
+  const conflict = (text: string): ApiError => invalid(`linearizable reads ${text}`);
+  return firstBroken([
+    [value !== linearizable, invalid(`metadata ${readsKey} must be "${linearizable}" or absent`)],
+    [metadata?.[allowStaleKey] === "true", conflict(`cannot be combined with ${allowStaleKey}`)],
+    [mirror !== null, conflict("are not possible on a mirror, which lags behind its origin")],
+  ]);
+}
