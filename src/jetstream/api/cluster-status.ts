@@ -36,6 +36,11 @@ export interface ClusterStatus {
   groups(account: string): Readonly<Record<string, object>>;
   /** Why this server may not be current with the meta leader; null if it is. */
   problem(): string | null;
+  /**
+   * The names of the JetStream servers that are not known to have this protocol level. A server that is down counts with the level
+   * that it last reported. Null while a running server has not reported its level yet, which takes less than a second.
+   */
+  serversBelow(level: number): readonly string[] | null;
   /** The replicas on this server that are not up to date. */
   lagging(): readonly LaggingReplica[];
 }

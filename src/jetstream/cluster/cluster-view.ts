@@ -285,6 +285,21 @@ export class ClusterView implements ClusterStatus {
     return this.#deps.hashOf(this.nameOf(id));
   }
 
+  serversBelow(level: number): readonly string[] | null {
+    const { meta, replicator } = this.#deps;
+    const names = new Set<string>();
+    for (const id of meta.group?.peers ?? []) {
+      const reported = peerOf(id) === replicator.peer ? level : replicator.levelOf(id);
+      if (reported === null && !replicator.silenceOf(peerOf(id)).isSilent) {
+        return null;
+      }
+      if ((reported ?? 0) < level) {
+        names.add(this.nameOf(id));
+      }
+    }
+    return [...names].sort();
+  }
+
   // --- health
 
   problem(): string | null {
