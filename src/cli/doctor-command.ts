@@ -4,9 +4,9 @@ import { DiskError, messageOf, ServerError } from "../base/server-error.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { withoutLogin } from "../config/options/link-url.ts";
 import { defaultJetStreamOptions, type JetStreamOptions } from "../config/options/options.ts";
-import type { Diagnostic } from "../doctor/diagnostic.ts";
 import { examineServer } from "../doctor/server-examination.ts";
 import { examineStore, requireOwnStore } from "../doctor/store-examination.ts";
+import type { Diagnostic } from "../monitor/diagnosis/diagnostic.ts";
 import type { Host } from "../ports/host.ts";
 
 export const doctorUsage = `Usage: PROGRAM doctor DIR [-c FILE] [--quick] [--json]   check a store_dir that no server is using

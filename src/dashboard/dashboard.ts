@@ -6,18 +6,20 @@ import type { ServerView } from "../monitor/server-view.ts";
 import type { Host } from "../ports/host.ts";
 import type { HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
 import { accountsPage } from "./accounts-page.ts";
+import { ClusterPages } from "./cluster/cluster-pages.ts";
+import type { ClusterQueries } from "./cluster/cluster-queries.ts";
 import { History } from "./history.ts";
 import { jsonResponse } from "./json-response.ts";
 import { DashboardPage, prefersHtml } from "./page.ts";
 import type { ClientDeps } from "./session/session-client.ts";
 import { type LoginPolicy, SessionPages } from "./session/session-pages.ts";
-import { streamPage, streamsPage } from "./stream-pages.ts";
 
 const usualRows = 50;
 
 export interface DashboardDeps {
   readonly view: ServerView;
   readonly host: Host;
+  readonly queries: ClusterQueries;
   readonly accept: ClientDeps["accept"];
   /** Whether http_auth is enabled, in which case every request has already been authenticated. */
   readonly isGuarded: () => boolean;
@@ -25,22 +27,24 @@ export interface DashboardDeps {
   readonly basePath: string;
 }
 
-type Answer = (query: URLSearchParams) => HttpResponse;
+type Answer = (query: URLSearchParams) => HttpReply;
 
 export class Dashboard implements Disposable {
   readonly #view: ServerView;
   readonly #root: string;
   readonly #page: DashboardPage;
   readonly #history: History;
+  readonly #cluster: ClusterPages;
   readonly #sessions: SessionPages;
   readonly #answers: ReadonlyMap<string, Answer>;
 
-  constructor({ view, host, accept, isGuarded, basePath }: DashboardDeps) {
+  constructor({ view, host, queries, accept, isGuarded, basePath }: DashboardDeps) {
     this.#view = view;
     this.#root = basePath === "" ? "/" : basePath;
     const way = `${relativeRootPath(basePath)}/`;
     this.#page = new DashboardPage(builtPage, way, host.crypto, host.compression);
     this.#history = new History(view, host.clock, host.timers);
+    this.#cluster = new ClusterPages(view, queries, host.timers);
     const { clock, timers, random, crypto, openPipe } = host;
     const loginPolicy = (): LoginPolicy => loginPolicyOf(view, isGuarded());
     this.#sessions = new SessionPages({
@@ -54,6 +58,7 @@ export class Dashboard implements Disposable {
     });
     this.#answers = new Map<string, Answer>([
       ["history", (query) => jsonResponse(this.#history.since(numberOf(query, "since", 0)))],
+      ["cluster", async () => jsonResponse(await this.#cluster.status())],
       ["streams", (query) => this.#streams(query)],
       ["accounts", (query) => this.#accounts(query)],
       ["stream", (query) => this.#stream(query)],
@@ -76,13 +81,9 @@ export class Dashboard implements Disposable {
       : (this.#answers.get(name)?.(new URLSearchParams(request.query)) ?? null);
   }
 
-  #streams(query: URLSearchParams): HttpResponse {
-    const jetStream = this.#view.jetStream();
-    if (jetStream === null) {
-      return jsonResponse({ total: 0, streams: [] });
-    }
+  async #streams(query: URLSearchParams): Promise<HttpResponse> {
     return jsonResponse(
-      streamsPage(jetStream, {
+      await this.#cluster.streams({
         account: query.get("account") ?? "",
         search: query.get("search") ?? "",
         sort: query.get("sort") ?? "",
@@ -96,16 +97,19 @@ export class Dashboard implements Disposable {
     return jsonResponse(accountsPage(this.#view, { search, ...windowOf(query) }));
   }
 
-  #stream(query: URLSearchParams): HttpResponse {
-    const jetStream = this.#view.jetStream();
-    const account = query.get("account") ?? "";
-    const wanted = { account, stream: query.get("name") ?? "", ...windowOf(query) };
-    const page = jetStream === null ? null : streamPage(jetStream, wanted);
+  async #stream(query: URLSearchParams): Promise<HttpResponse> {
+    const page = await this.#cluster.stream({
+      account: query.get("account") ?? "",
+      stream: query.get("name") ?? "",
+      consumer: query.get("consumer") ?? "",
+      ...windowOf(query),
+    });
     return page === null ? jsonResponse({ error: "stream not found" }, 404) : jsonResponse(page);
   }
 
   [Symbol.dispose](): void {
     this.#history[Symbol.dispose]();
+    this.#cluster[Symbol.dispose]();
     this.#sessions[Symbol.dispose]();
   }
 }

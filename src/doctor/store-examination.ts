@@ -14,11 +14,11 @@ import { SubjectFilter } from "../jetstream/store/subject-filter.ts";
 import { attemptRead } from "../jetstream/store/unreadable.ts";
 import type { StreamConfig } from "../jetstream/stream/config/stream-config.ts";
 import { decodeStreamDescription } from "../jetstream/stream/config/stream-config-json.ts";
+import { type Diagnostic, formatRanges } from "../monitor/diagnosis/diagnostic.ts";
 import type { Host } from "../ports/host.ts";
 import type { AdjustableLog } from "../ports/log.ts";
 import { openStores } from "../server/jetstream-stores.ts";
 import { UntouchedDisk } from "../storage/file/untouched-disk.ts";
-import { type Diagnostic, formatRanges } from "./diagnostic.ts";
 
 /** Every store has this file. */
 const lockName = ".lock";

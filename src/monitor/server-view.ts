@@ -70,6 +70,8 @@ export interface JetStreamView {
 export interface RouteRecord {
   readonly connection: ConnectionRecord;
   readonly serverId: string;
+  /** The remote server's route listener, which stays the same when it restarts. */
+  readonly listener?: string;
   /** Whether this server dialled the route, or is responsible for redialling it. */
   readonly isDialled: boolean;
   readonly isConfigured: boolean;
@@ -119,6 +121,8 @@ export interface GatewaysView {
   urlsOf(cluster: string): readonly string[];
 }
 
+export type TlsListener = "clients" | "websockets" | "routes" | "gateways" | "leafnodes";
+
 export interface ServerView extends SystemView {
   /** Null if gateways are not enabled. */
   gateways(): GatewaysView | null;
@@ -130,7 +134,7 @@ export interface ServerView extends SystemView {
   configLoadNanos(): bigint;
   isAuthRequired(): boolean;
   /** When the listener's certificate expires; null without TLS. */
-  certificateExpiryMillis(listener: "clients" | "websockets"): number | null;
+  certificateExpiryMillis(listener: TlsListener): number | null;
   /** The client port; 0 without a listener. */
   clientPort(): number;
   monitorPort(): number;

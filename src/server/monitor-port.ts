@@ -1,5 +1,6 @@
 // Runs the monitoring port, which serves both the monitoring endpoints and the dashboard on one listener.
 
+import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { addressOf } from "../base/address.ts";
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
@@ -8,7 +9,9 @@ import { listenError } from "../base/start-error.ts";
 import type { Broker } from "../broker/broker.ts";
 import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
 import type { Options } from "../config/options/options.ts";
+import { ClusterQueries } from "../dashboard/cluster/cluster-queries.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
+import { LocalDiagnosis } from "../monitor/diagnosis/local-diagnosis.ts";
 import { LoopDelay } from "../monitor/loop-delay.ts";
 import { MonitorServer } from "../monitor/monitor-server.ts";
 import { PortLogin } from "../monitor/port-login.ts";
@@ -26,6 +29,7 @@ export interface MonitorPortDeps {
   /** Read on each use. */
   readonly options: Options;
   readonly broker: Broker;
+  readonly accounts: AccountRegistry;
   readonly tls: ServerTls;
 }
 
@@ -34,6 +38,8 @@ export class MonitorPort implements Service {
   readonly #deps: MonitorPortDeps;
   readonly #view: ServerView;
   readonly #login: PortLogin;
+  readonly #diagnosis: LocalDiagnosis;
+  #queries: ClusterQueries | null = null;
   #dashboard: Dashboard | null = null;
   #loopDelay: LoopDelay | null = null;
   #listener: HttpListener | null = null;
@@ -42,6 +48,7 @@ export class MonitorPort implements Service {
     this.#deps = deps;
     this.#view = view;
     this.#login = new PortLogin(deps.host.crypto, () => deps.options.httpAuth);
+    this.#diagnosis = new LocalDiagnosis(view, deps.host.clock);
     this.pages = new MonitorServer(view, deps.host.log);
   }
 
@@ -50,9 +57,14 @@ export class MonitorPort implements Service {
     return this.#listener?.port ?? (http ?? https)?.port ?? 0;
   }
 
-  /** Does nothing if no monitoring port is configured. */
+  /** A server without a monitoring port still responds to the dashboards of the other servers. */
   start(): void {
-    const { host, options, tls } = this.#deps;
+    const { host, options, tls, broker, accounts } = this.#deps;
+    const isLinked = [options.cluster, options.gateway, options.leafnodes].some(Boolean);
+    const client = isLinked && accounts.system ? broker.internalClient(accounts.system) : null;
+    const diagnosis = this.#diagnosis;
+    const queries = new ClusterQueries({ view: this.#view, host, diagnosis, client });
+    this.#queries = queries;
     const { http, https } = options;
     const listen = http ?? https;
     if (listen === null) {
@@ -71,6 +83,7 @@ export class MonitorPort implements Service {
       view: this.#view,
       host,
       basePath,
+      queries,
       accept: (socket, requiresSecret) =>
         this.#deps.broker.accept(socket, dashboardOrigin(requiresSecret)),
       isGuarded: () => this.#login.isOn,
@@ -120,5 +133,7 @@ export class MonitorPort implements Service {
     this.#loopDelay = null;
     this.#dashboard?.[Symbol.dispose]();
     this.#dashboard = null;
+    this.#queries?.[Symbol.dispose]();
+    this.#queries = null;
   }
 }

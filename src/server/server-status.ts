@@ -30,6 +30,7 @@ import type {
   RouteRecord,
   ServerView,
   SublistStats,
+  TlsListener,
 } from "../monitor/server-view.ts";
 import type { Host } from "../ports/host.ts";
 import { gitCommit, protocolVersion, runtime, serverVersion } from "../protocol/version.ts";
@@ -125,7 +126,7 @@ export class ServerStatus implements ServerView {
     return this.#from.broker.authenticator.requirementsFor("STANDARD").isRequired;
   }
 
-  certificateExpiryMillis(listener: "clients" | "websockets"): number | null {
+  certificateExpiryMillis(listener: TlsListener): number | null {
     return this.#from.state.tls[listener].expiresAtMillis;
   }
 
@@ -323,6 +324,7 @@ export class ServerStatus implements ServerView {
     return mesh.routes.map((route) => ({
       connection: route.record(),
       serverId: route.info.serverId,
+      listener: route.info.ip || `${route.record().address} ${route.info.port}`,
       isDialled: mesh.solicitationOf(route.info.serverId) !== null,
       isConfigured: mesh.solicitationOf(route.info.serverId) === "configured",
       import: route.info.import,

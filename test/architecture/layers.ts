@@ -166,7 +166,16 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "dashboard",
-    mayImport: ["base", "ports", "protocol", "system", "jetstream", "monitor"],
+    mayImport: [
+      "base",
+      "ports",
+      "subjects",
+      "protocol",
+      "broker",
+      "jetstream",
+      "system",
+      "monitor",
+    ],
     holds: "serves the dashboard and its login sessions",
   },
   {
@@ -198,7 +207,7 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "doctor",
-    mayImport: ["base", "ports", "storage", "config", "jetstream", "server"],
+    mayImport: ["base", "ports", "storage", "config", "jetstream", "monitor", "server"],
     holds: "diagnoses a store directory or a running server",
   },
   {
@@ -209,7 +218,7 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "cli",
-    mayImport: ["base", "ports", "protocol", "config", "server", "doctor", "host"],
+    mayImport: ["base", "ports", "protocol", "config", "monitor", "server", "doctor", "host"],
     holds: "arguments, signals and exit codes",
   },
   {

@@ -32,8 +32,8 @@ export class FollowerConsumer implements ApiConsumer {
     return storedStatus(this.config, ledger, pending, wallNanos);
   }
 
-  backup(lastSequence: number): ConsumerBackup {
-    return backupOf(this.#replica.ledger, this.#clock, lastSequence);
+  backup(lastSequence: number, maxListed?: number): ConsumerBackup {
+    return backupOf(this.#replica.ledger, this.#clock, lastSequence, maxListed);
   }
 
   unpin(): boolean {

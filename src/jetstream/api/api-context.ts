@@ -162,8 +162,8 @@ export interface ApiConsumer {
   /** "" if the consumer is online. */
   readonly offlineReason: string;
   status(): ConsumerStatus;
-  /** The consumer's state for a backup, up to this stream sequence. */
-  backup(lastSequence: number): ConsumerBackup;
+  /** The consumer's state for a backup, up to this stream sequence. With `maxListed`, its lists are truncated to that length. */
+  backup(lastSequence: number, maxListed?: number): ConsumerBackup;
   /** Unpins the group's pinned client; the consumer publishes the advisory. Returns false if there is no such group. */
   unpin(group: string): boolean;
   /**

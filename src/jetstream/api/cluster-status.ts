@@ -1,5 +1,7 @@
 // Declares the JetStream cluster status that monitoring endpoints and info replies report.
 
+import type { StreamConfig } from "../stream/config/stream-config.ts";
+
 export interface LaggingReplica {
   readonly account: string;
   readonly stream: string;
@@ -14,6 +16,36 @@ export interface ClusterIdentity {
   readonly group: string;
   /** The meta group's name, even if this server would abandon it. */
   readonly presentGroup: string;
+}
+
+/** A server in the meta group's state. */
+export interface ClusterMember {
+  readonly name: string;
+  readonly cluster: string;
+  /** The time since the last contact if the server has stopped responding; otherwise null. */
+  readonly silentMillis: number | null;
+}
+
+/** A stream in the meta group's state, wherever its replicas are. */
+export interface AssignedStream {
+  readonly account: string;
+  readonly config: StreamConfig;
+  /** The stream's name as byte text. */
+  readonly name: string;
+  /** The names of the servers that its replicas are assigned to. */
+  servers(): readonly string[];
+}
+
+/** The state of a stream's Raft group. Only the leader lists followers. */
+export interface ReplicationProgress {
+  readonly hasLeader: boolean;
+  readonly committed: number;
+  readonly followers: readonly {
+    readonly name: string;
+    readonly isSilent: boolean;
+    /** The index of the last entry that the follower has stored. */
+    readonly match: number;
+  }[];
 }
 
 export interface ClusterStatus {
@@ -34,6 +66,12 @@ export interface ClusterStatus {
   meta(): object;
   /** An account's Raft groups by name, in the format of /raftz. The meta group belongs to the system account. */
   groups(account: string): Readonly<Record<string, object>>;
+  /** Includes this server. A server that has lost its disk may be listed twice. */
+  members(): readonly ClusterMember[];
+  assignedStreams(): Iterable<AssignedStream>;
+  assignedStream(account: string, stream: string): AssignedStream | undefined;
+  /** Undefined if the stream has no Raft group on this server. */
+  progressOf(account: string, stream: string): ReplicationProgress | undefined;
   /** Why this server may not be current with the meta leader; null if it is. */
   problem(): string | null;
   /**

@@ -7,7 +7,14 @@ import { nanosPerMilli } from "../../base/time-units.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { Replicator } from "../../replication/replicator.ts";
-import type { ClusterIdentity, ClusterStatus, LaggingReplica } from "../api/cluster-status.ts";
+import type {
+  AssignedStream,
+  ClusterIdentity,
+  ClusterMember,
+  ClusterStatus,
+  LaggingReplica,
+  ReplicationProgress,
+} from "../api/cluster-status.ts";
 import { metaProblem, unreadyStreams } from "../meta/cluster-health.ts";
 import type { MetaGroup } from "../meta/meta-group.ts";
 import type { PlacedStream } from "../meta/meta-state.ts";
@@ -89,6 +96,37 @@ export class ClusterView implements ClusterStatus {
   leads(account: string, stream: string): boolean {
     const group = this.#groupOf(this.#find(account, stream));
     return group?.isLeading ?? this.#deps.isLocalUnreplicated(account, stream);
+  }
+
+  *assignedStreams(): Iterable<AssignedStream> {
+    for (const known of this.#deps.streams().values()) {
+      yield this.#assigned(known);
+    }
+  }
+
+  assignedStream(account: string, stream: string): AssignedStream | undefined {
+    const known = this.#find(account, stream);
+    return known && this.#assigned(known);
+  }
+
+  #assigned({ placed: { stream, replicas }, config }: KnownStream): AssignedStream {
+    const { account, name } = stream;
+    return { account, name, config, servers: () => replicas.map((id) => this.nameOf(id)) };
+  }
+
+  progressOf(account: string, stream: string): ReplicationProgress | undefined {
+    const group = this.#groupOf(this.#find(account, stream));
+    return (
+      group && {
+        hasLeader: group.leader !== "",
+        committed: group.committed,
+        followers: (group.isLeading ? group.peers : []).map((id) => ({
+          name: this.nameOf(id),
+          isSilent: this.#deps.replicator.silenceOf(peerOf(id)).isSilent,
+          match: group.matchOf(id),
+        })),
+      }
+    );
   }
 
   #find(account: string, stream: string): KnownStream | undefined {
@@ -301,6 +339,14 @@ export class ClusterView implements ClusterStatus {
   }
 
   // --- health
+
+  members(): readonly ClusterMember[] {
+    const { meta, replicator } = this.#deps;
+    return Array.from(meta.state?.servers.values() ?? [], ({ peer, name, cluster }) => {
+      const { millis, isSilent } = replicator.silenceOf(peer);
+      return { name, cluster, silentMillis: isSilent ? millis : null };
+    });
+  }
 
   problem(): string | null {
     return metaProblem(this.#deps);

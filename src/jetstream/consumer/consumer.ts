@@ -267,8 +267,8 @@ export class Consumer implements StreamListener, CoreOwner {
     };
   }
 
-  backup(lastSequence: number): ConsumerBackup {
-    return backupOf(this.#core.ledger, this.#core, lastSequence);
+  backup(lastSequence: number, maxListed?: number): ConsumerBackup {
+    return backupOf(this.#core.ledger, this.#core, lastSequence, maxListed);
   }
 
   /** The current state, as the consumer log needs it. */

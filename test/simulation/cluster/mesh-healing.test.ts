@@ -178,7 +178,10 @@ describe("a peer that is up but not linked", () => {
         .join(),
       (await servers.get(index, "/healthz?details=1")).replace(/^\S+ (\d+).*\r\n\r\n/s, "$1 "),
       (metrics ?? []).map((line) => line.replace(/\{.*\}/, "")).join(),
-      diagnostics.map(({ subject, problem }) => `${subject}: ${problem}`).join(),
+      diagnostics
+        .filter(({ severity }) => severity !== "note")
+        .map(({ problem }) => problem)
+        .join(),
     ];
   }
 
@@ -198,7 +201,7 @@ describe("a peer that is up but not linked", () => {
         problem,
         `503 {"status":"error","errors":[{"type":"CONNECTION","error":${JSON.stringify(problem)}}]}`,
         "midge_missing_routes 1",
-        `cluster: ${problem}`,
+        problem,
       ]);
       expect(await servers.get(index, "/healthz")).toStartWith("HTTP/1.1 200");
     }
@@ -218,7 +221,7 @@ describe("a peer that is up but not linked", () => {
       problem,
       expect.stringMatching(/^503 .*No outbound gateway/),
       "midge_missing_gateways 1",
-      `cluster: ${problem}`,
+      problem,
     ]);
   });
 

@@ -3,12 +3,12 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { defaultJetStreamOptions } from "../../../src/config/options/options.ts";
-import { type Diagnostic, formatRanges } from "../../../src/doctor/diagnostic.ts";
 import { examineServer } from "../../../src/doctor/server-examination.ts";
 import { examineStore } from "../../../src/doctor/store-examination.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
 import { emptyMessage } from "../../../src/jetstream/store/message-store.ts";
 import { encodeStreamDescription } from "../../../src/jetstream/stream/config/stream-config-json.ts";
+import { type Diagnostic, formatRanges } from "../../../src/monitor/diagnosis/diagnostic.ts";
 import { openStores } from "../../../src/server/jetstream-stores.ts";
 import { plainConfig } from "../jetstream/stream/stream-rig.ts";
 

@@ -27,13 +27,14 @@ export function backupOf(
   ledger: ConsumerLedger,
   clock: StateClock,
   lastSequence: number,
+  maxListed: number = Number.POSITIVE_INFINITY,
 ): ConsumerBackup {
   const { pending, exceeded } = ledger;
   const waiting: BackedUpPending[] = [];
   const redelivered = new Map<number, number>();
   for (let index = pending.first(); index !== -1; index = pending.after(index)) {
     const sequence = pending.sequence(index);
-    if (sequence > lastSequence) {
+    if (sequence > lastSequence || waiting.length >= maxListed) {
       break;
     }
     waiting.push({
@@ -46,6 +47,9 @@ export function backupOf(
     }
   }
   for (const [sequence, deliveries] of exceeded) {
+    if (redelivered.size >= maxListed) {
+      break;
+    }
     if (sequence <= lastSequence) {
       redelivered.set(sequence, Math.max(1, deliveries - 1));
     }

@@ -1,0 +1,104 @@
+// Provides the dashboard's views of the whole cluster: its status, its stream list and the details of one stream.
+
+import { Fields, isJsonObject, type JsonObject } from "../../base/decode.ts";
+import type { ServerView } from "../../monitor/server-view.ts";
+import type { Timers } from "../../ports/timers.ts";
+import { productVersion, serverVersion } from "../../protocol/version.ts";
+import { type ClusterQueries, entriesIn, type Reply } from "./cluster-queries.ts";
+import { clusterStatus } from "./cluster-status.ts";
+import {
+  compareEntries,
+  type IndexEntry,
+  type IndexQuery,
+  isSortedByName,
+  maxRows,
+  rank,
+  type StreamQuery,
+} from "./stream-reports.ts";
+
+const rosterMillis = 1000;
+
+export interface StreamsQuery extends Omit<IndexQuery, "count"> {
+  readonly offset: number;
+  readonly limit: number;
+}
+
+export class ClusterPages implements Disposable {
+  readonly #view: ServerView;
+  readonly #queries: ClusterQueries;
+  readonly #timer: Disposable | null;
+
+  constructor(view: ServerView, queries: ClusterQueries, timers: Pick<Timers, "every">) {
+    this.#view = view;
+    this.#queries = queries;
+    // The roster must see a server's route before the server fails, even if no dashboard is open.
+    this.#timer =
+      view.options().cluster && timers.every(rosterMillis, () => queries.roster.others());
+  }
+
+  async status(): Promise<object> {
+    const replies = await this.#queries.queryAll("report", {});
+    const { name, cluster } = this.#view.identity();
+    const own = { name, cluster, state: "up", lastSeenMillis: 0 } as const;
+    return {
+      server: name,
+      version: productVersion,
+      protocol_version: serverVersion,
+      ...clusterStatus([own, ...this.#queries.roster.others()], replies),
+    };
+  }
+
+  /** First selects the streams of the page, then requests their rows. */
+  async streams({ offset, limit, ...filter }: StreamsQuery): Promise<object> {
+    const count = offset + Math.min(limit, maxRows);
+    const indexes = await this.#indexes({ ...filter, count });
+    const largest = new Map<string, IndexEntry>();
+    for (const entry of indexes.flatMap(entriesIn)) {
+      const key = `${entry[0]} ${entry[1]}`;
+      if (entry[2] >= (largest.get(key)?.[2] ?? 0)) {
+        largest.set(key, entry);
+      }
+    }
+    const entries = [...largest.values()].sort(compareEntries).slice(offset, count);
+    const replies = successful(await this.#queries.queryAll("rows", { entries }));
+    const rows = replies.map((reply) => new Fields(reply).array("rows"));
+    return {
+      total: Math.max(0, ...indexes.map((index) => index.integer("total", 0))),
+      streams: entries.flatMap((_, at) => bestInformed(rows.map((all) => all[at])) ?? []),
+    };
+  }
+
+  /** Returns null if no server knows the stream. */
+  async stream(query: StreamQuery): Promise<object | null> {
+    const local = await this.#queries.queryLocal("stream", query);
+    return local.ok && rankOf(local.value) === rank.leader
+      ? local.value
+      : bestInformed(successful(await this.#queries.queryAll("stream", query)));
+  }
+
+  [Symbol.dispose](): void {
+    this.#timer?.[Symbol.dispose]();
+  }
+
+  /** Every JetStream server knows the names of all streams, but only the replicas know their sizes. */
+  async #indexes(query: IndexQuery): Promise<readonly Fields[]> {
+    const replies =
+      isSortedByName(query) && this.#view.jetStream() !== null
+        ? new Map([["", await this.#queries.queryLocal("index", query)]])
+        : await this.#queries.queryAll("index", query);
+    return successful(replies).map((reply) => new Fields(reply));
+  }
+}
+
+function successful(replies: ReadonlyMap<string, Reply>): readonly JsonObject[] {
+  return [...replies.values()].flatMap((reply) => (reply.ok ? [reply.value] : []));
+}
+
+function rankOf(report: JsonObject): number {
+  return typeof report["rank"] === "number" ? report["rank"] : 0;
+}
+
+function bestInformed(reports: readonly unknown[]): JsonObject | null {
+  const known = reports.filter(isJsonObject).filter((report) => rankOf(report) > 0);
+  return known.sort((one, other) => rankOf(other) - rankOf(one))[0] ?? null;
+}

@@ -1,0 +1,211 @@
+// Runs a dashboard query on every reachable server of the cluster, and responds to the queries of the other servers. Queries travel
+// in the system account.
+
+import { utf8Bytes } from "../../base/bytes.ts";
+import { Fields, type JsonObject, parseJsonObject } from "../../base/decode.ts";
+import { goJson } from "../../base/go-json.ts";
+import { type Gradual, overTurns } from "../../base/gradual.ts";
+import { containedError } from "../../base/input-guard.ts";
+import { accepted, type Result, refused } from "../../base/result.ts";
+import { TurnWork } from "../../base/turn-work.ts";
+import type { InternalClient } from "../../broker/internal-client.ts";
+import type { PassingMessage } from "../../broker/message.ts";
+import type { ClusterRoster } from "../../monitor/diagnosis/cluster-roster.ts";
+import type { LocalDiagnosis } from "../../monitor/diagnosis/local-diagnosis.ts";
+import type { ServerView } from "../../monitor/server-view.ts";
+import type { Host } from "../../ports/host.ts";
+import { serverReport } from "./server-report.ts";
+import { type IndexEntry, streamDetail, streamIndex, streamRows } from "./stream-reports.ts";
+
+const replyTimeoutMillis = 1500;
+const maxRunningQueries = 64;
+/** All viewers share one run of the checks for this long. */
+const reportCacheMillis = 500;
+const subjectHashLength = 24;
+
+/** Why a server has sent no report. */
+export const noReport = {
+  timeout: "it did not respond in time",
+  unsupported: "it runs nats-server or an earlier release, or has no system account",
+  guarded: "it requires http_auth, and the server that you are viewing does not",
+  busy: "it is busy with other dashboard requests",
+} as const;
+
+export interface ClusterQueriesDeps {
+  readonly view: ServerView;
+  readonly host: Pick<Host, "clock" | "timers" | "crypto" | "log">;
+  readonly diagnosis: LocalDiagnosis;
+  /** A client in the system account; null if there is no such account or no other server. */
+  readonly client: InternalClient | null;
+}
+
+export type QueryKind = "report" | "index" | "rows" | "stream";
+export type Reply = Result<JsonObject, string>;
+
+export class ClusterQueries implements Disposable {
+  readonly roster: ClusterRoster;
+  readonly #deps: ClusterQueriesDeps;
+  readonly #work: TurnWork;
+  readonly #subscription: Disposable | undefined;
+  #report: Promise<string> | null = null;
+  #reportExpiryMillis = 0;
+  #running = 0;
+  #isDisposed = false;
+
+  constructor(deps: ClusterQueriesDeps) {
+    const { host, client, view, diagnosis } = deps;
+    this.#deps = deps;
+    this.roster = diagnosis.roster;
+    this.#work = new TurnWork(host.clock, (run) => host.timers.endOfTurn(run));
+    const isClustered = view.options().cluster !== null || view.options().jetStream.isEnabled;
+    this.#subscription = isClustered
+      ? client?.subscribe(this.#subjectOf(view.identity().name), {
+          deliver: (message) => this.#respond(message),
+        })
+      : undefined;
+  }
+
+  async queryLocal(kind: QueryKind, query: object): Promise<Reply> {
+    return replyIn(await this.#run(new Fields({ ...query, kind })));
+  }
+
+  /** Returns the replies by server name, beginning with this server's. Servers that are not up are skipped. */
+  async queryAll(kind: QueryKind, query: object): Promise<ReadonlyMap<string, Reply>> {
+    const { view } = this.#deps;
+    const body = goJson({ ...query, kind, guarded: view.options().httpAuth !== null });
+    const others = this.roster.others().filter(({ state }) => state === "up");
+    const remote = others.map(async ({ name }) => [name, await this.#request(name, body)] as const);
+    const local = await this.queryLocal(kind, query);
+    return new Map([[view.identity().name, local], ...(await Promise.all(remote))]);
+  }
+
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#subscription?.[Symbol.dispose]();
+    this.#deps.client?.[Symbol.dispose]();
+  }
+
+  /** The name is hashed because it may contain dots and wildcards. */
+  #subjectOf(server: string): string {
+    const hash = this.#deps.host.crypto.sha256(utf8Bytes(server)).toHex();
+    return `$SYS.DASHBOARD.${hash.slice(0, subjectHashLength)}`;
+  }
+
+  #request(server: string, body: string): Promise<Reply> {
+    const { client } = this.#deps;
+    const { promise, resolve } = Promise.withResolvers<Reply>();
+    // Without responders, the callback runs before `request` returns.
+    let failure: string = noReport.unsupported;
+    if (client === null || this.#isDisposed) {
+      return Promise.resolve(refused(failure));
+    }
+    client.request(this.#subjectOf(server), body, replyTimeoutMillis, (reply) =>
+      resolve(reply === null ? refused(failure) : replyIn(reply.bodyText())),
+    );
+    failure = noReport.timeout;
+    return promise;
+  }
+
+  #respond(message: PassingMessage): void {
+    const { view, client } = this.#deps;
+    const { reply } = message;
+    const parsed = parseJsonObject(message.bodyText());
+    if (reply === "" || !parsed.ok) {
+      return;
+    }
+    const query = new Fields(parsed.value);
+    // An open monitoring port must not expose a server that protects its own.
+    const isAllowed = view.options().httpAuth === null || query.boolean("guarded", false);
+    const body = isAllowed ? this.#run(query) : Promise.resolve(errorBody(noReport.guarded));
+    void body.then((text) => this.#isDisposed || client?.publish(reply, text));
+  }
+
+  /** Resolves with the reply as JSON text, and never rejects. */
+  #run(query: Fields): Promise<string> {
+    const { view, diagnosis, host } = this.#deps;
+    if (query.string("kind", "") !== "report") {
+      return this.#running >= maxRunningQueries
+        ? Promise.resolve(errorBody(noReport.busy))
+        : this.#overTurns(streamReport(view, query));
+    }
+    if (this.#report === null || host.clock.monotonicMillis() >= this.#reportExpiryMillis) {
+      this.#reportExpiryMillis = Number.POSITIVE_INFINITY;
+      this.#report = this.#overTurns(serverReport(view, diagnosis)).finally(() => {
+        this.#reportExpiryMillis = host.clock.monotonicMillis() + reportCacheMillis;
+      });
+    }
+    return this.#report;
+  }
+
+  async #overTurns(work: Gradual<object>): Promise<string> {
+    this.#running += 1;
+    try {
+      // Start in a later turn, so that the work never runs inside the delivery of a message.
+      await new Promise<void>((resolve) => this.#work.add(resolve));
+      return goJson(await overTurns(work, this.#work));
+    } catch (error) {
+      this.#deps.host.log.error(`Dashboard query: ${containedError(error)}`);
+      return errorBody("it had an internal error");
+    } finally {
+      this.#running -= 1;
+    }
+  }
+}
+
+function* streamReport(view: ServerView, query: Fields): Gradual<object> {
+  const jetStream = view.jetStream();
+  const text = (name: string): string => query.string(name, "");
+  const number = (name: string): number => Math.max(0, query.integer(name, 0));
+  if (jetStream === null) {
+    return {};
+  }
+  const account = text("account");
+  switch (text("kind")) {
+    case "index": {
+      const count = number("count");
+      return yield* streamIndex(jetStream, {
+        account,
+        search: text("search"),
+        sort: text("sort"),
+        count,
+      });
+    }
+    case "rows":
+      return yield* streamRows(jetStream, entriesIn(query));
+    case "stream":
+      return yield* streamDetail(jetStream, {
+        account,
+        stream: text("stream"),
+        consumer: text("consumer"),
+        offset: number("offset"),
+        limit: number("limit"),
+      });
+    default:
+      return { error: noReport.unsupported };
+  }
+}
+
+export function entriesIn(fields: Fields): readonly IndexEntry[] {
+  return fields
+    .array("entries")
+    .filter(
+      (entry): entry is IndexEntry =>
+        Array.isArray(entry) &&
+        typeof entry[0] === "string" &&
+        typeof entry[1] === "string" &&
+        typeof entry[2] === "number",
+    );
+}
+
+function errorBody(error: string): string {
+  return goJson({ error });
+}
+
+function replyIn(text: string): Reply {
+  const parsed = parseJsonObject(text);
+  if (!parsed.ok) {
+    return refused(noReport.unsupported);
+  }
+  const { error } = parsed.value;
+  return typeof error === "string" ? refused(error) : accepted(parsed.value);
+}

@@ -1,0 +1,118 @@
+// Merges the reports of all servers into the cluster status that the dashboard and the doctor command show.
+
+import { Fields, type JsonObject } from "../../base/decode.ts";
+import type { RosterEntry } from "../../monitor/diagnosis/cluster-roster.ts";
+import {
+  checkNames,
+  type Finding,
+  readFindings,
+  severities,
+} from "../../monitor/diagnosis/diagnostic.ts";
+import { serverDown } from "../../monitor/diagnosis/local-diagnosis.ts";
+import { inside, objectsIn } from "../../monitor/diagnosis/page-fields.ts";
+import { noReport, type Reply } from "./cluster-queries.ts";
+
+export interface ServerRow {
+  readonly name: string;
+  readonly cluster: string;
+  readonly state: RosterEntry["state"];
+  /** In milliseconds since the Unix epoch; 0 if the server is up or was never seen. */
+  readonly last_seen: number;
+  /** Missing if the server has sent no report. */
+  readonly stats: JsonObject | undefined;
+}
+
+export interface ClusterStatusBody {
+  readonly servers: readonly ServerRow[];
+  readonly findings: readonly Finding[];
+}
+
+/** `roster` includes this server. `replies` are keyed by server name, and begin with this server's. */
+export function clusterStatus(
+  roster: readonly RosterEntry[],
+  replies: ReadonlyMap<string, Reply>,
+): ClusterStatusBody {
+  const reports = [...replies.values()].flatMap((one) => (one.ok ? [new Fields(one.value)] : []));
+  const entries = roster.map((entry) => withEarliestContact(entry, reports));
+  const findings = [
+    ...entries.filter(({ state }) => state === "down").map(serverDown),
+    ...[...replies].flatMap(([name, reply]) => (reply.ok ? [] : [unchecked(name, reply.refusal)])),
+    ...mergedFindings(reports, new Set(roster.map(({ name }) => `server '${name}'`))),
+    ...omissions(reports),
+  ];
+  const servers = entries.map(({ name, cluster, state, lastSeenMillis }) => {
+    const reply = replies.get(name);
+    const stats = reply?.ok ? (new Fields(reply.value).object("stats") ?? undefined) : undefined;
+    return { name, cluster, state, last_seen: lastSeenMillis, stats };
+  });
+  return {
+    servers: servers.sort((one, other) => (one.name < other.name ? -1 : 1)),
+    findings: severities.flatMap((level) => findings.filter(({ severity }) => severity === level)),
+  };
+}
+
+/** A server that has restarted does not know how long another one has been down, but the remaining servers do. */
+function withEarliestContact(entry: RosterEntry, reports: readonly Fields[]): RosterEntry {
+  const times = reports
+    .flatMap((report) => [...objectsIn(report, "others")])
+    .filter((other) => other.string("name", "") === entry.name)
+    .map((other) => other.number("lastSeenMillis", 0))
+    .filter((time) => time > 0);
+  return { ...entry, lastSeenMillis: Math.min(entry.lastSeenMillis, ...times) };
+}
+
+function unchecked(server: string, reason: string): Finding {
+  const isFailure = reason !== noReport.unsupported && reason !== noReport.guarded;
+  return {
+    check: "server_unchecked",
+    severity: isFailure ? "warning" : "note",
+    subject: `server '${server}'`,
+    problem: `it was not checked, because ${reason}`,
+    advice: isFailure
+      ? "check its CPU, its network and its log"
+      : "run the doctor command with that server's monitoring URL",
+  };
+}
+
+/**
+ * Several servers may report the same problem, such as a stream without a leader. The first report counts. For the servers in
+ * `listed`, this server's roster decides whether they are down.
+ */
+function* mergedFindings(
+  reports: readonly Fields[],
+  listed: ReadonlySet<string>,
+): Iterable<Finding> {
+  const keyOf = ({ check, subject }: Finding): string => `${check} ${subject}`;
+  const seen = new Set([...listed].map((subject) => `server_down ${subject}`));
+  for (const report of reports) {
+    const findings = readFindings(report).filter((finding) => !seen.has(keyOf(finding)));
+    for (const finding of findings) {
+      seen.add(keyOf(finding));
+      yield finding;
+    }
+  }
+}
+
+/** The counts are lower bounds, because the findings that different servers have omitted may be the same ones. */
+function* omissions(reports: readonly Fields[]): Iterable<Finding> {
+  const all = reports.map((report) => ({
+    counts: inside(report, "counts"),
+    findings: readFindings(report),
+  }));
+  for (const check of checkNames) {
+    const omitted = all.map(
+      ({ counts, findings }) =>
+        counts.integer(check, 0) - findings.filter((finding) => finding.check === check).length,
+    );
+    const count = Math.max(0, ...omitted);
+    if (count > 0) {
+      yield {
+        check,
+        severity: "note",
+        subject: check,
+        problem: `at least ${count} more findings of this check are not listed`,
+        advice: "",
+      };
+    }
+  }
+}

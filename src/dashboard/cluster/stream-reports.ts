@@ -1,0 +1,237 @@
+// Reports this server's part of the dashboard's stream list, and the details of one stream with its consumers. Like /jsz, the
+// reports contain statistics and configurations but no message contents.
+
+import { byteTextOf, readableText } from "../../base/byte-text.ts";
+import { FirstInOrder } from "../../base/first-in-order.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
+import type { AssignedStream } from "../../jetstream/api/cluster-status.ts";
+import { consumerInfoJson } from "../../jetstream/api/consumer-info.ts";
+import { streamInfoJson, timeOf } from "../../jetstream/api/stream-info.ts";
+import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
+import type { JetStreamView } from "../../monitor/server-view.ts";
+
+export const maxRows = 200;
+const maxListedUnacknowledged = 100;
+/** For a stream with more consumers than this, the list omits their progress, which would take too long to compute. */
+const maxSummedConsumers = 50;
+const scanBatchSize = 100;
+
+export interface IndexQuery {
+  /** "" selects all accounts. */
+  readonly account: string;
+  /** A substring of the name; "" matches all. */
+  readonly search: string;
+  readonly sort: string;
+  readonly count: number;
+}
+
+/** A stream's readable name, and the value that the list is sorted by. */
+export type IndexEntry = readonly [account: string, name: string, value: number];
+
+export interface StreamQuery {
+  readonly account: string;
+  readonly stream: string;
+  /** If this is not "", only this consumer is listed, with its unacknowledged messages. */
+  readonly consumer: string;
+  readonly offset: number;
+  readonly limit: number;
+}
+
+/** How much a server knows about a stream. Of the reports of all servers, the one with the highest rank is shown. */
+export const rank = { assignmentOnly: 1, follower: 2, leader: 3 } as const;
+
+/** Sort values, largest first. Any other key sorts by name. */
+const sortValues: ReadonlyMap<string, (stream: ApiStream) => number> = new Map([
+  ["messages", ({ access }: ApiStream): number => access.store.state.messages],
+  ["bytes", ({ access }: ApiStream): number => access.store.state.bytes],
+  ["consumers", (stream: ApiStream): number => stream.consumerCount],
+  ["last", ({ access }: ApiStream): number => access.store.state.lastTimeMicros],
+]);
+
+export function isSortedByName({ sort }: IndexQuery): boolean {
+  return !sortValues.has(sort);
+}
+
+export function compareEntries(one: IndexEntry, other: IndexEntry): number {
+  if (one[2] !== other[2]) {
+    return other[2] - one[2];
+  }
+  if (one[1] !== other[1]) {
+    return one[1] < other[1] ? -1 : 1;
+  }
+  return one[0] < other[0] ? -1 : 1;
+}
+
+/** Returns the first streams of the whole cluster in the requested order. Streams without a replica here have the value 0. */
+export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradual<object> {
+  const sortValue = sortValues.get(query.sort);
+  const first = new FirstInOrder(compareEntries, query.count);
+  const search = query.search.toLowerCase();
+  let total = 0;
+  let scanned = 0;
+  for (const { account, name } of allStreams(jetStream)) {
+    const text = readableText(name);
+    if (
+      (query.account === "" || query.account === account) &&
+      text.toLowerCase().includes(search)
+    ) {
+      const local = sortValue && jetStream.account(account)?.stream(name);
+      first.add([account, text, local ? sortValue(local) : 0]);
+      total += 1;
+    }
+    scanned += 1;
+    if (scanned % scanBatchSize === 0) {
+      yield;
+    }
+  }
+  return { total, entries: first.items() };
+}
+
+function* allStreams(jetStream: JetStreamView): Iterable<{ account: string; name: string }> {
+  const status = jetStream.context.cluster?.status;
+  yield* status?.assignedStreams() ?? [];
+  for (const account of jetStream.accounts) {
+    for (const { access } of account.isEnabled ? account.streams() : []) {
+      if (status?.groupOf(access.account, access.name) === undefined) {
+        yield access;
+      }
+    }
+  }
+}
+
+/** Returns one row for each of these streams, or null where the stream is unknown. */
+export function* streamRows(
+  jetStream: JetStreamView,
+  streams: readonly IndexEntry[],
+): Gradual<object> {
+  const rows: (object | null)[] = [];
+  for (const [account, name] of streams.slice(0, maxRows)) {
+    const { local, assigned } = find(jetStream, account, name);
+    rows.push(local ? localRow(jetStream, local) : assigned ? assignedRow(assigned) : null);
+    yield;
+  }
+  return { rows };
+}
+
+function find(
+  jetStream: JetStreamView,
+  account: string,
+  name: string,
+): { readonly local: ApiStream | null; readonly assigned: AssignedStream | undefined } {
+  const key = byteTextOf(name);
+  return {
+    local: jetStream.account(account)?.stream(key) ?? null,
+    assigned: jetStream.context.cluster?.status.assignedStream(account, key),
+  };
+}
+
+function rankOf({ context }: JetStreamView, { access }: ApiStream): number {
+  const isLeader = context.cluster?.status.leads(access.account, access.name) ?? true;
+  return isLeader ? rank.leader : rank.follower;
+}
+
+function assignedRow({ account, name, config, servers }: AssignedStream): object {
+  return {
+    rank: rank.assignmentOnly,
+    account,
+    name: readableText(name),
+    offline: `no report from ${servers().join(", ")}`,
+    subjects: config.subjects,
+    storage: config.storage,
+    replicas: config.replicas,
+    cluster: {},
+  };
+}
+
+function localRow(jetStream: JetStreamView, stream: ApiStream): object {
+  const { context } = jetStream;
+  const { access, consumerCount, offlineReason } = stream;
+  const { state } = access.store;
+  const { config } = access;
+  return {
+    rank: rankOf(jetStream, stream),
+    account: access.account,
+    name: readableText(access.name),
+    offline: offlineReason,
+    subjects: config.subjects,
+    storage: config.storage,
+    replicas: config.replicas,
+    cluster: context.cluster?.status.shown(access.account, access.name) ?? {
+      leader: context.serverName,
+    },
+    messages: state.messages,
+    bytes: state.bytes,
+    last: state.lastSequence === 0 ? null : timeOf(state.lastTimeMicros, state.lastRestNanos),
+    consumers: consumerCount,
+    ...(consumerCount > maxSummedConsumers ? {} : consumerTotals(stream)),
+  };
+}
+
+/** Over all consumers of the stream: the largest pending count, and the totals of unacknowledged and redelivered messages. */
+function consumerTotals(stream: ApiStream): object {
+  let pending = 0;
+  let unacknowledged = 0;
+  let redelivered = 0;
+  for (const consumer of stream.consumers()) {
+    const status = consumer.status();
+    pending = Math.max(pending, status.pending);
+    unacknowledged += status.ackPending;
+    redelivered += status.redelivered;
+  }
+  return { pending, unacknowledged, redelivered };
+}
+
+/** Returns an empty object if the stream is unknown. */
+export function* streamDetail(jetStream: JetStreamView, query: StreamQuery): Gradual<object> {
+  const { local: stream, assigned } = find(jetStream, query.account, query.stream);
+  if (stream === null) {
+    return assigned === undefined
+      ? {}
+      : { ...assignedRow(assigned), config: streamConfigJson(assigned.config), consumers: [] };
+  }
+  const { context } = jetStream;
+  const isList = query.consumer === "";
+  const consumers: object[] = [];
+  const detail = {
+    rank: rankOf(jetStream, stream),
+    account: query.account,
+    offline: stream.offlineReason,
+    ...streamInfoJson(context, stream, { form: "info" }),
+    consumers,
+  };
+  for (const consumer of selectedConsumers(stream, query)) {
+    consumers.push({
+      offline: consumer.offlineReason,
+      ...consumerInfoJson(context, stream, consumer, isList),
+      unacknowledged: isList ? undefined : oldestUnacknowledged(consumer),
+    });
+    yield;
+  }
+  return detail;
+}
+
+function selectedConsumers(stream: ApiStream, query: StreamQuery): readonly ApiConsumer[] {
+  if (query.consumer !== "") {
+    const consumer = stream.consumer(byteTextOf(query.consumer));
+    return consumer === null ? [] : [consumer];
+  }
+  const all = [...stream.consumers()].sort((one, other) => (one.name < other.name ? -1 : 1));
+  return all.slice(query.offset, query.offset + Math.min(query.limit, maxRows));
+}
+
+/** Lists the oldest messages that are delivered but not acknowledged. */
+function oldestUnacknowledged(consumer: ApiConsumer): readonly object[] {
+  if (consumer.offlineReason !== "") {
+    return [];
+  }
+  const { pending, redelivered } = consumer.backup(
+    Number.MAX_SAFE_INTEGER,
+    maxListedUnacknowledged,
+  );
+  return pending.map(({ sequence, timeMillis }) => ({
+    seq: sequence,
+    deliveries: 1 + (redelivered.get(sequence) ?? 0),
+    time: timeMillis,
+  }));
+}

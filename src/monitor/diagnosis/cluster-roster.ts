@@ -1,0 +1,95 @@
+// Lists the other servers of the cluster, including those that are down. It combines the members of the meta group with the servers
+// that this server has, or recently had, a route to.
+
+import type { Clock } from "../../ports/clock.ts";
+import type { ServerView } from "../server-view.ts";
+
+/** A server outside the meta group cannot be removed by an operator, so it is forgotten after being down for this long. */
+const maxDownMillis = 24 * 60 * 60 * 1000;
+const maxRememberedServers = 1000;
+
+export interface RosterEntry {
+  readonly name: string;
+  readonly cluster: string;
+  /** An "unreachable" server is connected to other servers, but not to this one. */
+  readonly state: "up" | "unreachable" | "down";
+  /** The wall time of the last contact with a server that is not up; otherwise 0. */
+  readonly lastSeenMillis: number;
+}
+
+interface RoutedServer {
+  readonly listener: string;
+  readonly lastSeenMillis: number;
+  readonly wasMember: boolean;
+}
+
+interface Member {
+  readonly cluster: string;
+  readonly silentMillis: number | null;
+}
+
+export class ClusterRoster {
+  readonly #view: ServerView;
+  readonly #clock: Pick<Clock, "wallMillis">;
+  /** By server name. */
+  readonly #routed: Map<string, RoutedServer> = new Map();
+
+  constructor(view: ServerView, clock: Pick<Clock, "wallMillis">) {
+    this.#view = view;
+    this.#clock = clock;
+  }
+
+  /** Call this regularly: a server outside the meta group is remembered only if a call has seen its route. */
+  others(): readonly RosterEntry[] {
+    const now = this.#clock.wallMillis();
+    const members = this.#members();
+    const connected = this.#observeRoutes(members, now);
+    const missing = this.#view.missingLinks().filter(({ kind }) => kind === "route");
+    const unreachable = new Set(missing.map(({ name }) => name));
+    const own = this.#view.identity();
+    const names = new Set([...members.keys(), ...this.#routed.keys(), ...unreachable]);
+    names.delete(own.name);
+    return [...names].sort().map((name): RosterEntry => {
+      const { cluster = own.cluster, silentMillis = null } = members.get(name) ?? {};
+      const routed = this.#routed.get(name);
+      const isLinked = connected.has(name) || (routed === undefined && !unreachable.has(name));
+      if (isLinked && silentMillis === null) {
+        return { name, cluster, state: "up", lastSeenMillis: 0 };
+      }
+      const lastSeen = silentMillis === null ? (routed?.lastSeenMillis ?? 0) : now - silentMillis;
+      const state = unreachable.has(name) ? "unreachable" : "down";
+      return { name, cluster, state, lastSeenMillis: Math.round(lastSeen) };
+    });
+  }
+
+  /** Of several identities with one name, the one with the most recent contact counts. */
+  #members(): ReadonlyMap<string, Member> {
+    const all = this.#view.jetStream()?.context.cluster?.status.members() ?? [];
+    const recentLast = all.toSorted(
+      (one, other) => (other.silentMillis ?? -1) - (one.silentMillis ?? -1),
+    );
+    return new Map(recentLast.map((member) => [member.name, member]));
+  }
+
+  /** Returns the names of the servers that have a route now. */
+  #observeRoutes(members: ReadonlyMap<string, Member>, now: number): ReadonlySet<string> {
+    const connected = new Map(
+      this.#view.routes().map(({ connection, listener }) => [connection.name, listener ?? ""]),
+    );
+    const listeners = new Set(connected.values());
+    for (const [name, { listener, lastSeenMillis, wasMember }] of this.#routed) {
+      // A server without a configured name has a new name after each restart, but the same listener.
+      const isReplaced = listeners.has(listener);
+      const isRemoved = wasMember && members.size > 0 && !members.has(name);
+      if (isReplaced || isRemoved || now - lastSeenMillis > maxDownMillis) {
+        this.#routed.delete(name);
+      }
+    }
+    for (const [name, listener] of connected) {
+      if (this.#routed.size < maxRememberedServers) {
+        this.#routed.set(name, { listener, lastSeenMillis: now, wasMember: members.has(name) });
+      }
+    }
+    return new Set(connected.keys());
+  }
+}

@@ -1,0 +1,80 @@
+// Defines the diagnostics that the doctor command, the dashboard and the metrics report.
+
+import type { Fields } from "../../base/decode.ts";
+import { objectsIn } from "./page-fields.ts";
+
+export interface Diagnostic {
+  /** A "note" requires no action. */
+  readonly severity: "error" | "warning" | "note";
+  /** The affected object, in readable form: stream 'A > S', connection 7. */
+  readonly subject: string;
+  readonly problem: string;
+  /** "" if there is no advice. */
+  readonly advice: string;
+}
+
+/** The names of the checks of a running server. They are label values in /metrics, so they must not change. */
+export const checkNames = [
+  "server_down",
+  "server_unchecked",
+  "missing_link",
+  "health",
+  "certificate",
+  "connection_limit",
+  "slow_consumers",
+  "no_authentication",
+  "storage_limit",
+  "stream_no_quorum",
+  "stream_limit",
+  "stream_origin",
+  "replica_down",
+  "replica_lagging",
+  "replica_damaged",
+  "consumer_offline",
+  "consumer_stalled",
+  "consumer_redelivering",
+  "consumer_idle",
+  "dead_letters_waiting",
+] as const;
+
+export type CheckName = (typeof checkNames)[number];
+
+/** A diagnostic about a running server. */
+export interface Finding extends Diagnostic {
+  readonly check: CheckName;
+  /** The account, the stream and perhaps the consumer that the finding is about. */
+  readonly asset?: readonly string[];
+}
+
+/** From the most to the least severe. */
+export const severities: readonly Diagnostic["severity"][] = ["error", "warning", "note"];
+
+/** Reads the `findings` of a response. A check that only a later release knows is classified as "health". */
+export function readFindings(response: Fields): readonly Finding[] {
+  return Array.from(objectsIn(response, "findings"), (fields) => {
+    const [check, severity] = [fields.string("check", ""), fields.string("severity", "")];
+    return {
+      check: checkNames.find((name) => name === check) ?? "health",
+      severity: severities.find((name) => name === severity) ?? "warning",
+      subject: fields.string("subject", ""),
+      problem: fields.string("problem", ""),
+      advice: fields.string("advice", ""),
+      ...(fields.has("asset") ? { asset: fields.strings("asset") } : {}),
+    };
+  });
+}
+
+/** Formats sorted numbers as ranges, such as "3-5, 9". */
+export function formatRanges(numbers: readonly number[], max = 10): string {
+  const runs: string[] = [];
+  let first = 0;
+  for (const [at, number] of numbers.entries()) {
+    const next = numbers[at + 1];
+    first = at === 0 || numbers[at - 1] !== number - 1 ? number : first;
+    if (next !== number + 1) {
+      runs.push(first === number ? `${number}` : `${first}-${number}`);
+    }
+  }
+  const more = runs.length > max ? `, and ${runs.length - max} more` : "";
+  return `${runs.slice(0, max).join(", ")}${more}`;
+}

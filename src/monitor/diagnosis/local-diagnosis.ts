@@ -1,0 +1,264 @@
+// Runs all checks on the state of this server. The dashboard and the doctor command merge the results of all servers, and /metrics
+// counts them.
+
+import { readableText } from "../../base/byte-text.ts";
+import { Fields, parseJsonObject } from "../../base/decode.ts";
+import { goJson } from "../../base/go-json.ts";
+import { goTime } from "../../base/go-time.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import { bigNanosPerMilli } from "../../base/time-units.ts";
+import type { ApiConsumer, ApiStream, SourceStatus } from "../../jetstream/api/api-context.ts";
+import type { ClusterStatus, ReplicationProgress } from "../../jetstream/api/cluster-status.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { healthz } from "../pages/healthz.ts";
+import { varz } from "../pages/varz.ts";
+import type { ServerView, TlsListener } from "../server-view.ts";
+import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
+import { type ConsumerSample, checkConsumer } from "./consumer-checks.ts";
+import type { Finding } from "./diagnostic.ts";
+import {
+  checkCertificate,
+  checkConnections,
+  checkHealth,
+  checkRoutes,
+  checkStorage,
+} from "./server-checks.ts";
+import {
+  checkLeader,
+  checkReplicaFiles,
+  type FollowerSample,
+  leaderless,
+  type OriginSample,
+  type StreamName,
+  withoutQuorum,
+} from "./stream-checks.ts";
+
+/**
+ * Under load, a healthy follower is always a few entries behind. It counts as lagging if it lacks this many entries, or an entry
+ * that was committed at least `laggingMillis` ago.
+ */
+const laggingEntries = 1000;
+const laggingMillis = 1000;
+const scanBatchSize = 50;
+const millisPerSecond = 1000;
+
+const certificates: readonly (readonly [TlsListener, string])[] = [
+  ["clients", "certificate"],
+  ["websockets", "WebSocket certificate"],
+  ["routes", "cluster certificate"],
+  ["gateways", "gateway certificate"],
+  ["leafnodes", "leaf node certificate"],
+];
+
+const allHealthErrors = {
+  account: "",
+  stream: "",
+  consumer: "",
+  hasDetails: true,
+  isEnabledOnly: false,
+  isServerOnly: false,
+  isMetaOnly: false,
+  needsHubs: false,
+  needsOperator: false,
+};
+
+/** A commit index that some follower had not reached at that time. */
+interface AwaitedCommit {
+  readonly index: number;
+  readonly sinceMillis: number;
+}
+
+/** Null marks a point at which the work may pause. */
+type Findings = Iterable<Finding | null>;
+
+export class LocalDiagnosis {
+  readonly roster: ClusterRoster;
+  readonly #view: ServerView;
+  readonly #clock: Clock;
+  readonly #awaited: WeakMap<ApiStream, AwaitedCommit> = new WeakMap();
+
+  constructor(view: ServerView, clock: Clock) {
+    this.#view = view;
+    this.#clock = clock;
+    this.roster = new ClusterRoster(view, clock);
+  }
+
+  *run(onFinding: (finding: Finding) => void): Gradual<void> {
+    let steps = 0;
+    for (const finding of this.#findings()) {
+      if (finding !== null) {
+        onFinding(finding);
+      }
+      steps += 1;
+      if (steps % scanBatchSize === 0) {
+        yield;
+      }
+    }
+  }
+
+  *#findings(): Findings {
+    const others = this.roster.others();
+    const down = others.filter(({ state }) => state === "down");
+    const { name } = this.#view.identity();
+    const isClustered = others.length > 0 || this.#view.options().cluster !== null;
+    const where = isClustered ? ` on ${name}` : "";
+    yield* down.map(serverDown);
+    for (const finding of this.#serverFindings()) {
+      yield located(finding, where);
+    }
+    const jetStream = this.#view.jetStream();
+    const status = jetStream?.context.cluster?.status ?? null;
+    const reported = new Set<string>();
+    if (status !== null && down.length > 0) {
+      yield* quorumFindings(status, down, reported);
+    }
+    for (const account of jetStream?.accounts ?? []) {
+      for (const stream of account.streams()) {
+        yield* this.#streamFindings(stream, status, reported, where);
+        yield null;
+      }
+      yield null;
+    }
+  }
+
+  *#serverFindings(): Iterable<Finding> {
+    const view = this.#view;
+    const parsed = parseJsonObject(goJson(varz(view, {})));
+    const general = new Fields(parsed.ok ? parsed.value : {});
+    yield* checkHealth(new Fields({ ...healthz(view, allHealthErrors).body }));
+    yield* checkConnections(general);
+    for (const [listener, subject] of certificates) {
+      const expiry = view.certificateExpiryMillis(listener);
+      yield* checkCertificate(subject, expiry, this.#clock.wallMillis());
+    }
+    yield* checkRoutes(general);
+    yield* checkStorage(general);
+  }
+
+  /** `reported` has the keys of the streams that are already known to lack a quorum. */
+  *#streamFindings(
+    stream: ApiStream,
+    status: ClusterStatus | null,
+    reported: ReadonlySet<string>,
+    where: string,
+  ): Findings {
+    const { account, name, store, config } = stream.access;
+    const named = { account, name: readableText(name) };
+    const {
+      damagedSegments = 0,
+      divergentMessages = 0,
+      repairedMessages = 0,
+    } = store.integrity?.counts ?? {};
+    const lostSequences = store.lost?.sequences ?? [];
+    const files = { lostSequences, damagedSegments, divergentMessages, repairedMessages };
+    for (const finding of checkReplicaFiles(named, files)) {
+      yield located(finding, where);
+    }
+    const progress = status?.progressOf(account, name);
+    if (progress?.hasLeader === false && !reported.has(`${account} ${name}`)) {
+      yield leaderless(named);
+    }
+    if (stream.offlineReason !== "" || status?.leads(account, name) === false) {
+      return;
+    }
+    const mirror = stream.mirrorStatus();
+    yield* checkLeader(named, {
+      rejectsWhenFull: config.discard === "new",
+      messages: store.state.messages,
+      maxMessages: config.maxMessages,
+      bytes: store.state.bytes,
+      maxBytes: config.maxBytes,
+      followers: progress === undefined ? [] : this.#followers(stream, progress),
+      origins: (mirror === null ? stream.sourceStatus() : [mirror]).map(originSample),
+    });
+    yield* this.#consumerFindings(named, stream);
+  }
+
+  *#consumerFindings(named: StreamName, stream: ApiStream): Findings {
+    for (const consumer of stream.consumers()) {
+      if (consumer.offlineReason === "") {
+        yield* checkConsumer(named, consumerSample(consumer), this.#clock.wallMillis());
+      }
+      yield null;
+    }
+  }
+
+  #followers(
+    stream: ApiStream,
+    { committed, followers }: ReplicationProgress,
+  ): readonly FollowerSample[] {
+    const now = this.#clock.monotonicMillis();
+    const lacks = (index: number): boolean =>
+      followers.some(({ isSilent, match }) => !isSilent && match < index);
+    let awaited = this.#awaited.get(stream);
+    if (awaited === undefined || !lacks(awaited.index)) {
+      awaited = { index: committed, sinceMillis: now };
+      this.#awaited.set(stream, awaited);
+    }
+    const overdue = now - awaited.sinceMillis >= laggingMillis ? awaited.index : 0;
+    return followers.map(({ name, isSilent, match }) => {
+      const lag = Math.max(0, committed - match);
+      const state = lag >= laggingEntries || match < overdue ? "lagging" : "current";
+      return { server: name, lag, state: isSilent ? "unreachable" : state };
+    });
+  }
+}
+
+function located(finding: Finding, where: string): Finding {
+  return { ...finding, subject: finding.subject + where };
+}
+
+export function serverDown({ name, lastSeenMillis }: RosterEntry): Finding {
+  const seconds = Math.floor(lastSeenMillis / millisPerSecond);
+  return {
+    check: "server_down",
+    severity: "error",
+    subject: `server '${name}'`,
+    problem: `it is down, last contact at ${goTime(BigInt(seconds * millisPerSecond) * bigNanosPerMilli)}`,
+    advice:
+      "restart it or restore its network; if it is permanently lost, start a replacement with the same name, or remove it with nats server cluster peer-remove",
+  };
+}
+
+/** Covers every stream of the cluster, because a stream whose replicas are all down has no server to report it. */
+function* quorumFindings(
+  status: ClusterStatus,
+  down: readonly RosterEntry[],
+  reported: Set<string>,
+): Findings {
+  const names = new Set(down.map(({ name }) => name));
+  for (const { account, name, servers } of status.assignedStreams()) {
+    const all = servers();
+    const lost = all.filter((server) => names.has(server));
+    if (lost.length * 2 >= all.length && lost.length > 0) {
+      reported.add(`${account} ${name}`);
+      yield withoutQuorum({ account, name: readableText(name) }, all.length, lost);
+    }
+    yield null;
+  }
+}
+
+function originSample({ name, error, activeNanos }: SourceStatus): OriginSample {
+  return {
+    name: readableText(name),
+    error: error?.description ?? "",
+    silentNanos: Number(activeNanos ?? -1n),
+  };
+}
+
+function consumerSample(consumer: ApiConsumer): ConsumerSample {
+  const status = consumer.status();
+  const lastDelivery = status.delivered.lastActiveNanos ?? consumer.createdNanos;
+  return {
+    name: readableText(consumer.name),
+    maxAckPending: consumer.config.maxAckPending,
+    ackPending: status.ackPending,
+    redelivered: status.redelivered,
+    pending: status.pending,
+    hasClient: status.waiting > 0 || status.isPushBound,
+    isPaused: status.pauseRemainingNanos > 0n,
+    lastDeliveryMillis: Number(lastDelivery / bigNanosPerMilli),
+    lastAckMillis: Number((status.ackFloor.lastActiveNanos ?? 0n) / bigNanosPerMilli),
+    deadLetterProblem: status.deadLetters?.problem ?? "",
+  };
+}

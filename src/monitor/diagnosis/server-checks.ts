@@ -1,0 +1,194 @@
+// Checks one server's health, limits and certificates. The inputs are the responses of /varz and /healthz, so the checks also work
+// for nats-server.
+
+import type { Fields } from "../../base/decode.ts";
+import { friendlyBytes } from "../../config/syntax/quantity.ts";
+import type { Finding } from "./diagnostic.ts";
+import { inside, objectsIn } from "./page-fields.ts";
+
+const nearLimit = 0.9;
+const millisPerDay = 24 * 60 * 60 * 1000;
+const warningDays = 14;
+const missingLink = /^(?:No route to|Only \d+ of \d+ route|No outbound gateway)/;
+const loopback = /^(?:127\.|localhost$|::1$)/;
+
+type Kind = Pick<Finding, "check" | "severity" | "advice">;
+
+/** Classifies the errors of /healthz by their text. The first match applies. */
+const healthErrors: readonly (readonly [RegExp, Kind])[] = [
+  [
+    missingLink,
+    {
+      check: "missing_link",
+      severity: "error",
+      advice:
+        "messages to that peer are lost: check the firewall, its advertised address, and the log for connection errors",
+    },
+  ],
+  [
+    /could not be recovered/,
+    {
+      check: "replica_damaged",
+      severity: "error",
+      advice:
+        "the server log names the damaged file, which has not been modified: restore the stream from a backup or a replica",
+    },
+  ],
+  [
+    /damaged or missing messages/,
+    {
+      check: "replica_damaged",
+      severity: "error",
+      advice: "keep the other replicas running until the repair is complete, and check the disk",
+    },
+  ],
+  [
+    /write error/,
+    {
+      check: "replica_damaged",
+      severity: "error",
+      advice: "free disk space or replace the disk, then restart the server",
+    },
+  ],
+  [
+    /stream catching up$/,
+    {
+      check: "replica_lagging",
+      severity: "error",
+      advice: "the replica catches up automatically; do not stop another server until it has",
+    },
+  ],
+  [
+    /contact with a meta leader/,
+    {
+      check: "health",
+      severity: "error",
+      advice:
+        "streams cannot be created or updated until more than half of the JetStream servers are running and can reach each other",
+    },
+  ],
+];
+
+const otherHealthError: Kind = {
+  check: "health",
+  severity: "error",
+  advice: "check the server log for when and why this started",
+};
+
+export function* checkHealth(healthz: Fields): Iterable<Finding> {
+  const single = healthz.string("error", "");
+  if (single !== "") {
+    yield healthFinding(single);
+  }
+  for (const error of objectsIn(healthz, "errors")) {
+    const problem = error.string("error", "");
+    // The stream checks report a stream without a leader.
+    if (!problem.endsWith("group node unhealthy")) {
+      yield healthFinding(problem);
+    }
+  }
+  // The stream checks report the warnings about streams in more detail.
+  for (const warning of objectsIn(healthz, "warnings")) {
+    if (warning.string("type", "") === "CONSUMER") {
+      yield {
+        check: "consumer_offline",
+        severity: "warning",
+        subject: "health",
+        problem: warning.string("error", ""),
+        advice: "delete the consumer and create it again, or restore its files from a backup",
+      };
+    }
+  }
+}
+
+function healthFinding(problem: string): Finding {
+  const kind = healthErrors.find(([pattern]) => pattern.test(problem))?.[1] ?? otherHealthError;
+  return { ...kind, subject: kind.check === "missing_link" ? "cluster" : "health", problem };
+}
+
+export function* checkConnections(varz: Fields): Iterable<Finding> {
+  const connections = varz.integer("connections", 0);
+  const max = varz.integer("max_connections", 0);
+  if (max > 0 && connections > max * nearLimit) {
+    yield {
+      check: "connection_limit",
+      severity: "warning",
+      subject: "connections",
+      problem: `${connections} clients are connected, close to the limit of ${max}`,
+      advice: "raise max_connections, or inspect the clients with /connz?sort=idle",
+    };
+  }
+  const slow = varz.integer("slow_consumers", 0);
+  if (slow > 0) {
+    yield {
+      check: "slow_consumers",
+      severity: "warning",
+      subject: "connections",
+      problem: `${slow} clients were disconnected as slow consumers since the server started`,
+      advice:
+        "/connz?state=closed&sort=reason lists them: give them more resources, use queue groups, or have them read from a stream",
+    };
+  }
+  const host = varz.string("host", "localhost");
+  if (!varz.boolean("auth_required", false) && !loopback.test(host)) {
+    yield {
+      check: "no_authentication",
+      severity: "note",
+      subject: "connections",
+      problem: `clients can connect to ${host} without credentials`,
+      advice: "add users under authorization or accounts, or listen on 127.0.0.1 only",
+    };
+  }
+}
+
+/** `expiryMillis` is null if the listener has no certificate. */
+export function* checkCertificate(
+  subject: string,
+  expiryMillis: number | null,
+  wallMillis: number,
+): Iterable<Finding> {
+  const days = Math.floor(((expiryMillis ?? Number.POSITIVE_INFINITY) - wallMillis) / millisPerDay);
+  if (days < warningDays) {
+    yield {
+      check: "certificate",
+      severity: days < 0 ? "error" : "warning",
+      subject,
+      problem: days < 0 ? "it has expired" : `it expires in ${days} days`,
+      advice: "replace the file with a renewed certificate; the server loads it within a minute",
+    };
+  }
+}
+
+export function* checkRoutes(varz: Fields): Iterable<Finding> {
+  const others = inside(varz, "cluster").array("urls").length;
+  if (others > 0 && varz.integer("routes", 0) === 0) {
+    yield {
+      check: "missing_link",
+      severity: "error",
+      subject: "cluster",
+      problem: "routes are configured, but none is connected",
+      advice:
+        "check that the other servers are running and that their cluster ports are reachable from this server",
+    };
+  }
+}
+
+export function* checkStorage(varz: Fields): Iterable<Finding> {
+  const jetStream = inside(varz, "jetstream");
+  const [config, stats] = [inside(jetStream, "config"), inside(jetStream, "stats")];
+  for (const [kind, used, max] of [
+    ["memory", stats.number("memory", 0), config.number("max_memory", 0)],
+    ["disk", stats.number("storage", 0), config.number("max_storage", 0)],
+  ] as const) {
+    if (max > 0 && used > max * nearLimit) {
+      yield {
+        check: "storage_limit",
+        severity: "warning",
+        subject: "JetStream",
+        problem: `${friendlyBytes(used)} of ${friendlyBytes(max)} ${kind} are used: new messages are rejected at the limit`,
+        advice:
+          "set limits on the largest streams (max_age, max_bytes), or raise this server's limit",
+      };
+    }
+  }
+}

@@ -1,0 +1,169 @@
+// Checks a stream: the files of one replica, its quorum, and the state that only its leader knows.
+
+import { goDuration } from "../../base/go-time.ts";
+import { nanosPerSecond } from "../../base/time-units.ts";
+import { type Finding, formatRanges } from "./diagnostic.ts";
+
+const nearLimit = 0.9;
+const silentSeconds = 30;
+
+/** Names are readable text. */
+export interface StreamName {
+  readonly account: string;
+  readonly name: string;
+}
+
+export interface ReplicaFiles {
+  readonly lostSequences: readonly number[];
+  readonly damagedSegments: number;
+  readonly divergentMessages: number;
+  readonly repairedMessages: number;
+}
+
+export interface FollowerSample {
+  readonly server: string;
+  readonly state: "current" | "lagging" | "unreachable";
+  readonly lag: number;
+}
+
+export interface OriginSample {
+  readonly name: string;
+  /** "" if there is none. */
+  readonly error: string;
+  /** The time since the last contact; negative if there has been none. */
+  readonly silentNanos: number;
+}
+
+export interface LeaderSample {
+  readonly rejectsWhenFull: boolean;
+  readonly messages: number;
+  readonly maxMessages: number;
+  readonly bytes: number;
+  readonly maxBytes: number;
+  readonly followers: readonly FollowerSample[];
+  readonly origins: readonly OriginSample[];
+}
+
+function about({ account, name }: StreamName): Pick<Finding, "subject" | "asset"> {
+  return { subject: `stream '${account} > ${name}'`, asset: [account, name] };
+}
+
+export function* checkReplicaFiles(stream: StreamName, files: ReplicaFiles): Iterable<Finding> {
+  const lost = files.lostSequences;
+  if (lost.length > 0) {
+    yield {
+      ...about(stream),
+      check: "replica_damaged",
+      severity: "error",
+      problem: `${lost.length} messages are lost to damaged files: ${formatRanges(lost)}`,
+      advice: "restore them from a backup, a mirror or another replica, and check the disk",
+    };
+  }
+  const found = [
+    [files.damagedSegments, "segment files were found damaged"],
+    [files.divergentMessages, "messages differed from the other replicas"],
+    [files.repairedMessages, "messages were repaired"],
+  ] as const;
+  const parts = found.filter(([count]) => count > 0).map(([count, what]) => `${count} ${what}`);
+  if (parts.length > 0) {
+    yield {
+      ...about(stream),
+      check: "replica_damaged",
+      severity: "warning",
+      problem: `since the server started, ${parts.join(", ")}`,
+      advice: "check the disk (dmesg, smartctl); the server log names the files",
+    };
+  }
+}
+
+export function leaderless(stream: StreamName): Finding {
+  return {
+    ...about(stream),
+    check: "stream_no_quorum",
+    severity: "error",
+    problem: "it has no leader and cannot accept messages",
+    advice:
+      "a quorum (more than half) of its replicas must be running and able to reach each other",
+  };
+}
+
+/** `down` are the servers, among those of the stream's `replicas`, that are down. */
+export function withoutQuorum(
+  stream: StreamName,
+  replicas: number,
+  down: readonly string[],
+): Finding {
+  const which =
+    replicas === 1 ? "its only replica is" : `${down.length} of ${replicas} replicas are`;
+  return {
+    ...leaderless(stream),
+    problem: `it has no quorum and cannot accept messages: ${which} down`,
+    advice: `start ${down.join(" or ")}, or restore the network connection`,
+  };
+}
+
+export function* checkLeader(stream: StreamName, sample: LeaderSample): Iterable<Finding> {
+  if (sample.rejectsWhenFull) {
+    yield* checkLimit(stream, "messages", sample.messages, sample.maxMessages);
+    yield* checkLimit(stream, "bytes", sample.bytes, sample.maxBytes);
+  }
+  for (const follower of sample.followers) {
+    if (follower.state !== "current") {
+      yield followerFinding(stream, follower);
+    }
+  }
+  for (const origin of sample.origins) {
+    yield* checkOrigin(stream, origin);
+  }
+}
+
+function* checkLimit(
+  stream: StreamName,
+  unit: string,
+  used: number,
+  max: number,
+): Iterable<Finding> {
+  if (max > 0 && used > max * nearLimit) {
+    yield {
+      ...about(stream),
+      check: "stream_limit",
+      severity: "warning",
+      problem: `it holds ${used} of at most ${max} ${unit}, and rejects new messages at the limit`,
+      advice: "make sure that its consumers keep up, or raise the limit",
+    };
+  }
+}
+
+function followerFinding(stream: StreamName, { server, state, lag }: FollowerSample): Finding {
+  const isDown = state === "unreachable";
+  return {
+    ...about(stream),
+    check: isDown ? "replica_down" : "replica_lagging",
+    severity: "warning",
+    problem: `its replica on ${server} is ${isDown ? "unreachable" : `${lag} entries behind`}`,
+    advice: isDown
+      ? "start that server, or move the replica to another server"
+      : "the replica catches up automatically; if the lag grows, check that server's disk and network",
+  };
+}
+
+function* checkOrigin(
+  stream: StreamName,
+  { name, error, silentNanos }: OriginSample,
+): Iterable<Finding> {
+  if (error !== "" || silentNanos < 0 || silentNanos > silentSeconds * nanosPerSecond) {
+    const seconds = Math.round(silentNanos / nanosPerSecond);
+    const silence =
+      silentNanos < 0
+        ? "has never responded"
+        : `has been silent for ${goDuration(seconds * nanosPerSecond)}`;
+    yield {
+      ...about(stream),
+      check: "stream_origin",
+      severity: "warning",
+      problem: `its origin stream ${name}${error === "" ? ` ${silence}` : `: ${error}`}`,
+      advice:
+        "check that the origin stream exists and is reachable through the configured accounts, domains and leaf nodes",
+    };
+  }
+}

@@ -1,0 +1,140 @@
+// Tests that every server's dashboard endpoints, and the doctor command, describe the whole cluster.
+
+import { expect, test } from "bun:test";
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
+import { connect } from "@nats-io/transport-node";
+import type { ClusterStatusBody } from "../../src/dashboard/cluster/cluster-status.ts";
+import { examineServer } from "../../src/doctor/server-examination.ts";
+import { ServerMesh } from "../support/server-mesh.ts";
+import { ServerProcess } from "../support/server-process.ts";
+import { waitUntil } from "../support/wait-until.ts";
+
+const waitMillis = 20_000;
+
+async function statusOf(server: ServerProcess): Promise<ClusterStatusBody> {
+  return (await server.page("/dashboard/cluster")) as unknown as ClusterStatusBody;
+}
+
+/** Waits until the errors and warnings are exactly these. */
+async function expectFindings(server: ServerProcess, expected: readonly string[]): Promise<void> {
+  let found: readonly string[] = [];
+  await waitUntil(
+    "the findings",
+    async () => {
+      found = (await statusOf(server)).findings
+        .filter(({ severity }) => severity !== "note")
+        .map(({ check, subject }) => `${check} ${subject}`)
+        .sort();
+      return found.join() === expected.join();
+    },
+    waitMillis,
+  ).catch(() => undefined);
+  expect(found).toEqual(expected);
+}
+
+const httpClient = {
+  get: async (url: string) => {
+    const response = await fetch(url);
+    return { status: response.status, body: await response.text() };
+  },
+};
+
+test("any server shows the streams, problems and failed servers of the whole cluster", async () => {
+  await using mesh = await ServerMesh.start(
+    [0, 1, 2].map((at) => ({ config: `server_tags: [t${at}], jetstream { store_dir: streams }` })),
+  );
+  const viewer = mesh.at(0);
+  const connection = await connect({ port: viewer.port });
+  const manager = await jetstreamManager(connection, { timeout: 1000, checkAPI: false });
+  for (const config of [
+    { name: "ALL", num_replicas: 3 },
+    { name: "ONE", placement: { cluster: "mesh", tags: ["t1"] } },
+    { name: "TWO", placement: { cluster: "mesh", tags: ["t2"] } },
+  ]) {
+    await waitUntil(config.name, () => manager.streams.add(config).catch(() => null), waitMillis);
+  }
+  for (const subject of ["ONE", "ONE", "TWO"]) {
+    await jetstream(connection).publish(subject, "secret");
+  }
+  await expectFindings(viewer, []);
+  expect(await viewer.page("/dashboard/streams?sort=messages")).toMatchObject({
+    total: 3,
+    streams: [
+      { name: "ONE", messages: 2, cluster: { leader: "s1" } },
+      { name: "TWO", messages: 1, cluster: { leader: "s2" } },
+      { name: "ALL", messages: 0, cluster: { replicas: [{}, {}] } },
+    ],
+  });
+
+  const stuck = { durable_name: "stuck", ack_policy: "explicit", max_ack_pending: 1 } as const;
+  await manager.consumers.add("ONE", stuck);
+  await (await jetstream(connection).consumers.get("ONE", "stuck")).next();
+  const stalled = "consumer_stalled consumer '$G > ONE > stuck'";
+  await expectFindings(viewer, [stalled]);
+  const detail = await viewer.page("/dashboard/stream?account=$G&name=ONE&consumer=stuck");
+  expect(detail).toMatchObject({
+    consumers: [{ num_pending: 1, unacknowledged: [{ seq: 1, deliveries: 1 }] }],
+  });
+  expect(JSON.stringify(detail)).not.toContain("secret");
+
+  const before = Date.now();
+  mesh.at(2).signal("SIGKILL");
+  await expectFindings(viewer, [
+    stalled,
+    "replica_down stream '$G > ALL'",
+    "server_down server 's2'",
+    "stream_no_quorum stream '$G > TWO'",
+  ]);
+  const { servers, findings } = await statusOf(viewer);
+  expect(servers.map(({ name, state }) => `${name} ${state}`)).toEqual([
+    "s0 up",
+    "s1 up",
+    "s2 down",
+  ]);
+  expect(servers[2]?.last_seen).toBeGreaterThan(before - 60_000);
+  expect(await viewer.page("/dashboard/stream?account=$G&name=TWO")).toMatchObject({
+    offline: "no report from s2",
+    config: { name: "TWO" },
+  });
+  const url = `http://127.0.0.1:${viewer.monitoringPort}`;
+  const diagnostics = await Array.fromAsync(examineServer(httpClient, url, Date.now()));
+  expect(diagnostics.map(({ subject, advice }) => subject + advice)).toEqual(
+    findings.map(({ subject, advice }) => subject + advice),
+  );
+  await connection.close();
+});
+
+test("a server without JetStream stays listed after it fails", async () => {
+  await using mesh = await ServerMesh.start([{}, {}]);
+  const viewer = mesh.at(0);
+  await waitUntil(
+    "both reports",
+    async () => (await statusOf(viewer)).servers[1]?.stats,
+    waitMillis,
+  );
+  mesh.at(1).signal("SIGKILL");
+  await expectFindings(viewer, ["server_down server 's1'"]);
+});
+
+test("an open monitoring port does not show a server that requires http_auth", async () => {
+  await using open = await ServerProcess.start({
+    monitoring: true,
+    config: 'server_name: open, cluster { name: c, listen: "127.0.0.1:-1" }',
+  });
+  await using guarded = await ServerProcess.start({
+    monitoring: true,
+    config: `server_name: guarded, http_auth { user: ops, password: secret }
+      cluster { name: c, listen: "127.0.0.1:-1", routes: ["nats://127.0.0.1:${open.clusterPort}"] }`,
+  });
+  const isRefused = async (): Promise<boolean> =>
+    (await statusOf(open)).findings.some(({ problem }) => problem.includes("http_auth"));
+  await waitUntil("a refusal", isRefused, waitMillis);
+  expect((await statusOf(open)).servers.map(({ stats }) => stats !== undefined)).toEqual([
+    false,
+    true,
+  ]);
+  const response = await fetch(`http://127.0.0.1:${guarded.monitoringPort}/dashboard/cluster`, {
+    headers: { authorization: `Basic ${btoa("ops:secret")}` },
+  });
+  expect(await response.json()).toMatchObject({ servers: [{ stats: {} }, { stats: {} }] });
+});
