@@ -54,11 +54,15 @@ export class SimulatedHttp implements Http {
               header: (name) => headers.get(name) ?? "",
               body: () => Promise.resolve(new Uint8Array()),
             });
+            const respond = (response: Awaited<HttpReply>): void => {
+              unsent = encoder.encode(textOf(response));
+              send();
+            };
             if (answered instanceof Promise) {
-              throw new Error("simulated machines have no answers that take time");
+              void answered.then(respond);
+            } else {
+              respond(answered);
             }
-            unsent = encoder.encode(textOf(answered));
-            send();
           }
         },
         drain: send,
