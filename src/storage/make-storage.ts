@@ -27,6 +27,10 @@ const checkpointBytes = 1 << 26;
  * The size limit of the small-files journal, about 2,000 stored configurations. A much longer journal would slow down startup.
  */
 const smallFilesBytes = 1 << 20;
+/** The size at which a redo file is retired. There are at most two. */
+const redoFileBytes = 1 << 24;
+/** Fewer logs and journals than this sync their own files, in parallel, which is faster than taking turns on the redo log. */
+const minSharers = 4;
 /** A batch of this size is written and synced immediately, while more messages arrive. */
 const longBatchBytes = 1 << 20;
 /** A batch of this size, about a hundred small messages, is synced in the middle of a turn if no sync is running. */
@@ -65,6 +69,8 @@ export interface StorageOptions {
   readonly blockCacheBytes?: number;
   readonly checkpointBytes?: number;
   readonly smallFilesBytes?: number;
+  readonly redoFileBytes?: number;
+  readonly minSharers?: number;
   readonly longBatchBytes?: number;
   readonly secondSyncBytes?: number;
 }
@@ -89,12 +95,13 @@ export function makeStorage(options: StorageOptions): LogDeps {
     directories: new Directories(disk, gate),
     files,
     cache: new BlockCache(options.blockCacheBytes ?? blockCacheBytes, BlockMemory.shared(checksum)),
-    group: new GroupCommit(timers, interval, wake),
+    group: new GroupCommit(timers, interval, wake, options.minSharers ?? minSharers),
     assets: new OpenAssets(),
     gate,
     rewriting: new Rewriting(disk, files, gate),
     checkpointBytes: options.checkpointBytes ?? checkpointBytes,
     smallFilesBytes: options.smallFilesBytes ?? smallFilesBytes,
+    redoFileBytes: options.redoFileBytes ?? redoFileBytes,
     longBatchBytes: options.longBatchBytes ?? longBatchBytes,
     partSyncBytes,
     secondSyncBytes: options.secondSyncBytes ?? secondSyncBytes,

@@ -73,6 +73,7 @@ interface Known {
 /** Throws DiskError. */
 function recoverFileStore(context: FileStoreContext, store: IndexedStore): RecoveredFileStore {
   const { deps, directory, sealer, isReplayable } = context;
+  deps.group.redo?.repair(directory);
   const end = isReplayable ? truncateReplayableTail(deps, directory, sealer) : null;
   const found = readKnown(context, store);
   const known = found !== null && isWithin(found.checkpoint, end) ? found : null;

@@ -19,6 +19,7 @@ import { JournalFile } from "../../storage/file/journal-file.ts";
 import { journalPath } from "../../storage/file/journal-format.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { makeStorage } from "../../storage/make-storage.ts";
+import { RedoLog } from "../../storage/redo/redo-log.ts";
 import type { SegmentLimits } from "../../storage/segment/segment-size.ts";
 import { SmallFiles } from "../../storage/small-files.ts";
 import { AssetSealers } from "./asset-sealers.ts";
@@ -71,6 +72,8 @@ export interface FileStoresOptions {
   readonly blockCacheBytes?: number;
   readonly checkpointBytes?: number;
   readonly smallFilesBytes?: number;
+  readonly redoFileBytes?: number;
+  readonly minSharers?: number;
 }
 
 /** Throws DiskError if the directory is unusable or locked by another process. */
@@ -97,6 +100,7 @@ class FileStores implements Stores {
   readonly #sealers: AssetSealers;
   readonly #removal: DirectoryRemoval;
   readonly #lock: Disposable;
+  readonly #redo: RedoLog;
   readonly #small: SmallFiles;
   readonly #scrubber: Scrubber | null;
   /** The stores of new streams whose configuration is not yet durable, by directory. */
@@ -120,6 +124,8 @@ class FileStores implements Stores {
       );
     }
     beginAfter(this.#deps.assets, disk, directory, lockName);
+    this.#redo = new RedoLog(this.#deps, directory);
+    this.#deps.group.redo = this.#redo;
     const { scrubRate = 0 } = options;
     this.#scrubber = scrubRate > 0 ? new Scrubber(this.#deps, directory, scrubRate) : null;
     this.#removal = new DirectoryRemoval(disk, timers);
@@ -278,6 +284,7 @@ class FileStores implements Stores {
     this.#scrubber?.close();
     await this.#options.memory.close();
     await this.#small.close();
+    await this.#redo.close();
     this.#deps.group.close();
     this.#deps.files.closeAll();
     this.#deps.cache.buffers.settle();

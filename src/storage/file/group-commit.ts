@@ -1,15 +1,22 @@
 // Implements group commit: each changed log or journal registers here and is flushed at the end of the turn, with one write and
-// one sync for all its changes. Changes made during a sync wait for the next one. This module is independent of file formats.
+// one sync for all its changes. Changes made during a sync wait for the next one. If many have small changes, they share one
+// sync of the redo log instead. This module is independent of file formats.
 
 import { Histogram } from "../../base/histogram.ts";
 import type { Timers } from "../../ports/timers.ts";
+import type { Redo, RedoBatch } from "../redo/redo.ts";
 
 /** A log or journal with changes to write. */
 export interface Committed {
   /** True if it should also be flushed in the middle of a long turn, because it needs no sync or has enough data for one. */
   readonly commitsInParts: boolean;
-  /** Writes the pending changes and starts a sync if one is required. Does nothing while it has to wait for a running sync. */
-  flush(): void;
+  /** True if it needs a sync now, and the redo log could take the changes. */
+  readonly canShareSync: boolean;
+  /**
+   * Writes the pending changes and starts a sync if one is required, or joins `batch` instead. Does nothing while it has to wait
+   * for a running sync.
+   */
+  flush(batch?: RedoBatch): void;
   /** Starts a background sync of the data that was acknowledged without one. */
   syncWritten(): void;
 }
@@ -21,6 +28,14 @@ export const syncMillisBounds: readonly number[] = [
 
 export class GroupCommit {
   readonly syncTimes: Histogram = new Histogram(syncMillisBounds);
+  /** Null if every file is synced separately. */
+  redo: Redo | null = null;
+  readonly #minSharers: number;
+  /** The logs and journals that wait for the redo log's running sync to end. They are flushed together afterwards. */
+  readonly #sharers: Set<Committed> = new Set();
+  /** True if the last flush of small changes used the redo log. */
+  #isSharing = false;
+  #runningSyncs = 0;
   readonly #wake: () => void;
   readonly #timers: Timers;
   #dirty: Committed[] = [];
@@ -29,8 +44,9 @@ export class GroupCommit {
   #timer: Disposable | null = null;
   #syncs = 0;
 
-  /** `intervalMillis` is how long data that was acknowledged without a sync may stay unsynced. */
-  constructor(timers: Timers, intervalMillis: number, wake: () => void) {
+  /** `intervalMillis` is how long data that was acknowledged without a sync may stay unsynced. The redo log is used when `minSharers` logs and journals need a sync at the same time. */
+  constructor(timers: Timers, intervalMillis: number, wake: () => void, minSharers: number) {
+    this.#minSharers = minSharers;
     this.#timers = timers;
     this.#intervalMillis = intervalMillis;
     this.#wake = wake;
@@ -39,6 +55,11 @@ export class GroupCommit {
   /** The number of syncs started so far. */
   get syncs(): number {
     return this.#syncs;
+  }
+
+  /** True if a small batch should wait for the end of the turn, where it will probably share a sync. */
+  get isContended(): boolean {
+    return this.redo !== null && (this.#isSharing || this.#runningSyncs + 1 >= this.#minSharers);
   }
 
   /** Schedules a flush at the end of the turn. One call per flush is enough. */
@@ -59,8 +80,20 @@ export class GroupCommit {
     });
   }
 
-  countSync(): void {
+  onSyncStarted(): void {
     this.#syncs++;
+    this.#runningSyncs++;
+  }
+
+  onSyncEnded(): void {
+    this.#runningSyncs--;
+  }
+
+  /** Called when a sync of the redo log has ended. */
+  onRedoIdle(): void {
+    if (this.#sharers.size > 0) {
+      this.#wake();
+    }
   }
 
   /** Schedules a periodic sync for data that was written without one. */
@@ -75,6 +108,7 @@ export class GroupCommit {
   /** Cancels the scheduled flush and sync of a log or journal that has closed or failed. */
   forget(committed: Committed): void {
     this.#unsynced.delete(committed);
+    this.#sharers.delete(committed);
     const at = this.#dirty.indexOf(committed);
     if (at >= 0) {
       this.#dirty.splice(at, 1);
@@ -82,13 +116,20 @@ export class GroupCommit {
   }
 
   commitTurn(): void {
-    if (this.#dirty.length === 0) {
-      return;
+    const { redo } = this;
+    if (this.#dirty.length > 0) {
+      const dirty = this.#dirty;
+      this.#dirty = [];
+      for (const committed of dirty) {
+        if (redo !== null && committed.canShareSync) {
+          this.#sharers.add(committed);
+        } else {
+          committed.flush();
+        }
+      }
     }
-    const dirty = this.#dirty;
-    this.#dirty = [];
-    for (const committed of dirty) {
-      committed.flush();
+    if (this.#sharers.size > 0 && redo?.isSyncing === false) {
+      this.#flushSharers(redo);
     }
   }
 
@@ -97,7 +138,7 @@ export class GroupCommit {
     const dirty = this.#dirty;
     this.#dirty = [];
     for (const committed of dirty) {
-      if (committed.commitsInParts) {
+      if (committed.commitsInParts && !(this.isContended && committed.canShareSync)) {
         committed.flush();
       } else {
         this.#dirty.push(committed);
@@ -108,6 +149,17 @@ export class GroupCommit {
   close(): void {
     this.#timer?.[Symbol.dispose]();
     this.#timer = null;
+  }
+
+  #flushSharers(redo: Redo): void {
+    const sharers = [...this.#sharers];
+    this.#sharers.clear();
+    const batch = sharers.length + this.#runningSyncs >= this.#minSharers ? redo.begin() : null;
+    this.#isSharing = batch !== null;
+    for (const committed of sharers) {
+      committed.flush(batch !== null && committed.canShareSync ? batch : undefined);
+    }
+    batch?.commit();
   }
 
   #syncAll(): void {

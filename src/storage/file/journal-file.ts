@@ -1,10 +1,12 @@
 // Stores a small, frequently changing state as a snapshot followed by changes. A new snapshot goes to a second file, and the old
 // file is kept until the new one is durable. Only the owner interprets the bytes.
 
+import { concatBytes } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { LogSync } from "../log/log-sync.ts";
+import { maxSharedWriteBytes, type RedoBatch } from "../redo/redo.ts";
 import type { Committed } from "./group-commit.ts";
 import {
   encodeJournalHead,
@@ -19,6 +21,8 @@ import {
 
 /** A snapshot up to this size is written twice, so that damage to one copy loses nothing. */
 const maxDuplicatedBytes = 1 << 16;
+/** Up to this many written bytes are kept until they are synced, so that the redo log can take them when a sync is requested. */
+const maxKeptBytes = 4096;
 const firstCapacity = 256;
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 
@@ -53,6 +57,7 @@ export class JournalFile implements Committed {
   #recovered: RecoveredJournal | null = null;
   /** Incremented for each new file; 0 if there is no file yet. */
   #generation = 0;
+  #path: string;
   #salt = 0n;
   #end = 0;
   /** The bytes to append or, for a new generation, the start of the new file. */
@@ -68,11 +73,14 @@ export class JournalFile implements Committed {
   #flushed = 0;
   /** The highest ticket for which a sync was requested. */
   #wanted = 0;
+  /** The written bytes that no sync covers, which end at `#end`. Null if there are too many. */
+  #unsynced: Uint8Array | null = noBytes;
 
   /** A read error does not throw; it leaves the journal in the failed state. */
   constructor(options: JournalOptions) {
     this.#options = options;
     const { deps, directory } = options;
+    this.#path = journalPath(directory, options.name, 0);
     deps.assets.opened();
     this.#sync = new LogSync(deps, directory, {
       onSynced: (ticket) => {
@@ -83,6 +91,17 @@ export class JournalFile implements Committed {
       },
     });
     this.isDamaged = this.#attempt(() => this.#recover()) ?? true;
+  }
+
+  get canShareSync(): boolean {
+    return (
+      this.#wanted > this.durable &&
+      !this.#options.isRelaxed &&
+      !this.#isNew &&
+      this.#unsynced !== null &&
+      this.#unsynced.length + this.#used <= maxSharedWriteBytes &&
+      this.#sync.canShare(this.#path)
+    );
   }
 
   takeRecovered(): RecoveredJournal | null {
@@ -118,7 +137,7 @@ export class JournalFile implements Committed {
     }
   }
 
-  flush(): void {
+  flush(batch?: RedoBatch): void {
     this.#isDirty = false;
     if (this.failure !== null) {
       return;
@@ -128,13 +147,14 @@ export class JournalFile implements Committed {
       return;
     }
     this.#attempt(() => {
-      this.#write();
+      this.#write(batch !== undefined);
     });
-    this.#promise();
+    this.#promise(batch);
   }
 
   syncWritten(): void {
     if (this.failure === null && !this.#sync.isRunning) {
+      this.#unsynced = noBytes;
       this.#sync.start(this.#flushed);
     }
   }
@@ -143,7 +163,7 @@ export class JournalFile implements Committed {
     await Promise.resolve();
     while (
       this.failure === null &&
-      (this.#used > 0 || this.#sync.isRunning || this.#sync.isBehind)
+      (this.#used > 0 || this.#sync.isRunning || !this.#sync.isSelfContained)
     ) {
       if (!this.#sync.isRunning) {
         this.flush();
@@ -158,15 +178,11 @@ export class JournalFile implements Committed {
     this.#bytes = noBytes;
   }
 
-  get #path(): string {
-    const { directory, name } = this.#options;
-    return journalPath(directory, name, this.#generation);
-  }
-
   /** Loads the newest readable file. Returns true if some of the state is unreadable. */
   #recover(): boolean {
     const { deps, directory, name, sealer } = this.#options;
     const { disk, log } = deps;
+    deps.group.redo?.repair(directory);
     const paths = [0, 1].map((turn) => journalPath(directory, name, turn));
     const there = paths.filter((path) => disk.exists(path));
     const found = there
@@ -193,7 +209,7 @@ export class JournalFile implements Committed {
     // An empty snapshot without changes is an interrupted first write, and holds no state.
     const isEmpty = snapshot.length === 0 && changes.length === 0;
     this.#recovered = isEmpty ? null : { snapshot, changes };
-    this.#generation = found.generation;
+    this.#setGeneration(found.generation);
     this.#salt = found.salt;
     this.#end = found.end;
     this.changeBytes = changes.reduce((sum, change) => sum + change.length, 0);
@@ -203,6 +219,12 @@ export class JournalFile implements Committed {
       file.syncNow();
     }
     this.#secure(found);
+  }
+
+  #setGeneration(generation: number): void {
+    const { directory, name } = this.#options;
+    this.#generation = generation;
+    this.#path = journalPath(directory, name, generation);
   }
 
   /** Rewrites the whole file if it may be unsynced. A journal is small, and has no sync markers that would limit the range. */
@@ -220,7 +242,7 @@ export class JournalFile implements Committed {
   #begin(snapshot: Uint8Array): void {
     const { deps } = this.#options;
     if (!this.#isNew) {
-      this.#generation++;
+      this.#setGeneration(this.#generation + 1);
     }
     this.#isNew = true;
     this.#salt = new DataView(deps.random.bytes(8).buffer).getBigUint64(0, true);
@@ -267,7 +289,7 @@ export class JournalFile implements Committed {
     }
   }
 
-  #write(): void {
+  #write(isShared: boolean): void {
     this.#flushed = this.written;
     if (this.#used === 0) {
       return;
@@ -291,6 +313,7 @@ export class JournalFile implements Committed {
       this.#end += this.#used;
     }
     this.#sync.wrote(path, 0, 0, false);
+    this.#keepUnsynced(isShared ? maxSharedWriteBytes : maxKeptBytes);
     this.#used = 0;
     this.#sealedUpTo = 0;
     // Sync a new snapshot soon, because both files must be kept until then.
@@ -305,6 +328,14 @@ export class JournalFile implements Committed {
     }
   }
 
+  #keepUnsynced(maxBytes: number): void {
+    const kept = this.#options.isRelaxed || this.#isNew ? null : this.#unsynced;
+    this.#unsynced =
+      kept === null || kept.length + this.#used > maxBytes
+        ? null
+        : concatBytes([kept, this.#bytes.subarray(0, this.#used)]);
+  }
+
   /** Deletes the previous generation's file once the new one is durable. */
   #removeOld(): void {
     const { deps, directory, name } = this.#options;
@@ -314,15 +345,21 @@ export class JournalFile implements Committed {
     }
   }
 
-  #promise(): void {
+  #promise(batch?: RedoBatch): void {
     if (this.failure !== null) {
       return;
     }
     if (this.#options.isRelaxed) {
       this.#options.deps.group.syncLater(this);
       this.#becomeDurable(this.#flushed);
-    } else if (this.#wanted > this.durable && !this.#sync.isRunning) {
-      this.#sync.start(this.#flushed);
+    } else if (batch !== undefined && this.#unsynced !== null) {
+      const parts = [this.#unsynced];
+      const offset = this.#end - this.#unsynced.length;
+      const write = { path: this.#path, headBytes: journalHeadBytes, offset, parts };
+      this.#unsynced = noBytes;
+      this.#sync.share(this.#flushed, batch, write);
+    } else if (this.#wanted > this.durable) {
+      this.syncWritten();
     }
   }
 
@@ -349,6 +386,7 @@ export class JournalFile implements Committed {
   #fail(reason: string): void {
     if (this.failure === null) {
       this.failure = reason;
+      this.#sync.abandon();
       this.#options.deps.group.forget(this);
       this.onFailed(reason);
     }

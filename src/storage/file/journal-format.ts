@@ -26,7 +26,7 @@ const copyBytes = 32;
 const contentAt = 8;
 export const journalRecordOverhead: number = contentAt + checksumBytes;
 /** "MIDGEJNL" */
-const magic = 0x4c4e4a454744494dn;
+const journalMagic = 0x4c4e4a454744494dn;
 
 export interface FoundJournal {
   readonly path: string;
@@ -50,6 +50,7 @@ export function encodeJournalHead(
   salt: bigint,
   generation: number,
   checksum: RecordChecksum,
+  magic: bigint = journalMagic,
 ): Uint8Array {
   const bytes = new Uint8Array(journalHeadBytes);
   const view = new DataView(bytes.buffer);
@@ -82,7 +83,7 @@ export function readJournal(
 ): FoundJournal | null {
   const bytes = readAll(disk, path);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const head = readHead(bytes, checksum);
+  const head = readJournalHead(bytes, checksum);
   if (head === null) {
     return null;
   }
@@ -101,9 +102,10 @@ export function readJournal(
       };
 }
 
-function readHead(
+export function readJournalHead(
   bytes: Uint8Array,
   checksum: RecordChecksum,
+  magic: bigint = journalMagic,
 ): { readonly salt: bigint; readonly generation: number } | null {
   for (let start = 0; start + copyBytes <= Math.min(bytes.length, journalHeadBytes); ) {
     const copy = bytes.subarray(start, start + copyBytes);

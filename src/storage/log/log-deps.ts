@@ -35,6 +35,8 @@ export interface LogDeps {
   readonly checkpointBytes: number;
   /** A new small-files journal is started when the current one exceeds this size. */
   readonly smallFilesBytes: number;
+  /** A redo file is retired when it reaches this size. */
+  readonly redoFileBytes: number;
   /** A batch of this size is written before the turn ends. */
   readonly longBatchBytes: number;
   /** A batch of this size is written before the turn ends if no sync is running. */

@@ -63,7 +63,6 @@ export class LogRecovery {
   readonly #options: RecoveryOptions;
   readonly #reader: SegmentReader;
   readonly #removals: Removals = new Removals();
-  readonly #compacted: Set<Segment> = new Set();
   /** The segments to scan, each with its starting offset. */
   readonly #walked: { readonly segment: Segment; readonly from: number }[] = [];
   readonly #firstSequence: number;
@@ -101,8 +100,7 @@ export class LogRecovery {
    * scan.
    */
   isCompacted(sequence: number): boolean {
-    const segment = this.list.segmentOf(sequence);
-    return segment !== null && this.#compacted.has(segment);
+    return this.list.segmentOf(sequence)?.isCompacted === true;
   }
 
   /** The first sequence recorded in the log. The one in the options applies only to a new log. */
@@ -178,9 +176,7 @@ export class LogRecovery {
       firstSequence: header?.nextSequence ?? this.#firstIn(file),
     });
     this.list.add(segment);
-    if (header?.isCompacted === true) {
-      this.#compacted.add(segment);
-    }
+    segment.isCompacted = header?.isCompacted === true;
     if (header === null && this.#isHeaderMissing(path)) {
       this.#giveHeader(segment);
     }

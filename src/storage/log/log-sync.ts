@@ -1,9 +1,11 @@
 // Syncs one log's files and directory in the background. A completed sync covers everything written before it started. This
-// module tracks the durable position, and deletes files once the change that made them obsolete is durable.
+// module tracks the durable position, and deletes files once the change that made them obsolete is durable. A small
+// write can become durable through the redo log instead, and its file is then synced later.
 
 import { failureOf, messageOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { RewrittenTail } from "../log-tail.ts";
+import type { RedoBatch, SharedFile } from "../redo/redo.ts";
 import type { LogDeps } from "./log-deps.ts";
 
 /** The maximum number of concurrent syncs per log. */
@@ -24,6 +26,17 @@ interface RunningSync {
   readonly sinceMillis: number;
   /** The number of file and directory syncs that are still outstanding. */
   left: number;
+  /** The last file that this sync covers. It is null while the redo log stands in for the file. */
+  path: string | null;
+}
+
+/** A write to the end of the log's current file. */
+export interface SharedWrite {
+  readonly path: string;
+  /** The length of the file's header. */
+  readonly headBytes: number;
+  readonly offset: number;
+  readonly parts: readonly Uint8Array[];
 }
 
 interface PendingDeletion {
@@ -59,6 +72,14 @@ export class LogSync {
   #hasFailed = false;
   #pendingDeletions: PendingDeletion[] = [];
   #waiting: (() => void)[] = [];
+  /** The file that was synced last. Its header and directory entry are durable, so redo records can refer to it. */
+  #syncedPath: string | null = null;
+  #shared: SharedFile | null = null;
+  /** The file with writes that only the redo log covers, or null if a sync has started since. */
+  #sharedPath: string | null = null;
+  /** Callers that wait for a sync and all earlier ones to end. */
+  #securing: { readonly sync: RunningSync; readonly onDone: () => void }[] = [];
+  #isAbandoned = false;
 
   constructor(deps: LogDeps, directory: string, owner: LogSyncOwner) {
     this.#deps = deps;
@@ -78,6 +99,27 @@ export class LogSync {
   /** True if there are writes that no started sync covers. */
   get isBehind(): boolean {
     return this.#unsynced.length > 0 || this.#directories.length > 0;
+  }
+
+  /** True if everything written is durable, or will be after the running syncs, without the help of the redo log. */
+  get isSelfContained(): boolean {
+    return !this.isBehind && this.#sharedPath === null;
+  }
+
+  /** True if the redo log could make all unsynced writes durable, given that the caller still has those to `path`. */
+  canShare(path: string): boolean {
+    const unsynced = this.#unsynced;
+    return (
+      this.#running.length === 0 &&
+      this.#syncedPath === path &&
+      this.#directories.length === 0 &&
+      (unsynced.length === 0 || (unsynced.length === 1 && unsynced[0] === path))
+    );
+  }
+
+  /** Records that the owner has failed and starts no more syncs. */
+  abandon(): void {
+    this.#isAbandoned = true;
   }
 
   /** Sets the end of the log after recovery. Everything before it is durable, except for `tail`. */
@@ -128,6 +170,8 @@ export class LogSync {
   }
 
   madeFile(): void {
+    // The new file may have the path of an earlier one, but not its identity.
+    this.#shared = null;
     if (!this.#directories.includes(this.#directory)) {
       this.#directories.push(this.#directory);
     }
@@ -141,22 +185,72 @@ export class LogSync {
   start(ticket: number): void {
     const unsynced = this.#unsynced;
     const directories = this.#directories;
+    if (this.#sharedPath !== null && !unsynced.includes(this.#sharedPath)) {
+      unsynced.unshift(this.#sharedPath);
+    }
+    if (unsynced.length + directories.length === 0) {
+      return;
+    }
     this.#unsynced = [];
     this.#directories = [];
-    const sync: RunningSync = {
+    const sync = this.#upToWritten(ticket);
+    this.#running.push(sync);
+    this.#run(sync, unsynced, directories);
+  }
+
+  /** Like `start`, but through the redo log if it has space. `write` must be all that is unsynced; see `canShare`. */
+  share(ticket: number, batch: RedoBatch, { path, headBytes, offset, parts }: SharedWrite): void {
+    if (this.#shared?.path !== path) {
+      this.#shared = null;
+      // After a read error the file is synced separately.
+      failureOf(() => {
+        this.#shared = this.#sharedFile(path, batch.identify(path, headBytes));
+      });
+    }
+    const sync = this.#upToWritten(ticket);
+    const onDone = (isDurable: boolean): void => {
+      if (isDurable) {
+        this.#ended(sync, null);
+      } else {
+        this.#run(sync, [path], []);
+      }
+    };
+    if (this.#shared === null || !batch.add(this.#shared, offset, parts, onDone)) {
+      this.start(ticket);
+      return;
+    }
+    this.#unsynced.length = 0;
+    this.#sharedPath = path;
+    this.#running.push(sync);
+  }
+
+  /** Resolves when no sync is running. */
+  ended(): Promise<void> {
+    return this.isRunning
+      ? new Promise((resolve) => {
+          this.#waiting.push(resolve);
+        })
+      : Promise.resolve();
+  }
+
+  #upToWritten(ticket: number): RunningSync {
+    return {
       ticket,
       segment: this.#writtenSegment,
       place: this.#writtenPosition,
       mark: this.#writtenMark,
       sinceMillis: this.#deps.clock.monotonicMillis(),
-      left: unsynced.length + directories.length,
+      left: 1,
+      path: null,
     };
-    if (sync.left === 0) {
-      return;
-    }
-    this.#running.push(sync);
-    this.#deps.group.countSync();
-    for (const path of unsynced) {
+  }
+
+  #run(sync: RunningSync, paths: readonly string[], directories: readonly string[]): void {
+    sync.left = paths.length + directories.length;
+    sync.path = paths.at(-1) ?? "";
+    this.#sharedPath = null;
+    this.#deps.group.onSyncStarted();
+    for (const path of paths) {
       this.#syncFile(sync, path);
     }
     for (const path of directories) {
@@ -168,13 +262,42 @@ export class LogSync {
     }
   }
 
-  /** Resolves when no sync is running. */
-  ended(): Promise<void> {
-    return this.isRunning
-      ? new Promise((resolve) => {
-          this.#waiting.push(resolve);
-        })
-      : Promise.resolve();
+  #sharedFile(path: string, identity: Uint8Array): SharedFile {
+    const isSuspect = (): boolean => this.#hasFailed || this.#isAbandoned;
+    return {
+      path,
+      directory: this.#directory,
+      identity,
+      get isSuspect() {
+        return isSuspect();
+      },
+      secure: (onDone) => (isSuspect() ? onDone() : this.#secure(onDone)),
+    };
+  }
+
+  /** Syncs the shared writes in their own file. This takes its place among the log's syncs, so that no error goes unnoticed. */
+  #secure(onDone: () => void): void {
+    const path = this.#sharedPath;
+    const last = this.#running.at(-1);
+    if (path === null) {
+      if (last === undefined) {
+        onDone();
+      } else {
+        this.#securing.push({ sync: last, onDone });
+      }
+      return;
+    }
+    // The durable position stays where the earlier syncs leave it.
+    const { ticket, segment, place, mark } = last ?? {
+      ticket: this.#synced,
+      segment: this.segment,
+      place: this.place,
+      mark: this.marked,
+    };
+    const sync = { ...this.#upToWritten(ticket), segment, place, mark };
+    this.#running.push(sync);
+    this.#securing.push({ sync, onDone });
+    this.#run(sync, [path], []);
   }
 
   #syncFile(sync: RunningSync, path: string): void {
@@ -210,6 +333,9 @@ export class LogSync {
 
   #ended(sync: RunningSync, failure: string | null): void {
     sync.left--;
+    if (sync.left === 0 && sync.path !== null) {
+      this.#deps.group.onSyncEnded();
+    }
     if (failure !== null && !this.#hasFailed) {
       // Earlier writes may be lost too, even if their own syncs report success.
       this.#hasFailed = true;
@@ -218,7 +344,10 @@ export class LogSync {
     while (this.#running[0]?.left === 0) {
       this.#settle(this.#running.shift());
     }
-    if (this.isRunning) {
+    if (this.#securing.length > 0) {
+      this.#reportSecured();
+    }
+    if (this.isRunning || (this.#forgotten.size === 0 && this.#waiting.length === 0)) {
       return;
     }
     this.#forgotten.clear();
@@ -229,13 +358,24 @@ export class LogSync {
     }
   }
 
+  #reportSecured(): void {
+    const done = this.#securing.filter(({ sync }) => !this.#running.includes(sync));
+    this.#securing = this.#securing.filter((one) => !done.includes(one));
+    for (const { onDone } of done) {
+      onDone();
+    }
+  }
+
   #settle(sync: RunningSync | undefined): void {
     if (sync === undefined || this.#hasFailed) {
       return;
     }
     const { ticket, segment, place, mark, sinceMillis } = sync;
     const { group, clock } = this.#deps;
-    group.syncTimes.add(clock.monotonicMillis() - sinceMillis);
+    if (sync.path !== null) {
+      group.syncTimes.add(clock.monotonicMillis() - sinceMillis);
+      this.#syncedPath = sync.path;
+    }
     this.hasMoved = this.hasMoved || this.segment !== segment || this.place !== place;
     this.segment = segment;
     this.place = place;

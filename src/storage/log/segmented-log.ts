@@ -5,6 +5,7 @@ import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf, type ServerError } from "../../base/server-error.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import type { Committed } from "../file/group-commit.ts";
+import { maxSharedWriteBytes, type RedoBatch } from "../redo/redo.ts";
 import { Segment, segmentName } from "../segment/segment.ts";
 import { beginning, writeEnding } from "../segment/segment-ends.ts";
 import { headerBytes } from "../segment/segment-header.ts";
@@ -23,6 +24,8 @@ import { WriteAhead } from "./write-ahead.ts";
 
 /** The approximate memory use of a log's objects. */
 const logBytes = 1500;
+/** After an erasure, the log stays out of the redo log for this long, so that further erasures need not wait for it. */
+const unsharedMillis = 10_000;
 
 export interface LogOwner {
   /** Returns the first message at or after `from` that has not been removed, or Infinity if there is none. */
@@ -88,6 +91,9 @@ export class SegmentedLog implements Committed, CompactedLog {
   failure: string | null = null;
   /** While true, changes are accepted but not written. The owner notifies the group commit when it clears this. */
   isHeld = false;
+  /** Set while an erasure waits for the redo log to delete its copies of the log's records. Nothing is written until then. */
+  #releasing: Promise<void> | null = null;
+  #erasedAtMillis = Number.NEGATIVE_INFINITY;
 
   constructor(context: SegmentedLogContext, owner: LogOwner) {
     const { deps, directory, sealer, list } = context;
@@ -135,6 +141,19 @@ export class SegmentedLog implements Committed, CompactedLog {
   get commitsInParts(): boolean {
     const isLong = this.#writer.pendingBytes >= this.#deps.partSyncBytes;
     return this.#isRelaxed || (isLong && !this.#sync.isRunning);
+  }
+
+  // A compacted file has no identity of its own: compacting it again can produce the same header.
+  get canShareSync(): boolean {
+    return (
+      this.#hasBatch &&
+      !this.#isRelaxed &&
+      this.#writer.pendingBytes <= maxSharedWriteBytes &&
+      this.#sync.canShare(this.#active.path) &&
+      !this.#sync.isBehind &&
+      !this.#active.isCompacted &&
+      !this.#isErasing
+    );
   }
 
   get active(): Segment {
@@ -237,6 +256,8 @@ export class SegmentedLog implements Committed, CompactedLog {
 
   /** Overwrites a removed message on disk once its removal is durable. Throws DiskError. */
   erase(sequence: number): void {
+    this.#erasedAtMillis = this.#deps.clock.monotonicMillis();
+    this.#leaveRedoLog();
     this.#erasing.want(sequence, this.written);
   }
 
@@ -282,8 +303,8 @@ export class SegmentedLog implements Committed, CompactedLog {
     this.#writer.skip(next);
   }
 
-  flush(): void {
-    this.#failWith(this.#flushNow());
+  flush(batch?: RedoBatch): void {
+    this.#failWith(this.#flushNow(batch));
   }
 
   syncWritten(): void {
@@ -296,6 +317,7 @@ export class SegmentedLog implements Committed, CompactedLog {
   fail(reason: string): void {
     if (this.failure === null) {
       this.failure = reason;
+      this.#sync.abandon();
       this.#deps.group.forget(this);
       this.#owner.onFailed(reason);
     }
@@ -307,8 +329,11 @@ export class SegmentedLog implements Committed, CompactedLog {
     await Promise.resolve();
     while (
       this.failure === null &&
-      (this.#hasBatch || this.#sync.isRunning || this.#sync.isBehind)
+      (this.#hasBatch || this.#sync.isRunning || !this.#sync.isSelfContained)
     ) {
+      if (this.#releasing !== null) {
+        await this.#releasing;
+      }
       if (!this.#sync.isRunning) {
         this.flush();
         this.syncWritten();
@@ -363,7 +388,34 @@ export class SegmentedLog implements Committed, CompactedLog {
     const mayOverlap = !this.#isActiveNew && !this.#erasing.isWaiting && this.#sync.hasRoom;
     const isLong = this.#writer.pendingBytes >= this.#deps.secondSyncBytes;
     const maySync = !this.#sync.isRunning || (mayOverlap && isLong);
-    return !this.isHeld && (this.#isRelaxed || maySync);
+    return !this.isHeld && this.#releasing === null && (this.#isRelaxed || maySync);
+  }
+
+  get #isErasing(): boolean {
+    if (this.#erasedAtMillis === Number.NEGATIVE_INFINITY) {
+      return false;
+    }
+    const sinceMillis = this.#deps.clock.monotonicMillis() - this.#erasedAtMillis;
+    return sinceMillis < unsharedMillis || this.#erasing.isWaiting;
+  }
+
+  /** Holds back the batch with an erasure until the redo log has no copy of the message, which a replay would also restore. */
+  #leaveRedoLog(): void {
+    const { group, log } = this.#deps;
+    const { redo } = group;
+    if (this.#releasing !== null || redo?.holds(this.directory) !== true) {
+      return;
+    }
+    this.#releasing = new Promise((resolve) => {
+      redo.release(this.directory, () => {
+        if (redo.holds(this.directory)) {
+          log.warn(`JetStream: ${this.directory}: the redo log may still hold an erased message`);
+        }
+        this.#releasing = null;
+        this.flush();
+        resolve();
+      });
+    });
   }
 
   #change(): void {
@@ -420,7 +472,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     return segment;
   }
 
-  #write(): void {
+  #write(batch?: RedoBatch): void {
     this.#owner.beforeWrite();
     const active = this.#active;
     this.#removals.write(this.#writer, active);
@@ -454,16 +506,23 @@ export class SegmentedLog implements Committed, CompactedLog {
       files.file(active.path, "create").writeAll([...head, ...parts], 0);
       this.#sync.madeFile();
       this.#isActiveNew = false;
-    } else if (this.#isRelaxed) {
+    } else if (this.#isRelaxed || batch !== undefined) {
       files.file(active.path).writeAll(parts, start);
     } else {
       this.#ahead.write(files.file(active.path), parts, start, clock.monotonicMillis());
     }
-    this.#writer.tookParts(end);
     this.#flushed = this.written;
     this.#sync.wrote(active.path, active.number, end, this.#isMarked);
+    if (batch !== undefined) {
+      // The parts are valid only until their blocks are released.
+      const write = { path: active.path, headBytes: headerBytes, offset: start, parts };
+      this.#sync.share(this.#flushed, batch, write);
+    }
+    this.#writer.tookParts(end);
     this.#owner.onWritten();
-    this.#promise();
+    if (batch === undefined) {
+      this.#promise();
+    }
   }
 
   /** Throws DiskError. */
@@ -491,8 +550,13 @@ export class SegmentedLog implements Committed, CompactedLog {
     if (!this.#hasBatch) {
       this.#writer.letGo();
     }
+    const { group } = this.#deps;
+    const willShare = group.isContended && this.canShareSync;
+    if (willShare) {
+      group.mark(this);
+    }
     // Write the waiting batch first, so that the disk works while the owner is notified.
-    const failure = this.#isRelaxed ? null : this.#flushNow();
+    const failure = this.#isRelaxed || willShare ? null : this.#flushNow();
     this.synced = ticket;
     this.#owner.onSynced();
     this.#compaction.onSynced();
@@ -504,7 +568,9 @@ export class SegmentedLog implements Committed, CompactedLog {
     if (this.failure !== null) {
       return;
     }
-    this.#erase();
+    if (this.#erasing.isWaiting || this.#mustRoll) {
+      this.#erase();
+    }
     // Reschedule data that was written during this sync and missed its own sync because this one was running.
     if (this.#isRelaxed && this.#sync.isBehind) {
       this.#deps.group.syncLater(this);
@@ -529,9 +595,9 @@ export class SegmentedLog implements Committed, CompactedLog {
   }
 
   /** Writes the pending batch if that is allowed now. */
-  #flushNow(): ServerError | null {
+  #flushNow(batch?: RedoBatch): ServerError | null {
     const isDue = this.#hasBatch && this.failure === null && this.#mayWrite;
-    return isDue ? failureOf(() => this.#write()) : null;
+    return isDue ? failureOf(() => this.#write(batch)) : null;
   }
 
   /** Any disk error fails the log permanently. */

@@ -20,6 +20,11 @@ export class WriteAhead {
   #batches = 0;
   #lastMillis = 0;
   #step = firstStep;
+  readonly #maxBatchBytes: number;
+
+  constructor(batchBytes: number = maxBatchBytes) {
+    this.#maxBatchBytes = batchBytes;
+  }
 
   /** Writes a batch at offset `place`, followed by zeros if that is worthwhile. Throws DiskError. */
   write(file: DiskFile, parts: readonly Uint8Array[], place: number, nowMillis: number): void {
@@ -55,7 +60,7 @@ export class WriteAhead {
   #plan(nowMillis: number, end: number, batchBytes: number): number {
     const isSoon = nowMillis - this.#lastMillis < soonMillis;
     this.#lastMillis = nowMillis;
-    if (batchBytes > maxBatchBytes) {
+    if (batchBytes > this.#maxBatchBytes) {
       this.#batches = 0;
     } else {
       this.#batches = isSoon ? this.#batches + 1 : 1;

@@ -36,6 +36,8 @@ export class Segment {
   removedBelow = 0;
   /** Records that the file lacks and that were restored, by sequence. They are held here until the segment is rewritten. */
   restored: Map<number, Uint8Array<ArrayBuffer>> | null = null;
+  /** True if recovery found that a compaction wrote the file. */
+  isCompacted = false;
   /** True once damage in the file has been found and reported. */
   isDamaged = false;
   /** True once the scrubber has identified all messages lost to the damage. It then skips the segment until the next startup. */

@@ -74,6 +74,8 @@ interface Manner {
   readonly syncIntervalMillis: number;
   readonly hasRuns?: boolean;
   readonly secondSyncBytes?: number;
+  /** Sends small batches through a redo log with files of this size. */
+  readonly redoFileBytes?: number;
 }
 
 async function run(seed: number, manner: Manner): Promise<void> {
@@ -82,10 +84,11 @@ async function run(seed: number, manner: Manner): Promise<void> {
   const disk = new SimulatedDisk({ random, timers: time });
   disk.makeDirectory("/data");
   disk.syncDirectoryNow("/");
-  const { syncIntervalMillis, hasRuns = false, secondSyncBytes } = manner;
+  const { syncIntervalMillis, hasRuns = false, secondSyncBytes, redoFileBytes } = manner;
   const variety = {
     ...varietyOf(random, syncIntervalMillis),
     ...(secondSyncBytes === undefined ? {} : { secondSyncBytes }),
+    ...(redoFileBytes === undefined ? {} : { redoFileBytes, minSharers: 1 }),
   };
   const stage = new StoreStage(disk, { random, time, variety });
   for (let life = 0; life < 4; life++) {
@@ -146,4 +149,10 @@ test("two overlapping syncs are as safe as one", async () => {
   const count = Math.ceil(strictSeeds / 2);
   await runAll(range(firstSeed, count), { ...strict, secondSyncBytes: 1 });
   await runAll(range(firstSeed, count), { ...strict, secondSyncBytes: 500, hasRuns: true });
+}, 600_000);
+
+test("a sync of the redo log is as safe as a sync of the stream's own file", async () => {
+  const count = Math.ceil(strictSeeds / 10);
+  await runAll(range(firstSeed, count), { ...strict, redoFileBytes: 1 << 20 });
+  await runAll(range(firstSeed, count), { ...strict, redoFileBytes: 3000, secondSyncBytes: 500 });
 }, 600_000);

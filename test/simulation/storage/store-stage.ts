@@ -40,6 +40,9 @@ export interface StoreVariety {
   readonly blockCacheBytes?: number;
   readonly checkpointBytes?: number;
   readonly smallFilesBytes?: number;
+  readonly redoFileBytes?: number;
+  /** 1 sends the small batches of a single stream through the redo log. */
+  readonly minSharers?: number;
   readonly longBatchBytes?: number;
   readonly secondSyncBytes?: number;
   readonly isSealed?: boolean;
@@ -469,7 +472,12 @@ export class StoreStage {
   }
 
   #openStores(): Stores {
-    return openStores(this.disk, this.time, this.random, this.#variety);
+    const { time } = this;
+    // A batch that waits for the redo log is flushed only at the end of a turn.
+    const wake = (): void => time.endOfTurn(() => stores.commitTurn());
+    const variety = this.#variety.minSharers === 1 ? { wake, ...this.#variety } : this.#variety;
+    const stores = openStores(this.disk, time, this.random, variety);
+    return stores;
   }
 
   #openStore(): MessageStore {

@@ -49,10 +49,11 @@ const unreplicated: Record<string, FileKind> = {
 
 const consumerConfiguration = /R1\/consumers\/C\/meta$/;
 
-/** Message segments have tests of their own. */
+/** Message segments and redo files have tests of their own. */
 const knownFiles = [
   ...Object.values({ ...healed, ...unreplicated }).map(({ pattern }) => pattern),
   consumerConfiguration,
+  /jetstream\/\.redo\.\d$/,
   /messages\/(?:\d+\.log|lost)$/,
 ];
 

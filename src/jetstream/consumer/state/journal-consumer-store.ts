@@ -155,6 +155,9 @@ export class JournalConsumerStore implements ConsumerStore {
   }
 
   #release(): void {
+    if (this.#waiting.length === 0) {
+      return;
+    }
     const { durable } = this.#journal;
     const isDone = ({ ticket }: Waiting): boolean => ticket <= durable || this.#failure !== null;
     const done = this.#waiting.filter(isDone);

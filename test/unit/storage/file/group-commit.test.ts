@@ -3,6 +3,7 @@ import { type Committed, GroupCommit } from "../../../../src/storage/file/group-
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 
 class Written implements Committed {
+  readonly canShareSync = false;
   readonly commitsInParts: boolean;
   flushes = 0;
   syncs = 0;
@@ -22,9 +23,14 @@ class Written implements Committed {
 
 test("one end-of-turn callback is requested, and it flushes every changed writer", () => {
   let wakes = 0;
-  const group = new GroupCommit(new SimulatedTime(), 100, () => {
-    wakes++;
-  });
+  const group = new GroupCommit(
+    new SimulatedTime(),
+    100,
+    () => {
+      wakes++;
+    },
+    4,
+  );
   const [first, second] = [new Written(), new Written()];
   group.mark(first);
   group.mark(second);
@@ -37,7 +43,7 @@ test("one end-of-turn callback is requested, and it flushes every changed writer
 });
 
 test("a mid-turn commit flushes the writers that need no sync, and the end of the turn flushes the rest", () => {
-  const group = new GroupCommit(new SimulatedTime(), 100, () => undefined);
+  const group = new GroupCommit(new SimulatedTime(), 100, () => undefined, 4);
   const [synced, relaxed] = [new Written(false), new Written(true)];
   group.mark(synced);
   group.mark(relaxed);
@@ -50,10 +56,10 @@ test("a mid-turn commit flushes the writers that need no sync, and the end of th
 });
 
 test("a writer that is marked during a flush is flushed in the next turn", () => {
-  const group = new GroupCommit(new SimulatedTime(), 100, () => undefined);
+  const group = new GroupCommit(new SimulatedTime(), 100, () => undefined, 4);
   const late = new Written();
   const early = { flush: () => group.mark(late), syncWritten: () => undefined };
-  group.mark({ ...early, commitsInParts: false });
+  group.mark({ ...early, commitsInParts: false, canShareSync: false });
   group.commitTurn();
   expect(late.flushes).toBe(0);
   group.commitTurn();
@@ -62,7 +68,7 @@ test("a writer that is marked during a flush is flushed in the next turn", () =>
 
 test("unsynced writes are synced together once per interval", async () => {
   const time = new SimulatedTime();
-  const group = new GroupCommit(time, 100, () => undefined);
+  const group = new GroupCommit(time, 100, () => undefined, 4);
   const [first, second, gone] = [new Written(), new Written(), new Written()];
   group.syncLater(first);
   group.syncLater(gone);
@@ -82,7 +88,7 @@ test("unsynced writes are synced together once per interval", async () => {
 });
 
 test("a writer with enough data for its own sync is flushed as soon as the current call returns", async () => {
-  const group = new GroupCommit(new SimulatedTime(), 1000, () => undefined);
+  const group = new GroupCommit(new SimulatedTime(), 1000, () => undefined, 4);
   const committed = new Written();
   group.mark(committed);
   group.soon(committed);
