@@ -1,13 +1,22 @@
 // Exports the checksum module, which computes the XXH64 of bytes in its own memory. Other bytes are first copied into its input
 // window; longer input takes several windows, all full except the last. A run of records is sealed or verified in one call.
+// It also computes HighwayHash, for reading the files of nats-server.
 
 import { addStripes, beginSum, finishSum, Sum } from "./record/checksum";
+import {
+  addToHighway,
+  beginHighway,
+  checkBlockRecords,
+  finishHighway,
+  Highway,
+} from "./record/highway-hash";
 import { checkRun, sealRun } from "./record/run";
 
 /** A multiple of 32. */
 const WINDOW_BYTES: u32 = 0x100000;
 
 const sum: Sum = changetype<Sum>(memory.data(offsetof<Sum>()));
+const highway: Highway = changetype<Highway>(memory.data(offsetof<Highway>(), 16));
 const windowBase: usize = (__heap_base + 63) & ~63;
 
 export function windowStart(): usize {
@@ -52,4 +61,24 @@ export function sealRecords(start: usize, length: u32, salt: u64): void {
 /** Returns the number of leading bytes in the range that are complete records with valid checksums. */
 export function checkRecords(start: usize, length: u32, salt: u64): u32 {
   return checkRun(sum, start, length, salt);
+}
+
+/** Starts a HighwayHash whose key is the first 32 bytes of the window. */
+export function highwayBegin(): void {
+  highway.keyLow = v128.load(windowBase);
+  highway.keyHigh = v128.load(windowBase, 16);
+  beginHighway(highway);
+}
+
+export function highwayAdd(length: u32): void {
+  addToHighway(highway, windowBase, length);
+}
+
+export function highwayFinish(): u64 {
+  return finishHighway(highway);
+}
+
+/** Like `checkRecords`, for records of a nats-server message block in the window, with the key of the last `highwayBegin`. */
+export function highwayCheckRecords(length: u32): u32 {
+  return checkBlockRecords(highway, windowBase, length);
 }

@@ -1,7 +1,7 @@
 // Implements authenticated encryption: AES-GCM with Bun's crypto, and ChaCha20-Poly1305, which Bun lacks, with a library.
 
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
-import { chacha20poly1305 } from "@noble/ciphers/chacha.js";
+import { chacha20poly1305, xchacha20, xchacha20poly1305 } from "@noble/ciphers/chacha.js";
 import type { CipherName, Ciphers } from "../ports/crypto.ts";
 
 const tagBytes = 16;
@@ -20,7 +20,7 @@ export class BunCiphers implements Ciphers {
   }
 
   open(
-    cipher: CipherName,
+    cipher: CipherName | "xchacha20-poly1305",
     key: Uint8Array,
     nonce: Uint8Array,
     sealed: Uint8Array,
@@ -29,13 +29,27 @@ export class BunCiphers implements Ciphers {
       return null;
     }
     try {
-      return cipher === "chacha20-poly1305"
-        ? chacha20poly1305(key, nonce).decrypt(sealed)
-        : openAes(key, nonce, sealed);
+      const chacha = cipher === "chacha20-poly1305" ? chacha20poly1305 : xchacha20poly1305;
+      return cipher === "aes-256-gcm"
+        ? openAes(key, nonce, sealed)
+        : chacha(key, nonce).decrypt(sealed);
     } catch {
-      // Both ciphers throw when the authentication tag does not match.
+      // All ciphers throw when the authentication tag does not match.
       return null;
     }
+  }
+
+  decrypt(
+    cipher: "xchacha20" | "aes-256-ctr",
+    key: Uint8Array,
+    nonce: Uint8Array,
+    bytes: Uint8Array,
+  ): Uint8Array {
+    if (cipher === "xchacha20") {
+      return xchacha20(key, nonce, bytes, bytes);
+    }
+    bytes.set(createDecipheriv(cipher, key, nonce).update(bytes));
+    return bytes;
   }
 
   hmacSha256(key: Uint8Array, bytes: Uint8Array): Uint8Array {

@@ -7,6 +7,7 @@ import type { Log } from "../ports/log.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { ApiContext } from "./api/api-context.ts";
+import type { NatsHashOf } from "./api/backup/message-block.ts";
 import type { AccountClient } from "./client/account-client.ts";
 import type { ClusteredEngineDeps } from "./cluster/cluster-deps.ts";
 import type { EngineSettings } from "./engine-settings.ts";
@@ -37,7 +38,7 @@ export interface EngineDeps {
   readonly hasWatchers: () => boolean;
   readonly turnEnd: TurnEnd;
   readonly hashOf: (name: string) => string;
-  readonly sha256: (bytes: Uint8Array) => Uint8Array;
+  readonly natsHashOf: NatsHashOf;
   readonly requester: (message: PassingMessage, account: string) => ClientInfo | null;
   /**
    * Fetches an account that is not loaded. It may exist once the promise resolves. Returns null if there is no resolver to ask.

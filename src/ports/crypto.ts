@@ -39,12 +39,22 @@ export type CipherName = "chacha20-poly1305" | "aes-256-gcm";
 export interface Ciphers {
   /** A nonce must never be used twice with a key. */
   seal(cipher: CipherName, key: Uint8Array, nonce: Uint8Array, bytes: Uint8Array): Uint8Array;
-  /** Returns null if authentication fails with this key and nonce. */
+  /**
+   * Returns null if authentication fails with this key and nonce. The files of nats-server have longer nonces: 24 bytes with
+   * XChaCha20, and 16 with AES.
+   */
   open(
-    cipher: CipherName,
+    cipher: CipherName | "xchacha20-poly1305",
     key: Uint8Array,
     nonce: Uint8Array,
     sealed: Uint8Array,
   ): Uint8Array | null;
+  /** Decrypts without authentication, as the message blocks of nats-server require. It may overwrite `bytes`. */
+  decrypt(
+    cipher: "xchacha20" | "aes-256-ctr",
+    key: Uint8Array,
+    nonce: Uint8Array,
+    bytes: Uint8Array,
+  ): Uint8Array;
   hmacSha256(key: Uint8Array, bytes: Uint8Array): Uint8Array;
 }

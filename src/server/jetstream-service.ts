@@ -39,7 +39,7 @@ import {
   ownDirectoryOf,
   storeDirectoryOf,
 } from "./jetstream-settings.ts";
-import { clusterSealer, openClusterStorage, openStores } from "./jetstream-stores.ts";
+import { clusterSealer, natsHashes, openClusterStorage, openStores } from "./jetstream-stores.ts";
 import type { Pending, Service } from "./service.ts";
 
 const hashAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
@@ -305,7 +305,7 @@ export class JetStreamService implements Service {
           const digest = crypto.sha256(encoder.encode(name)).subarray(0, hashLength);
           return Array.from(digest, (byte) => hashAlphabet[byte % hashAlphabet.length]).join("");
         },
-        sha256: (bytes) => crypto.sha256(bytes),
+        natsHashOf: natsHashes(host),
         flushLinksTo: this.#deps.flushLinksTo,
         requester: (message, account) => this.#requester(message, account),
         openCluster: () => this.#clusterDeps(),

@@ -1,6 +1,8 @@
 // Opens stream storage: file stores under the JetStream store directory, and memory stores for memory streams.
 
+import { utf8Bytes } from "../base/bytes.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
+import type { NatsHashOf } from "../jetstream/api/backup/message-block.ts";
 import { openFileStores } from "../jetstream/store/file-stores.ts";
 import { MemoryStores } from "../jetstream/store/memory-stores.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
@@ -11,6 +13,7 @@ import type { Sealer } from "../storage/crypto/sealing.ts";
 import { replaceFileNow } from "../storage/file/atomic-file.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
 import { makeStorage } from "../storage/make-storage.ts";
+import { HighwayHash } from "../wasm/highway-hash.ts";
 
 export type StorageHost = Pick<
   Host,
@@ -94,4 +97,9 @@ export function openStores({ host, options, directory, wake }: StoresDeps): Stor
     wake,
     memory,
   });
+}
+
+/** nats-server keys each of its checksums with the SHA-256 of a name. */
+export function natsHashes(host: Pick<Host, "checksumModule" | "crypto">): NatsHashOf {
+  return (name) => new HighwayHash(host.checksumModule, host.crypto.sha256(utf8Bytes(name)));
 }

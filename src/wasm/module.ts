@@ -331,6 +331,10 @@ export interface ChecksumExports {
   finish(length: number): bigint;
   sealRecords(start: number, length: number, salt: bigint): void;
   checkRecords(start: number, length: number, salt: bigint): number;
+  highwayBegin(): void;
+  highwayAdd(length: number): void;
+  highwayFinish(): bigint;
+  highwayCheckRecords(length: number): number;
 }
 
 /** Pages for the 1 MiB window and the data before it. The space for callers is added to this. */

@@ -5,6 +5,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
+import type { NatsHashOf } from "../api/backup/message-block.ts";
 import type { InterestWatch } from "../consumer/receive/interest-watch.ts";
 import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
@@ -44,7 +45,7 @@ export interface AccountDeps {
   newId(): string;
   /** Returns a hash of the name as eight letters and digits. */
   hashOf(name: string): string;
-  sha256(bytes: Uint8Array): Uint8Array;
+  readonly natsHashOf: NatsHashOf;
   /** Called when a stream or consumer can no longer write, sync or read its files. */
   onFailed(failure: AssetFailure): void;
 }

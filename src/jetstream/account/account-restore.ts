@@ -3,6 +3,7 @@
 
 import { messageOf } from "../../base/server-error.ts";
 import type { OnStream } from "../api/api-context.ts";
+import type { NatsHash } from "../api/backup/message-block.ts";
 import type { RestoredConsumer, StreamRestore } from "../api/backup/stream-restore.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { resourcesExceeded } from "../resources.ts";
@@ -75,8 +76,8 @@ export class AccountRestore implements StreamRestore {
     return isTooMuch ? resourcesExceeded(storage) : null;
   }
 
-  sha256(bytes: Uint8Array): Uint8Array {
-    return this.#deps.sha256(bytes);
+  natsHashOf(name: string): NatsHash {
+    return this.#deps.natsHashOf(name);
   }
 
   finish(onDone: OnStream): void {

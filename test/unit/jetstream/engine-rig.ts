@@ -25,6 +25,7 @@ import type { Tenant } from "../../../src/jetstream/tenant.ts";
 import { PlainFabric } from "../../reference/plain-fabric.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
 import { EngineFollower } from "../../support/jetstream/replica-gate.ts";
+import { natsHashOf } from "../../support/nats-hash.ts";
 import { CountingRandom, KeptLog } from "../broker/broker-rig.ts";
 import { askedConfig } from "./consumer/consumer-rig.ts";
 import { plainConfig } from "./stream/stream-rig.ts";
@@ -268,7 +269,7 @@ export class EngineRig {
         },
       },
       hashOf: (name) => `${name}HASHHASH`.slice(0, 8),
-      sha256: (bytes) => new Uint8Array(new Bun.CryptoHasher("sha256").update(bytes).digest()),
+      natsHashOf,
       requester: () => null,
       isStorageFull: () => this.isStorageFull,
       recorderOf: this.#follower.recorderOf,

@@ -164,8 +164,7 @@ class StateReader {
     const pending = this.#pending(isOld, floorConsumer, floorStream);
     const redelivered = new Map<number, number>();
     for (let left = this.#number(); left > 0; left--) {
-      const offset = this.#number();
-      redelivered.set(this.#exact(offset + floorStream), this.#number());
+      redelivered.set(this.#relativeTo(floorStream), this.#number());
     }
     return {
       floorConsumer,
@@ -184,11 +183,11 @@ class StateReader {
     const count = this.#number();
     const base = count > 0 ? this.#signed() : 0;
     for (let left = count; left > 0; left--) {
-      const offset = this.#number();
-      const consumerSequence = isOld ? 0 : this.#exact(this.#number() + floorConsumer);
+      const at = this.#relativeTo(floorStream);
+      const consumerSequence = isOld ? 0 : this.#relativeTo(floorConsumer);
       const seconds = this.#signed();
       pending.push({
-        sequence: this.#exact(offset + floorStream),
+        sequence: at,
         consumerSequence,
         timeMillis: Math.max(0, (isOld ? base + seconds : base - seconds) * millisPerSecond),
       });
@@ -207,6 +206,11 @@ class StateReader {
 
   #number(): number {
     return this.#exact(Number(this.#wide()));
+  }
+
+  /** Differences are stored modulo 2^64, because a sequence may be below the floor. */
+  #relativeTo(floor: number): number {
+    return this.#exact(Number(BigInt.asUintN(64, this.#wide() + BigInt(floor))));
   }
 
   /** From 2^53 on, adding one to a sequence changes nothing, and a loop over sequences would never end. */

@@ -2,7 +2,7 @@
 // arrive in order; a message's tombstone may be in a later block.
 
 import { byteTextAt, byteTextOf, readableText } from "../../../base/byte-text.ts";
-import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
+import { utf8Text } from "../../../base/bytes.ts";
 import { decodeText, shape, subjectText, timeNanos } from "../../json/json-kinds.ts";
 import { BackupError } from "./backup-error.ts";
 import { readConsumerMeta, readConsumerState } from "./consumer-record.ts";
@@ -77,8 +77,8 @@ export class FileBackup {
 
   #takeBlock(number: string, content: Uint8Array): void {
     const { config, store } = this.#restore;
-    const key = this.#restore.sha256(utf8Bytes(`${readableText(config.name)}-${Number(number)}`));
-    const torn = readMessageBlock(content, key, {
+    const hash = this.#restore.natsHashOf(`${readableText(config.name)}-${Number(number)}`);
+    const torn = readMessageBlock(content, hash, {
       message: (record) => this.#takeMessage(record),
       deleted: (sequence) => {
         if (sequence > store.state.lastSequence) {

@@ -35,7 +35,7 @@ export class RestoredMessages {
   readonly #headers: NatsHeaders = new NatsHeaders();
   readonly #message: NewMessage = emptyMessage();
 
-  constructor({ store, config }: StreamRestore, nowMicros: number) {
+  constructor({ store, config }: Pick<StreamRestore, "store" | "config">, nowMicros: number) {
     this.#store = store;
     this.#hasTtl = config.allowMessageTtl;
     this.#nowMicros = nowMicros;

@@ -6,6 +6,7 @@ import type { ConsumerBackup } from "../../consumer/state/consumer-backup.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import type { OnStream } from "../api-context.ts";
+import type { NatsHash } from "./message-block.ts";
 
 export interface RestoredConsumer {
   readonly name: string;
@@ -24,7 +25,7 @@ export interface StreamRestore {
   addConsumer(consumer: RestoredConsumer): void;
   /** Returns an error if the restore must stop, for example at a storage limit. Called periodically while messages are stored. */
   refusal(): ApiError | null;
-  sha256(bytes: Uint8Array): Uint8Array;
+  natsHashOf(name: string): NatsHash;
   /** Starts the stream and calls `onDone` once all of it is durable. A failure leaves nothing behind. */
   finish(onDone: OnStream): void;
   /** Cancels the restore and removes everything stored so far. */

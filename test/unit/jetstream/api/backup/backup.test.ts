@@ -14,9 +14,10 @@ import { messageTag } from "../../../../../src/jetstream/store/message-store.ts"
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../../src/jetstream/store/subject-filter.ts";
 import { newMessage } from "../../../../contract/message-store/message-store-contract.ts";
+import { natsHashOf } from "../../../../support/nats-hash.ts";
 import { askedConfig } from "../../consumer/consumer-rig.ts";
 import { plainConfig } from "../../stream/stream-rig.ts";
-import { blockOf, compressed, sha256, tarOf } from "./old-backup.ts";
+import { blockOf, compressed, tarOf } from "./old-backup.ts";
 
 const text = (words: string): Uint8Array => new TextEncoder().encode(words);
 const time = 1_700_000_000_000_000;
@@ -41,9 +42,7 @@ class Restored implements StreamRestore {
     return this.full;
   }
 
-  sha256(bytes: Uint8Array): Uint8Array {
-    return sha256(bytes);
-  }
+  readonly natsHashOf: StreamRestore["natsHashOf"] = natsHashOf;
 
   finish(): void {}
 

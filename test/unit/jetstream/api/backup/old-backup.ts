@@ -1,7 +1,7 @@
 // Builds version 1 backups as nats-server did: a tar archive of message blocks with their checksums.
 
-import { HighwayHash } from "../../../../../src/jetstream/api/backup/highway-hash.ts";
 import { S2StreamWriter } from "../../../../../src/storage/block/s2-stream.ts";
+import { PlainHighwayHash } from "../../../../reference/plain-highway-hash.ts";
 
 export interface BlockEntry {
   readonly sequence: number;
@@ -25,11 +25,11 @@ export function blockOf(
   number: number,
   entries: readonly BlockEntry[],
 ): Uint8Array {
-  const hash = new HighwayHash(sha256(`${stream}-${number}`));
+  const hash = new PlainHighwayHash(sha256(`${stream}-${number}`));
   return new Uint8Array(Buffer.concat(entries.map((entry) => record(entry, hash))));
 }
 
-function record(entry: BlockEntry, hash: HighwayHash): Uint8Array {
+function record(entry: BlockEntry, hash: PlainHighwayHash): Uint8Array {
   const { sequence, headers = "", mark, timeNanos = 1_700_000_000_000_000_123n } = entry;
   const subject = encoder.encode(entry.subject ?? "");
   const content = Buffer.concat([encoder.encode(headers), encoder.encode(entry.body ?? "")]);

@@ -1,5 +1,4 @@
-// Computes the 64-bit HighwayHash that follows every record in a nats-server message block. Each 64-bit number is held as two
-// 32-bit words, low word first.
+// The twin of assembly/record/highway-hash.ts. Each 64-bit number is held as two 32-bit words, low word first.
 
 const packetBytes = 32;
 const rounds = 4;
@@ -14,7 +13,7 @@ const start1: readonly number[] = [
 
 type Lanes = Uint32Array<ArrayBuffer>;
 
-export class HighwayHash {
+export class PlainHighwayHash {
   readonly #start0: Lanes = Uint32Array.from(start0);
   readonly #start1: Lanes = Uint32Array.from(start1);
   readonly #v0: Lanes = new Uint32Array(8);
