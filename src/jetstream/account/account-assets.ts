@@ -82,8 +82,11 @@ export class AccountAssets implements ApiAccount {
 
   usage(): AccountUsage {
     const counts = this.host.streams.values().map(({ consumerCount }) => consumerCount);
+    const { used, granted } = this.resources;
     return {
-      ...this.bytesUsed(),
+      memory: used.memory,
+      storage: used.file,
+      limits: granted,
       reservedMemory: this.#reserved("memory"),
       reservedStorage: this.#reserved("file"),
       streams: this.host.streams.size,
@@ -92,8 +95,12 @@ export class AccountAssets implements ApiAccount {
   }
 
   bytesUsed(): AccountBytes {
-    const { used, granted } = this.resources;
-    return { memory: used.memory, storage: used.file, limits: granted };
+    const { used, elsewhere, granted } = this.resources;
+    return {
+      memory: used.memory + elsewhere.memory,
+      storage: used.file + elsewhere.file,
+      limits: granted,
+    };
   }
 
   #reserved(storage: Storage): number {

@@ -12,6 +12,7 @@ export class FollowerConsumer implements ApiConsumer {
   readonly name: string;
   readonly config: ConsumerConfig;
   readonly offlineReason: string = "";
+  readonly isFollower: boolean = true;
   readonly #replica: ConsumerReplica;
   readonly #clock: StateClock;
 

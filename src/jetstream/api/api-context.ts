@@ -79,7 +79,7 @@ export interface ApiAccount {
   readonly counts: ApiCounts;
   readonly advisories: Advisories;
   usage(): AccountUsage;
-  /** The byte totals of `usage`, which are available without iterating over the streams. */
+  /** The account's bytes on all servers of the cluster, available without iterating over the streams. */
   bytesUsed(): AccountBytes;
   stream(name: string): ApiStream | null;
   /** Looks up, in an index, the stream that stores messages published on this subject. */
@@ -161,6 +161,8 @@ export interface ApiConsumer {
   readonly createdNanos: bigint;
   /** "" if the consumer is online. */
   readonly offlineReason: string;
+  /** True for the read-only view of a consumer whose leader is another server. */
+  readonly isFollower?: boolean;
   status(): ConsumerStatus;
   /** The consumer's state for a backup, up to this stream sequence. With `maxListed`, its lists are truncated to that length. */
   backup(lastSequence: number, maxListed?: number): ConsumerBackup;

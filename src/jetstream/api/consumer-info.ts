@@ -47,14 +47,20 @@ export function consumerInfoJson(
 /**
  * By default an ephemeral consumer has one replica, except on interest and work queue streams, where it has the stream's count.
  */
+export function replicasOf(
+  { config: { replicas: max, retention } }: StreamAccess,
+  { replicas, durable }: ConsumerConfig,
+): number {
+  const isUnreplicated = replicas === 0 && durable === "" && retention === "limits";
+  return isUnreplicated ? 1 : Math.min(replicas || max, max);
+}
+
 function clusterOf(
   { catalog }: ApiContext,
-  { account, name, config: { replicas: max, retention } }: StreamAccess,
-  { replicas, durable }: ConsumerConfig,
+  stream: StreamAccess,
+  config: ConsumerConfig,
 ): object | undefined {
-  const isUnreplicated = replicas === 0 && durable === "" && retention === "limits";
-  const wanted = isUnreplicated ? 1 : replicas || max;
-  return catalog.consumerClusterInfo(account, name, Math.min(wanted, max));
+  return catalog.consumerClusterInfo(stream.account, stream.name, replicasOf(stream, config));
 }
 
 function positionJson(position: ConsumerPosition): object {

@@ -4,9 +4,10 @@ import { readableText } from "../../base/byte-text.ts";
 import { bigNanosPerMilli, nanosPerMicro, nanosPerSecond } from "../../base/time-units.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
 import type { AccountTraffic } from "../../system/server-stats.ts";
-import type { GatewayRecord, LeafnodeRecord } from "../server-view.ts";
+import type { AccountDetail, GatewayRecord, LeafnodeRecord } from "../server-view.ts";
 import { type Column, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
+import { windowColumns } from "./server-metrics.ts";
 
 interface Route {
   readonly serverId: string;
@@ -18,6 +19,7 @@ export function* connectionMetrics(scrape: Scrape): Generator<string> {
   yield* clientMetrics(scrape);
   if (scrape.options.accounts) {
     yield* accountMetrics(scrape);
+    yield* accountDetailMetrics(scrape);
   }
   yield* routeMetrics(scrape);
   yield* leafnodeMetrics(scrape);
@@ -26,13 +28,15 @@ export function* connectionMetrics(scrape: Scrape): Generator<string> {
 
 function* clientMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
-  const { connections } = view.traffic();
+  // nats-server's /connz, from which the exporter takes these values, also lists leaf nodes.
+  const leafnodes = view.leafnodes().map(({ connection }) => connection);
+  const connections = view.traffic().connections + leafnodes.length;
   const column = (name: string): Column<void> => ({
     name: `${core}_connz_${name}`,
-    help: "Number of client connections",
+    help: "Number of client and leaf node connections",
     value: () => connections,
   });
-  const columns = [column("num_connections"), column("total")];
+  const columns = [column("num_connections"), column("total"), ...windowColumns(`${core}_connz`)];
   yield* exposition.numbers(columns, serverLabel);
   if (scrape.options.connections) {
     const now = view.nowNanos();
@@ -41,7 +45,27 @@ function* clientMetrics(scrape: Scrape): Generator<string> {
       scrape.limited("connections", view.openConnections()),
       (client) => clientLabels(serverLabel, client),
     );
+  } else {
+    yield* connectionTotals(scrape, [view.openConnections(), leafnodes]);
   }
+}
+
+/** The per-connection series have the same names, so a response has either those or these totals. */
+function* connectionTotals(
+  { core, exposition, serverLabel }: Scrape,
+  lists: readonly Iterable<ConnectionRecord>[],
+): Generator<string> {
+  const totals = stats(`${core}_connz_`).map((column) => ({ column, sum: 0 }));
+  for (const list of lists) {
+    for (const connection of list) {
+      for (const total of totals) {
+        total.sum += total.column.value(connection) ?? 0;
+      }
+      yield "";
+    }
+  }
+  const columns = totals.map(({ column, sum }) => ({ ...column, value: () => sum }));
+  yield* exposition.numbers(columns, serverLabel);
 }
 
 function clientLabels(server: Labels, client: ConnectionRecord): Labels {
@@ -151,6 +175,33 @@ function* accountMetrics(scrape: Scrape): Generator<string> {
     ],
     scrape.limited("accounts", accounts),
     ({ name }) => `${serverLabel},${scrape.accountLabels(name)}`,
+  );
+}
+
+/** Covers all accounts, as /accountz does. */
+function* accountDetailMetrics(scrape: Scrape): Generator<string> {
+  const { view, core, exposition, serverLabel } = scrape;
+  const column = (
+    name: string,
+    help: string,
+    value: (account: AccountDetail) => number | boolean,
+  ): Column<AccountDetail> => ({
+    name: `${core}_accountz_${name}`,
+    help,
+    value: (account) => Number(value(account)),
+  });
+  const accounts = Iterator.from(view.accountNames()).map((name) => view.account(name) ?? null);
+  yield* exposition.table(
+    [
+      column("client_connections", "Client connections", (one) => one.traffic.connections),
+      column("leafnode_connections", "Leaf node connections", (one) => one.traffic.leafnodes),
+      column("subscriptions", "Subscriptions", (one) => one.traffic.subscriptions),
+      column("is_system", "1 for the system account", (one) => one.isSystem),
+      column("jetstream_enabled", "1 if the account has JetStream", (one) => one.hasJetStream),
+    ],
+    scrape.limited("account details", accounts),
+    ({ traffic: { name }, token }) =>
+      `${serverLabel},${labelled({ account_id: name, account_name: token?.name || name })}`,
   );
 }
 

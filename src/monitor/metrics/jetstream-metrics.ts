@@ -10,10 +10,15 @@ import type {
   SourceStatus,
 } from "../../jetstream/api/api-context.ts";
 import { firstSequenceOf } from "../../jetstream/api/stream-info.ts";
-import type { ConsumerStatus } from "../../jetstream/consumer/consumer-status.ts";
+import type { ConsumerPosition, ConsumerStatus } from "../../jetstream/consumer/consumer-status.ts";
 import type { ScrubStatus } from "../../jetstream/store/scrubber.ts";
 import type { IntegrityCounts } from "../../jetstream/store/store-integrity.ts";
 import type { JetStreamStats } from "../../system/jetstream-stats.ts";
+import {
+  reportedConsumerCount,
+  reportedConsumers,
+  reportedPending,
+} from "../reported-consumers.ts";
 import type { JetStreamView } from "../server-view.ts";
 import { type Column, inSeconds, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
@@ -118,10 +123,10 @@ function* totals(
   labels: Labels,
 ): Generator<string> {
   const total: Total = { streams: 0, consumers: 0, messages: 0, bytes: 0 };
-  for (const { access, consumerCount } of streamsOf(accounts)) {
-    const { messages, bytes } = access.store.state;
+  for (const stream of streamsOf(accounts)) {
+    const { messages, bytes } = stream.access.store.state;
     total.streams++;
-    total.consumers += consumerCount;
+    total.consumers += reportedConsumerCount(stream);
     total.messages += messages;
     total.bytes += bytes;
     yield "";
@@ -207,11 +212,11 @@ function* accountMetrics(
       value: (account) => unsigned(account.bytesUsed().limits.maxStorage),
     },
     {
-      ...named(prefix, "memory_used", "Memory used, in bytes"),
+      ...named(prefix, "memory_used", "Memory used on all servers of the cluster, in bytes"),
       value: (account) => account.bytesUsed().memory,
     },
     {
-      ...named(prefix, "storage_used", "Disk used, in bytes"),
+      ...named(prefix, "storage_used", "Disk used on all servers of the cluster, in bytes"),
       value: (account) => account.bytesUsed().storage,
     },
   ];
@@ -260,7 +265,7 @@ function* streamMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<s
     of("total_bytes", "Bytes stored", ({ access }) => access.store.state.bytes),
     of("first_seq", "Sequence of the first message", ({ access }) => firstSequenceOf(access)),
     of("last_seq", "Sequence of the last message", ({ access }) => access.store.state.lastSequence),
-    of("consumer_count", "Consumers", ({ consumerCount }) => consumerCount),
+    of("consumer_count", "Consumers", reportedConsumerCount),
     of("subject_count", "Subjects with messages", ({ access }) => access.store.state.subjects),
     of(
       "limit_messages",
@@ -411,22 +416,25 @@ function replicaTable(
   );
 }
 
-function* consumerMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<string> {
-  interface ConsumerRow {
-    readonly consumer: ApiConsumer;
-    readonly status: ConsumerStatus;
-    readonly of: StreamRow;
-  }
+interface ConsumerRow {
+  readonly consumer: ApiConsumer;
+  readonly status: ConsumerStatus;
+  readonly of: StreamRow;
+}
+
+function consumerColumns(scrape: Scrape): readonly Column<ConsumerRow>[] {
+  const since = ({ lastActiveNanos: last }: ConsumerPosition): number | null =>
+    last === null ? null : Math.max(0, Number(scrape.view.nowNanos() - last)) / nanosPerSecond;
   const prefix = `${scrape.jetStream}_consumer_`;
   const of = (
     name: string,
     help: string,
-    value: (status: ConsumerStatus) => number,
+    value: (status: ConsumerStatus) => number | null,
   ): Column<ConsumerRow> => ({
     ...named(prefix, name, help),
     value: ({ status }) => value(status),
   });
-  const columns: readonly Column<ConsumerRow>[] = [
+  return [
     of(
       "delivered_consumer_seq",
       "Consumer sequence of the last delivery",
@@ -440,7 +448,12 @@ function* consumerMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator
     of("num_ack_pending", "Messages delivered and not acknowledged", (one) => one.ackPending),
     of("num_redelivered", "Messages delivered more than once", ({ redelivered }) => redelivered),
     of("num_waiting", "Pull requests waiting for messages", ({ waiting }) => waiting),
-    of("num_pending", "Messages not delivered yet", ({ pending }) => pending),
+    {
+      ...named(prefix, "num_pending", "Messages not delivered yet; 0 on a follower"),
+      value: ({ consumer, status }) => reportedPending(consumer, status.pending),
+    },
+    of("last_delivery_seconds", "Seconds since the last delivery", (one) => since(one.delivered)),
+    of("last_ack_seconds", "Seconds since the last acknowledgement", (one) => since(one.ackFloor)),
     of(
       "ack_floor_stream_seq",
       "Stream sequence up to which all messages are acknowledged",
@@ -452,14 +465,17 @@ function* consumerMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator
       (one) => one.ackFloor.consumerSequence,
     ),
   ];
+}
+
+function* consumerMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<string> {
   const consumers = below(rows, (row) =>
-    Iterator.from(row.stream.consumers()).map((consumer) => ({ consumer, of: row })),
+    reportedConsumers(row.stream).map((consumer) => ({ consumer, of: row })),
   );
   const listed = Iterator.from(scrape.limited("consumers", consumers)).map(
     (one): ConsumerRow | null => one && { ...one, status: one.consumer.status() },
   );
   yield* scrape.exposition.table(
-    columns,
+    consumerColumns(scrape),
     listed,
     ({ consumer, of: { labels, leader, isLeader } }) => {
       const names = labelled({

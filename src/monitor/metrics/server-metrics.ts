@@ -5,6 +5,7 @@ import { bigNanosPerMilli, nanosPerSecond } from "../../base/time-units.ts";
 import { healthz } from "../pages/healthz.ts";
 import { statsBody } from "../pages/subsz.ts";
 import { type RequestCounts, varz } from "../pages/varz.ts";
+import { windowOf } from "../pages/window.ts";
 import { type Column, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
 
@@ -42,21 +43,41 @@ export function* serverMetrics(scrape: Scrape, requests: RequestCounts): Generat
     },
   ];
   yield* exposition.numbers(times, serverLabel);
-  yield* pageMetrics(scrape, `${core}_subsz`, statsBody(view.interest()));
-  yield* healthMetrics(scrape);
+  const { id, name } = view.identity();
+  // `total` counts the listed subscriptions, and the exporter requests no list.
+  const subsz = { server_id: id, ...statsBody(view.interest()), total: 0 };
+  yield* pageMetrics(scrape, `${core}_subsz`, subsz);
+  yield* exposition.numbers(windowColumns(`${core}_subsz`), serverLabel);
+  yield* pageMetrics(scrape, `${core}_routez`, { server_id: id, server_name: name });
+  yield* healthMetrics(scrape, "healthz", {});
+  yield* healthMetrics(scrape, "healthz_js_enabled_only", { isEnabledOnly: true });
+  yield* healthMetrics(scrape, "healthz_js_server_only", { isServerOnly: true });
   yield* processMetrics(scrape);
 }
 
-function* healthMetrics({ view, core, exposition, serverLabel }: Scrape): Generator<string> {
-  const { status } = healthz(view, withoutDetails).body;
+/** The default pagination of an endpoint, which the exporter reports like any other number in the response. */
+export function windowColumns(prefix: string): readonly Column<void>[] {
+  return Object.entries(windowOf(0, 0)).map(([key, value]) => ({
+    name: `${prefix}_${key}`,
+    help: `Default ${key} of the endpoint's list`,
+    value: () => value,
+  }));
+}
+
+function* healthMetrics(
+  { view, core, exposition, serverLabel }: Scrape,
+  check: string,
+  options: Partial<typeof withoutDetails>,
+): Generator<string> {
+  const { status } = healthz(view, { ...withoutDetails, ...options }).body;
   const isWell = status === "ok";
   const state: Column<void> = {
-    name: `${core}_healthz_status`,
+    name: `${core}_${check}_status`,
     help: "0 if healthy, 1 if unhealthy",
     value: () => Number(!isWell),
   };
   const named: Column<void> = {
-    name: `${core}_healthz_status_value`,
+    name: `${core}_${check}_status_value`,
     help: "1 if healthy, 0 if unhealthy",
     value: () => Number(isWell),
   };

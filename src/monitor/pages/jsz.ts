@@ -16,6 +16,11 @@ import {
   jetStreamLimitsBody,
   jetStreamStatsBody,
 } from "../../system/jetstream-stats.ts";
+import {
+  reportedConsumerCount,
+  reportedConsumers,
+  reportedPending,
+} from "../reported-consumers.ts";
 import { reportedJetStreamStats } from "../reported-jetstream-stats.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";
 import type { PageResult } from "./page-result.ts";
@@ -130,7 +135,8 @@ function* sums(
   let bytes = 0;
   for (const account of accounts) {
     for (const stream of account.streams()) {
-      const { access, consumerCount } = stream;
+      const { access } = stream;
+      const consumerCount = reportedConsumerCount(stream);
       const isLeader = includesLeaders && isLocalLeader(jetStream, stream);
       led.streams += isLeader ? 1 : 0;
       led.consumers += isLeader ? consumerCount : 0;
@@ -247,9 +253,10 @@ function streamBody(
   const sources = stream.sourceStatus();
   const body = (consumer: ApiConsumer): object => {
     const { config, ...rest } = consumerInfoJson(jetStream.context, stream, consumer, true);
-    return options.config ? { ...rest, config } : rest;
+    const info = { ...rest, num_pending: reportedPending(consumer, rest["num_pending"]) };
+    return options.config ? { ...info, config } : info;
   };
-  const listed = options.consumers ? [...stream.consumers()] : [];
+  const listed = options.consumers ? [...reportedConsumers(stream)] : [];
   const includesDirect = options.consumers && options.directConsumers;
   const direct = includesDirect ? [...jetStream.directConsumersOf(stream)] : [];
   const { status = null } = jetStream.context.cluster ?? {};
@@ -259,7 +266,7 @@ function streamBody(
     created: goTime(access.createdNanos),
     cluster: status?.shown(access.account, access.name) ?? { leader: view.identity().name },
     config: options.config ? streamConfigJson(access.config) : undefined,
-    state: stateJson(stream),
+    state: { ...stateJson(stream), consumer_count: reportedConsumerCount(stream) },
     integrity: integrityBody(stream),
     consumer_detail: listUnlessEmpty(listed, body),
     direct_consumer_detail: listUnlessEmpty(direct, body),

@@ -136,9 +136,11 @@ describe("/metrics", () => {
     expect(walk).not.toHaveBeenCalled();
   });
 
-  test("per-client rows appear only on request", () => {
+  test("per-client rows replace the totals on request", () => {
     view.open = [connectionOf(7, { name: "reader", pendingBytes: 30 })];
-    expect(read().has("gnatsd_connz_pending_bytes")).toBe(false);
+    expect(samples(read(), "gnatsd_connz_pending_bytes")).toEqual([
+      { name: "gnatsd_connz_pending_bytes", labels: { server_id: "eyes" }, value: 30 },
+    ]);
     expect(samples(read("connections=1"), "gnatsd_connz_pending_bytes")).toMatchObject([
       { labels: { cid: "7", name: "reader", account: "$G" }, value: 30 },
     ]);
