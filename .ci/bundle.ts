@@ -8,17 +8,15 @@ const root: string = resolve(import.meta.dir, "..");
 const directory: string = join(root, "dist", "package");
 
 rmSync(directory, { recursive: true, force: true });
-if (!process.argv.includes("--remove")) {
-  const { success, logs } = await Bun.build({
-    entrypoints: [join(root, "src/cli/main.ts"), join(root, "src/node/child.ts")],
-    outdir: directory,
-    naming: "[name].[ext]",
-    target: "bun",
-    minify: true,
-    splitting: true,
-  });
-  if (!success) {
-    process.stderr.write(`${logs.join("\n")}\n`);
-    process.exitCode = 1;
-  }
+const { success, logs } = await Bun.build({
+  entrypoints: [join(root, "src/cli/main.ts"), join(root, "src/node/child.ts")],
+  outdir: directory,
+  naming: "[name].[ext]",
+  target: "bun",
+  minify: true,
+  splitting: true,
+});
+if (!success) {
+  process.stderr.write(`${logs.join("\n")}\n`);
+  process.exitCode = 1;
 }

@@ -1,39 +1,63 @@
-// Builds dist/midge, a single executable that contains Bun and the WASM modules. It runs from any directory and under any name.
+// Builds a single executable that contains Bun and the WASM modules, and runs from any directory and under any name. The result
+// is dist/midge for this machine, or dist/midge-TARGET with --target. --outfile sets another path.
 
 import { mkdirSync, renameSync, rmSync, statSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { installRuntime, targetNamed } from "./targets.ts";
 
 const root: string = resolve(import.meta.dir, "..");
-const target: string = join(root, "dist", "midge");
-// Build under a temporary name and then rename, because a running executable cannot be overwritten.
-const aside: string = join(root, "dist", `.aside-${process.pid}`);
 
-mkdirSync(join(root, "dist"), { recursive: true });
-const done = Bun.spawnSync(
-  [
-    process.execPath,
-    "build",
-    "--compile",
-    "--minify",
-    "--bytecode",
-    "--format=esm",
-    "--sourcemap",
-    // Files in the working directory must not change the program's behaviour.
-    "--no-compile-autoload-dotenv",
-    "--no-compile-autoload-bunfig",
-    "src/cli/main.ts",
-    "--outfile",
-    aside,
-  ],
-  { cwd: root, stdio: ["ignore", 2, 2] },
-);
-// The source map is embedded in the executable.
-rmSync(`${aside}.map`, { force: true });
-if (done.success) {
-  renameSync(aside, target);
-  const megabytes = (statSync(target).size / 1e6).toFixed(1);
-  process.stdout.write(`compiled dist/midge (${megabytes} MB)\n`);
-} else {
-  rmSync(aside, { force: true });
-  process.exitCode = 1;
+/** A null target builds for this machine. Throws if the build fails. */
+export function compile(target: string | null, path: string): void {
+  const platform =
+    target === null
+      ? []
+      : [`--target=bun-${target}`, `--compile-executable-path=${installRuntime(target)}`];
+  // Build under a temporary name and then rename, because a running executable cannot be overwritten.
+  const aside = join(dirname(path), `.aside-${process.pid}`);
+  mkdirSync(dirname(path), { recursive: true });
+  const done = Bun.spawnSync(
+    [
+      process.execPath,
+      "build",
+      "--compile",
+      ...platform,
+      "--minify",
+      "--bytecode",
+      "--format=esm",
+      "--sourcemap",
+      // Files in the working directory must not change the program's behaviour.
+      "--no-compile-autoload-dotenv",
+      "--no-compile-autoload-bunfig",
+      "src/cli/main.ts",
+      "--outfile",
+      aside,
+    ],
+    { cwd: root, stdio: ["ignore", 2, 2] },
+  );
+  // The source map is embedded in the executable.
+  rmSync(`${aside}.map`, { force: true });
+  if (!done.success) {
+    rmSync(aside, { force: true });
+    throw new Error("bun build failed");
+  }
+  renameSync(aside, path);
+}
+
+if (import.meta.main) {
+  try {
+    const { values } = parseArgs({
+      options: { target: { type: "string" }, outfile: { type: "string" } },
+    });
+    const target = values.target === undefined ? null : targetNamed(values.target);
+    const name = target === null ? "midge" : `midge-${target}`;
+    const path = resolve(values.outfile ?? join(root, "dist", name));
+    compile(target, path);
+    const megabytes = (statSync(path).size / 1e6).toFixed(1);
+    process.stdout.write(`compiled ${relative(root, path)} (${megabytes} MB)\n`);
+  } catch (failure) {
+    process.stderr.write(`compile: ${failure instanceof Error ? failure.message : failure}\n`);
+    process.exitCode = 1;
+  }
 }

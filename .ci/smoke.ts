@@ -1,5 +1,6 @@
 // Runs the compiled executable under another name and in another directory, as stock test harnesses do, and tests it with the
-// official client. It prints one line per check, and exits with code 1 if any failed.
+// official client. It prints one line per check, and exits with code 1 if any failed. The optional arguments are the
+// executable (by default dist/midge) and a command that runs it, such as an emulator.
 
 import {
   copyFileSync,
@@ -20,9 +21,11 @@ import { connect, type NatsConnection } from "@nats-io/transport-node";
 const root: string = resolve(import.meta.dir, "..");
 const directory: string = mkdtempSync(join(tmpdir(), "midge-smoke-"));
 const program: string = join(directory, "nats-server");
-const timeoutMillis = 10_000;
+const [executable = join(root, "dist", "midge"), ...runner] = process.argv.slice(2);
+/** An emulator is many times slower. */
+const timeoutMillis: number = runner.length === 0 ? 10_000 : 60_000;
 /** The overall timeout, so that the smoke test ends even if something hangs. */
-const limitMillis = 90_000;
+const limitMillis: number = 4 * timeoutMillis;
 let failed = 0;
 
 async function check(name: string, work: () => void | Promise<void>): Promise<void> {
@@ -54,7 +57,7 @@ async function eventually<T>(what: string, look: () => T | null): Promise<T> {
 }
 
 function run(...args: string[]): { code: number; out: string; err: string } {
-  const done = Bun.spawnSync([program, ...args], {
+  const done = Bun.spawnSync([...runner, program, ...args], {
     cwd: directory,
     timeout: timeoutMillis,
     killSignal: "SIGKILL",
@@ -114,7 +117,7 @@ async function talk(connection: NatsConnection): Promise<void> {
 async function serve(): Promise<void> {
   const args = ["-p", "-1", "-a", "127.0.0.1", "-m", "-1", "--ports_file_dir", directory];
   const server = Bun.spawn(
-    [program, ...args, "-P", join(directory, "pid"), "-l", join(directory, "log")],
+    [...runner, program, ...args, "-P", join(directory, "pid"), "-l", join(directory, "log")],
     {
       cwd: directory,
       stdio: ["ignore", "inherit", "inherit"],
@@ -160,11 +163,20 @@ async function store(): Promise<void> {
   // A symbolic link must set the program's name just as a copy does.
   const link = join(directory, "linked", "nats-server");
   mkdirSync(join(directory, "linked"));
-  symlinkSync(join(root, "dist", "midge"), link);
+  symlinkSync(resolve(executable), link);
   const args = ["-p", "-1", "-a", "127.0.0.1", "--ports_file_dir", directory];
   const start = () =>
     Bun.spawn(
-      [link, ...args, "-js", "-sd", join(directory, "store"), "-l", join(directory, "log")],
+      [
+        ...runner,
+        link,
+        ...args,
+        "-js",
+        "-sd",
+        join(directory, "store"),
+        "-l",
+        join(directory, "log"),
+      ],
       {
         cwd: directory,
         stdio: ["ignore", "inherit", "inherit"],
@@ -196,15 +208,15 @@ async function store(): Promise<void> {
   }
 }
 
-copyFileSync(join(root, "dist", "midge"), program);
+copyFileSync(executable, program);
 try {
   await check("it tells its version under the name it is given", () => {
     const { code, out } = run("--version");
     demand(code === 0 && /^nats-server: v\d+\.\d+\.\d+/.test(out), out);
   });
   await check("it refuses what is not built", () => {
-    const config = join(directory, "mqtt.conf");
-    writeFileSync(config, "mqtt { port: -1 }\n");
+    const config = join(directory, "unsupported.conf");
+    writeFileSync(config, "max_connect_line: 65536\n");
     const { code, err } = run("-a", "127.0.0.1", "-p", "-1", "-c", config);
     demand(code === 1 && err.includes("not supported yet"), `exit code ${code}: ${err}`);
   });

@@ -1,15 +1,20 @@
 # docker build -f deploy/Dockerfile -t midge .
-FROM oven/bun:1.4.5 AS build
+# The executable is cross-compiled, so that a build for another architecture does not run Bun under emulation.
+FROM --platform=$BUILDPLATFORM oven/bun:1.4.5 AS build
+ARG TARGETARCH
 WORKDIR /midge
 COPY . .
-RUN bun run compile
+RUN bun run compile --target="linux-$TARGETARCH" --outfile=dist/midge
 
 FROM debian:12-slim
 # The system CA certificates are used to verify peers when no ca_file is configured.
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -r /var/lib/apt/lists/*
 RUN useradd --system --uid 4222 midge && install --directory --owner=midge /data
 COPY --from=build /midge/dist/midge /usr/local/bin/midge
-USER midge
+# The preStop hook of the official NATS Helm chart runs `nats-server`.
+RUN ln -s midge /usr/local/bin/nats-server
+# Kubernetes can verify runAsNonRoot only for a numeric user.
+USER 4222
 VOLUME /data
 # Ports for clients, routes, leaf nodes and monitoring.
 EXPOSE 4222 6222 7422 8222

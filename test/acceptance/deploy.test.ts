@@ -1,9 +1,12 @@
-// Tests that the files in deploy/ work with the server that they start.
+// Tests that the files in deploy/ work with the server that they start, and the scripts that build a release.
 
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { parseArguments } from "../../src/cli/arguments.ts";
+import { productVersion } from "../../src/protocol/version.ts";
 import { serverCommand } from "../support/server-process.ts";
+import { configured } from "../unit/config/loading.ts";
 
 const root: string = resolve(import.meta.dir, "..", "..");
 
@@ -29,8 +32,32 @@ test("the image is built with the project's Bun version, from all the files that
   const { dependencies } = JSON.parse(read("package.json")) as {
     readonly dependencies: Readonly<Record<string, string>>;
   };
-  expect(read("deploy", "Dockerfile")).toContain(`FROM oven/bun:${dependencies["bun"]} `);
+  expect(read("deploy", "Dockerfile")).toContain(` oven/bun:${dependencies["bun"]} `);
   const copied = read("deploy", "Dockerfile.dockerignore").match(/(?<=^!).+/gm) ?? [];
   expect(readdirSync(root)).toEqual(expect.arrayContaining(copied));
   expect(copied).toEqual(expect.arrayContaining([".ci", "src", "wasm", "web", "bun.lock"]));
+});
+
+test("the systemd unit leaves the store directory to the configuration file", () => {
+  const [, command = ""] = /^ExecStart=\S+ (.*)$/m.exec(read("deploy", "midge.service")) ?? [];
+  const request = parseArguments(command.split(" "));
+  const flags = request.kind === "serve" ? request.flags : {};
+  expect(configured("jetstream { store_dir: /data }", flags).jetStream.storeDir).toBe("/data");
+  expect(configured("jetstream {}", flags).jetStream.storeDir).toBe("/var/lib/midge");
+});
+
+test("the build rejects an unknown target instead of building for this machine", () => {
+  const done = Bun.spawnSync([process.execPath, ".ci/compile.ts", "--target=plan9"], { cwd: root });
+  expect(done.stderr.toString()).toContain('unknown target "plan9"');
+  expect(done.exitCode).toBe(1);
+});
+
+test("the changelog has a section for the current version", () => {
+  expect(read("CHANGELOG.md")).toContain(`\n## ${productVersion}\n`);
+});
+
+test("the timeouts of the CI steps add up to less than half an hour", () => {
+  const limits = read(".ci", "run").match(/(?<=^midge )\d+/gm) ?? [];
+  expect(limits.length).toBeGreaterThan(0);
+  expect(limits.reduce((sum, seconds) => sum + Number(seconds) + 10, 0)).toBeLessThan(30 * 60);
 });

@@ -65,6 +65,7 @@ describe("the package", () => {
   test("contains the files that users need and no development files", () => {
     expect(readdirSync(join(project, "node_modules", "midge")).sort()).toEqual(
       [
+        "CHANGELOG.md",
         "LICENSE",
         "README.md",
         "SECURITY.md",
