@@ -220,15 +220,12 @@ export class SequenceSet {
 
   /** Serializes the set for `load`, as runs or as pieces, whichever is smaller. */
   dump(): Uint8Array {
-    const runs: number[] = [];
-    this.eachRun((first, last) => {
-      runs.push(first, last);
-      return true;
-    });
     const asPieces = this.#pieces.reduce(
       (sum, piece) => sum + 16 + (isFull(piece) ? 0 : bitmapWords * 4),
       dumpHeaderBytes,
     );
+    const runs: number[] = [];
+    this.eachRun((first, last) => dumpHeaderBytes + runs.push(first, last) * 8 <= asPieces);
     return asPieces < dumpHeaderBytes + runs.length * 8
       ? this.#dumpPieces(asPieces)
       : dumpRuns(runs);

@@ -4,6 +4,7 @@
 import type { ConsumerConfig } from "./consumer/config/consumer-config.ts";
 import { zeroTimeNanos } from "./consumer/config/consumer-config-json.ts";
 import type { ConsumerStatus } from "./consumer/consumer-status.ts";
+import { orderStatusKeys } from "./consumer/order/order-status.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
 
 export type Metadata = Readonly<Record<string, string>>;
@@ -15,6 +16,13 @@ const serverLevel = "_nats.level";
 /** These keys report how many dead letters are waiting to be stored, and why. Replies have them only while any are waiting. */
 const lettersWaiting = "midge.dead_letter.waiting";
 const lettersProblem = "midge.dead_letter.problem";
+const replyKeys: readonly string[] = [
+  serverVersion,
+  serverLevel,
+  lettersWaiting,
+  lettersProblem,
+  ...orderStatusKeys,
+];
 const levelOf = { v2_11: 1, v2_12: 2, v2_14: 4 } as const;
 
 /** The configuration to store, whose metadata names the required API level. */
@@ -78,14 +86,7 @@ export function withDeadLetterStatus(
 
 /** Removes the keys that only replies carry. */
 export function withoutReplyKeys(reported: Metadata): Metadata {
-  const {
-    [serverVersion]: _version,
-    [serverLevel]: _level,
-    [lettersWaiting]: _waiting,
-    [lettersProblem]: _problem,
-    ...metadata
-  } = reported;
-  return metadata;
+  return Object.fromEntries(Object.entries(reported).filter(([key]) => !replyKeys.includes(key)));
 }
 
 /** The API level that a stored stream or consumer requires; 0 if its metadata names none. */

@@ -25,6 +25,7 @@ import {
   withLifetime,
 } from "../consumer/config/consumer-defaults.ts";
 import { sameConsumerConfig } from "../consumer/config/consumer-update-check.ts";
+import { keyOrderOf } from "../consumer/config/key-order-config.ts";
 import {
   checkChangedOnWorkQueue,
   checkNewOnWorkQueue,
@@ -177,7 +178,7 @@ export class AccountConsumers implements ConsumerChanges {
       onDone(refusal ?? apiErrors.consumerAlreadyExists);
       return;
     }
-    const snapshot = snapshotOfBackup(state, clock.wallMillis());
+    const snapshot = snapshotOfBackup(state, clock.wallMillis(), keyOrderOf(filled.value));
     const created = createdNanos ?? clock.wallNanos();
     this.#make(name, withLifetime(filled.value), created, snapshot, (failure) => onDone(failure));
   }

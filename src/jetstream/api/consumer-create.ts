@@ -1,5 +1,6 @@
 // Handles requests to create or update a consumer, on all three subject forms that clients use.
 
+import { guaranteesLevel } from "../../replication/frame.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
@@ -9,6 +10,7 @@ import {
   decodeConsumerRequest,
 } from "../consumer/config/consumer-config-json.ts";
 import { checkDeadLetters, deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
+import { keyOrderOf } from "../consumer/config/key-order-config.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { identityHeader, lastSequenceHeader } from "../stream/source/stream-identity.ts";
 import type { ApiCall } from "./api-call.ts";
@@ -81,6 +83,9 @@ function create(call: ApiCall, named: SubjectParts): void {
     call.refuse(error);
     return;
   }
+  if (former === null && !isServedEverywhere(call, wanted)) {
+    return;
+  }
   const { action, isPedantic } = request;
   stream.consumerSet.create(withConsumerLevel(wanted), action, isPedantic, (failure, consumer) => {
     if (failure !== null) {
@@ -93,6 +98,23 @@ function create(call: ApiCall, named: SubjectParts): void {
       call.answer(consumerInfoJson(call.context, stream, consumer), headers);
     }
   });
+}
+
+/** Ends the request and returns false if the consumer orders by key and some server of the cluster could not keep that order. */
+function isServedEverywhere(call: ApiCall, config: ConsumerConfig): boolean {
+  const status = call.context.cluster?.status;
+  const older =
+    status && keyOrderOf(withConsumerLevel(config)) ? status.serversBelow(guaranteesLevel) : [];
+  if (older === null) {
+    call.decline();
+  } else if (older.length > 0) {
+    call.refuse(
+      apiErrors.consumerInvalidPolicy(
+        `midge.order.key is not supported by all JetStream servers; upgrade, start or remove ${older.join(", ")}`,
+      ),
+    );
+  }
+  return older?.length === 0;
 }
 
 /**

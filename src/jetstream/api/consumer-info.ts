@@ -7,6 +7,7 @@ import { reportedMetadata, withDeadLetterStatus } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson } from "../consumer/config/consumer-config-json.ts";
 import type { ConsumerPosition, PriorityGroupStatus } from "../consumer/consumer-status.ts";
+import { orderStatusMetadata } from "../consumer/order/order-status.ts";
 import { exactNonZero } from "../json/exact-json.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api-context.ts";
@@ -20,15 +21,15 @@ export function consumerInfoJson(
 ): Readonly<Record<string, unknown>> {
   const { config } = consumer;
   const status = consumer.status();
-  const metadata = withDeadLetterStatus(
-    reportedMetadata(config.metadata, context),
-    status.deadLetters,
-  );
+  const shown = isList
+    ? config.metadata
+    : withDeadLetterStatus(reportedMetadata(config.metadata, context), status.deadLetters);
+  const metadata = status.keyOrder ? { ...shown, ...orderStatusMetadata(status.keyOrder) } : shown;
   return {
     stream_name: readableText(stream.access.name),
     name: readableText(consumer.name),
     created: goTime(consumer.createdNanos),
-    config: consumerConfigJson(isList ? config : { ...config, metadata }),
+    config: consumerConfigJson({ ...config, metadata }),
     delivered: positionJson(status.delivered),
     ack_floor: positionJson(status.ackFloor),
     num_ack_pending: status.ackPending,

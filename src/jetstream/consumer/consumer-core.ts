@@ -6,6 +6,7 @@ import type { AccountClient } from "../client/account-client.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { AckSubjectParts } from "./ack/ack-subject.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
+import { keyOrderOf } from "./config/key-order-config.ts";
 import { ConsumerAdvisories } from "./consumer-advisories.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
 import type { LoggedConsumer } from "./consumer-log.ts";
@@ -30,7 +31,15 @@ export interface CoreOwner extends StreamListener {
   /** Null if no dead letter subject is configured. */
   readonly deadLetters: {
     add(sequence: number, reason: DeadLetterReason, description: string): void;
+    /** Whether the message's dead letter is still to be stored. */
+    isOwed(sequence: number): boolean;
   } | null;
+}
+
+/** The part of ordering per key that acknowledgements and dead letters use. */
+export interface CoreOrder {
+  onLeft(sequence: number): void;
+  retry(sequence: number): void;
 }
 
 export class ConsumerCore {
@@ -43,6 +52,8 @@ export class ConsumerCore {
   readonly stateStore: ConsumerStore;
   /** Null if there is no rate limit or replay pacing. */
   pacing: Pacing | null = null;
+  /** Null unless the consumer orders by key. */
+  order: CoreOrder | null = null;
   config: ConsumerConfig;
   /** The times of the last delivery and acknowledgement on the `now` clock, or 0 if there was none. */
   lastDelivered = 0;
@@ -124,6 +135,11 @@ export class ConsumerCore {
     return this.config.ackPolicy === "explicit" || this.config.ackPolicy === "all";
   }
 
+  /** Whether a message that runs out of deliveries blocks its key. */
+  get blocksOnFailure(): boolean {
+    return this.order !== null && keyOrderOf(this.config)?.blocksOnFailure === true;
+  }
+
   get keepsUntilAcknowledged(): boolean {
     return this.deps.stream.config.retention !== "limits";
   }
@@ -201,7 +217,12 @@ export class ConsumerCore {
       return;
     }
     const sequence = ledger.pending.sequence(index);
-    this.giveUp(index, "max_deliver");
+    if (this.blocksOnFailure) {
+      ledger.block(sequence);
+      this.owner.touch();
+    } else {
+      this.giveUp(index, "max_deliver");
+    }
     this.advisories.maxDeliveries(sequence, deliveries);
   }
 
@@ -216,6 +237,13 @@ export class ConsumerCore {
     this.owner.touch();
   }
 
+  /** If the message blocks its key, treats it like any other message that was given up. */
+  unblock(sequence: number, reason: DeadLetterReason, description = ""): void {
+    if (this.ledger.unblock(sequence)) {
+      this.owner.deadLetters?.add(sequence, reason, description);
+    }
+  }
+
   /**
    * Raises the ack floor to just below the first pending message. Acknowledging an exceeded message does not move the floor by
    * itself.
@@ -223,7 +251,7 @@ export class ConsumerCore {
   raiseFloor(): void {
     const { ledger } = this;
     const { pending } = ledger;
-    if (ledger.exceeded.size === 0) {
+    if (ledger.exceeded.size === 0 && ledger.order === null) {
       const first = pending.first();
       const stream = first === -1 ? ledger.deliveredStream : pending.sequence(first) - 1;
       const consumer =

@@ -1,6 +1,7 @@
 // Defines the consumer status that the JetStream API and the monitoring endpoints report.
 
 import type { ConsumerConfig } from "./config/consumer-config.ts";
+import type { KeyOrderStatus } from "./order/order-status.ts";
 import type { ConsumerLedger } from "./state/consumer-ledger.ts";
 
 export interface ConsumerPosition {
@@ -36,6 +37,8 @@ export interface ConsumerStatus {
   readonly priorityGroups: readonly PriorityGroupStatus[];
   /** The dead letters that are not stored yet, or null if there are none. */
   readonly deadLetters?: DeadLetterStatus | null;
+  /** Null unless the consumer orders by key. */
+  readonly keyOrder?: KeyOrderStatus | null;
 }
 
 /** Returns the part of the status that follows from persisted state. A running consumer adds its clients and times of activity. */
@@ -49,7 +52,7 @@ export function storedStatus(
   const [group] = config.priorityGroups;
   return {
     delivered: positionOf(ledger.deliveredConsumer, ledger.deliveredStream),
-    ackFloor: positionOf(ledger.floorConsumer, ledger.floorStream),
+    ackFloor: positionOf(ledger.exactFloorConsumer, ledger.floorStream),
     ackPending: ledger.pending.size,
     redelivered: config.maxDeliver === 1 ? 0 : ledger.redelivered,
     waiting: 0,
@@ -57,6 +60,13 @@ export function storedStatus(
     isPushBound: false,
     pauseRemainingNanos: pauseLeft > 0n ? pauseLeft : 0n,
     priorityGroups: group === undefined ? [] : [{ group, pinnedClientId: "", pinnedNanos: null }],
+    keyOrder: ledger.order && {
+      keysInFlight: ledger.pending.size,
+      heldBack: ledger.order.heldBack.size,
+      blockedKeys: ledger.order.blocked.size,
+      limit: "",
+      longestBlocked: [],
+    },
   };
 }
 

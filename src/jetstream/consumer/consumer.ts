@@ -13,12 +13,14 @@ import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { filtersOf } from "./config/consumer-config-check.ts";
 import { checkConsumerUpdate } from "./config/consumer-update-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
+import { keyOrderOf } from "./config/key-order-config.ts";
 import { ConsumerCore, type CoreOwner } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
 import { type ConsumerStatus, storedStatus } from "./consumer-status.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
 import { OneShotTimer } from "./one-shot-timer.ts";
+import { KeyOrder } from "./order/key-order.ts";
 import { Pacing } from "./pacing.ts";
 import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
@@ -26,7 +28,7 @@ import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
 import { startOfReset } from "./reset-start.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
-import { dropMissing } from "./state/missing-messages.ts";
+import { dropMissing, dropMissingOrdered } from "./state/missing-messages.ts";
 
 /** Why a consumer is deleted: by request, for inactivity, or together with its stream. */
 export type DeleteReason = "asked" | "inactive" | "stream";
@@ -56,6 +58,7 @@ export class Consumer implements StreamListener, CoreOwner {
   readonly #beginTimer: OneShotTimer;
   readonly #inactivityTimer: OneShotTimer;
   readonly #pauseTimer: OneShotTimer;
+  readonly #order: KeyOrder | null;
   readonly #turn: () => void;
   #filter: SubjectFilter;
   /** The `resume` sequence from the stored state, or null if no state was recovered. */
@@ -90,6 +93,10 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#recovered = core.stateStore.recover((problem) =>
       deps.log.warn(`JetStream consumer ${core.where}: ${problem}`),
     );
+    const keyOrder = keyOrderOf(deps.config);
+    this.#order = keyOrder && new KeyOrder(core, keyOrder.source);
+    core.order = this.#order;
+    core.cursor.order = this.#order;
   }
 
   get config(): ConsumerConfig {
@@ -116,6 +123,8 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#choosePosition();
     core.stateStore.started();
     this.#applySettings();
+    this.#order?.start();
+    this.#order?.onConfigured();
     const { accountClient } = stream;
     if (core.awaitsAcks) {
       for (const parts of core.acceptedAckSubjects) {
@@ -195,6 +204,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#push?.stop();
     this.#redeliveryTimer.stop();
     this.deadLetters?.stop();
+    this.#order?.stop();
     this.#inactivityTimer.stop();
     this.#pauseTimer.stop();
     for (const owned of this.#owned.splice(0)) {
@@ -222,6 +232,7 @@ export class Consumer implements StreamListener, CoreOwner {
       this.#push.retarget();
     }
     this.#applySettings();
+    this.#order?.onConfigured();
     if (old.inactiveThresholdNanos !== config.inactiveThresholdNanos) {
       this.#watchInactivity();
     }
@@ -264,6 +275,7 @@ export class Consumer implements StreamListener, CoreOwner {
         pinnedNanos: pin?.pinnedNanos ?? null,
       })),
       deadLetters: this.deadLetters?.status ?? null,
+      keyOrder: stored.keyOrder ? { ...stored.keyOrder, ...this.#order?.status } : null,
     };
   }
 
@@ -304,6 +316,7 @@ export class Consumer implements StreamListener, CoreOwner {
     core.lastDelivered = 0;
     core.lastAcknowledged = 0;
     core.stateStore.moved();
+    this.#order?.start();
     // A sourcing consumer also resets itself at startup, when the other consumers may not be listening yet.
     if (start > firstNeeded && this.#hasBegun) {
       this.#releaseFrom(firstNeeded);
@@ -321,6 +334,7 @@ export class Consumer implements StreamListener, CoreOwner {
   onRemoved(sequence: number, _subject: string, isPurged = false): void {
     const core = this.#core;
     core.cursor.removed(sequence);
+    this.#order?.onRemoved(sequence, isPurged);
     if (sequence <= core.ledger.deliveredStream) {
       const index = core.ledger.pending.find(sequence);
       if (index !== -1) {
@@ -335,10 +349,14 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
-  onPurged(): void {
+  onPurged(isPrefix = false): void {
     const { ledger, cursor } = this.#core;
     this.#purgeBelowFirst();
     dropMissing(ledger, this.#deps.stream.store, (index) => ledger.dropPurged(index));
+    if (!isPrefix) {
+      dropMissingOrdered(ledger, this.#deps.stream.store);
+    }
+    this.#order?.onPurged();
     cursor.recount();
     this.wantPump();
   }
@@ -411,6 +429,7 @@ export class Consumer implements StreamListener, CoreOwner {
       }
     }
     core.stateStore.settle();
+    this.#order?.endTurn();
     this.#acks.settle();
     this.#redeliveryTimer.arm();
     if (this.#wantsPump) {
@@ -495,7 +514,7 @@ export class Consumer implements StreamListener, CoreOwner {
     } else {
       const { lastSequence } = store.state;
       const isAhead = ledger.deliveredConsumer === 0 && config.optStartSequence > 0n;
-      if (ledger.deliveredStream > lastSequence && !isAhead) {
+      if (ledger.nextInStream - 1 > lastSequence && !isAhead) {
         core.warn(
           `delivered sequence ${ledger.deliveredStream} past last stream sequence of ${lastSequence}`,
         );
@@ -510,7 +529,8 @@ export class Consumer implements StreamListener, CoreOwner {
       }
       // The stream may have lost pending messages, or removed them before the consumer recorded that.
       dropMissing(ledger, store, (_, sequence) => ledger.acknowledge(sequence));
-      cursor.moveTo(ledger.deliveredStream + 1, this.#recovered);
+      dropMissingOrdered(ledger, store);
+      cursor.moveTo(ledger.nextInStream, this.#recovered);
     }
     if (config.replay === "original") {
       core.pacing ??= new Pacing();
@@ -532,6 +552,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#listening?.[Symbol.dispose]();
     this.#listening = stream.listen(this);
     core.cursor.recount();
+    this.#order?.onRefiltered();
     this.#releaseFrom(core.ledger.floorStream + 1);
   }
 

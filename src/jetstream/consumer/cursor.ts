@@ -21,10 +21,21 @@ export function startSequenceOf(requested: bigint): number {
   return Math.min(Number(requested), Number.MAX_SAFE_INTEGER - 1);
 }
 
+/** Chooses the messages in place of the cursor, for a consumer with ordering per key. */
+export interface CursorOrder {
+  /** The number of undelivered messages that the cursor has passed. */
+  readonly heldBack: number;
+  /** "later" means that a message may be found soon. The consumer is then woken. */
+  read(view: MessageView): ReadResult | "later";
+  take(sequence: number): void;
+}
+
 export class Cursor {
+  /** Null if messages are delivered in sequence. */
+  order: CursorOrder | null = null;
   readonly #stream: StreamAccess;
   readonly #listener: StreamListener;
-  /** The lowest sequence that has not been delivered yet. */
+  /** The lowest sequence that has not been delivered or held back yet. */
   #next = 1;
   /** The number of remaining messages is this plus the stream's `storedFor` count. */
   #basis = 0;
@@ -129,18 +140,23 @@ export class Cursor {
 
   /** Returns the number of messages that have not been delivered yet. `stored` is the stream's `storedFor` count. */
   pendingOf(stored: number): number {
-    return Math.max(0, this.#basis + stored);
+    return Math.max(0, this.#basis + stored) + (this.order?.heldBack ?? 0);
   }
 
   get pending(): number {
     this.#catchUp();
     return this.#next > this.#stream.store.state.lastSequence
-      ? 0
+      ? (this.order?.heldBack ?? 0)
       : this.pendingOf(this.#stream.storedFor(this.#listener));
   }
 
+  /** Fills the view with the next message to deliver for the first time. */
+  read(view: MessageView): ReadResult | "later" {
+    return this.order === null ? this.readInSequence(view) : this.order.read(view);
+  }
+
   /** Fills the view with the next visible message. */
-  read(view: MessageView): ReadResult {
+  readInSequence(view: MessageView): ReadResult {
     const stream = this.#stream;
     if (this.#isAhead || this.#isUncounted) {
       this.#catchUp();
@@ -166,6 +182,15 @@ export class Cursor {
 
   /** Advances past the message that `read` returned, after it has been delivered. */
   take(sequence: number): void {
+    if (this.order === null) {
+      this.advance(sequence);
+    } else {
+      this.order.take(sequence);
+    }
+  }
+
+  /** Advances past the message that `readInSequence` returned. */
+  advance(sequence: number): void {
     this.#next = sequence + 1;
     this.#basis--;
     const lasts = this.#lasts;

@@ -53,6 +53,8 @@ export class DeadLetters implements RemovalGuard {
   readonly #reasons: Map<number, Given> = new Map();
   /** The sequences whose dead letters are waiting to be sent. */
   #due: number[];
+  /** The sequences whose dead letters are due, failed or in flight. */
+  readonly #owed: Set<number>;
   /** The sequences whose dead letters could not be stored and are waiting for a retry. */
   #failed: number[] = [];
   /** Messages that expired before their first delivery and are held in the stream. */
@@ -77,7 +79,9 @@ export class DeadLetters implements RemovalGuard {
     this.#core = core;
     this.#subject = subject;
     this.#retry = new RetryTimer(core.deps.timers);
-    this.#due = [...core.ledger.exceeded.keys()];
+    const { exceeded, order } = core.ledger;
+    this.#due = [...exceeded.keys()].filter((sequence) => !order?.blocked.has(sequence));
+    this.#owed = new Set(this.#due);
     this.#keeping = core.deps.stream.held?.keep(core.owner, this);
     this.#schedule();
   }
@@ -112,7 +116,12 @@ export class DeadLetters implements RemovalGuard {
   add(sequence: number, reason: DeadLetterReason, description = ""): void {
     this.#reasons.set(sequence, { reason, description });
     this.#due.push(sequence);
+    this.#owed.add(sequence);
     this.#schedule();
+  }
+
+  isOwed(sequence: number): boolean {
+    return this.#owed.has(sequence);
   }
 
   holds(sequence: number): boolean {
@@ -124,11 +133,13 @@ export class DeadLetters implements RemovalGuard {
       return true;
     }
     if (ledger.exceeded.has(sequence)) {
+      this.#core.unblock(sequence, "expired");
       return !this.#isLooping(sequence);
     }
     // Up to the sequence `resume`, a `last_per_subject` consumer delivers only the last message of each subject. Messages in
     // that range get no dead letter if they expire undelivered.
-    const isPassed = sequence < cursor.next || sequence <= cursor.resume;
+    const isHeldBack = ledger.order?.heldBack.has(sequence) === true;
+    const isPassed = !isHeldBack && (sequence < cursor.next || sequence <= cursor.resume);
     if (isPassed || this.#released.has(sequence)) {
       return false;
     }
@@ -235,7 +246,8 @@ export class DeadLetters implements RemovalGuard {
   #send(sequence: number): void {
     const { ledger, deps, cursor } = this.#core;
     const { stream, name, createdNanos } = deps;
-    const isWaiting = this.#undelivered.has(sequence) && sequence >= cursor.next;
+    const isUndelivered = sequence >= cursor.next || ledger.order?.heldBack.has(sequence) === true;
+    const isWaiting = this.#undelivered.has(sequence) && isUndelivered;
     const deliveries = ledger.exceeded.get(sequence) ?? (isWaiting ? 0 : undefined);
     const view = this.#view;
     const result = deliveries === undefined ? "absent" : readMessage(stream.store, sequence, view);
@@ -375,6 +387,8 @@ export class DeadLetters implements RemovalGuard {
     this.#inFlight.delete(sequence);
     this.#undelivered.delete(sequence);
     this.#reasons.delete(sequence);
+    this.#owed.delete(sequence);
+    this.#core.order?.onLeft(sequence);
     this.#schedule();
   }
 

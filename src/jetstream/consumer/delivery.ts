@@ -23,6 +23,13 @@ const outcome = {
   noReceiver: -4,
   notYet: -5,
   cannotBeRead: -6,
+  keysBusy: -20,
+} as const;
+
+const outcomeOfRead = {
+  absent: outcome.nothingLeft,
+  unavailable: outcome.cannotBeRead,
+  later: outcome.keysBusy,
 } as const;
 
 /** All consumers in the process share one view, because it is only used within a step. */
@@ -84,7 +91,8 @@ export class Delivery {
     if (ended === outcome.nothingLeft || ended === outcome.tooManyUnacknowledged) {
       this.#receiver.ranDry(ended === outcome.nothingLeft, this.#core.now);
     }
-    const waitsForMessages = ended === outcome.nothingLeft || ended === outcome.noReceiver;
+    const waitsForMessages =
+      ended === outcome.nothingLeft || ended === outcome.noReceiver || ended === outcome.keysBusy;
     this.#setAwake(waitsForMessages && this.#receiver.isReady);
   }
 
@@ -163,7 +171,7 @@ export class Delivery {
       }
       const result = cursor.read(view);
       if (result !== "found") {
-        return result === "absent" ? outcome.nothingLeft : outcome.cannotBeRead;
+        return outcomeOfRead[result];
       }
     }
     const size = this.#send(deliveries, cursor.pendingOf(stored) - (index === -1 ? 1 : 0), now);

@@ -12,7 +12,11 @@ import {
   type StateClock,
   snapshotOf,
 } from "../consumer/state/consumer-state.ts";
-import { dropMissing } from "../consumer/state/missing-messages.ts";
+import {
+  dropMissing,
+  dropMissingHeldBack,
+  dropMissingOrdered,
+} from "../consumer/state/missing-messages.ts";
 import { firstExisting } from "../store/message-reads.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -47,8 +51,8 @@ export class ConsumerReplica implements StreamListener {
   /** How many messages are still to be delivered for the first time. */
   get pending(): number {
     const cursor = new Cursor(this.#stream, this);
-    cursor.moveTo(this.ledger.deliveredStream + 1, this.resume);
-    return cursor.pending;
+    cursor.moveTo(this.ledger.nextInStream, this.resume);
+    return cursor.pending + (this.ledger.order?.heldBack.size ?? 0);
   }
 
   /** Applies one `consumerChange`. Returns false if the bytes are malformed. */
@@ -61,10 +65,17 @@ export class ConsumerReplica implements StreamListener {
         const resume = readSnapshot(ledger, bytes, this.#clock);
         this.ledger = ledger;
         this.resume = resume ?? 0;
+        dropMissingHeldBack(ledger, this.#stream.store);
         return resume !== null;
       }
-      case consumerChange.ledger:
-        return replay(this.ledger, bytes, this.#clock, true);
+      case consumerChange.ledger: {
+        const { ledger } = this;
+        const from = ledger.nextInStream;
+        const isValid = replay(ledger, bytes, this.#clock, true);
+        // The leader may have held back messages whose removal was waiting for its commit.
+        dropMissingHeldBack(ledger, this.#stream.store, from);
+        return isValid;
+      }
       default:
         return false;
     }
@@ -85,17 +96,21 @@ export class ConsumerReplica implements StreamListener {
       ledger.dropPurged(index);
     } else {
       ledger.forget(sequence);
+      ledger.dropHeldBack(sequence);
     }
     if (isPurged) {
       ledger.purgeBelow(firstExisting(this.#stream.store));
     }
   }
 
-  onPurged(): void {
+  onPurged(isPrefix = false): void {
     const { ledger } = this;
     const { store } = this.#stream;
     ledger.purgeBelow(firstExisting(store));
     dropMissing(ledger, store, (index) => ledger.dropPurged(index));
+    if (!isPrefix) {
+      dropMissingOrdered(ledger, store);
+    }
   }
 
   needs(): boolean {

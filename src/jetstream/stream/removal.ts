@@ -105,7 +105,7 @@ export class Removal {
     this.schedules?.purged();
     for (const group of [...this.#groups.touching(filter)]) {
       for (const listener of [...group.listeners]) {
-        listener.onPurged();
+        listener.onPurged(isAll(filter));
       }
     }
   }

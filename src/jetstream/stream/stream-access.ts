@@ -58,6 +58,8 @@ export interface StreamAccess {
   reconcile(from: number): void;
   /** Returns false if the message does not exist. `onDone` is called asynchronously, once the removal is durable. */
   removeMessage(sequence: number, erases: boolean, onDone: OnStreamDone): boolean;
+  /** `onDone` is called asynchronously, once all changes so far are durable. Absent if the stream is offline. */
+  whenDurable?(onDone: OnStreamDone): void;
   /** `onDone` is called asynchronously, once the purge is durable. A large purge takes several turns. */
   purge(request: PurgeRequest, onDone: OnPurged): void;
 }

@@ -1,6 +1,9 @@
 // Forwards each change of a ledger to two recorders in turn.
 
-import type { LedgerRecorder } from "../../../src/jetstream/consumer/state/consumer-ledger.ts";
+import type {
+  LedgerRecorder,
+  OrderChange,
+} from "../../../src/jetstream/consumer/state/consumer-ledger.ts";
 
 export class RecorderPair implements LedgerRecorder {
   readonly #first: LedgerRecorder;
@@ -54,6 +57,16 @@ export class RecorderPair implements LedgerRecorder {
   moved(): void {
     this.#first.moved();
     this.#second.moved();
+  }
+
+  heldBack(sequence: number): void {
+    this.#first.heldBack(sequence);
+    this.#second.heldBack(sequence);
+  }
+
+  orderChanged(change: OrderChange, sequence: number): void {
+    this.#first.orderChanged(change, sequence);
+    this.#second.orderChanged(change, sequence);
   }
 
   jumped(): void {

@@ -164,6 +164,9 @@ export class AckHandler {
     const core = this.#core;
     const { ledger, advisories } = core;
     const { streamSequence, consumerSequence, deliveries } = numbers;
+    if (deliveries === 0) {
+      core.order?.retry(streamSequence);
+    }
     const shouldNotify =
       consumerSequence > ledger.floorConsumer && consumerSequence <= ledger.deliveredConsumer + 1;
     const index = ledger.pending.find(streamSequence);
@@ -215,7 +218,8 @@ export class AckHandler {
     const { ledger, config } = core;
     const { pending, exceeded } = ledger;
     if (exceeded.has(sequence)) {
-      // Its dead letter is already queued.
+      // Its dead letter is already queued, unless it was blocking its key.
+      core.unblock(sequence, "terminated", reason);
       return true;
     }
     if (config.ackPolicy === "all") {

@@ -57,8 +57,9 @@ export class Pending {
     let index = this.#end;
     if (index > this.#head && (this.#sequences[index - 1] ?? 0) >= sequence) {
       index = this.#openHole(sequence);
+    } else {
+      this.#end++;
     }
-    this.#end++;
     this.#size++;
     this.#sequences[index] = sequence;
     this.#consumerSequences[index] = consumerSequence;
@@ -203,13 +204,37 @@ export class Pending {
     return low;
   }
 
-  /** Opens a gap in the middle for a sequence that is added out of order. */
+  /**
+   * Opens a gap in the middle for a sequence that is added out of order, by shifting the entries towards the nearest hole. There
+   * must be space at the end.
+   */
   #openHole(sequence: number): number {
+    const flags = this.#flags;
     const index = this.#lowerBound(sequence);
-    for (const column of this.#columns()) {
-      column.copyWithin(index + 1, index, this.#end);
+    for (let below = index - 1, above = index; ; below--, above++) {
+      // The entry at `index` may be the hole of an earlier delivery of this sequence, which must be reused.
+      if (above === this.#end || ((flags[above] ?? 0) & isRemoved) !== 0) {
+        this.#end += above === this.#end ? 1 : 0;
+        this.#move(index + 1, index, above);
+        return index;
+      }
+      if (below >= 0 && (below < this.#head || ((flags[below] ?? 0) & isRemoved) !== 0)) {
+        this.#head = Math.min(this.#head, below);
+        this.#move(below, below + 1, index);
+        return index - 1;
+      }
     }
-    return index;
+  }
+
+  #move(to: number, start: number, end: number): void {
+    if (start < end) {
+      this.#sequences.copyWithin(to, start, end);
+      this.#consumerSequences.copyWithin(to, start, end);
+      this.#times.copyWithin(to, start, end);
+      this.#deliveries.copyWithin(to, start, end);
+      this.#turns.copyWithin(to, start, end);
+      this.#flags.copyWithin(to, start, end);
+    }
   }
 
   #makeSpace(): void {
@@ -251,16 +276,5 @@ export class Pending {
     this.#deliveries = resized(this.#deliveries, new Uint32Array(capacity));
     this.#turns = resized(this.#turns, new Uint32Array(capacity));
     this.#flags = resized(this.#flags, new Uint8Array(capacity));
-  }
-
-  #columns(): readonly Column[] {
-    return [
-      this.#sequences,
-      this.#consumerSequences,
-      this.#times,
-      this.#deliveries,
-      this.#turns,
-      this.#flags,
-    ];
   }
 }

@@ -12,6 +12,7 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 import { type ConsumerLimits, flowControlHeartbeatNanos } from "./consumer-defaults.ts";
+import { checkKeyOrder } from "./key-order-config.ts";
 
 const minHeartbeatNanos = 100n * bigNanosPerMilli;
 const maxNameBytes = 255;
@@ -45,6 +46,7 @@ export function checkConsumerConfig(
       checkSampling(config) ??
       checkNamesMatch(config) ??
       checkMetadata(config) ??
+      checkKeyOrder(config) ??
       checkPriority(config) ??
       checkPlacement(stream)
     );

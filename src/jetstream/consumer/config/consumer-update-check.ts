@@ -5,6 +5,7 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 import { checkBackoffLength } from "./consumer-config-check.ts";
 import { consumerConfigJson } from "./consumer-config-json.ts";
+import { checkKeyOrderUpdate } from "./key-order-config.ts";
 
 /** Returns null if the update is allowed. `isBound` means that the current deliver subject has subscribers. */
 export function checkConsumerUpdate(
@@ -34,7 +35,7 @@ export function checkConsumerUpdate(
   if (old.maxWaiting !== next.maxWaiting) {
     return apiErrors.consumerCreate("max waiting can not be updated");
   }
-  return checkBackoffLength(next);
+  return checkKeyOrderUpdate(old, next) ?? checkBackoffLength(next);
 }
 
 /** The fields that cannot be updated, in the order in which they are checked. */

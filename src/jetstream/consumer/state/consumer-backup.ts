@@ -1,8 +1,12 @@
 // Converts a consumer's ledger to the state stored in a backup, and that state to a journal snapshot. The archive format is
 // handled elsewhere.
 
+import type { KeyOrderConfig } from "../config/key-order-config.ts";
 import { ConsumerLedger } from "./consumer-ledger.ts";
 import { type StateClock, snapshotOf } from "./consumer-state.ts";
+
+/** nats-server's format has no held-back messages. They are written as pending ones with this delivery time. */
+const heldBackMillis = 0;
 
 export interface BackedUpPending {
   /** The stream sequence. */
@@ -46,6 +50,15 @@ export function backupOf(
       redelivered.set(sequence, pending.deliveries(index) - 1);
     }
   }
+  // Those above the last delivery are found again by the restored consumer.
+  const end = Math.min(ledger.deliveredStream, lastSequence);
+  ledger.order?.heldBack.eachRun((first, last) => {
+    const consumerSequence = ledger.deliveredConsumer;
+    for (let sequence = first; sequence <= Math.min(last, end); sequence++) {
+      waiting.push({ sequence, consumerSequence, timeMillis: heldBackMillis });
+    }
+    return last < end;
+  });
   for (const [sequence, deliveries] of exceeded) {
     if (redelivered.size >= maxListed) {
       break;
@@ -57,7 +70,7 @@ export function backupOf(
   return {
     deliveredConsumer: ledger.deliveredConsumer,
     deliveredStream: Math.min(ledger.deliveredStream, lastSequence),
-    floorConsumer: ledger.floorConsumer,
+    floorConsumer: ledger.exactFloorConsumer,
     floorStream: Math.min(ledger.floorStream, lastSequence),
     pending: waiting,
     redelivered,
@@ -65,7 +78,11 @@ export function backupOf(
 }
 
 /** Encodes a backup as a journal snapshot, from which a consumer can recover. */
-export function snapshotOfBackup(backup: ConsumerBackup, wallMillis: number): Uint8Array {
+export function snapshotOfBackup(
+  backup: ConsumerBackup,
+  wallMillis: number,
+  keyOrder: KeyOrderConfig | null = null,
+): Uint8Array {
   const ledger = new ConsumerLedger();
   ledger.deliveredConsumer = backup.deliveredConsumer;
   ledger.deliveredStream = backup.deliveredStream;
@@ -77,8 +94,13 @@ export function snapshotOfBackup(backup: ConsumerBackup, wallMillis: number): Ui
     .sort((one, other) => one.sequence - other.sequence);
   const known = new Set<number>();
   for (const { sequence, consumerSequence, timeMillis } of waiting) {
-    if (!known.has(sequence)) {
-      known.add(sequence);
+    if (known.has(sequence)) {
+      continue;
+    }
+    known.add(sequence);
+    if (keyOrder !== null && timeMillis === heldBackMillis) {
+      ledger.holdBack(sequence);
+    } else {
       const deliveries = 1 + (backup.redelivered.get(sequence) ?? 0);
       ledger.pending.add(sequence, consumerSequence, timeMillis, deliveries);
     }
@@ -86,6 +108,10 @@ export function snapshotOfBackup(backup: ConsumerBackup, wallMillis: number): Ui
   for (const [sequence, again] of backup.redelivered) {
     if (!known.has(sequence) && sequence <= backup.deliveredStream) {
       ledger.exceeded.set(sequence, again + 1);
+      // A backup does not record why a message was given up. Only those above the ack floor can have been blocked.
+      if (keyOrder?.blocksOnFailure && sequence > backup.floorStream) {
+        ledger.orderByKey().blocked.add(sequence);
+      }
     }
   }
   return snapshotOf(ledger, { now: wallMillis, wallMillis }, 0);

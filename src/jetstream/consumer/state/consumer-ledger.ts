@@ -4,6 +4,10 @@
 
 import { Pending } from "../ack/pending.ts";
 import { Redelivery } from "../ack/redelivery.ts";
+import { OrderState } from "./order-state.ts";
+
+/** The changes to a single message that only a consumer with ordering per key makes. They are named after the ledger's methods. */
+export type OrderChange = "block" | "unblock" | "holdBackAgain" | "skipHeldBack";
 
 /** Receives the ledger's changes in order. `time` is on the consumer's monotonic clock. */
 export interface LedgerRecorder {
@@ -20,6 +24,8 @@ export interface LedgerRecorder {
   moved(): void;
   /** The highest delivered sequence has changed without being recorded. */
   jumped(): void;
+  heldBack(sequence: number): void;
+  orderChanged(change: OrderChange, sequence: number): void;
 }
 
 export class ConsumerLedger {
@@ -28,6 +34,8 @@ export class ConsumerLedger {
   /** The delivery counts of messages that were given up, for example at `max_deliver`. They are not pending any more. */
   readonly exceeded: Map<number, number> = new Map();
   recorder: LedgerRecorder | null = null;
+  /** Null unless the consumer orders by key. */
+  order: OrderState | null = null;
   /** The last consumer sequence assigned, and the highest stream sequence delivered. */
   deliveredConsumer = 0;
   deliveredStream = 0;
@@ -39,11 +47,33 @@ export class ConsumerLedger {
     return this.pending.redelivered + this.exceeded.size;
   }
 
+  /** The sequence after the last one that was delivered or held back. */
+  get nextInStream(): number {
+    return Math.max(this.deliveredStream, this.order?.lastHeldBack ?? 0) + 1;
+  }
+
+  /**
+   * The ack floor's consumer sequence. With ordering per key, pending messages are not sorted by consumer sequence, so
+   * `floorConsumer` is only a lower bound.
+   */
+  get exactFloorConsumer(): number {
+    const { pending } = this;
+    if (this.order === null) {
+      return this.floorConsumer;
+    }
+    let floor = this.deliveredConsumer;
+    for (let index = pending.first(); index !== -1; index = pending.after(index)) {
+      floor = Math.min(floor, pending.consumerSequence(index) - 1);
+    }
+    return Math.max(0, floor);
+  }
+
   /** Resets the state so that delivery starts at `sequence`. */
   startAt(sequence: number): void {
     this.pending.clear();
     this.redelivery.clear();
     this.exceeded.clear();
+    this.order?.clear();
     this.deliveredConsumer = 0;
     this.deliveredStream = sequence - 1;
     this.floorConsumer = 0;
@@ -54,8 +84,14 @@ export class ConsumerLedger {
   deliver(sequence: number, time: number): void {
     const previous = this.deliveredStream;
     this.deliveredConsumer++;
-    this.deliveredStream = sequence;
-    this.pending.add(sequence, this.deliveredConsumer, time);
+    this.order?.heldBack.remove(sequence);
+    const index = this.pending.add(sequence, this.deliveredConsumer, time);
+    if (sequence > previous) {
+      this.deliveredStream = sequence;
+    } else {
+      // Its ack wait does not expire in sequence order.
+      this.redelivery.waitFrom(index, time, 1);
+    }
     this.recorder?.delivered(sequence, previous, time);
   }
 
@@ -93,6 +129,8 @@ export class ConsumerLedger {
     const wasExceeded = this.exceeded.delete(sequence);
     if (index !== -1) {
       this.#remove(index);
+    } else if (wasExceeded) {
+      this.#left(sequence);
     }
     if (index !== -1 || wasExceeded) {
       this.recorder?.acknowledged(sequence);
@@ -130,16 +168,23 @@ export class ConsumerLedger {
 
   /** Gives up on a message. It is no longer pending but is not acknowledged either, so the ack floor does not move. */
   exceed(index: number): void {
+    const sequence = this.#exceed(index);
+    this.#left(sequence);
+    this.recorder?.exceeded(sequence);
+  }
+
+  #exceed(index: number): number {
     const sequence = this.pending.sequence(index);
     this.exceeded.set(sequence, this.pending.deliveries(index));
     this.redelivery.forget(index);
     this.pending.remove(index);
-    this.recorder?.exceeded(sequence);
+    return sequence;
   }
 
   /** Drops an exceeded message that was removed from the stream. */
   forget(sequence: number): void {
     if (this.exceeded.delete(sequence)) {
+      this.#left(sequence);
       this.recorder?.forgotten(sequence);
     }
   }
@@ -158,7 +203,9 @@ export class ConsumerLedger {
     this.dropBelow(first);
     this.recorder?.jumped();
     this.deliveredStream = Math.max(this.deliveredStream, first - 1);
-    if (this.floorStream < first - 1) {
+    if (this.order !== null) {
+      this.#raiseOrderedFloor(this.order);
+    } else if (this.floorStream < first - 1) {
       const isEmpty = this.pending.size === 0;
       this.floorConsumer = isEmpty ? this.deliveredConsumer : this.floorConsumer;
       this.floorStream = isEmpty ? this.deliveredStream : first - 1;
@@ -175,6 +222,10 @@ export class ConsumerLedger {
       this.#remove(index);
     }
     this.#dropExceeded(0, first - 1);
+    if (this.order !== null) {
+      this.order.heldBack.removeBelow(first);
+      this.#raiseOrderedFloor(this.order);
+    }
   }
 
   /**
@@ -182,6 +233,8 @@ export class ConsumerLedger {
    * their sequences.
    */
   cutTo(last: number): void {
+    this.order?.cutTo(last);
+    const delivered = Math.min(this.deliveredStream, last);
     if (this.floorStream > last) {
       this.floorStream = last;
       this.floorConsumer = this.deliveredConsumer;
@@ -204,6 +257,12 @@ export class ConsumerLedger {
       }
     }
     this.#dropExceeded(last + 1, Number.POSITIVE_INFINITY);
+    if (this.order !== null) {
+      // Delivering acknowledged messages again would put them after later ones of their keys.
+      this.deliveredStream = delivered;
+      this.floorStream = Math.min(this.floorStream, delivered);
+      return;
+    }
     const isEmpty = this.pending.size === 0;
     this.deliveredStream = isEmpty ? this.floorStream : highest;
     this.deliveredConsumer = isEmpty ? this.floorConsumer : highestConsumer;
@@ -211,7 +270,7 @@ export class ConsumerLedger {
 
   /** Whether the consumer still needs this message, which matches its filter. */
   needs(sequence: number, isExplicit: boolean): boolean {
-    if (sequence > this.deliveredStream) {
+    if (sequence > this.deliveredStream || this.order?.heldBack.has(sequence)) {
       return true;
     }
     if (sequence > this.floorStream) {
@@ -229,10 +288,102 @@ export class ConsumerLedger {
     return first;
   }
 
+  // --- ordering per key
+
+  orderByKey(): OrderState {
+    this.order ??= new OrderState();
+    return this.order;
+  }
+
+  /** Passes over a message without delivering it, because its key is busy. */
+  holdBack(sequence: number): void {
+    const order = this.orderByKey();
+    order.heldBack.add(sequence);
+    order.lastHeldBack = Math.max(order.lastHeldBack, sequence);
+    this.recorder?.heldBack(sequence);
+  }
+
+  /** Drops a message that the stream has removed, and returns whether it was held back. Like a purge, this is not recorded. */
+  dropHeldBack(sequence: number): boolean {
+    const { order } = this;
+    if (order === null || !order.heldBack.remove(sequence)) {
+      return false;
+    }
+    this.#raiseOrderedFloor(order);
+    return true;
+  }
+
+  /** Drops a held-back message that no longer matches the filter. */
+  skipHeldBack(sequence: number): void {
+    if (this.dropHeldBack(sequence)) {
+      this.recorder?.orderChanged("skipHeldBack", sequence);
+    }
+  }
+
+  /** Makes a pending or exceeded message undelivered again. */
+  holdBackAgain(sequence: number): void {
+    const index = this.pending.find(sequence);
+    if (index === -1 && !this.exceeded.delete(sequence)) {
+      return;
+    }
+    this.orderByKey().heldBack.add(sequence);
+    if (index === -1) {
+      this.#left(sequence);
+    } else {
+      this.#remove(index);
+    }
+    this.recorder?.orderChanged("holdBackAgain", sequence);
+  }
+
+  /** Gives up on a pending message and blocks its key. The ack floor stays below it. */
+  block(sequence: number): void {
+    const index = this.pending.find(sequence);
+    if (index !== -1) {
+      this.orderByKey().blocked.add(this.#exceed(index));
+      this.recorder?.orderChanged("block", sequence);
+    }
+  }
+
+  /** Turns a blocked message into an ordinary exceeded one. Returns false if it was not blocked. */
+  unblock(sequence: number): boolean {
+    if (!this.order?.blocked.has(sequence)) {
+      return false;
+    }
+    this.#left(sequence);
+    this.recorder?.orderChanged("unblock", sequence);
+    return true;
+  }
+
+  /** Updates the state of an ordered consumer after a message has stopped being pending, blocked or exceeded. */
+  #left(sequence: number): void {
+    const { order } = this;
+    if (order !== null) {
+      if (order.blocked.size > 0) {
+        order.blocked.remove(sequence);
+      }
+      this.#raiseOrderedFloor(order);
+      order.onLeft?.(sequence);
+    }
+  }
+
+  /** Raises the ack floor to just below the first message that is pending, held back or blocked. */
+  #raiseOrderedFloor(order: OrderState): void {
+    const { pending, floorStream } = this;
+    const first = pending.first();
+    if (first === -1) {
+      this.floorConsumer = this.deliveredConsumer;
+    }
+    const highest = first === -1 ? this.deliveredStream : pending.sequence(first) - 1;
+    if (highest > floorStream) {
+      this.floorStream = Math.min(highest, order.firstFrom(floorStream + 1) - 1);
+    }
+  }
+
   #dropExceeded(first: number, last: number): void {
     for (const sequence of this.exceeded.keys()) {
       if (sequence >= first && sequence <= last) {
         this.exceeded.delete(sequence);
+        this.#left(sequence);
       }
     }
   }
@@ -244,7 +395,9 @@ export class ConsumerLedger {
     const isAtFloor = consumerSequence === this.floorConsumer + 1;
     this.redelivery.forget(index);
     pending.remove(index);
-    if (pending.size === 0) {
+    if (this.order !== null) {
+      this.#left(sequence);
+    } else if (pending.size === 0) {
       this.redelivery.clear();
       this.floorConsumer = this.deliveredConsumer;
       this.floorStream = this.deliveredStream;

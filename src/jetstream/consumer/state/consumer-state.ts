@@ -4,15 +4,20 @@
 //   snapshot   version, wall time, resume, delivered (2), floor (2),
 //              pending count, then for each: sequence delta, consumer sequence delta, age, deliveries
 //              exceeded count, then for each: sequence, deliveries
+//              in version 2, for ordering per key: last held-back sequence, set of held-back sequences, set of blocked ones
 //   changes    a series of operations; 0x80 + n means "delivered the sequence n after the previous one"
 //
 // All numbers are varints. Decoding validates its input, because a journal may be corrupt.
 
+import { SequenceSet } from "../../../base/sequence-set.ts";
 import { VarintReader } from "../../../base/varint-reader.ts";
 import { VarintWriter } from "../../../base/varint-writer.ts";
-import type { ConsumerLedger, LedgerRecorder } from "./consumer-ledger.ts";
+import type { ConsumerLedger, LedgerRecorder, OrderChange } from "./consumer-ledger.ts";
+import { OrderState } from "./order-state.ts";
 
 const snapshotVersion = 1;
+/** Only consumers with ordering per key use this version, so that a server without that feature cannot serve them. */
+const orderedVersion = 2;
 
 const operation = {
   delivered: 1,
@@ -24,7 +29,16 @@ const operation = {
   waitsFrom: 7,
   time: 8,
   moved: 9,
+  heldBack: 32,
+  block: 33,
+  unblock: 34,
+  holdBackAgain: 35,
+  skipHeldBack: 36,
 } as const;
+
+const orderChanges: readonly OrderChange[] = ["block", "unblock", "holdBackAgain", "skipHeldBack"];
+/** The most consecutive sequences in one `heldBack` operation. */
+const longestHeldBackRun = 65_536;
 
 const shortDelivery = 0x80;
 const longestShort = 0x7f;
@@ -61,6 +75,9 @@ export class ChangeWriter implements LedgerRecorder {
   readonly #isReplicated: boolean;
   /** Removals that are not durable in the stream yet, in ticket order. */
   #removed: RemovedMessage[] = [];
+  /** Consecutive held-back sequences that are not written yet. */
+  #runFirst = 0;
+  #runLength = 0;
 
   /** A replica may apply a purge before a delivery that the leader made before it, so replicated deliveries are never relative. */
   constructor(ledger: ConsumerLedger, clock: SnapshotDeps, isReplicated = false) {
@@ -70,7 +87,7 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   get isEmpty(): boolean {
-    return this.#changes.length === 0 && !this.#hasMoved;
+    return this.#changes.length === 0 && !this.#hasMoved && this.#runLength === 0;
   }
 
   get length(): number {
@@ -80,6 +97,7 @@ export class ChangeWriter implements LedgerRecorder {
   /** Returns the changes since the last call. The bytes are valid until the next change. */
   take(): Uint8Array {
     const changes = this.#changes;
+    this.#writeRun();
     if (this.#hasMoved) {
       const { deliveredConsumer, deliveredStream, floorConsumer, floorStream } = this.#ledger;
       changes.byte(operation.moved);
@@ -101,6 +119,7 @@ export class ChangeWriter implements LedgerRecorder {
     }
     this.#time = Number.NEGATIVE_INFINITY;
     this.#lastAcknowledged = 0;
+    this.#runLength = 0;
     this.#hasMoved = false;
   }
 
@@ -140,6 +159,7 @@ export class ChangeWriter implements LedgerRecorder {
 
   /** Writes the removals that have become durable as acknowledgements, ahead of any later change. */
   settle(): void {
+    this.#writeRun();
     if (this.#removed.length === 0) {
       return;
     }
@@ -186,6 +206,28 @@ export class ChangeWriter implements LedgerRecorder {
     this.#hasJumped = true;
   }
 
+  heldBack(sequence: number): void {
+    if (sequence !== this.#runFirst + this.#runLength || this.#runLength === longestHeldBackRun) {
+      this.#writeRun();
+    }
+    if (this.#runLength++ === 0) {
+      this.#runFirst = sequence;
+    }
+  }
+
+  orderChanged(change: OrderChange, sequence: number): void {
+    this.settle();
+    this.#write(operation[change], sequence);
+  }
+
+  #writeRun(): void {
+    if (this.#runLength > 0) {
+      this.#write(operation.heldBack, this.#runFirst);
+      this.#changes.number(this.#runLength);
+      this.#runLength = 0;
+    }
+  }
+
   #write(code: number, sequence: number): void {
     this.#changes.byte(code);
     this.#changes.number(sequence);
@@ -207,8 +249,8 @@ export class ChangeWriter implements LedgerRecorder {
  */
 export function snapshotOf(ledger: ConsumerLedger, clock: StateClock, resume: number): Uint8Array {
   const writer = new VarintWriter();
-  const { pending, exceeded } = ledger;
-  writer.byte(snapshotVersion);
+  const { pending, exceeded, order } = ledger;
+  writer.byte(order === null ? snapshotVersion : orderedVersion);
   writer.number(Math.max(0, Math.round(clock.wallMillis)));
   writer.number(resume);
   writer.number(ledger.deliveredConsumer);
@@ -231,6 +273,12 @@ export function snapshotOf(ledger: ConsumerLedger, clock: StateClock, resume: nu
     writer.number(exceededSequence);
     writer.number(deliveries);
   }
+  if (order !== null) {
+    writer.number(order.lastHeldBack);
+    for (const bytes of [order.heldBack.dump(), order.blocked.dump()]) {
+      writer.range(bytes, 0, bytes.length);
+    }
+  }
   return writer.bytes;
 }
 
@@ -244,7 +292,8 @@ export function readSnapshot(
   clock: StateClock,
 ): number | null {
   const reader = new VarintReader(snapshot);
-  if (reader.byte() !== snapshotVersion) {
+  const version = reader.byte();
+  if (version !== snapshotVersion && version !== orderedVersion) {
     return null;
   }
   const gone = Math.max(0, clock.wallMillis - reader.number());
@@ -269,6 +318,15 @@ export function readSnapshot(
   }
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
     ledger.exceeded.set(reader.number(), reader.number());
+  }
+  if (version === orderedVersion) {
+    const lastHeldBack = reader.number();
+    const heldBack = SequenceSet.load(reader.range());
+    const blocked = SequenceSet.load(reader.range());
+    if (heldBack === null || blocked === null) {
+      return null;
+    }
+    ledger.order = new OrderState(heldBack, blocked, lastHeldBack);
   }
   return reader.isBroken ? null : resume;
 }
@@ -343,8 +401,33 @@ class Replay {
       case operation.moved:
         return this.#move(value, reader);
       default:
-        return this.#applyToPending(code, ledger.pending.find(value), reader);
+        return code >= operation.heldBack
+          ? this.#applyToOrder(code, value, reader)
+          : this.#applyToPending(code, ledger.pending.find(value), reader);
     }
+  }
+
+  #applyToOrder(code: number, sequence: number, reader: VarintReader): boolean {
+    const ledger = this.#ledger;
+    if (ledger.order === null) {
+      return false;
+    }
+    if (code !== operation.heldBack) {
+      const change = orderChanges.find((one) => operation[one] === code);
+      if (change !== undefined) {
+        ledger[change](sequence);
+      }
+      return change !== undefined;
+    }
+    const count = reader.number();
+    if (count > longestHeldBackRun || !Number.isSafeInteger(sequence + count)) {
+      return false;
+    }
+    // A replica may have applied a purge that the leader had not seen yet.
+    for (let one = Math.max(sequence, ledger.deliveredStream + 1); one < sequence + count; one++) {
+      ledger.holdBack(one);
+    }
+    return true;
   }
 
   #applyToPending(code: number, index: number, reader: VarintReader): boolean {
@@ -375,7 +458,7 @@ class Replay {
 
   #deliver(sequence: number): boolean {
     const ledger = this.#ledger;
-    if (sequence <= ledger.deliveredStream) {
+    if (sequence <= ledger.deliveredStream && !ledger.order?.heldBack.has(sequence)) {
       return this.#deliverRemoved();
     }
     ledger.deliver(sequence, this.#time);

@@ -1,0 +1,477 @@
+// Orders a consumer's first deliveries per key. A message whose key is busy is held back, and a key is freed only when the change
+// that ended its message is durable. The ledger persists which messages are held back; their keys are read from the stream.
+
+import { readableText } from "../../../base/byte-text.ts";
+import { millisPerSecond } from "../../../base/time-units.ts";
+import { RetryTimer } from "../../retry-timer.ts";
+import { type ReadResult, readMessage } from "../../store/message-reads.ts";
+import { MessageView } from "../../store/message-view.ts";
+import { ackPrefix } from "../ack/ack-subject.ts";
+import type { KeySource } from "../config/key-order-config.ts";
+import type { ConsumerCore, CoreOrder } from "../consumer-core.ts";
+import type { CursorOrder } from "../cursor.ts";
+import type { OrderState } from "../state/order-state.ts";
+import { type Key, KeyQueues } from "./key-queues.ts";
+import { MessageKey } from "./message-key.ts";
+import { type BusyKey, type KeyOrderStatus, maxKeysShown, shownKey } from "./order-status.ts";
+
+/** The most keys that an ordered consumer tracks at once. A message with a further key waits until one of them is finished. */
+const maxKeys = 500_000;
+/** The most memory for an ordered consumer's set of held-back messages, which takes about one bit per sequence that it spans. */
+const maxHeldBackBytes = 16 * 1024 * 1024;
+/** The set's memory use is measured after this many additions. */
+const measureInterval = 4096;
+/** The most messages that an ordered consumer reads in one turn to find their keys. */
+const maxReadsPerTurn = 8192;
+/** The number of reads between checks of the turn's time budget. */
+const readsAtATime = 512;
+const logIntervalMillis = 60_000;
+
+/** All consumers in the process share this view for messages that they read only for their keys. */
+const passing: MessageView = new MessageView();
+
+export class KeyOrder implements CursorOrder, CoreOrder {
+  readonly #core: ConsumerCore;
+  readonly #state: OrderState;
+  readonly #messageKey: MessageKey;
+  readonly #retry: RetryTimer;
+  #queues: KeyQueues;
+  /** The messages that keep a key busy, oldest first. */
+  readonly #holders: Map<number, Key> = new Map();
+  /** The messages that stopped being pending, blocked or given up in this turn. */
+  readonly #left: number[] = [];
+  /** After a start, the recovered holders whose keys are not known yet, in descending order. */
+  #unclaimed: number[] = [];
+  /** The held-back messages from this sequence on are not assigned to their keys yet. 0 if all are. */
+  #unassignedFrom = 0;
+  /** First deliveries wait until the recovered state, or a purge, is durable. */
+  #phase: "claiming" | "syncing" | "running" = "claiming";
+  #awaitsPurge = false;
+  /** The number of groups of keys that wait to be freed. */
+  #releases = 0;
+  /** The key of the message that `read` returned: a ready key, or else the hash of a new one. */
+  #offered: Key | null = null;
+  #offeredHash = 0;
+  #unmeasured = 0;
+  #limit = "";
+  #loggedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(core: ConsumerCore, source: KeySource) {
+    this.#core = core;
+    this.#state = core.ledger.orderByKey();
+    this.#messageKey = new MessageKey(source, core.deps.random);
+    this.#retry = new RetryTimer(core.deps.timers);
+    this.#queues = new KeyQueues(this.#state.heldBack);
+    this.#state.onLeft = (sequence): void => this.onLeft(sequence);
+  }
+
+  get heldBack(): number {
+    return this.#state.heldBack.size;
+  }
+
+  /** Derives the keys from the ledger, after it was recovered or reset. */
+  start(): void {
+    const { pending, exceeded } = this.#core.ledger;
+    const holders = [...exceeded.keys()];
+    for (let index = pending.first(); index !== -1; index = pending.after(index)) {
+      holders.push(pending.sequence(index));
+    }
+    this.#unclaimed = holders.sort((one, other) => other - one);
+    this.#holders.clear();
+    this.#queues = new KeyQueues(this.#state.heldBack);
+    this.#unassignedFrom = this.heldBack > 0 ? 1 : 0;
+    this.#phase = "claiming";
+    this.#work();
+  }
+
+  stop(): void {
+    this.#retry[Symbol.dispose]();
+  }
+
+  // --- delivery
+
+  read(view: MessageView): ReadResult | "later" {
+    if (this.#phase !== "running" || this.#awaitsPurge) {
+      return "later";
+    }
+    const { ledger, deps, owner } = this.#core;
+    const queues = this.#queues;
+    for (let key = queues.nextReady(); key !== null; key = queues.nextReady()) {
+      const result = readMessage(deps.stream.store, queues.firstOf(key), view);
+      if (result !== "absent") {
+        this.#offered = key;
+        return result;
+      }
+      ledger.dropHeldBack(queues.firstOf(key));
+    }
+    this.#offered = null;
+    const result = this.#unassignedFrom > 0 ? "later" : this.#readNew(view);
+    if (queues.isStarved) {
+      owner.touch();
+    }
+    // A request that does not wait must not end just before a key becomes free.
+    const isImminent = queues.isStarved || (this.#releases > 0 && this.heldBack > 0);
+    return result === "absent" && isImminent ? "later" : result;
+  }
+
+  /** Reads on in the stream until a message has a free key, and holds back the others. */
+  #readNew(view: MessageView): ReadResult | "later" {
+    const { cursor, ledger, owner } = this.#core;
+    const queues = this.#queues;
+    this.#limit = "";
+    for (let reads = 1; this.#mayRead(reads); reads++) {
+      const result = cursor.readInSequence(view);
+      if (result !== "found") {
+        return result;
+      }
+      this.#offeredHash = this.#messageKey.hashOf(view);
+      const key = queues.find(this.#offeredHash);
+      if (key === undefined ? this.#hasTooManyKeys() : this.#holdsBackTooMany()) {
+        return "absent";
+      }
+      if (key === undefined) {
+        return "found";
+      }
+      cursor.advance(view.sequence);
+      ledger.holdBack(view.sequence);
+      queues.append(key, view.sequence);
+      owner.touch();
+    }
+    owner.wantPump();
+    return "later";
+  }
+
+  take(sequence: number): void {
+    let key = this.#offered;
+    if (key === null) {
+      this.#core.cursor.advance(sequence);
+      key = this.#queues.add(this.#offeredHash);
+    } else {
+      this.#queues.take(key);
+    }
+    this.#occupy(key, sequence, this.#core.lastDelivered);
+  }
+
+  #occupy(key: Key, sequence: number, since: number): void {
+    key.holders++;
+    key.since = since;
+    this.#holders.set(sequence, key);
+  }
+
+  #mayRead(reads: number): boolean {
+    return (
+      reads % readsAtATime !== 0 || (reads < maxReadsPerTurn && !this.#core.deps.turns.isSpent)
+    );
+  }
+
+  #hasTooManyKeys(): boolean {
+    return this.#queues.size >= maxKeys && this.#reach(`${maxKeys} keys are in use`);
+  }
+
+  #holdsBackTooMany(): boolean {
+    if (++this.#unmeasured < measureInterval) {
+      return false;
+    }
+    if (this.#state.heldBack.memoryBytes >= maxHeldBackBytes) {
+      return this.#reach(`the set of held-back messages takes ${maxHeldBackBytes} bytes`);
+    }
+    this.#unmeasured = 0;
+    return false;
+  }
+
+  #reach(limit: string): true {
+    const core = this.#core;
+    this.#limit = limit;
+    if (core.now - this.#loggedAt >= logIntervalMillis) {
+      this.#loggedAt = core.now;
+      core.warn(`has reached a limit of key ordering, so later messages wait: ${limit}`);
+    }
+    return true;
+  }
+
+  // --- freeing keys
+
+  /** The message may no longer keep its key busy. This is checked at the end of the turn. */
+  onLeft(sequence: number): void {
+    this.#left.push(sequence);
+    this.#core.owner.touch();
+  }
+
+  /** Called at the end of a turn in which the consumer changed, before acknowledgements are confirmed. */
+  endTurn(): void {
+    if (this.#left.length > 0) {
+      this.#releaseLeft();
+    }
+    this.#work();
+  }
+
+  #releaseLeft(): void {
+    const keys: Key[] = [];
+    for (const sequence of this.#left) {
+      const key = this.#holders.get(sequence);
+      if (key !== undefined && !this.#isHolder(sequence)) {
+        this.#holders.delete(sequence);
+        keys.push(key);
+      }
+    }
+    this.#left.length = 0;
+    if (keys.length === 0) {
+      return;
+    }
+    const queues = this.#queues;
+    this.#releases++;
+    this.#whenDurable(() => {
+      this.#releases--;
+      for (const key of keys) {
+        queues.release(key);
+      }
+      this.#core.owner.wantPump();
+    });
+  }
+
+  #isHolder(sequence: number): boolean {
+    const { ledger, owner } = this.#core;
+    if (ledger.exceeded.has(sequence)) {
+      return this.#state.blocked.has(sequence) || owner.deadLetters?.isOwed(sequence) === true;
+    }
+    return ledger.pending.find(sequence) !== -1;
+  }
+
+  /** Calls back when the consumer's state and the stream's removals are durable, and never if they cannot be stored. */
+  #whenDurable(onDurable: () => void): void {
+    const core = this.#core;
+    const { removedTicket } = core;
+    core.stateStore.whenDurable((failure) => {
+      if (failure !== null || core.hasEnded) {
+        return;
+      }
+      if (removedTicket <= core.streamDurable) {
+        onDurable();
+      } else {
+        this.#whenStreamDurable(onDurable);
+      }
+    });
+  }
+
+  #whenStreamDurable(onDurable: () => void): void {
+    const core = this.#core;
+    core.deps.stream.whenDurable?.((failure) => {
+      if (failure === null && !core.hasEnded) {
+        onDurable();
+      }
+    });
+  }
+
+  onRemoved(sequence: number, isPurged: boolean): void {
+    const core = this.#core;
+    core.removedTicket = core.deps.stream.store.written;
+    const wasHeldBack = core.ledger.dropHeldBack(sequence);
+    if (isPurged && (wasHeldBack || sequence >= core.cursor.next)) {
+      this.onPurged();
+    }
+  }
+
+  /** Messages were purged. A crash could bring them back, so no later message is delivered until the purge is durable. */
+  onPurged(): void {
+    if (!this.#awaitsPurge) {
+      this.#awaitsPurge = true;
+      this.#whenStreamDurable(() => {
+        this.#awaitsPurge = false;
+        this.#core.owner.wantPump();
+      });
+    }
+  }
+
+  /** Delivers a blocked message again, with a new series of attempts. */
+  retry(sequence: number): void {
+    const key = this.#holders.get(sequence);
+    if (this.#state.blocked.has(sequence)) {
+      this.#core.ledger.holdBackAgain(sequence);
+      if (this.#phase === "claiming") {
+        this.#unassignedFrom = 1;
+      }
+      const isAssignedLater = this.#unassignedFrom > 0 && this.#unassignedFrom <= sequence;
+      if (key !== undefined && !isAssignedLater) {
+        this.#queues.prepend(key, sequence);
+      }
+    }
+  }
+
+  /** Applies the settings for failed messages to the messages that have already failed. */
+  onConfigured(): void {
+    const core = this.#core;
+    const { blocksOnFailure } = core;
+    for (const sequence of core.ledger.exceeded.keys()) {
+      if (!blocksOnFailure) {
+        core.unblock(sequence, "max_deliver");
+      }
+      this.onLeft(sequence);
+    }
+  }
+
+  /** The filter has changed, so some held-back messages may no longer match. */
+  onRefiltered(): void {
+    this.#queues.clearLists();
+    this.#unassignedFrom = 1;
+    this.#core.owner.touch();
+  }
+
+  // --- reading the keys of messages that the cursor has passed
+
+  #work(): void {
+    if (this.#retry.isWaiting) {
+      return;
+    }
+    const { owner } = this.#core;
+    for (let reads = 1; this.#mayRead(reads); reads++) {
+      const result = this.#step();
+      if (result === "unavailable") {
+        this.#retry.again(() => owner.touch());
+        return;
+      }
+      if (result === "done") {
+        this.#retry.succeeded();
+        if (reads === 1) {
+          return;
+        }
+        break;
+      }
+    }
+    owner.wantPump();
+  }
+
+  #step(): ReadResult | "done" {
+    if (this.#phase === "claiming") {
+      return this.#claim();
+    }
+    if (this.#unassignedFrom > 0) {
+      return this.#assign();
+    }
+    const { size } = this.#queues;
+    const sequence = this.#queues.nextToRefill();
+    if (sequence === 0) {
+      // Requests may be waiting for a starved key that turned out to have no messages left.
+      return this.#queues.size < size ? "absent" : "done";
+    }
+    const result = this.#readHeldBack(sequence);
+    if (result === "found") {
+      this.#queues.refill(this.#messageKey.hashOf(passing), sequence);
+    }
+    return result;
+  }
+
+  /** Marks the key of the next recovered message as busy. */
+  #claim(): ReadResult {
+    const core = this.#core;
+    const { ledger } = core;
+    const sequence = this.#unclaimed.at(-1);
+    if (sequence === undefined) {
+      this.#sync();
+      return "absent";
+    }
+    const isHolder = this.#isHolder(sequence);
+    const result = isHolder ? readMessage(core.deps.stream.store, sequence, passing) : "absent";
+    if (result === "found") {
+      const hash = this.#messageKey.hashOf(passing);
+      const key = this.#queues.find(hash);
+      const index = ledger.pending.find(sequence);
+      if (key !== undefined && index !== -1) {
+        // A server that does not order by key has delivered this message too early.
+        ledger.holdBackAgain(sequence);
+        this.#unassignedFrom = 1;
+      } else {
+        const since = index === -1 ? core.now : Math.min(core.now, ledger.pending.time(index));
+        this.#occupy(key ?? this.#queues.add(hash), sequence, since);
+      }
+    }
+    if (result !== "unavailable") {
+      this.#unclaimed.pop();
+    }
+    return result;
+  }
+
+  /** The recovered state may include acknowledgements that were written but never synced, so it is written again. */
+  #sync(): void {
+    const queues = this.#queues;
+    this.#phase = "syncing";
+    this.#core.stateStore.moved();
+    this.#whenDurable(() => {
+      if (queues === this.#queues) {
+        this.#phase = "running";
+        this.#core.owner.wantPump();
+      }
+    });
+  }
+
+  /** Queues the next unassigned message for its key. */
+  #assign(): ReadResult {
+    const sequence = this.#state.heldBack.nextPresent(this.#unassignedFrom);
+    const result = sequence < 0 ? "absent" : this.#readHeldBack(sequence);
+    if (result === "found") {
+      const hash = this.#messageKey.hashOf(passing);
+      this.#queues.append(this.#queues.find(hash) ?? this.#queues.add(hash), sequence);
+    }
+    if (result !== "unavailable") {
+      this.#unassignedFrom = sequence + 1;
+    }
+    return result;
+  }
+
+  /** Reads a held-back message into `passing`, and drops it if it no longer exists or no longer matches the filter. */
+  #readHeldBack(sequence: number): ReadResult {
+    const { ledger, owner, deps } = this.#core;
+    const result = readMessage(deps.stream.store, sequence, passing);
+    const { bytes, subjectStart, subjectLength } = passing;
+    if (result === "absent") {
+      ledger.dropHeldBack(sequence);
+    } else if (result === "found" && !owner.filter.matchesAt(bytes, subjectStart, subjectLength)) {
+      ledger.skipHeldBack(sequence);
+      return "absent";
+    }
+    return result;
+  }
+
+  // --- status
+
+  /** The part of the status that only a running consumer knows. */
+  get status(): Pick<KeyOrderStatus, "limit" | "longestBlocked"> {
+    const { blocked } = this.#state;
+    const shown: BusyKey[] = [];
+    const show = (isWanted: (sequence: number, key: Key) => boolean): void => {
+      for (const [sequence, key] of this.#holders) {
+        if (shown.length === maxKeysShown) {
+          return;
+        }
+        if (isWanted(sequence, key) && this.#isHolder(sequence)) {
+          shown.push(this.#describe(sequence, key));
+        }
+      }
+    };
+    if (blocked.size > 0) {
+      show((sequence) => blocked.has(sequence));
+    }
+    if (this.heldBack > 0) {
+      show((sequence, key) => key.listed + key.unlisted > 0 && !blocked.has(sequence));
+    }
+    return { limit: this.#limit, longestBlocked: shown };
+  }
+
+  #describe(sequence: number, key: Key): BusyKey {
+    const { ledger, deps, now, ackParts } = this.#core;
+    const isRead = readMessage(deps.stream.store, sequence, passing) === "found";
+    const index = ledger.pending.find(sequence);
+    const isBlocked = this.#state.blocked.has(sequence);
+    const failed = isBlocked ? "blocked" : "dead_letter";
+    const prefix = ackPrefix({ ...ackParts, namesDomain: false });
+    return {
+      key: isRead ? shownKey(this.#messageKey.textOf(passing)) : "",
+      sequence,
+      state: index === -1 ? failed : "in_flight",
+      deliveries: ledger.exceeded.get(sequence) ?? ledger.pending.deliveries(index),
+      heldBack: this.#queues.heldBackOf(key),
+      seconds: Math.floor((now - key.since) / millisPerSecond),
+      // No worker has a subject with 0 deliveries, so a late -NAK is never mistaken for an operator's.
+      ackSubject: isBlocked ? `${readableText(prefix)}0.${sequence}.0.0.0` : "",
+    };
+  }
+}

@@ -1,0 +1,256 @@
+// Tracks the keys of an ordered consumer that are busy or have held-back messages, and chooses the next held-back message to
+// deliver. Nothing here is persisted or read from the stream.
+//
+// A key lists only its first few held-back messages. For the rest it remembers where they begin, so a backlog of any length
+// costs the same. When a free key's list is empty, a refill pass goes through the held-back messages from that position, and
+// fills the lists of all keys that it meets on the way.
+
+import { DeadlineQueue } from "../../../base/deadline-queue.ts";
+import type { SequenceSet } from "../../../base/sequence-set.ts";
+import { wholeNumber } from "../../../base/whole-number.ts";
+import { type SequenceList, SequenceLists } from "./sequence-lists.ts";
+
+/** The most held-back messages that one key of an ordered consumer lists. Later ones are found again in the stream. */
+const maxListedPerKey = 1024;
+/** The most held-back messages that all keys of an ordered consumer list, beyond one per key. */
+const maxListed = 1024 * 1024;
+/** The number of unused key records that are kept for reuse. */
+const keptKeys = 16_384;
+
+export class Key implements SequenceList {
+  hash = 0;
+  /** The number of messages that keep the key busy. It exceeds 1 only after the failure settings were changed. */
+  holders = 0;
+  /** When the key became busy, on the consumer's monotonic clock. */
+  since = 0;
+  /** A key that is not busy is "ready" if it lists a message, and otherwise "starved" until a refill pass finds one. */
+  state: "busy" | "ready" | "starved" = "busy";
+  head = 0;
+  tail = 0;
+  listed = 0;
+  /** The held-back messages from `unlistedFrom` to `unlistedTo` are not listed. `unlistedFrom` is 0 if there are none. */
+  unlistedFrom = 0;
+  unlistedTo = 0;
+  /** Their number, including any that the stream has removed since. */
+  unlisted = 0;
+  /** The last refill pass that went past one of the key's messages without listing it. */
+  missedPass = 0;
+}
+
+export class KeyQueues {
+  readonly #heldBack: SequenceSet;
+  readonly #keys: Map<number, Key> = new Map();
+  readonly #unused: Key[] = [];
+  readonly #lists: SequenceLists = new SequenceLists();
+  /** The hashes of the ready keys by their first listed sequence, and of the starved keys by `unlistedFrom`. */
+  readonly #ready: DeadlineQueue = new DeadlineQueue(() => true);
+  readonly #starved: DeadlineQueue = new DeadlineQueue(
+    (hash) => this.#keys.get(hash)?.state === "starved",
+  );
+  /** The ready key that `nextReady` returned, until its message is taken. */
+  #offered: Key | null = null;
+  /** The refill pass: its number, the key that it was started for, where it began and where it continues. */
+  #pass = 0;
+  #target: Key | null = null;
+  #passFrom = 0;
+  #passAt = 0;
+
+  /** Lists may contain sequences that have left `heldBack`. They are skipped. */
+  constructor(heldBack: SequenceSet) {
+    this.#heldBack = heldBack;
+  }
+
+  get size(): number {
+    return this.#keys.size;
+  }
+
+  /** Whether a free key is waiting for a refill pass. */
+  get isStarved(): boolean {
+    return this.#target?.state === "starved" || this.#starved.next() > 0;
+  }
+
+  find(hash: number): Key | undefined {
+    return this.#keys.get(hash);
+  }
+
+  /** Adds a key that is not tracked yet. The caller must then occupy it or hold back a message for it. */
+  add(hash: number): Key {
+    const key = this.#unused.pop() ?? new Key();
+    key.hash = hash;
+    key.state = "busy";
+    this.#keys.set(hash, key);
+    return key;
+  }
+
+  release(key: Key): void {
+    key.holders--;
+    this.#advance(key);
+  }
+
+  /** Queues a message after all others of its key. */
+  append(key: Key, sequence: number): void {
+    if (key.unlistedFrom === 0 && this.#hasSpace(key)) {
+      this.#lists.push(key, sequence);
+      if (key.state === "busy") {
+        this.#advance(key);
+      }
+    } else {
+      key.unlistedFrom ||= sequence;
+      key.unlistedTo = sequence;
+      key.unlisted++;
+    }
+  }
+
+  /** Queues a message before all others of its busy key. */
+  prepend(key: Key, sequence: number): void {
+    this.#lists.unshift(key, sequence);
+  }
+
+  /** Returns the free key with the lowest listed sequence, or null. It returns the same key until `take` is called. */
+  nextReady(): Key | null {
+    for (;;) {
+      if (this.#offered === null && this.#ready.size === 0) {
+        return null;
+      }
+      const key = this.#offered ?? this.#keys.get(this.#ready.takeNext()) ?? null;
+      if (key !== null && this.#heldBack.has(this.firstOf(key))) {
+        this.#offered = key;
+        return key;
+      }
+      this.#offered = null;
+      if (key !== null) {
+        this.#advance(key);
+      }
+    }
+  }
+
+  firstOf(key: Key): number {
+    return wholeNumber(this.#lists.first(key));
+  }
+
+  /** Removes the first message of the key that `nextReady` returned. The caller must then occupy the key. */
+  take(key: Key): void {
+    this.#offered = null;
+    this.#lists.shift(key);
+    key.state = "busy";
+  }
+
+  /** The number of the key's held-back messages. It may be too high if the stream has removed some that were not listed. */
+  heldBackOf(key: Key): number {
+    const heldBack = this.#heldBack;
+    const { unlistedFrom, unlistedTo, unlisted } = key;
+    const possible = unlistedFrom === 0 ? 0 : heldBack.countBetween(unlistedFrom, unlistedTo);
+    return this.#lists.count(key, (one) => heldBack.has(one)) + Math.min(unlisted, possible);
+  }
+
+  /** Forgets which messages belong to which key. Busy keys stay busy. */
+  clearLists(): void {
+    this.#lists.clear();
+    this.#ready.clear();
+    this.#starved.clear();
+    this.#offered = null;
+    this.#target = null;
+    for (const key of this.#keys.values()) {
+      key.listed = 0;
+      endUnlisted(key);
+      this.#advance(key);
+    }
+  }
+
+  // --- refill
+
+  /** Returns the next held-back message whose key the refill pass needs to know, or 0 if no key needs a refill. */
+  nextToRefill(): number {
+    for (let target = this.#target ?? this.#beginPass(); target !== null; ) {
+      const sequence = this.#heldBack.nextPresent(this.#passAt);
+      const hasMissed = target.missedPass === this.#pass;
+      if (!hasMissed && target.unlistedFrom > 0) {
+        if (sequence > 0 && sequence <= target.unlistedTo) {
+          return sequence;
+        }
+        endUnlisted(target);
+      }
+      this.#target = null;
+      if (target.state === "starved") {
+        this.#advance(target);
+      }
+      target = this.#beginPass();
+    }
+    return 0;
+  }
+
+  /** Continues the pass after the message that `nextToRefill` returned. */
+  refill(hash: number, sequence: number): void {
+    this.#passAt = sequence + 1;
+    const key = this.#keys.get(hash);
+    // A key whose unlisted messages begin before the pass did may have earlier ones.
+    if (key === undefined || key.unlistedFrom < this.#passFrom || sequence < key.unlistedFrom) {
+      return;
+    }
+    if (key.missedPass === this.#pass || !this.#hasSpace(key)) {
+      key.missedPass = this.#pass;
+      return;
+    }
+    this.#lists.push(key, sequence);
+    key.unlistedFrom = sequence + 1;
+    key.unlisted--;
+    if (sequence >= key.unlistedTo) {
+      endUnlisted(key);
+    }
+    if (key.state === "starved") {
+      this.#advance(key);
+    }
+  }
+
+  #beginPass(): Key | null {
+    const starved = this.#starved;
+    const target = starved.next() > 0 ? (this.#keys.get(starved.takeNext()) ?? null) : null;
+    if (target !== null) {
+      this.#pass++;
+      this.#target = target;
+      this.#passFrom = target.unlistedFrom;
+      this.#passAt = target.unlistedFrom;
+    }
+    return target;
+  }
+
+  #hasSpace({ listed }: Key): boolean {
+    const isWithinShare = listed < maxListedPerKey && listed * this.#keys.size < maxListed;
+    return listed === 0 || (isWithinShare && this.#lists.size < maxListed);
+  }
+
+  /** Unless the key is busy, makes it ready or starved, or removes it. It must not be in the queue of ready keys. */
+  #advance(key: Key): void {
+    if (key.holders > 0) {
+      return;
+    }
+    while (key.listed > 0 && !this.#heldBack.has(this.firstOf(key))) {
+      this.#lists.shift(key);
+    }
+    if (key.listed > 0) {
+      key.state = "ready";
+      this.#ready.add(key.hash, this.firstOf(key));
+    } else if (key.unlistedFrom > 0) {
+      key.state = "starved";
+      this.#starved.add(key.hash, key.unlistedFrom);
+    } else {
+      this.#remove(key);
+    }
+  }
+
+  #remove(key: Key): void {
+    this.#keys.delete(key.hash);
+    if (key === this.#target) {
+      this.#target = null;
+    }
+    if (this.#unused.length < keptKeys) {
+      this.#unused.push(key);
+    }
+  }
+}
+
+function endUnlisted(key: Key): void {
+  key.unlistedFrom = 0;
+  key.unlisted = 0;
+  key.missedPass = 0;
+}

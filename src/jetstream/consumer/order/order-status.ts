@@ -1,0 +1,118 @@
+// Defines the status of an ordered consumer, and its form in the metadata of consumer info. Client libraries drop unknown fields
+// of a response but pass metadata on.
+
+/** The most keys that consumer info lists as longest blocked. */
+export const maxKeysShown = 10;
+/** A longer key is truncated in consumer info. */
+const maxShownKeyLength = 256;
+
+type Metadata = Readonly<Record<string, string>>;
+
+const names = {
+  status: "midge.order.status",
+  keysInFlight: "midge.order.keys_in_flight",
+  heldBack: "midge.order.held",
+  blockedKeys: "midge.order.blocked_keys",
+  limit: "midge.order.limit",
+  longestBlocked: "midge.order.longest_blocked",
+} as const;
+
+/** The metadata keys that only replies carry. */
+export const orderStatusKeys: readonly string[] = Object.values(names);
+
+/** A key whose later messages wait for the message with this sequence. */
+export interface BusyKey {
+  readonly key: string;
+  readonly sequence: number;
+  readonly state: "in_flight" | "blocked" | "dead_letter";
+  readonly deliveries: number;
+  readonly heldBack: number;
+  /** The time since the message was first delivered, or since the consumer was last started. */
+  readonly seconds: number;
+  /** The subject on which an operator retries or skips a blocked message. "" in the other states. */
+  readonly ackSubject: string;
+}
+
+export interface KeyOrderStatus {
+  readonly keysInFlight: number;
+  readonly heldBack: number;
+  readonly blockedKeys: number;
+  /** Describes the limit that stops the consumer from reading further, or "". */
+  readonly limit: string;
+  /** Blocked keys come first, then keys with held-back messages. Both are oldest first. */
+  readonly longestBlocked: readonly BusyKey[];
+}
+
+export function shownKey(key: string): string {
+  return key.length > maxShownKeyLength
+    ? `${key.slice(0, maxShownKeyLength).toWellFormed()}...`
+    : key;
+}
+
+/** Returns the metadata entries that report the status. */
+export function orderStatusMetadata(status: KeyOrderStatus): Metadata {
+  const keys = status.longestBlocked.map((one) => ({
+    key: one.key,
+    seq: one.sequence,
+    state: one.state,
+    deliveries: one.deliveries,
+    held: one.heldBack,
+    seconds: one.seconds,
+    ack_subject: one.ackSubject === "" ? undefined : one.ackSubject,
+  }));
+  return {
+    [names.status]: "active",
+    [names.keysInFlight]: String(status.keysInFlight),
+    [names.heldBack]: String(status.heldBack),
+    [names.blockedKeys]: String(status.blockedKeys),
+    ...(status.limit === "" ? {} : { [names.limit]: status.limit }),
+    ...(keys.length === 0 ? {} : { [names.longestBlocked]: JSON.stringify(keys) }),
+  };
+}
+
+/** Reads the status from the metadata of consumer info. Returns null if ordering is not in force. */
+export function keyOrderStatusOf(
+  metadata: Readonly<Record<string, unknown>>,
+): KeyOrderStatus | null {
+  if (metadata[names.status] !== "active") {
+    return null;
+  }
+  return {
+    keysInFlight: countOf(metadata[names.keysInFlight]),
+    heldBack: countOf(metadata[names.heldBack]),
+    blockedKeys: countOf(metadata[names.blockedKeys]),
+    limit: textOf(metadata[names.limit]),
+    longestBlocked: listIn(textOf(metadata[names.longestBlocked])).map(busyKeyOf),
+  };
+}
+
+function listIn(json: string): readonly unknown[] {
+  try {
+    const value: unknown = JSON.parse(json);
+    return Array.isArray(value) ? value : [];
+  } catch {
+    return [];
+  }
+}
+
+function busyKeyOf(value: unknown): BusyKey {
+  const fields = new Map<string, unknown>(Object.entries(value ?? {}));
+  const state = fields.get("state");
+  return {
+    key: textOf(fields.get("key")),
+    sequence: countOf(fields.get("seq")),
+    state: state === "blocked" || state === "dead_letter" ? state : "in_flight",
+    deliveries: countOf(fields.get("deliveries")),
+    heldBack: countOf(fields.get("held")),
+    seconds: countOf(fields.get("seconds")),
+    ackSubject: textOf(fields.get("ack_subject")),
+  };
+}
+
+function textOf(value: unknown): string {
+  return typeof value === "string" ? value : "";
+}
+
+function countOf(value: unknown): number {
+  return typeof value === "number" ? value : Number(textOf(value)) || 0;
+}

@@ -1,0 +1,48 @@
+// Holds the part of a ledger that only a consumer with ordering per key has. It consists of sequences and knows no keys, so
+// replicas, retention and backups can use it without reading messages.
+
+import { SequenceSet } from "../../../base/sequence-set.ts";
+
+export class OrderState {
+  /** The messages that were passed over because their key was busy. They are neither delivered nor acknowledged. */
+  readonly heldBack: SequenceSet;
+  /** The messages that ran out of deliveries and block their key. The ledger also lists them as exceeded. */
+  readonly blocked: SequenceSet;
+  /** The highest sequence that was ever held back. It may be above the highest delivered one. */
+  lastHeldBack: number;
+  /** Called when a message stops being pending, blocked or exceeded. */
+  onLeft: ((sequence: number) => void) | null = null;
+
+  constructor(
+    heldBack: SequenceSet = new SequenceSet(),
+    blocked: SequenceSet = new SequenceSet(),
+    lastHeldBack = 0,
+  ) {
+    this.heldBack = heldBack;
+    this.blocked = blocked;
+    this.lastHeldBack = lastHeldBack;
+  }
+
+  /** Returns the lowest held-back or blocked sequence at or after `from`, or Infinity if there is none. */
+  firstFrom(from: number): number {
+    return Math.min(firstIn(this.heldBack, from), firstIn(this.blocked, from));
+  }
+
+  clear(): void {
+    this.heldBack.clear();
+    this.blocked.clear();
+    this.lastHeldBack = 0;
+  }
+
+  /** Forgets the messages above `last`. */
+  cutTo(last: number): void {
+    this.heldBack.removeRange(last + 1, Number.MAX_SAFE_INTEGER);
+    this.blocked.removeRange(last + 1, Number.MAX_SAFE_INTEGER);
+    this.lastHeldBack = Math.min(this.lastHeldBack, last);
+  }
+}
+
+function firstIn(set: SequenceSet, from: number): number {
+  const first = set.size === 0 ? -1 : set.nextPresent(from);
+  return first < 0 ? Number.POSITIVE_INFINITY : first;
+}

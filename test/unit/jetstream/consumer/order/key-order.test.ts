@@ -1,0 +1,297 @@
+// Tests ordering per key on one consumer: which messages are delivered, what frees a key, and what the status reports.
+
+import { describe, expect, test } from "bun:test";
+import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
+import { keyOrderOf } from "../../../../../src/jetstream/consumer/config/key-order-config.ts";
+import {
+  keyOrderStatusOf,
+  orderStatusMetadata,
+} from "../../../../../src/jetstream/consumer/order/order-status.ts";
+import { snapshotOfBackup } from "../../../../../src/jetstream/consumer/state/consumer-backup.ts";
+import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
+import type { Headers, TogetherPublished } from "../../stream/stream-rig.ts";
+import { ConsumerRig, type Inbox, type Received, seconds } from "../consumer-rig.ts";
+
+const bySubject = { "midge.order.key": "subject" };
+const blocking = { ...bySubject, "midge.order.on_failure": "block" };
+
+/** A consumer with a pull request that never ends. */
+class Workers {
+  readonly rig: ConsumerRig;
+  readonly inbox: Inbox;
+  readonly #received: Map<number, Received> = new Map();
+
+  constructor(config: Partial<ConsumerConfig> = {}, stream: Partial<StreamConfig> = {}) {
+    this.rig = new ConsumerRig({ metadata: bySubject, ...config }, stream).start();
+    this.inbox = this.rig.inbox("workers");
+    this.pull();
+  }
+
+  pull(): void {
+    this.rig.pull(this.inbox, { batch: 1_000_000 });
+  }
+
+  /** Publishes one message for each letter, on the subject "s.<letter>". */
+  publish(letters: string, headers: Headers = {}): this {
+    const messageOf = (letter: string): TogetherPublished => ({
+      subject: `s.${letter}`,
+      body: "",
+      reply: "",
+      headers,
+    });
+    this.rig.rig.askTogether([...letters].map(messageOf));
+    return this;
+  }
+
+  /** Returns the sequences delivered since the last call. */
+  take(): readonly number[] {
+    this.rig.time.advance(1);
+    return this.inbox.take().map((message) => {
+      this.#received.set(message.stream, message);
+      return message.stream;
+    });
+  }
+
+  reply(sequence: number, body = "+ACK"): readonly number[] {
+    this.rig.ack(this.#received.get(sequence), body);
+    return this.take();
+  }
+
+  purge(filter: string): readonly number[] {
+    this.rig.rig.stream.purge({ filter, sequence: 0, keep: 0 }, () => undefined);
+    return this.take();
+  }
+
+  get status(): ReturnType<ConsumerRig["consumer"]["status"]> {
+    return this.rig.consumer.status();
+  }
+}
+
+describe("keys", () => {
+  test("token keys ignore the other tokens, and a missing token counts as empty", () => {
+    const workers = new Workers({ metadata: { "midge.order.key": "tokens:3,2" } });
+    for (const subject of ["s.a.b.x", "s.a.b.y", "s.ab", "s.a", "s.a.c", "s.a", "s.b.a"]) {
+      workers.rig.rig.ask(subject);
+    }
+    expect(workers.take()).toEqual([1, 3, 4, 5, 7]);
+    expect(workers.status.keyOrder?.longestBlocked.map(({ key }) => key)).toEqual(["a.b", "a"]);
+  });
+
+  test("messages without the header share one key", () => {
+    const workers = new Workers({ metadata: { "midge.order.key": "header:Id" } });
+    workers.publish("a", { Id: "7" }).publish("b", { Other: "x", Id: "7" });
+    workers.publish("c").publish("d", { Idle: "1", id: "8" }).publish("a", { Id: "8" });
+    expect(workers.take()).toEqual([1, 3, 5]);
+    expect([workers.reply(3), workers.reply(1)]).toEqual([[4], [2]]);
+  });
+});
+
+describe("freeing a key", () => {
+  test("an ack or a terminate frees it, and a nak, progress or an expired ack wait does not", () => {
+    const workers = new Workers({ ackWaitNanos: seconds(1) }).publish("aaab");
+    expect(workers.take()).toEqual([1, 4]);
+    expect(workers.reply(4)).toEqual([]);
+    expect(workers.reply(1, "-NAK")).toEqual([1]);
+    expect(workers.reply(1, "+WPI")).toEqual([]);
+    expect(workers.reply(1)).toEqual([2]);
+    workers.rig.time.advance(1100);
+    expect(workers.take()).toEqual([2]);
+    expect(workers.reply(2, "+TERM")).toEqual([3]);
+  });
+
+  test("it stays busy until the acknowledgement is durable", () => {
+    const workers = new Workers().publish("aa");
+    workers.take();
+    workers.rig.isHolding = true;
+    expect(workers.reply(1)).toEqual([]);
+    expect(workers.publish("b").take()).toEqual([3]);
+    workers.rig.settle();
+    expect(workers.take()).toEqual([2]);
+  });
+
+  test("it stays busy until the removal of its message is durable", () => {
+    const workers = new Workers().publish("aa");
+    const { rig } = workers.rig;
+    workers.take();
+    rig.isHolding = true;
+    rig.stream.removeMessage(1, false, () => undefined);
+    expect(workers.take()).toEqual([]);
+    rig.release();
+    expect(workers.take()).toEqual([2]);
+  });
+
+  test("a request that does not wait receives the message after the one just acknowledged", () => {
+    const rig = new ConsumerRig({ metadata: bySubject }).start().store(2, "s.a");
+    const inbox = rig.inbox("one");
+    rig.pull(inbox, { batch: 5, no_wait: true });
+    const [first, end] = inbox.take();
+    expect([first?.stream, end?.status]).toEqual([1, "404 No Messages"]);
+    rig.isHolding = true;
+    rig.ack(first);
+    rig.pull(inbox, { batch: 1, no_wait: true });
+    rig.settle();
+    expect(inbox.brief()).toEqual([2]);
+  });
+
+  test("a message that runs out of deliveries frees it by default", () => {
+    const workers = new Workers({ maxDeliver: 1 }).publish("aa");
+    workers.take();
+    expect(workers.reply(1, "-NAK")).toEqual([2]);
+  });
+});
+
+describe("on_failure: block", () => {
+  function blocked(): Workers {
+    const config = { metadata: blocking, maxDeliver: 1, maxAckPending: 1 };
+    const workers = new Workers(config).publish(`aab${"a".repeat(20)}`);
+    expect(workers.take()).toEqual([1]);
+    expect(workers.reply(1, "-NAK")).toEqual([3]);
+    expect(workers.reply(3)).toEqual([]);
+    workers.rig.crash();
+    workers.pull();
+    expect(workers.take()).toEqual([]);
+    return workers;
+  }
+
+  test("the key stays blocked across a restart and is reported", () => {
+    const { ackFloor, keyOrder } = blocked().status;
+    expect(ackFloor.streamSequence).toBe(0);
+    const ackSubject = "$JS.ACK.S.C.0.1.0.0.0";
+    const key = { key: "s.a", sequence: 1, deliveries: 1, heldBack: 21, seconds: 0, ackSubject };
+    expect(keyOrder).toEqual({
+      keysInFlight: 0,
+      heldBack: 21,
+      blockedKeys: 1,
+      limit: "",
+      longestBlocked: [{ ...key, state: "blocked" }],
+    });
+    expect(keyOrder && keyOrderStatusOf(orderStatusMetadata(keyOrder))).toEqual(keyOrder);
+  });
+
+  test.each([
+    ["-NAK", 1],
+    ["+TERM", 2],
+    ["+ACK", 2],
+  ])(
+    "an operator's %s continues with message %d, and a worker's late -NAK does not",
+    (body, next) => {
+      const workers = blocked();
+      expect(workers.reply(1, "-NAK")).toEqual([]);
+      workers.rig.say("$JS.ACK.S.C.0.1.0.0.0", body);
+      expect(workers.take()).toEqual([next]);
+      expect(workers.status.keyOrder?.blockedKeys).toBe(0);
+    },
+  );
+
+  test("purging the subject or switching to continue frees the key", () => {
+    const purged = blocked();
+    purged.purge("s.a");
+    expect(purged.publish("a").take()).toEqual([24]);
+    const switched = blocked();
+    switched.rig.update({ metadata: bySubject, maxDeliver: 1 });
+    expect(switched.take()).toEqual([2]);
+  });
+});
+
+describe("held-back messages", () => {
+  test("they count as pending, hold the ack floor and stay in a work queue", () => {
+    const workers = new Workers({ maxAckPending: 2 }, { retention: "workqueue" }).publish("aaabc");
+    expect(workers.take()).toEqual([1, 4]);
+    expect(workers.reply(4)).toEqual([5]);
+    workers.reply(5);
+    workers.rig.rig.stream.reconcile();
+    expect(workers.rig.rig.sequences).toEqual([1, 2, 3]);
+    expect(workers.status).toMatchObject({ pending: 2, ackPending: 1, redelivered: 0 });
+    expect(workers.reply(1)).toEqual([2]);
+    expect(workers.status.ackFloor.streamSequence).toBe(1);
+    workers.reply(2);
+    workers.reply(3);
+    expect(workers.status.ackFloor).toMatchObject({ streamSequence: 5, consumerSequence: 5 });
+  });
+
+  test("backlogs longer than a key's list are delivered in order, while a stuck key waits", () => {
+    const workers = new Workers().publish("xaab".repeat(1200));
+    const out = workers.take().filter((sequence) => sequence !== 1);
+    expect(workers.status.keyOrder?.longestBlocked[0]).toMatchObject({ heldBack: 1199 });
+    const done: number[] = [];
+    for (let next = out.shift(); next !== undefined; next = out.shift()) {
+      done.push(next);
+      out.push(...workers.reply(next));
+    }
+    const isOfB = (sequence: number): boolean => sequence % 4 === 0;
+    for (const ofKey of [done.filter(isOfB), done.filter((one) => !isOfB(one))]) {
+      expect(ofKey).toEqual(ofKey.toSorted((one, other) => one - other));
+    }
+    expect([new Set(done).size, workers.status.pending]).toEqual([3600, 1199]);
+  }, 60_000);
+
+  test("a narrower filter drops them", () => {
+    const workers = new Workers().publish("aabb");
+    workers.take();
+    workers.rig.update({ metadata: bySubject, filterSubject: "s.b" });
+    expect([workers.reply(1), workers.status.pending, workers.reply(3)]).toEqual([[], 1, [4]]);
+  });
+
+  test("a reset starts every key again", () => {
+    const workers = new Workers().publish("aab");
+    workers.take();
+    workers.reply(1);
+    workers.rig.consumer.reset(1n, () => undefined);
+    expect(workers.take()).toEqual([1, 3]);
+  });
+
+  test.each([
+    ["this server", 0],
+    ["a server that does not order by key", 1],
+  ])("a backup lists them as pending, and is restored in order from %s", (_, addedMillis) => {
+    const workers = new Workers().publish("aaab");
+    const { rig } = workers;
+    workers.take();
+    const backup = rig.consumer.backup(4);
+    expect(backup.pending.map(({ sequence }) => sequence).sort()).toEqual([1, 2, 3, 4]);
+    const pending = backup.pending.map((one) => ({
+      ...one,
+      timeMillis: one.timeMillis + addedMillis,
+    }));
+    const keyOrder = keyOrderOf(rig.consumer.config);
+    rig.takeOver(snapshotOfBackup({ ...backup, pending }, rig.time.wallMillis(), keyOrder));
+    workers.pull();
+    expect(workers.take()).toEqual([]);
+    expect(workers.status).toMatchObject({ pending: 2, ackPending: 2 });
+    expect([workers.reply(1), workers.reply(2)]).toEqual([[2], [3]]);
+  });
+
+  test("a read error after a restart delays delivery without breaking the order", () => {
+    const workers = new Workers().publish("aab");
+    const { rig } = workers;
+    workers.take();
+    rig.rig.store.isUnreadable = true;
+    rig.crash();
+    workers.pull();
+    expect(workers.reply(1)).toEqual([]);
+    rig.rig.store.isUnreadable = false;
+    rig.time.advance(1000);
+    expect(workers.publish("b").take()).toEqual([2]);
+  });
+});
+
+test("a push queue group receives one message per key", () => {
+  const config = { metadata: bySubject, deliverSubject: "push", deliverGroup: "q" };
+  const rig = new ConsumerRig(config).start();
+  const members = [rig.inbox("push"), rig.inbox("push")];
+  for (const member of members) {
+    member.close();
+    member.open("q");
+  }
+  rig.time.advance(100);
+  rig.store(2, "s.a").store(1, "s.b");
+  const take = (): readonly Received[] =>
+    members.flatMap((one) => one.take()).sort((one, other) => one.stream - other.stream);
+  const received = take();
+  expect(received.map(({ stream, pending }) => [stream, pending])).toEqual([
+    [1, 0],
+    [3, 1],
+  ]);
+  rig.ack(received[0]);
+  expect(take().map(({ stream }) => stream)).toEqual([2]);
+});
