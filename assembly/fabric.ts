@@ -72,6 +72,10 @@ import { dropCachedOf } from "./subject/subject-table";
 import { Subscription } from "./subject/subscription";
 import { freeTrie, newTrie } from "./subject/trie";
 
+export { deliverBatch, targetsAddress } from "./consumer/deliver-batch";
+export { rangeCount, rangesAddress } from "./consumer/ranges";
+export { readAcks } from "./consumer/read-acks";
+export { replyStored } from "./consumer/reply-stored";
 export {
   answerNumber,
   answerRows,

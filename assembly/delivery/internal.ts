@@ -85,11 +85,37 @@ export function deliverInternal(
   bodyLength: u32,
   isOnce: u32,
 ): u32 {
-  beginInternal(account, null, cursor.nowMillis);
   const reply = parts + subjectLength;
-  const shown = reply + replyLength;
+  return routeShown(
+    account,
+    parts,
+    subjectLength,
+    reply + replyLength,
+    shownLength,
+    reply,
+    replyLength,
+    headerLength,
+    headerLength + bodyLength,
+    isOnce,
+  );
+}
+
+/** Routes a message whose payload directly follows the subject to present. It writes CRLF after the payload. */
+export function routeShown(
+  account: Account,
+  subject: usize,
+  subjectLength: u32,
+  shown: usize,
+  shownLength: u32,
+  reply: usize,
+  replyLength: u32,
+  headerLength: u32,
+  payloadLength: u32,
+  isOnce: u32,
+): u32 {
+  beginInternal(account, null, cursor.nowMillis);
   const payload = shown + shownLength;
-  message.subject = parts;
+  message.subject = subject;
   message.subjectLength = subjectLength;
   message.shown = shown;
   message.shownLength = shownLength;
@@ -97,8 +123,8 @@ export function deliverInternal(
   message.replyLength = replyLength;
   message.payload = payload;
   message.headerLength = headerLength;
-  message.payloadLength = headerLength + bodyLength;
-  store<u16>(payload + headerLength + bodyLength, 0x0a0d);
+  message.payloadLength = payloadLength;
+  store<u16>(payload + payloadLength, 0x0a0d);
   message.isOnce = isOnce;
   compose();
   const receivers = finish(route());

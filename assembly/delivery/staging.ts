@@ -27,6 +27,13 @@ export function stage(length: usize): usize {
   return piece + 16;
 }
 
+/** Frees `place`, which `stage` returned, and everything that was staged after it, except for overflow allocations. */
+export function unstageFrom(place: usize): void {
+  if (place - stagingBase < STAGING_BYTES) {
+    used = place - stagingBase;
+  }
+}
+
 /** Frees everything that was staged. */
 export function clearStaging(): void {
   used = 0;

@@ -30,6 +30,17 @@ export class VarintWriter {
     this.#length++;
   }
 
+  /** Writes `length` bytes that alternate between two values. */
+  repeat(even: number, odd: number, length: number): void {
+    this.#reserve(length);
+    const bytes = this.#bytes;
+    const start = this.#length;
+    for (let offset = 0; offset < length; offset++) {
+      bytes[start + offset] = (offset & 1) === 0 ? even : odd;
+    }
+    this.#length += length;
+  }
+
   /** Writes a non-negative integer. */
   number(value: number): void {
     this.#reserve(8);

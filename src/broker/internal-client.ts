@@ -2,7 +2,9 @@
 // permission checks. Its messages are written by the flush at the end of the turn.
 
 import type { Answers } from "../base/answers.ts";
+import type { DeliveryBatch } from "../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
+import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
 import {
@@ -96,6 +98,20 @@ export class InternalClient implements SubscriptionHome, Disposable {
    */
   deliver(message: OutgoingMessage): number {
     const receivers = this.#delivery.fabric.deliver(this.account, message);
+    this.#delivery.wantFlush();
+    return receivers;
+  }
+
+  /** Like `deliver`, for a consumer's batch. Returns the number of messages that were sent. */
+  deliverBatch(batch: DeliveryBatch): number {
+    const count = this.#delivery.fabric.deliverBatch(this.account, batch);
+    this.#delivery.wantFlush();
+    return count;
+  }
+
+  /** Like `deliver`, for the response to a direct get. */
+  replyStored(to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
+    const receivers = this.#delivery.fabric.replyStored(this.account, to, lines, message);
     this.#delivery.wantFlush();
     return receivers;
   }

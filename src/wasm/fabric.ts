@@ -6,7 +6,9 @@
 
 import type { Answers } from "../base/answers.ts";
 import type { Brand } from "../base/brand.ts";
+import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
+import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import type { Links } from "./links.ts";
 import type { OutboxMemory } from "./outbox-memory.ts";
 
@@ -165,6 +167,15 @@ export interface HandoffRows {
   sameSubject(row: number, max: number): number;
   /** The total length of the subjects, headers and bodies of `count` rows, starting at this one. */
   contentBytes(row: number, count: number): number;
+  /**
+   * Parses the consecutive rows, from this one and up to `maxBatchMessages`, that are plain acknowledgements on this row's
+   * subscription: without a reply subject, with an empty body or "+ACK", and for a stream sequence from 1 up to `below`. The
+   * subject's numeric tokens start after `prefixLength` bytes; the first three must have at most 15 digits and end in a dot. Returns
+   * the number of such rows, which may be 0, and leaves their stream sequences in `acknowledged`.
+   */
+  readAcks(row: number, prefixLength: number, below: number): number;
+  /** Valid until the next `readAcks` or `Fabric.deliverBatch`. */
+  readonly acknowledged: SequenceRanges;
 }
 
 export interface SlotOptions {
@@ -441,6 +452,16 @@ export interface Fabric {
   publish(options: PublishOptions): number;
   /** Like `publish`, from byte ranges. Receivers may see a different subject from the one that is matched. */
   deliver(account: AccountIndex, message: OutgoingMessage): number;
+  /**
+   * Like `deliver` for each message of the batch, and returns how many were sent. It stops before a message that has no receiver,
+   * exceeds its target's allowance or does not have the next sequence, and after any message once `takeStall` has a result.
+   */
+  deliverBatch(account: AccountIndex, batch: DeliveryBatch): number;
+  /**
+   * Responds to a direct get with a stored message's body, and returns the number of receivers. The header block consists of `lines`
+   * followed by Nats-Subject, Nats-Sequence and Nats-Time-Stamp.
+   */
+  replyStored(account: AccountIndex, to: ReplyTo, lines: Uint8Array, message: StoredParts): number;
   /**
    * Opens a queue of deferred replies, whose subjects are each used only once. `onLeft` is called when some may have been sent.
    */

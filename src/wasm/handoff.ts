@@ -1,5 +1,6 @@
 // Provides named accessors for the handoff rows and the pending operation that the WASM module leaves in memory for TypeScript.
 
+import { maxBatchMessages, SequenceRanges } from "../base/delivery-batch.ts";
 import type {
   AccountIndex,
   HandoffRows,
@@ -19,12 +20,15 @@ export class WasmRows implements HandoffRows {
   readonly #words: Int32Array;
   readonly #base: number;
   readonly bytes: Uint8Array;
+  readonly acknowledged: SequenceRanges;
 
   constructor(exports: FabricExports, bytes: Uint8Array, words: Int32Array) {
     this.#exports = exports;
     this.bytes = bytes;
     this.#words = words;
     this.#base = exports.rowsAddress() >>> 2;
+    const ranges = new Float64Array(bytes.buffer, exports.rangesAddress(), 2 * maxBatchMessages);
+    this.acknowledged = new SequenceRanges(ranges);
   }
 
   get count(): number {
@@ -41,6 +45,12 @@ export class WasmRows implements HandoffRows {
 
   contentBytes(row: number, count: number): number {
     return this.#exports.contentBytes(row, count);
+  }
+
+  readAcks(row: number, prefixLength: number, below: number): number {
+    const count = this.#exports.readAcks(row, prefixLength, below);
+    this.acknowledged.count = this.#exports.rangeCount();
+    return count;
   }
 
   #word(row: number, column: number): number {

@@ -2,9 +2,13 @@
 // identified by the module's handles.
 
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
+import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import { noSlot, type PublishOptions, type SlotIndex } from "./fabric.ts";
 import type { FabricExports } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
+
+/** Space for the header lines of `replyStored` apart from the subject, and for the bytes that a write touches after them. */
+const metadataBytes = 128;
 
 export class InternalMessages {
   readonly #exports: FabricExports;
@@ -54,6 +58,33 @@ export class InternalMessages {
       message.isOnce ? 1 : 0,
     );
     this.#stage.clear();
+    return receivers;
+  }
+
+  replyStored(account: number, to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
+    const stage = this.#stage;
+    const { subjectStart, subjectLength, bodyLength } = message;
+    const bodyOffset = message.bodyStart - subjectStart;
+    const subjectOffset = to.replyLength + lines.length + subjectLength + metadataBytes;
+    const start = stage.room(subjectOffset + bodyOffset + bodyLength + 2);
+    const subject = start + subjectOffset;
+    stage.copy(start, to.bytes, to.replyStart, to.replyLength);
+    stage.put(start + to.replyLength, lines);
+    stage.copy(subject, message.bytes, subjectStart, bodyOffset + bodyLength);
+    const receivers = this.#exports.replyStored(
+      account | 0,
+      start | 0,
+      to.replyLength,
+      lines.length,
+      subject | 0,
+      subjectLength,
+      (subject + bodyOffset) | 0,
+      bodyLength,
+      message.sequence,
+      message.timeMicros,
+      message.restNanos,
+    );
+    stage.clear();
     return receivers;
   }
 

@@ -103,6 +103,39 @@ export interface FabricExports {
     bodyLength: number,
     isOnce: number,
   ): number;
+  deliverBatch(
+    account: number,
+    layout: number,
+    records: number,
+    recordsLength: number,
+    prefix: number,
+    prefixLength: number,
+    filterLength: number,
+    firstSequence: number,
+    sequenceCount: number,
+    consumerSequence: number,
+    pending: number,
+    maxMessages: number,
+    targetCount: number,
+    extraBytes: number,
+  ): number;
+  replyStored(
+    account: number,
+    to: number,
+    toLength: number,
+    linesLength: number,
+    subject: number,
+    subjectLength: number,
+    body: number,
+    bodyLength: number,
+    sequence: number,
+    timeMicros: number,
+    restNanos: number,
+  ): number;
+  readAcks(row: number, prefixLength: number, below: number): number;
+  targetsAddress(): number;
+  rangesAddress(): number;
+  rangeCount(): number;
   forward(
     row: number,
     account: number,

@@ -70,25 +70,32 @@ export class Stage {
     const start = this.room(toLength + replyLength + shownLength + 2);
     let place = start;
     if (isReplyBehind(message)) {
-      this.#copy(place, message.toBytes, message.toStart, toLength + replyLength);
+      this.copy(place, message.toBytes, message.toStart, toLength + replyLength);
     } else {
-      this.#copy(place, message.toBytes, message.toStart, toLength);
-      this.#copy(place + toLength, message.replyBytes, message.replyStart, replyLength);
+      this.copy(place, message.toBytes, message.toStart, toLength);
+      this.copy(place + toLength, message.replyBytes, message.replyStart, replyLength);
     }
     place += toLength + replyLength;
     if (isOnePiece(message)) {
-      this.#copy(place, message.subjectBytes, message.subjectStart, shownLength);
+      this.copy(place, message.subjectBytes, message.subjectStart, shownLength);
       return start;
     }
-    this.#copy(place, message.subjectBytes, message.subjectStart, subjectLength);
+    this.copy(place, message.subjectBytes, message.subjectStart, subjectLength);
     place += subjectLength;
-    this.#copy(place, message.headerBytes, message.headerStart, headerLength);
+    this.copy(place, message.headerBytes, message.headerStart, headerLength);
     place += headerLength;
-    this.#copy(place, message.bodyBytes, message.bodyStart, bodyLength);
+    this.copy(place, message.bodyBytes, message.bodyStart, bodyLength);
     return start;
   }
 
-  #copy(place: number, from: Uint8Array, start: number, length: number): void {
+  /** Copies bytes into staged space, and returns the address after them. */
+  put(place: number, from: Uint8Array): number {
+    this.#bytes.set(from, place);
+    return place + from.length;
+  }
+
+  /** Copies a byte range into staged space. */
+  copy(place: number, from: Uint8Array, start: number, length: number): void {
     const bytes = this.#bytes;
     if (length < shortRange) {
       for (let index = 0; index < length; index++) {

@@ -3,7 +3,9 @@
 
 import type { Answers } from "../base/answers.ts";
 import { type CopyBytes, copyBytes } from "../base/bytes.ts";
+import type { DeliveryBatch } from "../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
+import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import {
   type AccountCounters,
   type AccountIndex,
@@ -40,6 +42,7 @@ import { optionFlags } from "./slot-flags.ts";
 import { Stage } from "./staged-text.ts";
 import { SubscriptionReader } from "./subscription-reader.ts";
 import { WasmAnswerTable } from "./wasm-answers.ts";
+import { WasmBatches } from "./wasm-batches.ts";
 import { WasmLinks } from "./wasm-links.ts";
 import { WasmOutboxMemory } from "./wasm-outbox-memory.ts";
 
@@ -55,6 +58,7 @@ export class WasmFabric implements Fabric {
   readonly #ingress: Ingress;
   readonly #reader: SubscriptionReader;
   readonly #inside: InternalMessages;
+  readonly #batches: WasmBatches;
   readonly #answers: WasmAnswerTable;
   /** The module's handle of each account; index 0 is none. */
   readonly #accounts: number[] = [0];
@@ -87,6 +91,7 @@ export class WasmFabric implements Fabric {
     this.#answers = new WasmAnswerTable({ exports, bytes, stage });
     this.op = new WasmOp(exports, bytes, words);
     this.rows = new WasmRows(exports, bytes, words);
+    this.#batches = new WasmBatches(exports, stage, words, this.rows.acknowledged);
     this.outboxMemory = new WasmOutboxMemory(exports, all);
     this.links = new WasmLinks(exports, bytes, stage, this.#reader, (one) => this.#account(one));
   }
@@ -415,6 +420,14 @@ export class WasmFabric implements Fabric {
 
   deliver(account: AccountIndex, message: OutgoingMessage): number {
     return this.#inside.deliver(this.#account(account), message);
+  }
+
+  deliverBatch(account: AccountIndex, batch: DeliveryBatch): number {
+    return this.#batches.deliver(this.#account(account), batch);
+  }
+
+  replyStored(account: AccountIndex, to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
+    return this.#inside.replyStored(this.#account(account), to, lines, message);
   }
 
   openAnswers(account: AccountIndex, onLeft: () => void): Answers {

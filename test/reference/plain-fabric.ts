@@ -3,7 +3,9 @@
 
 import type { Answers } from "../../src/base/answers.ts";
 import { assert } from "../../src/base/assert.ts";
+import type { DeliveryBatch } from "../../src/base/delivery-batch.ts";
 import type { OutgoingMessage } from "../../src/base/outgoing-message.ts";
+import type { ReplyTo, StoredParts } from "../../src/base/stored-reply.ts";
 import {
   type AccountCounters,
   type AccountIndex,
@@ -32,6 +34,7 @@ import {
 import { linkKind } from "../../src/wasm/links.ts";
 import type { OutboxMemory } from "../../src/wasm/outbox-memory.ts";
 import { PlainAnswers } from "./plain-answers.ts";
+import { deliverBatchPlainly } from "./plain-batches.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
 import { deliver, writeNoResponders } from "./plain-delivery.ts";
 import { PlainIngress } from "./plain-ingress.ts";
@@ -45,6 +48,7 @@ import {
 import { changedFromHub, PlainLinks, type Source } from "./plain-links.ts";
 import { PlainPermissions } from "./plain-permissions.ts";
 import { type Message, PlainAccount, PlainSlot, PlainState } from "./plain-state.ts";
+import { storedReplyOf } from "./plain-stored-reply.ts";
 import { isSubscribable } from "./plain-subject.ts";
 
 type Address = Pick<Message, "account" | "origin" | "subject" | "reply" | "skipsShadows" | "shown">;
@@ -391,6 +395,18 @@ export class PlainFabric implements Fabric {
     const body = text(message.bodyBytes, message.bodyStart, message.bodyLength);
     const isShown = shown === "" ? {} : { shown };
     return this.#deliver({ account, origin: noSlot, subject, reply, ...isShown }, headers, body);
+  }
+
+  deliverBatch(account: AccountIndex, batch: DeliveryBatch): number {
+    return deliverBatchPlainly(
+      batch,
+      (message) => this.deliver(account, message),
+      () => this.#internalStall !== noSlot,
+    );
+  }
+
+  replyStored(account: AccountIndex, to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
+    return this.deliver(account, storedReplyOf(to, lines, message));
   }
 
   openAnswers(account: AccountIndex, onLeft: () => void): Answers {

@@ -1,12 +1,14 @@
 // Queues messages for receivers inside the server, laid out in one buffer as the fabric's interface requires.
 
 import { assert } from "../../src/base/assert.ts";
+import type { SequenceRanges } from "../../src/base/delivery-batch.ts";
 import type {
   AccountIndex,
   HandoffRows,
   SlotIndex,
   SubscriptionRef,
 } from "../../src/wasm/fabric.ts";
+import { plainAcks, rangesOf } from "./plain-batches.ts";
 import { bytesOf } from "./plain-bytes.ts";
 
 export interface PlainRow {
@@ -27,6 +29,7 @@ export class PlainRows implements HandoffRows {
   /** The first row never starts at offset 0, so that a caller that ignores the start offset fails its tests. */
   #bytes: Uint8Array = new Uint8Array(1024);
   #length = 5;
+  acknowledged: SequenceRanges = rangesOf([]);
 
   get count(): number {
     return this.#rows.length;
@@ -143,6 +146,16 @@ export class PlainRows implements HandoffRows {
       (sum, { subject, headers, body }) => sum + subject.length + headers.length + body.length,
       0,
     );
+  }
+
+  readAcks(row: number, prefixLength: number, below: number): number {
+    const sequences = plainAcks(
+      this.#rows.slice(row).map((one) => one.row),
+      prefixLength,
+      below,
+    );
+    this.acknowledged = rangesOf(sequences);
+    return sequences.length;
   }
 
   #at(index: number): { readonly row: PlainRow; readonly start: number } {

@@ -2,7 +2,9 @@
 // broker's internal client for the account implements it.
 
 import type { Answers } from "../../base/answers.ts";
+import type { DeliveryBatch } from "../../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../../base/outgoing-message.ts";
+import type { ReplyTo, StoredParts } from "../../base/stored-reply.ts";
 import type { InternalPublishOptions, OnReply } from "../../broker/internal-client.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 
@@ -21,6 +23,10 @@ export interface AccountClient {
    * `subject`; all bytes are copied. Returns the number of receivers.
    */
   deliver(message: OutgoingMessage): number;
+  /** Sends a consumer's batch of stored messages, as `Fabric.deliverBatch` describes. Returns how many were sent. */
+  deliverBatch(batch: DeliveryBatch): number;
+  /** Responds to a direct get, as `Fabric.replyStored` describes. Returns the number of receivers. */
+  replyStored(to: ReplyTo, lines: Uint8Array, message: StoredParts): number;
   /** Opens a buffer for replies that are held back until what they confirm is certain. */
   openAnswers(): Answers;
   subscribe(subject: string, subscriber: Subscriber, queue?: string): Disposable;

@@ -24,6 +24,8 @@ export const nullAccountClient: AccountClient = {
   linkReads: 0,
   publish: () => 0,
   deliver: () => 0,
+  replyStored: () => 0,
+  deliverBatch: () => 0,
   openAnswers: () => noAnswers,
   subscribe: () => nothing,
   subscribeHere: () => nothing,

@@ -182,6 +182,35 @@ export class ConsumerCore {
     }
   }
 
+  /** Like `acknowledge`, for `count` consecutive sequences. */
+  acknowledgeRange(first: number, count: number): void {
+    const wasFull = this.isFull;
+    const mayJoin = this.cursor.isSequential && !this.keepsUntilAcknowledged;
+    if (!(mayJoin && this.ledger.acknowledgeAtFloor(first, count))) {
+      for (let sequence = first; sequence < first + count; sequence++) {
+        this.acknowledge(sequence);
+      }
+      return;
+    }
+    this.hasAcknowledged = true;
+    if (wasFull) {
+      this.owner.wantPump();
+    }
+    this.owner.touch();
+  }
+
+  /** Records the delivery of `count` consecutive sequences with ack policy "none". The cursor has already passed them. */
+  deliverUnacknowledged(first: number, count: number): void {
+    if (!this.keepsUntilAcknowledged) {
+      this.ledger.deliverUnacknowledged(first + count - 1, count);
+      return;
+    }
+    for (let sequence = first; sequence < first + count; sequence++) {
+      this.ledger.deliverUnacknowledged(sequence);
+      this.deps.stream.acknowledged(this.owner, sequence);
+    }
+  }
+
   /** Drops a pending message that has been deleted from the stream. */
   terminateDeleted(index: number, shouldNotify = true): void {
     const { pending } = this.ledger;

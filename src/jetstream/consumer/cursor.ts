@@ -200,6 +200,17 @@ export class Cursor {
     }
   }
 
+  /** Whether `read` returns every matching message in sequence order, so that the ones after it may be sent without reading them. */
+  get isSequential(): boolean {
+    return this.#lasts === null;
+  }
+
+  /** Advances past `count` consecutive messages. Only for a sequential cursor. */
+  takeRange(first: number, count: number): void {
+    this.#next = first + count;
+    this.#basis -= count;
+  }
+
   /** Adjusts the count after a matching message was removed. */
   removed(sequence: number): void {
     if (sequence < this.#next) {

@@ -5,12 +5,13 @@
 import { RetryTimer } from "../retry-timer.ts";
 import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
+import { BatchSender } from "./batch-sender.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 import { OneShotTimer } from "./one-shot-timer.ts";
 import type { Receiver } from "./receive/receiver.ts";
 
 /** The limits for one consumer in one turn, so that other consumers are not starved. */
-const maxMessagesPerTurn = 512;
+const maxMessagesPerTurn = 1024;
 const maxBytesPerTurn = 1024 * 1024;
 /** The number of stream messages, matching or not, that are scanned between checks of the turn's time budget. */
 const passedAtATime = 64;
@@ -38,6 +39,10 @@ const view: MessageView = new MessageView();
 export class Delivery {
   readonly #core: ConsumerCore;
   readonly #receiver: Receiver;
+  /** Created when the consumer first has several messages to send. */
+  #batches: BatchSender | null = null;
+  /** The number of messages that the last step sent. */
+  #stepMessages = 0;
   #onWritable: (() => void) | null = null;
   #onRepaired: (() => void) | null = null;
   #isRunning = false;
@@ -124,10 +129,10 @@ export class Delivery {
         return outcome.noReceiver;
       }
       const from = cursor.next;
-      const step = this.#step(stored, now);
+      const step = this.#step(stored, maxMessagesPerTurn - messages, now);
       passed += 1 + cursor.next - from;
       if (step >= 0) {
-        messages++;
+        messages += this.#stepMessages;
         bytes += step;
         if (core.accountClient.mustWait(onWritable)) {
           this.#isStalled = true;
@@ -147,8 +152,8 @@ export class Delivery {
     return 0;
   }
 
-  /** Delivers one message and returns its size, or a negative `outcome` if nothing was sent. */
-  #step(stored: number, now: number): number {
+  /** Delivers one message, or a batch of up to `max`, and returns the size. Returns a negative `outcome` if nothing was sent. */
+  #step(stored: number, max: number, now: number): number {
     const core = this.#core;
     const { ledger, cursor } = core;
     const index = ledger.redelivery.queued > 0 ? ledger.redelivery.peek() : -1;
@@ -173,13 +178,28 @@ export class Delivery {
       if (result !== "found") {
         return outcomeOfRead[result];
       }
+      const batchBytes = this.#sendBatch(max, cursor.pendingOf(stored), now);
+      if (batchBytes > 0) {
+        return batchBytes;
+      }
     }
+    this.#stepMessages = 1;
     const size = this.#send(deliveries, cursor.pendingOf(stored) - (index === -1 ? 1 : 0), now);
     if (size >= 0) {
       this.#record(index, now);
       this.#receiver.delivered(size, now);
     }
     return size;
+  }
+
+  /** Sends a batch that begins with the message in `view`. Returns its size, or 0 if that message must be sent alone. */
+  #sendBatch(max: number, pending: number, now: number): number {
+    if (pending < 2) {
+      return 0;
+    }
+    this.#batches ??= new BatchSender(this.#core, this.#receiver);
+    this.#stepMessages = this.#batches.send(view, max, pending, now);
+    return this.#stepMessages === 0 ? 0 : this.#batches.sentBytes;
   }
 
   /** Sends the message in `view`. */
@@ -227,10 +247,7 @@ export class Delivery {
     } else {
       core.cursor.take(sequence);
       if (core.config.ackPolicy === "none") {
-        ledger.deliverUnacknowledged(sequence);
-        if (core.keepsUntilAcknowledged) {
-          core.deps.stream.acknowledged(core.owner, sequence);
-        }
+        core.deliverUnacknowledged(sequence, 1);
       } else {
         ledger.deliver(sequence, now);
       }

@@ -2,10 +2,12 @@
 // the log handles the disk layout. Messages are read through a bounded cache; the store itself holds none.
 
 import { byteTextAt } from "../../base/byte-text.ts";
+import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
 import type { Block } from "../../storage/block/block.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
 import { SegmentedLog } from "../../storage/log/segmented-log.ts";
+import { ReadAhead } from "../../storage/segment/read-ahead.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
 import { FileIntegrity } from "./file-integrity.ts";
@@ -248,6 +250,10 @@ export class FileStore implements MessageStore {
     return this.integrity.nextPresent(from);
   }
 
+  nextAbsent(from: number): number {
+    return this.index.nextAbsent(from);
+  }
+
   messagesOf(subject: string): number {
     return this.index.messagesOf(subject);
   }
@@ -262,6 +268,25 @@ export class FileStore implements MessageStore {
       this.#readFirstTime();
     }
     return this.#search.next(filter, from, into);
+  }
+
+  readRecords(first: MessageView, maxBytes: number, into: RecordRange): void {
+    first.exposeBlock(recordLayout.file, maxBytes, into);
+    const { list } = this.#log;
+    const segment = into.end - into.start < maxBytes ? list.segmentOf(first.sequence) : null;
+    if (segment === null || !ReadAhead.suits(segment, into.end - into.start)) {
+      return;
+    }
+    const ahead = new ReadAhead(this.#deps);
+    ahead.add(into.bytes, into.start, into.end);
+    ahead.addBlocksAfter(segment, first.sequence, maxBytes, list.reader.salt);
+    into.bytes = ahead.bytes;
+    into.start = 0;
+    into.end = Math.min(ahead.end, maxBytes);
+  }
+
+  lastAt(bytes: Uint8Array, start: number, length: number): number {
+    return this.index.lastAt(bytes, start, length);
   }
 
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean {
@@ -365,6 +390,8 @@ export class FileStore implements MessageStore {
       return false;
     }
     fillView(into, block.bytes, block.view, at);
+    into.recordStart = at;
+    into.recordsEnd = block.used;
     return true;
   }
 

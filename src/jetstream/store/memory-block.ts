@@ -5,6 +5,7 @@
 //         headers, 16 bits each | [expiry low | high] | subject, headers, body
 //
 // The fields are 32-bit words. `previous` and `next` are the distances to the neighbouring messages with the same subject.
+// assembly/consumer/stored-record.ts also reads this layout.
 
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
@@ -158,6 +159,8 @@ export class MemoryBlock {
     into.timeMicros = (words[at + 2] ?? 0) + (timeHigh & highMask) * twoTo32;
     into.restNanos = (timeHigh >>> highBits) & restMask;
     into.bytes = this.#bytes;
+    into.recordStart = at * 4;
+    into.recordsEnd = this.#end * 4;
     into.expiresMicros = expires ? wide(words, at + fixedWords) : 0;
     const start = (at + fixedWords + (expires ? expiryWords : 0)) * 4;
     into.subjectStart = start;

@@ -2,6 +2,7 @@
 // There is no object per message: records are packed in blocks, and those of one subject are linked to each other.
 
 import { type CopyBytes, copyBytes } from "../../base/bytes.ts";
+import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
 import { BlockSlabs, type Pages } from "./block-slabs.ts";
 import { farAway } from "./memory-block.ts";
 import { MemoryBlocks } from "./memory-blocks.ts";
@@ -164,6 +165,10 @@ export class MemoryStore implements MessageStore {
     return next > this.state.lastSequence ? Number.POSITIVE_INFINITY : next;
   }
 
+  nextAbsent(from: number): number {
+    return this.index.nextAbsent(from);
+  }
+
   messagesOf(subject: string): number {
     return this.index.messagesOf(subject);
   }
@@ -203,6 +208,14 @@ export class MemoryStore implements MessageStore {
     }
     into.sequence = 0;
     return false;
+  }
+
+  readRecords(first: MessageView, maxBytes: number, into: RecordRange): void {
+    first.exposeBlock(recordLayout.memory, maxBytes, into);
+  }
+
+  lastAt(bytes: Uint8Array, start: number, length: number): number {
+    return this.index.lastAt(bytes, start, length);
   }
 
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean {

@@ -2,6 +2,7 @@
 // and the memory store use it. It holds no messages, and asks the store when one must be read.
 
 import { assert } from "../../base/assert.ts";
+import { byteTextAt } from "../../base/byte-text.ts";
 import { DeadlineQueue } from "../../base/deadline-queue.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { SubjectTree } from "../../subjects/subject-tree.ts";
@@ -256,6 +257,15 @@ export class MessageIndex {
     }
     this.#settle(entry, subject);
     return this.#subjects.last(entry);
+  }
+
+  /** Like `lastOf`, for a subject in a byte array. */
+  lastAt(bytes: Uint8Array, start: number, length: number): number {
+    const entry = this.#subjects.findAt(bytes, start, length);
+    if (entry !== 0 && this.#subjects.isLastStale(entry)) {
+      this.#settle(entry, byteTextAt(bytes, start, length));
+    }
+    return entry === 0 ? 0 : this.#subjects.last(entry);
   }
 
   /** Like `totals(...).messages` without allocating; 0 if no message has the subject. */

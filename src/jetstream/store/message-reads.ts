@@ -61,12 +61,30 @@ export function readLast(
 /** The last message of a literal subject. */
 export function readLastOf(store: MessageStore, subject: string, into: MessageView): ReadResult {
   try {
-    const last = store.subjectTotals(subject)?.last ?? 0;
-    const isFound = last > 0 && store.read(last, into);
-    return resultOf(store, isFound, isFound ? last : 0, end);
+    return readKnownLast(store, store.subjectTotals(subject)?.last ?? 0, into);
   } catch (failure) {
     return unavailableOrRethrow(failure);
   }
+}
+
+/** Like `readLastOf`, for the subject in bytes[start, start + length). */
+export function readLastAt(
+  store: MessageStore,
+  bytes: Uint8Array,
+  start: number,
+  length: number,
+  into: MessageView,
+): ReadResult {
+  try {
+    return readKnownLast(store, store.lastAt(bytes, start, length), into);
+  } catch (failure) {
+    return unavailableOrRethrow(failure);
+  }
+}
+
+function readKnownLast(store: MessageStore, last: number, into: MessageView): ReadResult {
+  const isFound = last > 0 && store.read(last, into);
+  return resultOf(store, isFound, isFound ? last : 0, end);
 }
 
 /** Whether a lost message from `from` up to `below` may still be restored. */

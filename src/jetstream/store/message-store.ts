@@ -2,6 +2,7 @@
 // but no stream rules, consumers or accounts. All calls are synchronous; only durability comes later, and is reported through
 // tickets.
 
+import type { RecordRange } from "../../base/delivery-batch.ts";
 import type { MessageView } from "./message-view.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
@@ -150,6 +151,8 @@ export interface MessageStore {
   isPresent(sequence: number): boolean;
   /** Returns the first present message at or after `from`, or Infinity if there is none. */
   nextPresent(from: number): number;
+  /** Returns the first sequence at or after `from` that holds no message. */
+  nextAbsent(from: number): number;
   /** Returns the number of messages on a literal subject. */
   messagesOf(subject: string): number;
   /** Visits the ranges of deleted sequences between the first and the last, in order. */
@@ -166,6 +169,13 @@ export interface MessageStore {
   read(sequence: number, into: MessageView): boolean;
   /** Reads the first matching message at or after `from`. */
   next(filter: SubjectFilter, from: number, into: MessageView): boolean;
+  /**
+   * Exposes up to `maxBytes` of stored records, beginning with the message that was just read into `first`. There may be fewer, and
+   * they may include removed messages. They are valid until the next read of any store. This method never throws.
+   */
+  readRecords(first: MessageView, maxBytes: number, into: RecordRange): void;
+  /** Returns the last sequence on the literal subject in bytes[start, start + length), or 0 if it has no message. */
+  lastAt(bytes: Uint8Array, start: number, length: number): number;
   /** Reads the last matching message at or before `upTo`. */
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean;
   /** Returns the first sequence stored at or after `timeMicros`, or `lastSequence` + 1 if there is none. */

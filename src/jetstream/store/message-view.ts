@@ -2,6 +2,7 @@
 // message.
 
 import { byteTextAt } from "../../base/byte-text.ts";
+import type { RecordLayout, RecordRange } from "../../base/delivery-batch.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -22,6 +23,9 @@ export class MessageView {
   bodyLength = 0;
   /** The expiry time from a per-message TTL; 0 means never. */
   expiresMicros = 0;
+  /** The offset of the message's record in `bytes`, and the end of its block's records. Set by a store's reads. */
+  recordStart = 0;
+  recordsEnd = 0;
 
   /** The subject as a byte string, the form that the fabric takes. */
   get subject(): string {
@@ -36,6 +40,14 @@ export class MessageView {
   /** Valid until the next read. */
   get body(): Uint8Array {
     return this.bytes.subarray(this.bodyStart, this.bodyStart + this.bodyLength);
+  }
+
+  /** Exposes up to `maxBytes` of the block's records, from this message on. */
+  exposeBlock(layout: RecordLayout, maxBytes: number, into: RecordRange): void {
+    into.layout = layout;
+    into.bytes = this.bytes;
+    into.start = this.recordStart;
+    into.end = Math.min(this.recordsEnd, this.recordStart + maxBytes);
   }
 
   get timeNanos(): bigint {

@@ -1,5 +1,6 @@
 // Selects the subjects that a reader of a stream wants: all of them, or those that match one of its patterns.
 
+import { byteTextBytes } from "../../base/byte-text.ts";
 import { matches } from "../../subjects/overlap.ts";
 import { PatternSteps } from "../../subjects/pattern-steps.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -14,6 +15,7 @@ export class SubjectFilter {
   /** The literal prefix, if the filter matches exactly the subjects that start with it (`a.b.` for `a.b.>`); otherwise null. */
   readonly prefix: string | null;
   #steps: PatternSteps | null = null;
+  #joined: Uint8Array | null = null;
 
   constructor(patterns: readonly string[]) {
     this.patterns = patterns;
@@ -22,6 +24,12 @@ export class SubjectFilter {
     const isPrefix = patterns.length === 1 && only?.endsWith(".>") === true;
     this.prefix = isPrefix && !hasWildcard(only.slice(0, -2)) ? only.slice(0, -1) : null;
     this.literal = only !== undefined && patterns.length === 1 && !hasWildcard(only) ? only : null;
+  }
+
+  /** The patterns separated by spaces, as `DeliveryBatch.filter` takes them. Empty if all subjects match. */
+  get joined(): Uint8Array {
+    this.#joined ??= byteTextBytes(this.isAll ? "" : this.patterns.join(" "));
+    return this.#joined;
   }
 
   matches(subject: string): boolean {

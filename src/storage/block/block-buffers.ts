@@ -11,6 +11,8 @@ const stepBytes = 8 * 1024;
 const maxSteppedBytes = 64 * 1024;
 /** Limits the pooled bytes outside `BlockMemory`. */
 const maxRetainedBytes = 16 * 1024 * 1024;
+/** The most bytes of records that are gathered for one reader at a time. */
+export const readAheadBytes: number = 256 * 1024;
 
 export class BlockBuffers {
   /** The preferred source of buffers, as long as it has space. */
@@ -18,6 +20,7 @@ export class BlockBuffers {
   readonly #free: Map<number, Uint8Array<ArrayBuffer>[]> = new Map();
   #given: Uint8Array<ArrayBuffer>[] = [];
   #keptBytes = 0;
+  #scratch: Uint8Array<ArrayBuffer> | null = null;
 
   constructor(room: BlockMemory | null = null) {
     this.#room = room;
@@ -25,6 +28,12 @@ export class BlockBuffers {
 
   get keptBytes(): number {
     return this.#keptBytes;
+  }
+
+  /** A shared buffer for reading ahead. Its contents are valid until the next read of any log in the process. */
+  get scratch(): Uint8Array<ArrayBuffer> {
+    this.#scratch ??= this.#room?.scratch(readAheadBytes) ?? new Uint8Array(readAheadBytes);
+    return this.#scratch;
   }
 
   /** Returns a buffer of at least `length` bytes with arbitrary contents. */

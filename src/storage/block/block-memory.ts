@@ -10,6 +10,7 @@ export class BlockMemory {
   /** Returned buffers, by length. */
   readonly #free: Map<number, Uint8Array<ArrayBuffer>[]> = new Map();
   #used = 0;
+  #scratch: Uint8Array<ArrayBuffer> | null = null;
 
   constructor(room: Uint8Array<ArrayBuffer>) {
     this.#room = room;
@@ -38,6 +39,12 @@ export class BlockMemory {
     const cut = this.#room.subarray(this.#used, end);
     this.#used = end;
     return cut;
+  }
+
+  /** Returns the same buffer to every caller, or null if there is no space. All callers must pass the same length. */
+  scratch(length: number): Uint8Array<ArrayBuffer> | null {
+    this.#scratch ??= this.take(length);
+    return this.#scratch;
   }
 
   has(bytes: Uint8Array): boolean {

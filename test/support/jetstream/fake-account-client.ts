@@ -2,12 +2,16 @@
 // listeners receive the messages that are sent.
 
 import type { Answers } from "../../../src/base/answers.ts";
+import type { DeliveryBatch } from "../../../src/base/delivery-batch.ts";
 import type { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
+import type { ReplyTo, StoredParts } from "../../../src/base/stored-reply.ts";
 import { PassingMessage } from "../../../src/broker/message.ts";
 import type { Subscriber } from "../../../src/broker/subscriber.ts";
 import type { AccountClient, SubjectChange } from "../../../src/jetstream/client/account-client.ts";
 import { matches } from "../../../src/subjects/overlap.ts";
 import { PlainAnswers } from "../../reference/plain-answers.ts";
+import { deliverBatchPlainly } from "../../reference/plain-batches.ts";
+import { storedReplyOf } from "../../reference/plain-stored-reply.ts";
 
 type Rows = ConstructorParameters<typeof PassingMessage>[0];
 
@@ -79,6 +83,18 @@ export class FakeAccountClient implements AccountClient {
       headers: textOf(message.headerBytes, message.headerStart, message.headerLength),
       body: textOf(message.bodyBytes, message.bodyStart, message.bodyLength),
     });
+  }
+
+  deliverBatch(batch: DeliveryBatch): number {
+    return deliverBatchPlainly(
+      batch,
+      (message) => this.deliver(message),
+      () => this.isFull,
+    );
+  }
+
+  replyStored(to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
+    return this.deliver(storedReplyOf(to, lines, message));
   }
 
   openAnswers(): Answers {
@@ -165,6 +181,7 @@ export function passingMessage(subject: string, body: Uint8Array, reply = ""): P
     bodyLength: (): number => body.length,
     shownStart: zero,
     shownLength: zero,
+    readAcks: zero,
   };
   return new PassingMessage(rows as unknown as Rows);
 }

@@ -19,6 +19,16 @@ export class RecorderPair implements LedgerRecorder {
     this.#second.delivered(sequence, previous, time);
   }
 
+  deliveredRange(first: number, count: number, previous: number, time: number): void {
+    this.#first.deliveredRange(first, count, previous, time);
+    this.#second.deliveredRange(first, count, previous, time);
+  }
+
+  acknowledgedRange(first: number, count: number): void {
+    this.#first.acknowledgedRange(first, count);
+    this.#second.acknowledgedRange(first, count);
+  }
+
   redelivered(sequence: number, time: number): void {
     this.#first.redelivered(sequence, time);
     this.#second.redelivered(sequence, time);

@@ -1,7 +1,9 @@
 // Provides an internal client whose deliveries reach their receivers immediately instead of at the end of the turn.
 
 import type { Answers } from "../../../src/base/answers.ts";
+import type { DeliveryBatch } from "../../../src/base/delivery-batch.ts";
 import type { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
+import type { ReplyTo, StoredParts } from "../../../src/base/stored-reply.ts";
 import { InternalClient } from "../../../src/broker/internal-client.ts";
 import { PlainAnswers } from "../../reference/plain-answers.ts";
 
@@ -10,6 +12,18 @@ export class RoutingClient extends InternalClient {
     return new PlainAnswers((message) => {
       this.deliver(message);
     });
+  }
+
+  override deliverBatch(batch: DeliveryBatch): number {
+    const count = super.deliverBatch(batch);
+    this.router.route();
+    return count;
+  }
+
+  override replyStored(to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
+    const receivers = super.replyStored(to, lines, message);
+    this.router.route();
+    return receivers;
   }
 
   override deliver(message: OutgoingMessage): number {

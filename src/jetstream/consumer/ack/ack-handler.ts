@@ -40,7 +40,32 @@ export class AckHandler {
 
   /** Returns a subscriber for acknowledgement subjects whose numeric tokens start after `prefixLength` bytes. */
   subscriberFor(prefixLength: number): Subscriber {
-    return { deliver: (message) => this.#onAck(message, prefixLength) };
+    return {
+      deliver: (message): void => {
+        if (!this.#acknowledgeRanges(message, prefixLength)) {
+          this.#onAck(message, prefixLength);
+        }
+      },
+    };
+  }
+
+  /** Applies the plain acknowledgements in this row and the following ones as ranges. Returns false if this row is not one. */
+  #acknowledgeRanges(message: PassingMessage, prefixLength: number): boolean {
+    const core = this.#core;
+    if (core.config.ackPolicy !== "explicit" || this.#samplePercent > 0) {
+      return false;
+    }
+    const { rows } = message;
+    const count = rows.readAcks(message.row, prefixLength, core.cursor.next);
+    if (count === 0) {
+      return false;
+    }
+    message.take(count - 1);
+    const ranges = rows.acknowledged;
+    for (let range = 0; range < ranges.count; range++) {
+      core.acknowledgeRange(ranges.first(range), ranges.length(range));
+    }
+    return true;
   }
 
   /** Decodes the whole acknowledgement into `numbers`, `#argument` and `#delayMillis`. Null means that it is ignored. */

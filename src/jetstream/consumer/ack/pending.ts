@@ -73,6 +73,51 @@ export class Pending {
     return index;
   }
 
+  /** Adds the first deliveries of consecutive sequences, which are above those of all live entries. */
+  addRange(sequence: number, consumerSequence: number, count: number, time: number): void {
+    const hasLaterHoles = this.#end > 0 && (this.#sequences[this.#end - 1] ?? 0) >= sequence;
+    if (hasLaterHoles || this.#end + count > this.#sequences.length) {
+      this.#makeSpace(count);
+    }
+    const start = this.#end;
+    const sequences = this.#sequences;
+    const consumerSequences = this.#consumerSequences;
+    const times = this.#times;
+    const deliveries = this.#deliveries;
+    const turns = this.#turns;
+    const flags = this.#flags;
+    for (let offset = 0; offset < count; offset++) {
+      const index = start + offset;
+      sequences[index] = sequence + offset;
+      consumerSequences[index] = consumerSequence + offset;
+      times[index] = time;
+      deliveries[index] = 1;
+      turns[index] = 0;
+      flags[index] = 0;
+    }
+    this.#end += count;
+    this.#size += count;
+  }
+
+  /** Whether the first `count` entries are these consecutive sequences, and no entry is removed or redelivered. */
+  beginsWith(sequence: number, count: number): boolean {
+    const head = this.#head;
+    return (
+      this.#size === this.#end - head &&
+      this.#redelivered === 0 &&
+      count <= this.#size &&
+      this.#sequences[head] === sequence &&
+      this.#sequences[head + count - 1] === sequence + count - 1
+    );
+  }
+
+  /** Removes the entries that `beginsWith` has confirmed. */
+  removeFirst(count: number): void {
+    this.#head += count - 1;
+    this.#size -= count - 1;
+    this.remove(this.#head);
+  }
+
   /** Returns the index of a sequence, or -1 if it is not pending. */
   find(sequence: number): number {
     const index = this.#lowerBound(sequence);
@@ -237,11 +282,11 @@ export class Pending {
     }
   }
 
-  #makeSpace(): void {
+  #makeSpace(count = 1): void {
     this.#closeHoles();
     const capacity = this.#sequences.length;
-    if (this.#size * 2 > capacity || capacity === 0) {
-      this.#resize(Math.max(firstCapacity, capacity * 2));
+    if (this.#size * 2 > capacity || this.#size + count > capacity) {
+      this.#resize(Math.max(firstCapacity, capacity * 2, this.#size + count));
     }
   }
 

@@ -40,6 +40,12 @@ export class PullRequest {
     this.pinId = wanted.priority?.id ?? "";
   }
 
+  postponeHeartbeat(now: number): void {
+    if (this.heartbeatMillis > 0) {
+      this.heartbeatAt = now + this.heartbeatMillis;
+    }
+  }
+
   get rank(): number {
     return this.priority?.priority ?? noPriority;
   }

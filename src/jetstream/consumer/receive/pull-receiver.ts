@@ -1,6 +1,11 @@
 // Manages the requests of a pull consumer. It accepts or rejects them, chooses one for each message, and sends their heartbeats
 // and final statuses. It does not handle the messages themselves.
 
+import {
+  type DeliveryBatch,
+  maxAllowanceBytes,
+  maxBatchTargets,
+} from "../../../base/delivery-batch.ts";
 import { goDuration } from "../../../base/go-time.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
@@ -127,13 +132,58 @@ export class PullReceiver implements Receiver {
     const request = this.#chosen;
     this.#chosen = null;
     this.lastUsed = now;
-    if (request === null) {
-      return;
+    if (request !== null) {
+      this.#served(request, now);
     }
-    if (!this.#queue.served(request)) {
-      if (request.heartbeatMillis > 0) {
-        request.heartbeatAt = now + request.heartbeatMillis;
+  }
+
+  /** The requests take turns, so the one at position `at` of `count` receives its last message after `left - 1` full rounds. */
+  chooseBatch(batch: DeliveryBatch, now: number): void {
+    const queue = this.#queue;
+    let max = this.#core.config.priorityPolicy === "none" ? batch.maxMessages : 0;
+    let at = 0;
+    for (let request = queue.head; request !== null && at < max; request = request.next) {
+      if (now >= request.expiresAt || at === maxBatchTargets) {
+        max = at;
+        break;
       }
+      const { bytesLeft } = request;
+      batch.targets[at] = request.to;
+      batch.allowances[at] =
+        bytesLeft > 0 ? Math.min(bytesLeft, maxAllowanceBytes) : maxAllowanceBytes;
+      max = Math.min(max, Math.max(0, request.left - 1) * queue.size + at + 1);
+      at++;
+    }
+    batch.targetCount = at;
+    batch.maxMessages = max;
+    batch.extraBytes = 0;
+  }
+
+  deliveredBatch(batch: DeliveryBatch, count: number, now: number): void {
+    const queue = this.#queue;
+    const { targetCount } = batch;
+    // Full rounds leave the queue in the same order and complete no request. The last round may do both.
+    const rounds = Math.floor((count - 1) / targetCount);
+    let request = queue.head;
+    for (let at = 0; at < targetCount && request !== null; at++, request = request.next) {
+      if (request.bytesLeft > 0) {
+        request.bytesLeft -= batch.usedBytes[at] ?? 0;
+      }
+      if (rounds > 0) {
+        request.delivered += rounds;
+        request.left -= rounds;
+        request.postponeHeartbeat(now);
+      }
+    }
+    for (let rest = count - rounds * targetCount; rest > 0 && queue.head !== null; rest--) {
+      this.#served(queue.head, now);
+    }
+    this.lastUsed = now;
+  }
+
+  #served(request: PullRequest, now: number): void {
+    if (!this.#queue.served(request)) {
+      request.postponeHeartbeat(now);
     } else if (request.bytesLeft > 0) {
       const { left, bytesLeft } = request;
       const header = endOfRequest("409 Batch Completed", left, bytesLeft);
@@ -310,7 +360,7 @@ export class PullReceiver implements Receiver {
           this.#queue.remove(request);
           return;
         }
-        request.heartbeatAt = now + request.heartbeatMillis;
+        request.postponeHeartbeat(now);
       }
       due = Math.min(due, request.due);
     });

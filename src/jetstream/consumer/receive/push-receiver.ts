@@ -2,6 +2,7 @@
 // heartbeats. With flow control, it limits the bytes in flight until the client responds to a flow control request.
 
 import { byteTextBytes, readableText } from "../../../base/byte-text.ts";
+import { type DeliveryBatch, maxAllowanceBytes } from "../../../base/delivery-batch.ts";
 import { newToken } from "../../../base/ids.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -101,6 +102,22 @@ export class PushReceiver implements Receiver, Subscriber {
   delivered(size: number): void {
     if (this.#hasFlowControl) {
       this.#countInFlight(size + this.#to.length);
+    }
+  }
+
+  /** The message that triggers a flow control request or fills the window is sent alone. */
+  chooseBatch(batch: DeliveryBatch): void {
+    const threshold = this.#requestSubject === "" ? this.#windowBytes / 2 : this.#windowBytes;
+    const allowance = this.#hasFlowControl ? threshold - this.#bytesInFlight : maxAllowanceBytes;
+    batch.targets[0] = this.#to;
+    batch.targetCount = 1;
+    batch.allowances[0] = Math.max(0, allowance);
+    batch.extraBytes = this.#to.length;
+  }
+
+  deliveredBatch(batch: DeliveryBatch): void {
+    if (this.#hasFlowControl) {
+      this.#countInFlight(batch.usedBytes[0] ?? 0);
     }
   }
 

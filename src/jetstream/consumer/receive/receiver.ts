@@ -1,5 +1,7 @@
 // Defines the destination of a consumer's messages: the waiting pull requests, or the subscribers of a deliver subject. The
-// delivery loop consults it for each message.
+// delivery loop consults it for each message or batch.
+
+import type { DeliveryBatch } from "../../../base/delivery-batch.ts";
 
 export interface Receiver {
   /** Whether a client is ready for a message. */
@@ -15,6 +17,13 @@ export interface Receiver {
   readonly pinId: string;
   /** `size` is the size of the message as sent. */
   delivered(size: number, now: number): void;
+  /**
+   * Sets the batch's targets and allowances, and lowers its `maxMessages`, so that it goes where `choose` would send each message and
+   * only its last message can complete a request. It changes nothing else. `maxMessages` becomes 0 if each message needs `choose`.
+   */
+  chooseBatch(batch: DeliveryBatch, now: number): void;
+  /** Like `delivered`, for the `count` messages of the batch that were sent. */
+  deliveredBatch(batch: DeliveryBatch, count: number, now: number): void;
   /** The message reached no subscriber. */
   lost(): void;
   /** Nothing more can be delivered for now. `isAtEnd` is true at the end of the stream and false at `max_ack_pending`. */

@@ -12,8 +12,11 @@ export type OrderChange = "block" | "unblock" | "holdBackAgain" | "skipHeldBack"
 /** Receives the ledger's changes in order. `time` is on the consumer's monotonic clock. */
 export interface LedgerRecorder {
   delivered(sequence: number, previous: number, time: number): void;
+  /** Like `delivered`, for `count` consecutive sequences. */
+  deliveredRange(first: number, count: number, previous: number, time: number): void;
   redelivered(sequence: number, time: number): void;
   acknowledged(sequence: number): void;
+  acknowledgedRange(first: number, count: number): void;
   /** Counts as an acknowledgement once the stream's change with this ticket is durable. */
   removed(sequence: number, ticket: number): void;
   acknowledgedAll(sequence: number, consumerSequence: number): void;
@@ -95,9 +98,18 @@ export class ConsumerLedger {
     this.recorder?.delivered(sequence, previous, time);
   }
 
-  /** Records a delivery that requires no acknowledgement. */
-  deliverUnacknowledged(sequence: number): void {
-    this.deliveredConsumer++;
+  /** Like `deliver`, for `count` consecutive sequences above `deliveredStream`. */
+  deliverRange(first: number, count: number, time: number): void {
+    const previous = this.deliveredStream;
+    this.pending.addRange(first, this.deliveredConsumer + 1, count, time);
+    this.deliveredConsumer += count;
+    this.deliveredStream = first + count - 1;
+    this.recorder?.deliveredRange(first, count, previous, time);
+  }
+
+  /** Records `count` deliveries that require no acknowledgement, of which `sequence` is the last. */
+  deliverUnacknowledged(sequence: number, count = 1): void {
+    this.deliveredConsumer += count;
     this.deliveredStream = sequence;
     this.floorConsumer = this.deliveredConsumer;
     this.floorStream = sequence;
@@ -136,6 +148,29 @@ export class ConsumerLedger {
       this.recorder?.acknowledged(sequence);
     }
     return index !== -1;
+  }
+
+  /**
+   * Acknowledges `count` consecutive sequences at once, if they directly follow the ack floor and no message is being redelivered.
+   * Otherwise it changes nothing and returns false.
+   */
+  acknowledgeAtFloor(first: number, count: number): boolean {
+    const { pending } = this;
+    const isPlain =
+      this.exceeded.size === 0 &&
+      this.redelivery.queued === 0 &&
+      pending.beginsWith(first, count) &&
+      pending.consumerSequence(pending.first()) === this.floorConsumer + 1;
+    if (!isPlain) {
+      return false;
+    }
+    if (count > 1) {
+      pending.removeFirst(count - 1);
+      this.floorConsumer = pending.consumerSequence(pending.first()) - 1;
+    }
+    this.#remove(pending.first());
+    this.recorder?.acknowledgedRange(first, count);
+    return true;
   }
 
   /** Acknowledges all messages up to `sequence`. `removed` is called for each pending message except `sequence` itself. */

@@ -42,6 +42,8 @@ const longestHeldBackRun = 65_536;
 
 const shortDelivery = 0x80;
 const longestShort = 0x7f;
+/** The number 1 as a signed varint. */
+const signedOne = 2;
 /** Deliveries within this many milliseconds share one timestamp. */
 const timeGrainMillis = 50;
 const keptChangeBytes = 4096;
@@ -134,6 +136,23 @@ export class ChangeWriter implements LedgerRecorder {
       this.#changes.byte(operation.delivered);
       this.#changes.number(sequence);
     }
+  }
+
+  deliveredRange(first: number, count: number, previous: number, time: number): void {
+    this.delivered(first, previous, time);
+    if (!this.#isReplicated) {
+      this.#changes.repeat(shortDelivery | 1, shortDelivery | 1, count - 1);
+      return;
+    }
+    for (let sequence = first + 1; sequence < first + count; sequence++) {
+      this.#write(operation.delivered, sequence);
+    }
+  }
+
+  acknowledgedRange(first: number, count: number): void {
+    this.acknowledged(first);
+    this.#changes.repeat(operation.acknowledged, signedOne, 2 * (count - 1));
+    this.#lastAcknowledged = first + count - 1;
   }
 
   redelivered(sequence: number, time: number): void {

@@ -1,19 +1,14 @@
 // Serves direct gets for multiple messages: a batch from a start position, or the last messages of several subjects. A response
 // pauses while the client's connection has too much buffered output.
 
+import type { ReplyTo } from "../../../base/stored-reply.ts";
 import { isAwaited, readMessage, readNext } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
-import {
-  type DirectResponder,
-  missingStatus,
-  noHeaders,
-  type ReplyTo,
-  replyOf,
-} from "./direct-responder.ts";
+import { type DirectResponder, missingStatus, noHeaders, replyOf } from "./direct-responder.ts";
 import { sequenceAtNanos } from "./sequence-at.ts";
 
 /** The most messages that a `multi_last` request may match. */

@@ -6,6 +6,7 @@ import { hasWildcard } from "../../../subjects/subject.ts";
 import {
   type ReadResult,
   readLast,
+  readLastAt,
   readLastOf,
   readMessage,
   readNext,
@@ -35,6 +36,8 @@ const noResponders = "503";
 /** The requests of one turn wait together, in groups that are small against the limits of the read gate. */
 const maxRequestsPerWait = 1024;
 const maxBytesPerWait = 1024 * 1024;
+const star = 0x2a;
+const tail = 0x3e;
 
 export class DirectGet {
   readonly #stream: StreamCore;
@@ -54,8 +57,8 @@ export class DirectGet {
   /** Starts or stops serving requests under the stream's own name. */
   serveOwn(isServed: boolean): void {
     if (isServed) {
-      this.#own ??= this.#subscribe(this.#stream.name, (passing, lastOf) =>
-        this.#take(passing, lastOf),
+      this.#own ??= this.#subscribe(this.#stream.name, (passing, lastOfStart) =>
+        this.#take(passing, lastOfStart),
       );
     } else {
       this.#own?.[Symbol.dispose]();
@@ -84,9 +87,9 @@ export class DirectGet {
       return config === null || readModeOf(config) !== "linearizable";
     };
     const service: OriginService = new OriginService(timers, isAllowed, () =>
-      this.#subscribe(origin, (passing, lastOf) =>
+      this.#subscribe(origin, (passing, lastOfStart) =>
         service.check()
-          ? this.#take(passing, lastOf)
+          ? this.#take(passing, lastOfStart)
           : this.#responder.sendStatus(passing, noResponders),
       ),
     );
@@ -95,7 +98,7 @@ export class DirectGet {
 
   #subscribe(
     stream: string,
-    take: (passing: PassingMessage, lastOf: string | null) => void,
+    take: (passing: PassingMessage, lastOfStart: number) => void,
   ): Disposable {
     const { accountClient, settings } = this.#stream;
     const prefixes = ["$JS.API.DIRECT.GET."];
@@ -106,7 +109,7 @@ export class DirectGet {
     const subscribe = (subject: string, lastOfStart: number): void => {
       const deliver = (passing: PassingMessage): void => {
         if (passing.replyLength > 0) {
-          take(passing, lastOfStart === 0 ? null : passing.subject.slice(lastOfStart));
+          take(passing, lastOfStart);
         }
       };
       subscriptions.use(accountClient.subscribe(subject, { deliver }, reservedQueue));
@@ -119,14 +122,26 @@ export class DirectGet {
   }
 
   /**
-   * Serves a request immediately, or once the read gate allows it. `lastOf` is the subject appended to the API subject, or null
-   * if the request is entirely in the body.
+   * Serves a request immediately, or once the read gate allows it. `lastOfStart` is the offset of the subject appended to the API
+   * subject, or 0 if the request is entirely in the body.
    */
-  #take(passing: PassingMessage, lastOf: string | null): void {
-    const { readGate } = this.#stream;
+  #take(passing: PassingMessage, lastOfStart: number): void {
+    const { readGate, store } = this.#stream;
+    const isHeld = readGate !== null && (this.#held !== null || readGate.mustWait());
+    if (!isHeld && lastOfStart > 0 && isPlainGet(passing, lastOfStart)) {
+      const start = passing.subjectStart + lastOfStart;
+      const length = passing.subjectLength - lastOfStart;
+      this.#sendResult(
+        passing,
+        readLastAt(store, passing.bytes, start, length, this.#message),
+        true,
+      );
+      return;
+    }
+    const lastOf = lastOfStart === 0 ? null : passing.subject.slice(lastOfStart);
     if (lastOf === "") {
       this.#responder.sendStatus(passing, badRequest);
-    } else if (readGate !== null && (this.#held !== null || readGate.mustWait())) {
+    } else if (isHeld) {
       this.#held ??= this.#beginHolding(readGate);
       this.#held.add(passing, lastOf);
       if (this.#held.count >= maxRequestsPerWait || this.#held.byteLength >= maxBytesPerWait) {
@@ -208,11 +223,26 @@ export class DirectGet {
   #sendResult(passing: DirectRequest, result: ReadResult, hasMetadata: boolean): void {
     const responder = this.#responder;
     const message = this.#message;
-    if (result === "found") {
-      const headers = hasMetadata ? responder.beginHeaders(message, "get").end() : noHeaders;
-      responder.send(passing, headers, message, responder.isHeld(message.sequence));
-    } else {
+    if (result !== "found") {
       responder.sendStatus(passing, missingStatus[result]);
+    } else if (hasMetadata) {
+      responder.sendStored(passing, message);
+    } else {
+      responder.send(passing, noHeaders, message, responder.isHeld(message.sequence));
     }
   }
+}
+
+/** Whether the request is only a literal subject appended to the API subject, as in a key-value get. It then needs no strings. */
+function isPlainGet(passing: PassingMessage, lastOfStart: number): boolean {
+  if (passing.headerLength > 0 || passing.bodyLength > 0 || passing.isShown) {
+    return false;
+  }
+  const { bytes, subjectStart, subjectLength } = passing;
+  for (let at = subjectStart + lastOfStart; at < subjectStart + subjectLength; at++) {
+    if (bytes[at] === star || bytes[at] === tail) {
+      return false;
+    }
+  }
+  return subjectLength > lastOfStart;
 }

@@ -2,14 +2,12 @@
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
-import type { PassingMessage } from "../../../broker/message.ts";
+import type { ReplyTo } from "../../../base/stored-reply.ts";
 import type { MessageView } from "../../store/message-view.ts";
 import type { AckQueue } from "../publish/publish-ack.ts";
 import type { StreamCore } from "../stream-core.ts";
 import { MessageMetadata, type MetadataPurpose } from "./message-metadata.ts";
 
-/** Locates the reply subject of a request. */
-export type ReplyTo = Pick<PassingMessage, "bytes" | "replyStart" | "replyLength">;
 type Body = Pick<MessageView, "bytes" | "bodyStart" | "bodyLength">;
 
 export const noHeaders: Uint8Array = new Uint8Array(0);
@@ -46,6 +44,20 @@ export class DirectResponder {
     metadata.sequence(message.sequence);
     metadata.time(message.timeMicros, message.restNanos);
     return metadata;
+  }
+
+  /** Sends a single message with its metadata. */
+  sendStored(to: ReplyTo, message: MessageView): void {
+    if (this.isHeld(message.sequence)) {
+      this.send(to, this.beginHeaders(message, "get").end(), message, true);
+      return;
+    }
+    const lines = this.#metadata.firstLines(
+      message.bytes,
+      message.headerStart,
+      message.headerLength,
+    );
+    this.stream.accountClient.replyStored(to, lines, message);
   }
 
   sendStatus(to: ReplyTo, status: string, isHeld = false): void {

@@ -38,6 +38,8 @@ export class MessageMetadata {
   bytes: Uint8Array = noBytes;
   length = 0;
   readonly #streamLine: Uint8Array;
+  /** The result of `firstLines` for a message without headers. */
+  #bareLines: Uint8Array | null = null;
   /** The day last written, cached with its text, such as "2026-07-01T". */
   #day = Number.NaN;
   #dayText: Uint8Array = noBytes;
@@ -69,6 +71,18 @@ export class MessageMetadata {
       this.#append(bareBlock);
     }
     this.#append(this.#streamLine);
+  }
+
+  /** Returns the lines of a direct get's header block that come before Nats-Subject. They are valid until the next call. */
+  firstLines(headerBytes: Uint8Array, start: number, length: number): Uint8Array {
+    if (length === 0 && this.#bareLines !== null) {
+      return this.#bareLines;
+    }
+    this.begin(headerBytes, start, length, "get");
+    if (length === 0) {
+      this.#bareLines = this.block.slice();
+    }
+    return this.block;
   }
 
   subject(bytes: Uint8Array, start: number, length: number): void {

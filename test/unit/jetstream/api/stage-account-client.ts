@@ -63,6 +63,14 @@ export class StageAccountClient implements AccountClient {
     return 0;
   }
 
+  deliverBatch(): number {
+    return 0;
+  }
+
+  replyStored(): number {
+    return 0;
+  }
+
   openAnswers(): Answers {
     return new PlainAnswers((message) => {
       this.deliver(message);

@@ -97,13 +97,13 @@ test("a consumer's work per turn is bounded and continues in the next turn", () 
   small.accountClient.listen("in", () => {
     messages++;
   });
-  small.add(2000);
-  small.pull({ batch: 2000, expires: second }, "in");
-  expect(messages).toBe(512);
-  small.turns.run();
+  small.add(3000);
+  small.pull({ batch: 3000, expires: second }, "in");
   expect(messages).toBe(1024);
+  small.turns.run();
+  expect(messages).toBe(2048);
   small.time.turn();
-  expect(messages).toBe(2000);
+  expect(messages).toBe(3000);
 });
 
 test("the work per turn is bounded by messages scanned, however few match", () => {

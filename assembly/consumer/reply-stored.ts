@@ -1,0 +1,106 @@
+// Responds to a direct get with a stored message. It completes the header block with the message's subject, sequence and timestamp,
+// as src/jetstream/stream/read/message-metadata.ts does for the other kinds of response.
+
+import { routeShown } from "../delivery/internal";
+import { copyBytes } from "../memory/copy";
+import { writeEightDigits, writeNumber } from "../memory/digits";
+import { Account } from "../subject/account";
+
+/** "Nats-Subject: " */
+const subjectKey: usize = memory.data<u8>([
+  78, 97, 116, 115, 45, 83, 117, 98, 106, 101, 99, 116, 58, 32,
+]);
+/** CRLF "Nats-Sequence: " */
+const sequenceKey: usize = memory.data<u8>([
+  13, 10, 78, 97, 116, 115, 45, 83, 101, 113, 117, 101, 110, 99, 101, 58, 32,
+]);
+/** CRLF "Nats-Time-Stamp: " */
+const timeKey: usize = memory.data<u8>([
+  13, 10, 78, 97, 116, 115, 45, 84, 105, 109, 101, 45, 83, 116, 97, 109, 112, 58, 32,
+]);
+
+const HEADER_END: u32 = 0x0a0d0a0d;
+const ZERO: u8 = 48;
+const MICROS_PER_SECOND: u64 = 1_000_000;
+const SECONDS_PER_DAY: u64 = 86_400;
+const DAYS_PER_400_YEARS: u32 = 146_097;
+/** The days from 1 March of the year 0 to 1 January 1970. */
+const EPOCH_DAYS: u32 = 719_468;
+
+function put(target: usize, source: usize, length: usize): usize {
+  copyBytes(target, source, length);
+  return target + length;
+}
+
+/** Writes two digits and the separator after them. */
+function writePair(target: usize, value: u32, separator: u8): usize {
+  store<u8>(target, ZERO + <u8>(value / 10));
+  store<u8>(target, ZERO + <u8>(value % 10), 1);
+  store<u8>(target, separator, 2);
+  return target + 3;
+}
+
+/** Writes "2026-07-01T" for a number of days since 1970. Years are counted from March, so that a leap day is a year's last. */
+function writeDate(target: usize, days: u32): usize {
+  const cycle = (days + EPOCH_DAYS) / DAYS_PER_400_YEARS;
+  const ofCycle = (days + EPOCH_DAYS) % DAYS_PER_400_YEARS;
+  const years = (ofCycle - ofCycle / 1460 + ofCycle / 36_524 - ofCycle / 146_096) / 365;
+  const ofYear = ofCycle - (365 * years + years / 4 - years / 100);
+  const months = (5 * ofYear + 2) / 153;
+  const isNextYear = months >= 10;
+  const place = writeNumber(target, cycle * 400 + years + (isNextYear ? 1 : 0));
+  store<u8>(place, 45);
+  const day = writePair(place + 1, isNextYear ? months - 9 : months + 3, 45);
+  return writePair(day, ofYear - (153 * months + 2) / 5 + 1, 84);
+}
+
+/** Writes an RFC 3339 time in UTC, without trailing zeros in the fraction. */
+function writeTime(target: usize, micros: u64, restNanos: u32): usize {
+  const seconds = micros / MICROS_PER_SECOND;
+  const ofDay = <u32>(seconds % SECONDS_PER_DAY);
+  const nanos = <u32>(micros % MICROS_PER_SECOND) * 1000 + restNanos;
+  let place = writeDate(target, <u32>(seconds / SECONDS_PER_DAY));
+  place = writePair(place, ofDay / 3600, 58);
+  place = writePair(place, (ofDay / 60) % 60, 58);
+  place = writePair(place, ofDay % 60, 46);
+  if (nanos == 0) {
+    place--;
+  } else {
+    store<u8>(place, ZERO + <u8>(nanos / 100_000_000));
+    place = writeEightDigits(place + 1, nanos % 100_000_000);
+    while (load<u8>(place - 1) == ZERO) {
+      place--;
+    }
+  }
+  store<u8>(place, 90);
+  return place + 1;
+}
+
+/**
+ * Returns the number of receivers. The reply subject and the first lines of the header block are staged at `to`, followed by free
+ * space for the other lines. `subject` and `body` are staged after that space, and two more bytes are free for CRLF.
+ */
+export function replyStored(
+  account: Account,
+  to: usize,
+  toLength: u32,
+  linesLength: u32,
+  subject: usize,
+  subjectLength: u32,
+  body: usize,
+  bodyLength: u32,
+  sequence: f64,
+  timeMicros: f64,
+  restNanos: u32,
+): u32 {
+  const lines = to + toLength;
+  let place = put(put(lines + linesLength, subjectKey, 14), subject, subjectLength);
+  place = writeNumber(put(place, sequenceKey, 17), <u64>sequence);
+  place = writeTime(put(place, timeKey, 19), <u64>timeMicros, restNanos);
+  store<u32>(place, HEADER_END);
+  const headerLength = <u32>(place + 4 - lines);
+  const header = body - headerLength;
+  memory.copy(header, lines, headerLength);
+  const payloadLength = headerLength + bodyLength;
+  return routeShown(account, to, toLength, header, 0, 0, 0, headerLength, payloadLength, 1);
+}

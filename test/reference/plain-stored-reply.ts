@@ -1,0 +1,29 @@
+// Builds the response to a direct get as an ordinary outgoing message.
+
+import { goTime } from "../../src/base/go-time.ts";
+import { OutgoingMessage } from "../../src/base/outgoing-message.ts";
+import type { ReplyTo, StoredParts } from "../../src/base/stored-reply.ts";
+import { bytesOf, textOf } from "./plain-bytes.ts";
+
+export function storedReplyOf(
+  to: ReplyTo,
+  lines: Uint8Array,
+  message: StoredParts,
+): OutgoingMessage {
+  const { bytes, subjectStart, subjectLength, bodyStart, bodyLength } = message;
+  const subject = textOf(bytes.subarray(subjectStart, subjectStart + subjectLength));
+  const time = goTime(BigInt(message.timeMicros) * 1000n + BigInt(message.restNanos));
+  const headers = bytesOf(
+    `${textOf(lines)}Nats-Subject: ${subject}\r\nNats-Sequence: ${message.sequence}\r\nNats-Time-Stamp: ${time}\r\n\r\n`,
+  );
+  return Object.assign(new OutgoingMessage(), {
+    toBytes: to.bytes,
+    toStart: to.replyStart,
+    toLength: to.replyLength,
+    headerBytes: headers,
+    headerLength: headers.length,
+    bodyBytes: bytes,
+    bodyStart,
+    bodyLength,
+  });
+}
