@@ -235,7 +235,10 @@ export class RouteTarget implements Disposable {
     }
     if (!this.isBalanced) {
       const needs = mesh.needsOf(this.serverId) ?? { accounts: [""], isDialledHere: true };
-      return this.isExploring && needs.accounts.length === 0
+      // JetStream's bootstrap waits for an answer at every configured address, even if the server announced there has dialled
+      // all routes itself.
+      const needsProbe = this.isExploring || (this.isConfigured && !this.hasAnswered);
+      return needsProbe && needs.accounts.length === 0
         ? { accounts: [""], isDialledHere: true }
         : needs;
     }
