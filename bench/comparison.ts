@@ -31,7 +31,9 @@ async function once(
   contestant: Contestant,
   millis: number,
 ): Promise<Measurement> {
-  await using server = await ServerProcess.start({ command: contestant.command });
+  // The server runs in a temporary directory, which is removed with it.
+  const flags = workload.kind === "services" ? ["-js", "-sd", "store"] : [];
+  await using server = await ServerProcess.start({ command: contestant.command, flags });
   return await measure(workload, server.port, server.pid, millis);
 }
 

@@ -4,6 +4,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { WorkerOrder, WorkerReport, WorkerTask } from "./load-worker.ts";
+import { Services } from "./services.ts";
 import type { Workload } from "./workloads.ts";
 
 export interface Measurement {
@@ -128,6 +129,9 @@ export async function measure(
   pid: number,
   millis: number,
 ): Promise<Measurement> {
+  if (workload.kind === "services") {
+    return await measureServices(workload, port, pid, millis);
+  }
   return workload.kind === "request"
     ? await measureRequests(workload, port, pid, millis)
     : await measureFlow(workload, port, pid, millis);
@@ -208,20 +212,52 @@ async function measureRequests(
   const seconds = (performance.now() - start) / 1000;
   const serverMicros = processMicros(pid) - cpuBefore;
   const generatorMicros = Math.max(await cpuOf(asking), await cpuOf(answering));
-  const sorted = answered.latencies.toSorted((a, b) => a - b);
-  const at = (share: number): number =>
-    (sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN) * 1000;
   return {
     rate: answered.count / seconds,
     deliveredRate: answered.count / seconds,
     serverMicros: serverMicros / answered.count,
-    p50: at(0.5),
-    p99: at(0.99),
+    ...percentiles(answered.latencies),
     lost: answered.count === 0 ? 1 : 0,
     faults: 0,
     generatorLoad: generatorMicros / 1e6 / seconds,
     serverLoad: serverMicros / 1e6 / seconds,
   };
+}
+
+/** The load runs in this process. A first period of the same length is not measured, because it creates the streams' files. */
+async function measureServices(
+  workload: Workload & { kind: "services" },
+  port: number,
+  pid: number,
+  millis: number,
+): Promise<Measurement> {
+  using services = await Services.open(port, workload.shape);
+  const first = await services.run(millis);
+  const cpuBefore = processMicros(pid);
+  const ownBefore = process.cpuUsage();
+  const start = performance.now();
+  const { latencies, lost, faults } = await services.run(millis);
+  const seconds = (performance.now() - start) / 1000;
+  const serverMicros = processMicros(pid) - cpuBefore;
+  const { user, system } = process.cpuUsage(ownBefore);
+  return {
+    rate: latencies.length / seconds,
+    deliveredRate: (latencies.length - lost) / seconds,
+    serverMicros: serverMicros / latencies.length,
+    ...percentiles(latencies),
+    lost: first.lost + lost,
+    faults: first.faults + faults,
+    generatorLoad: (user + system) / 1e6 / seconds,
+    serverLoad: serverMicros / 1e6 / seconds,
+  };
+}
+
+/** Takes milliseconds and returns microseconds. */
+function percentiles(latencies: readonly number[]): Pick<Measurement, "p50" | "p99"> {
+  const sorted = latencies.toSorted((a, b) => a - b);
+  const at = (share: number): number =>
+    (sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN) * 1000;
+  return { p50: at(0.5), p99: at(0.99) };
 }
 
 /** Measures the generator's maximum receive rate in messages per second, against a server that sends continuously. */

@@ -12,6 +12,8 @@ export interface PullTask {
   readonly consumers: readonly string[];
   readonly batch: number;
   readonly acknowledges: boolean;
+  /** The prefix of the reply subjects. Each connection to a server needs its own. */
+  readonly inbox?: string;
 }
 
 export class Pulling {
@@ -35,7 +37,7 @@ export class Pulling {
     const wire = pulling.#wire;
     wire.onFrame = (frame): void => pulling.#onFrame(frame);
     for (const [at] of task.consumers.entries()) {
-      wire.write(`SUB _INBOX.pull.${at} ${at + 1}\r\n`);
+      wire.write(`SUB ${pulling.#inbox}.${at} ${at + 1}\r\n`);
       pulling.#ask(at);
     }
     pulling.#flush();
@@ -50,12 +52,20 @@ export class Pulling {
     this.#wire.close();
   }
 
+  close(): void {
+    this.#wire.close();
+  }
+
+  get #inbox(): string {
+    return this.#task.inbox ?? "_INBOX.pull";
+  }
+
   #ask(at: number): void {
     const { stream, consumers, batch } = this.#task;
     this.#left[at] = batch;
     const body = `{"batch":${batch},"expires":600000000000}`;
     const subject = `$JS.API.CONSUMER.MSG.NEXT.${stream}.${consumers[at]}`;
-    const frame = `PUB ${subject} _INBOX.pull.${at} ${body.length}\r\n${body}\r\n`;
+    const frame = `PUB ${subject} ${this.#inbox}.${at} ${body.length}\r\n${body}\r\n`;
     this.#makeRoom(frame.length);
     this.#answersEnd += this.#answers.write(frame, this.#answersEnd, "latin1");
     this.#wantFlush();

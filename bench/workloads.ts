@@ -1,6 +1,7 @@
 // Defines the whole-server workloads as data. comparison.ts runs them.
 
 import type { FrameShape } from "./frames.ts";
+import type { ServicesShape } from "./services.ts";
 
 export type Workload =
   | {
@@ -18,6 +19,12 @@ export type Workload =
       readonly name: string;
       readonly clients: number;
       readonly size: number;
+      readonly isQuick: boolean;
+    }
+  | {
+      readonly kind: "services";
+      readonly name: string;
+      readonly shape: ServicesShape;
       readonly isQuick: boolean;
     };
 
@@ -79,4 +86,10 @@ export const workloads: readonly Workload[] = [
   request(1, true),
   request(16, false),
   request(256, true),
+  {
+    kind: "services",
+    name: "services: 50 work queues, 100 publishers",
+    shape: { queues: 50, workersPerQueue: 2, publishers: 100, size: 512 },
+    isQuick: true,
+  },
 ];
