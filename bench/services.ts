@@ -122,7 +122,10 @@ export class Services implements Disposable {
         over.resolve(faults);
       }
     };
-    const stalled = setTimeout(() => over.resolve(faults + 1), until - performance.now() + drainMillis);
+    const stalled = setTimeout(
+      () => over.resolve(faults + 1),
+      until - performance.now() + drainMillis,
+    );
     send();
     return await Promise.race([over.promise, wire.lost]).finally(() => clearTimeout(stalled));
   }

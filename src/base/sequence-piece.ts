@@ -102,14 +102,22 @@ export function takeFrom(piece: SequencePiece, low: number): void {
   piece.count--;
 }
 
-/** Removes all offsets below `low`. */
+/** Removes all offsets below `low`. The piece must not be full. */
 export function cutBelow(piece: SequencePiece, low: number): void {
-  const bits = bitsOf(piece);
-  bits.fill(0, 0, low >>> 5);
-  bits[low >>> 5] = (bits[low >>> 5] ?? 0) & (-1 << (low & 31));
-  piece.count = countBits(bits);
-  piece.bits = bits;
-  piece.runs = null;
+  if (low === 0) {
+    return;
+  }
+  piece.count -= countIn(piece, 0, low - 1);
+  const { bits, runs } = piece;
+  if (bits !== null) {
+    bits.fill(0, 0, low >>> 5);
+    bits[low >>> 5] = (bits[low >>> 5] ?? 0) & (-1 << (low & 31));
+  } else if (runs !== null) {
+    const kept = runAt(piece, runs, low);
+    runs.copyWithin(0, 2 * kept, 2 * piece.runCount);
+    piece.runCount -= kept;
+    runs[0] = Math.max(runs[0] ?? 0, low);
+  }
 }
 
 /** Returns the first present offset at or after `low`, or -1. The piece must not be full. */

@@ -7,6 +7,7 @@ import { assert } from "./assert.ts";
 const pageBits = 18;
 const pageWords = 1 << pageBits;
 const fewestWords = 64;
+const maxKeptWords = 256;
 /** Reference 0 means null, so the first word is never allocated. */
 const reservedWords = 1;
 /** References are 31 bits. */
@@ -67,10 +68,15 @@ export class WordArena {
     this.#freeWords += size;
   }
 
+  /** Keeps a small first page, because the arena of a work queue is emptied and filled again for almost every message. */
   clear(): void {
-    this.#words = [];
-    this.#bytes = [];
-    this.#free.clear();
+    if ((this.#words[0]?.length ?? 0) > maxKeptWords) {
+      this.#dropPages();
+    }
+    // Emptying the lists is cheaper than clearing the map, which allocates a new table.
+    for (const size of this.#free.keys()) {
+      this.#free.set(size, 0);
+    }
     this.#freeWords = 0;
     this.#end = reservedWords;
   }
@@ -84,11 +90,13 @@ export class WordArena {
 
   /** Replaces the contents with pages from `dump`. Returns false if their lengths are invalid. */
   load(pages: readonly Uint8Array[], freeWords: number): boolean {
+    this.#dropPages();
     this.clear();
     for (const [index, page] of pages.entries()) {
       const isLast = index === pages.length - 1;
       const isFit = page.length % 4 === 0 && page.length <= pageWords * 4;
       if (!isFit || (!isLast && page.length < pageWords * 4)) {
+        this.#dropPages();
         this.clear();
         return false;
       }
@@ -103,6 +111,12 @@ export class WordArena {
 
   get freeWords(): number {
     return this.#freeWords;
+  }
+
+  #dropPages(): void {
+    this.#words = [];
+    this.#bytes = [];
+    this.#free.clear();
   }
 
   #extend(size: number): number {

@@ -182,8 +182,12 @@ export class SubjectRecords {
     const to = this.#arena.wordsOf(made);
     const source = WordArena.offset(record);
     const target = WordArena.offset(made);
-    to.set(from.subarray(source, source + fixed), target);
-    to.set(from.subarray(source + oldSize - tail, source + oldSize), target + size - tail);
+    for (let word = 0; word < fixed; word++) {
+      to[target + word] = from[source + word] ?? 0;
+    }
+    for (let left = tail; left > 0; left--) {
+      to[target + size - left] = from[source + oldSize - left] ?? 0;
+    }
     const marks = head & ((1 << lengthShift) - 1);
     to[target] = marks | (bytes.length << lengthShift);
     this.#arena.bytesOf(made).set(bytes, (target + fixed) * 4);

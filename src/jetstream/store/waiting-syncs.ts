@@ -27,6 +27,9 @@ export class WaitingSyncs {
 
   /** Called after each write or sync. Completes the satisfied waiters, and starts a sync if any remain. */
   advance(): void {
+    if (this.#all.length === 0) {
+      return;
+    }
     const done = this.#all.filter(({ ticket }) => ticket <= this.#log.synced);
     if (done.length > 0) {
       this.#all = this.#all.filter((one) => !done.includes(one));

@@ -1,7 +1,6 @@
 // Stores a small, frequently changing state as a snapshot followed by changes. A new snapshot goes to a second file, and the old
 // file is kept until the new one is durable. Only the owner interprets the bytes.
 
-import { concatBytes } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
@@ -23,7 +22,7 @@ import {
 const maxDuplicatedBytes = 1 << 16;
 /** Up to this many written bytes are kept until they are synced, so that the redo log can take them when a sync is requested. */
 const maxKeptBytes = 4096;
-const firstCapacity = 256;
+const firstCapacity = 512;
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 
 export interface JournalOptions {
@@ -60,11 +59,10 @@ export class JournalFile implements Committed {
   #path: string;
   #salt = 0n;
   #end = 0;
-  /** The bytes to append or, for a new generation, the start of the new file. */
+  /** The kept bytes and then the bytes to append or, for a new generation, the start of the new file. */
   #bytes: Uint8Array<ArrayBuffer> = noBytes;
   #view: DataView = new DataView(noBytes.buffer);
   #used = 0;
-  #sealedUpTo = 0;
   #isNew = false;
   #isDirty = false;
   /** The ticket that created the current file, until that is synced; otherwise 0. The previous file must be kept until then. */
@@ -73,8 +71,10 @@ export class JournalFile implements Committed {
   #flushed = 0;
   /** The highest ticket for which a sync was requested. */
   #wanted = 0;
-  /** The written bytes that no sync covers, which end at `#end`. Null if there are too many. */
-  #unsynced: Uint8Array | null = noBytes;
+  /** The number of bytes at the start of `#bytes` that have been written, but that no sync covers. */
+  #kept = 0;
+  /** True if there are more such bytes than were kept. */
+  #hasDropped = false;
 
   /** A read error does not throw; it leaves the journal in the failed state. */
   constructor(options: JournalOptions) {
@@ -98,8 +98,8 @@ export class JournalFile implements Committed {
       this.#wanted > this.durable &&
       !this.#options.isRelaxed &&
       !this.#isNew &&
-      this.#unsynced !== null &&
-      this.#unsynced.length + this.#used <= maxSharedWriteBytes &&
+      !this.#hasDropped &&
+      this.#used <= maxSharedWriteBytes &&
       this.#sync.canShare(this.#path)
     );
   }
@@ -147,14 +147,19 @@ export class JournalFile implements Committed {
       return;
     }
     this.#attempt(() => {
-      this.#write(batch !== undefined);
+      this.#write();
     });
     this.#promise(batch);
+    if (this.#kept > maxKeptBytes || (this.#kept > 0 && this.#hasDropped)) {
+      this.#dropKept();
+      this.#hasDropped = true;
+    }
   }
 
   syncWritten(): void {
     if (this.failure === null && !this.#sync.isRunning) {
-      this.#unsynced = noBytes;
+      this.#dropKept();
+      this.#hasDropped = false;
       this.#sync.start(this.#flushed);
     }
   }
@@ -163,7 +168,7 @@ export class JournalFile implements Committed {
     await Promise.resolve();
     while (
       this.failure === null &&
-      (this.#used > 0 || this.#sync.isRunning || !this.#sync.isSelfContained)
+      (this.#used > this.#kept || this.#sync.isRunning || !this.#sync.isSelfContained)
     ) {
       if (!this.#sync.isRunning) {
         this.flush();
@@ -247,7 +252,8 @@ export class JournalFile implements Committed {
     this.#isNew = true;
     this.#salt = new DataView(deps.random.bytes(8).buffer).getBigUint64(0, true);
     this.#used = 0;
-    this.#sealedUpTo = journalHeadBytes;
+    this.#kept = 0;
+    this.#hasDropped = true;
     this.#reserve(journalHeadBytes);
     const head = encodeJournalHead(this.#salt, this.#generation, deps.checksum);
     this.#bytes.set(head, 0);
@@ -289,14 +295,16 @@ export class JournalFile implements Committed {
     }
   }
 
-  #write(isShared: boolean): void {
+  #write(): void {
     this.#flushed = this.written;
-    if (this.#used === 0) {
+    const start = this.#kept;
+    if (this.#used === start) {
       return;
     }
     const { disk, files, checksum } = this.#options.deps;
     const path = this.#path;
-    checksum.seal(this.#bytes, this.#view, this.#sealedUpTo, this.#used, this.#salt);
+    const firstRecord = this.#isNew ? journalHeadBytes : start;
+    checksum.seal(this.#bytes, this.#view, firstRecord, this.#used, this.#salt);
     if (this.#isNew) {
       this.#sync.makeDirectory();
       if (disk.exists(path)) {
@@ -309,31 +317,30 @@ export class JournalFile implements Committed {
       this.#sync.madeFile();
       this.#removeOld();
     } else {
-      files.file(path).write(this.#bytes, 0, this.#used, this.#end);
-      this.#end += this.#used;
+      files.file(path).write(this.#bytes, start, this.#used - start, this.#end);
+      this.#end += this.#used - start;
     }
     this.#sync.wrote(path, 0, 0, false);
-    this.#keepUnsynced(isShared ? maxSharedWriteBytes : maxKeptBytes);
-    this.#used = 0;
-    this.#sealedUpTo = 0;
+    this.#kept = this.#used;
+    this.#hasDropped ||= this.#isNew || this.#options.isRelaxed;
     // Sync a new snapshot soon, because both files must be kept until then.
     if (this.#isNew) {
       this.#isNew = false;
       this.#unsettled = this.written;
       this.#wanted = this.written;
     }
-    if (this.#bytes.length > firstCapacity) {
+  }
+
+  /** Removes the written bytes from the buffer, and releases a buffer that has grown. */
+  #dropKept(): void {
+    this.#used -= this.#kept;
+    if (this.#used > 0) {
+      this.#bytes.copyWithin(0, this.#kept, this.#kept + this.#used);
+    } else if (this.#bytes.length > firstCapacity) {
       this.#bytes = noBytes;
       this.#view = new DataView(noBytes.buffer);
     }
-  }
-
-  #keepUnsynced(maxBytes: number): void {
-    const kept = this.#options.isRelaxed || this.#isNew ? null : this.#unsynced;
-    this.#unsynced =
-      kept === null || kept.length + this.#used > maxBytes
-        ? null
-        : concatBytes([kept, this.#bytes.subarray(0, this.#used)]);
+    this.#kept = 0;
   }
 
   /** Deletes the previous generation's file once the new one is durable. */
@@ -352,12 +359,12 @@ export class JournalFile implements Committed {
     if (this.#options.isRelaxed) {
       this.#options.deps.group.syncLater(this);
       this.#becomeDurable(this.#flushed);
-    } else if (batch !== undefined && this.#unsynced !== null) {
-      const parts = [this.#unsynced];
-      const offset = this.#end - this.#unsynced.length;
+    } else if (batch !== undefined) {
+      const parts = [this.#bytes.subarray(0, this.#kept)];
+      const offset = this.#end - this.#kept;
       const write = { path: this.#path, headBytes: journalHeadBytes, offset, parts };
-      this.#unsynced = noBytes;
       this.#sync.share(this.#flushed, batch, write);
+      this.#dropKept();
     } else if (this.#wanted > this.durable) {
       this.syncWritten();
     }
@@ -371,7 +378,7 @@ export class JournalFile implements Committed {
       this.#unsettled = 0;
     }
     this.#becomeDurable(ticket);
-    if (this.#used > 0 || this.#wanted > this.durable) {
+    if (this.#used > this.#kept || this.#wanted > this.durable) {
       this.#mark();
     }
   }
