@@ -7,10 +7,14 @@ import type { MemberId } from "../../raft/members.ts";
 import type { EntryRun, GroupPart } from "./batch-layout.ts";
 import { GroupPosition } from "./group-position.ts";
 
+/** The approximate size of a group's summary in a batch. */
+const summaryBytes = 256;
+
 export class JournalGroup {
   readonly name: string;
   member: MemberId;
   readonly place: GroupPosition;
+  readonly #log: RaftLog;
   #state: SavedState;
   #marker: SnapshotPoint;
   #lastIndex: number;
@@ -27,6 +31,7 @@ export class JournalGroup {
     this.name = name;
     this.member = member;
     this.place = place;
+    this.#log = log;
     this.#state = state;
     this.#marker = log.marker;
     this.#lastIndex = log.lastIndex;
@@ -36,6 +41,11 @@ export class JournalGroup {
   /** The oldest segment that this group needs. */
   get neededFrom(): number {
     return this.place.neededFrom(this.#marker.index, this.#lastIndex);
+  }
+
+  /** An estimate of the bytes that `complete` would write. */
+  get rewriteBytes(): number {
+    return this.#log.bytes + summaryBytes;
   }
 
   change({ state, writes, lastIndex, lastTerm }: Changes): void {

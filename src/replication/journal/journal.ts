@@ -15,12 +15,15 @@ import { BatchWriter } from "./batch-layout.ts";
 import { JournalGroup } from "./journal-group.ts";
 import { type FoundJournal, recoverJournal } from "./journal-recovery.ts";
 import { encodeSegmentHead, segmentName } from "./journal-segment.ts";
+import { lastSegmentToFree } from "./rewrite-plan.ts";
 import { type Watermark, WatermarkFile, watermarkPath } from "./watermark.ts";
 
 /** A new segment is started when the current one reaches this size. */
 const maxSegmentBytes = 16 * 1024 * 1024;
 /** Beyond this many segments, the live entries of the oldest are rewritten so that it can be deleted. */
 const maxSegments = 8;
+/** Fewer bytes of obsolete entries than this are not worth a rewrite or a new segment. */
+const minFreedBytes = 2 * 1024 * 1024;
 /**
  * Limits on the batch buffer that is kept after `rest` and between batches. Faulting in new pages costs more than copying data
  * into them.
@@ -70,6 +73,8 @@ export class Journal {
   readonly #groups: Map<string, JournalGroup> = new Map();
   #touched: Set<JournalGroup> = new Set();
   #segments: number[];
+  /** The sizes of the segments that this process has ended. */
+  readonly #endedBytes: Map<number, number> = new Map();
   #nextSegment: number;
   /** True if the next batch must start a new segment. */
   #isEnded: boolean;
@@ -86,6 +91,10 @@ export class Journal {
   #confirmedAt: number = Number.POSITIVE_INFINITY;
   /** The watermark has a new reserved length that must not wait for the periodic sync. */
   #isSyncDue = false;
+  /** True if the next batch already contains rewritten logs. */
+  #hasRewrites = false;
+  /** The value of `#nextBatch` when old segments were last considered for freeing. */
+  #plannedAt = -1;
   #failure: string | null = null;
 
   /** Throws ServerError if the journal cannot be read. */
@@ -215,7 +224,7 @@ export class Journal {
   stragglers(): readonly string[] {
     const { rewriteBelow } = this.#watermark.value;
     const [oldest = 0] = this.#segments;
-    return oldest >= rewriteBelow || this.#sync.isRunning || this.#failure !== null
+    return oldest >= rewriteBelow || this.#hasRewrites || this.#failure !== null
       ? []
       : [...this.#groups.values()]
           .filter(({ neededFrom, member }) => neededFrom < rewriteBelow && member !== noMember)
@@ -226,6 +235,7 @@ export class Journal {
     const group = this.#groups.get(name);
     if (group !== undefined) {
       group.complete(log);
+      this.#hasRewrites = true;
       this.#touch(group);
     }
   }
@@ -237,9 +247,13 @@ export class Journal {
     }
   }
 
-  /** Called about once a second. Releases the memory of large batches and syncs the watermark. */
+  /** Called about once a second. Releases the memory of large batches, frees old segments and syncs the watermark. */
   rest(): void {
     this.#writer.trim(maxBufferBytes);
+    if (this.#plannedAt !== this.#nextBatch && this.#failure === null) {
+      this.#plannedAt = this.#nextBatch;
+      this.#freeSegments();
+    }
     this.#syncWatermark();
   }
 
@@ -256,6 +270,29 @@ export class Journal {
     this.#watermark.close();
     for (const number of this.#segments) {
       this.#options.deps.files.close(this.#pathOf(number));
+    }
+  }
+
+  /** Without this, an idle group would keep the segment of its last entry and all later ones. */
+  #freeSegments(): void {
+    const { segmentBytes = maxSegmentBytes } = this.#options;
+    const current = this.#segments.at(-1) ?? 0;
+    const sizes = this.#segments.map((number) => ({
+      number,
+      bytes: number === current ? this.#end : (this.#endedBytes.get(number) ?? segmentBytes),
+    }));
+    const groups = [...this.#groups.values()].filter(({ member }) => member !== noMember);
+    const last = lastSegmentToFree(sizes, groups, Math.min(minFreedBytes, segmentBytes));
+    if (last === 0) {
+      return;
+    }
+    const { value } = this.#watermark;
+    this.#isEnded ||= last === current;
+    value.rewriteBelow = Math.max(value.rewriteBelow, last + 1);
+    if (!this.#sync.isRunning && this.#touched.size === 0) {
+      // No batch may follow, and everything that the groups have compacted is durable.
+      this.#drop();
+      this.#recordDurable(this.#written);
     }
   }
 
@@ -337,6 +374,7 @@ export class Journal {
     const { deps, segmentBytes = maxSegmentBytes } = this.#options;
     const touched = this.#touched;
     this.#touched = new Set();
+    this.#hasRewrites = false;
     const isNew = this.#isEnded || this.#end >= segmentBytes;
     const number = isNew ? this.#nextSegment : (this.#segments.at(-1) ?? 0);
     const head = isNew ? [this.#headOf(number)] : [];
@@ -354,6 +392,7 @@ export class Journal {
       this.#sync.makeDirectory();
       deps.files.file(path, "create").writeAll([...head, batch], 0);
       this.#sync.madeFile();
+      this.#endedBytes.set(this.#segments.at(-1) ?? 0, this.#end);
       this.#segments.push(number);
       this.#nextSegment++;
       this.#isEnded = false;
@@ -459,6 +498,7 @@ export class Journal {
   #deleteRetired(below: number): void {
     const { files, disk, log } = this.#options.deps;
     for (const number of this.#retired.filter((one) => one < below)) {
+      this.#endedBytes.delete(number);
       files.close(this.#pathOf(number));
       const failure = failureOf(() => disk.remove(this.#pathOf(number)));
       if (failure !== null) {

@@ -91,7 +91,20 @@ export class JournalStage {
     this.#write(name, store);
   }
 
+  /** Compacts a group's whole log. */
+  compact(name: string): void {
+    const store = this.stores.get(name);
+    if (store !== undefined) {
+      const { lastIndex: index, lastTerm: term, members } = store.log;
+      store.compactTo({ index, term, members });
+      this.#write(name, store);
+    }
+  }
+
   endTurn(): void {
+    if (this.random.isOne(6)) {
+      this.journal.rest();
+    }
     for (const name of this.journal.stragglers()) {
       const log = this.stores.get(name)?.log;
       if (log !== undefined) {

@@ -82,6 +82,27 @@ test("durable entries survive every power failure", () => {
   });
 }, 600_000);
 
+test("the journal shrinks when the logs are compacted, although nothing more is appended", () => {
+  runAll((stage) => {
+    live(stage);
+    live(stage);
+    for (const name of stage.stores.keys()) {
+      stage.compact(name);
+    }
+    for (let second = 0; second < 5; second++) {
+      stage.journal.rest();
+      stage.endTurn();
+      stage.time.advance(1000);
+    }
+    const segments = [...stage.disk.files()].filter(([path]) => path.endsWith(".raft"));
+    const used = segments.reduce((sum, [, bytes]) => sum + bytes.findLastIndex(Boolean), 0);
+    // Less than one segment of the stage is not worth freeing.
+    expect(used).toBeLessThan(20_000);
+    stage.restart(false);
+    checkWhole(stage);
+  });
+});
+
 test("a disk failure during any operation preserves durable entries", () => {
   runAll((stage) => {
     for (let life = 0; life < 4; life++) {
