@@ -136,7 +136,7 @@ export class Expiry {
       this.#arm(draft.expiresMicros);
     }
     if (draft.messageId !== "") {
-      this.#arm(draft.timeMicros + this.#deps.view.windowMicros * 2);
+      this.#arm(this.#deps.view.dropTimeOf(draft.timeMicros));
     }
   }
 
@@ -188,7 +188,7 @@ export class Expiry {
     const { proposed } = committer;
     this.#isUnreadable = false;
     const result = attemptRead(() => this.#expireDue(clock.nowMicros()));
-    view.duplicates.forgetBefore(view.windowStartMicros);
+    view.forgetExpired();
     if (result === "unavailable") {
       this.#retryLater();
     } else if (committer.proposed === proposed) {
@@ -262,7 +262,7 @@ export class Expiry {
       due = held.isFull ? again : Math.min(due, again);
     }
     if (view.duplicates.size > 0) {
-      due = Math.min(due, view.duplicates.oldestMicros + view.windowMicros * 2);
+      due = Math.min(due, view.dropTimeOf(view.duplicates.oldestMicros));
     }
     return due;
   }

@@ -1,6 +1,7 @@
 // Implements the view of a stream's applied state. An unreplicated stream has no entries in flight, so this is its only view.
 
-import { bigNanosPerMicro } from "../../base/time-units.ts";
+import { bigNanosPerMicro, microsPerMilli, microsPerSecond } from "../../base/time-units.ts";
+import type { Timers } from "../../ports/timers.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { messageCost } from "../store/message-cost.ts";
 import { throwIfAwaited } from "../store/message-reads.ts";
@@ -14,6 +15,9 @@ import type { MessageClock } from "./publish/message-clock.ts";
 import { RemovedIds } from "./publish/removed-ids.ts";
 import type { StreamDeps } from "./stream-deps.ts";
 import type { RetentionView } from "./stream-view.ts";
+
+/** How often a follower that receives no entries drops expired ids. */
+const idleSweepMillis = 30_000;
 
 type StoredViewDeps = Pick<StreamDeps, "store" | "config" | "timers" | "openIds">;
 
@@ -29,12 +33,15 @@ export class StoredView implements RetentionView {
   readonly gone: RemovedIds | null;
   readonly #store: MessageStore;
   readonly #clock: MessageClock;
+  readonly #timers: Timers;
   readonly #message: MessageView = new MessageView();
+  #sweep: Disposable | null = null;
 
   constructor({ store, config, timers, openIds }: StoredViewDeps, clock: MessageClock) {
     this.#store = store;
     this.gone = openIds === undefined ? null : new RemovedIds(this.duplicates, timers, openIds);
     this.#clock = clock;
+    this.#timers = timers;
     this.#config = config;
     this.config = config;
   }
@@ -81,9 +88,42 @@ export class StoredView implements RetentionView {
     return this.#clock.nowMicros() - this.#windowMicros + 1;
   }
 
-  /** Drops the IDs that were already outside the duplicate window at `timeMicros`. */
+  /** When the leader should drop an ID of this time. The delay lets it drop many at once. */
+  dropTimeOf(idMicros: number): number {
+    const window = this.#windowMicros;
+    return idMicros + window + Math.max(window / 8, Math.min(window, microsPerSecond));
+  }
+
+  /** Drops the IDs that are outside the duplicate window now. */
+  forgetExpired(): void {
+    this.#forget(this.windowStartMicros);
+  }
+
+  /** On a follower, drops the IDs that were already outside the duplicate window at the leader's `timeMicros`. */
   forgetBefore(timeMicros: number): void {
     this.duplicates.forgetBefore(timeMicros - this.#windowMicros + 1);
+    this.#sweepLater();
+  }
+
+  async close(): Promise<void> {
+    this.#sweep?.[Symbol.dispose]();
+    await this.gone?.close();
+  }
+
+  #forget(sinceMicros: number): void {
+    this.duplicates.forgetBefore(sinceMicros);
+    this.gone?.expired();
+  }
+
+  #sweepLater(): void {
+    if (this.#sweep === null && this.duplicates.size > 0) {
+      this.#sweep = this.#timers.after(idleSweepMillis, () => {
+        this.#sweep = null;
+        // The margin is for a clock that is ahead of the leader's.
+        this.#forget(this.windowStartMicros - idleSweepMillis * microsPerMilli);
+        this.#sweepLater();
+      });
+    }
   }
 
   sequenceOfMessageId(id: string): number {

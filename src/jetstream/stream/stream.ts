@@ -319,7 +319,7 @@ export class Stream implements StreamCore {
     this.direct.end();
     this.#later[Symbol.dispose]();
     await this.store.close();
-    await Promise.all([this.#view.gone?.close(), this.origins.close()]);
+    await Promise.all([this.#view.close(), this.origins.close()]);
     this.#queue[Symbol.dispose]();
   }
 

@@ -17,6 +17,9 @@ export const writtenIdBytes = 28;
 export const maxRememberedIds: number = 2 ** 23;
 
 const firstCapacity = 32;
+/** The columns shrink when fewer than 1/`sparseShare` of their entries are in use, and few enough to be copied in one turn. */
+const sparseShare = 8;
+const maxRebuiltIds = 32_768;
 const entryBytes = 44;
 /** An entry has three hash words and two links to the next older entry: one for the current index and one for the next. */
 const wordsPerEntry = 5;
@@ -185,13 +188,15 @@ export class DuplicateWindow {
     into.setFloat64(at + 20, this.#timeOf(entry), true);
   }
 
-  /** Drops the entries older than `since`, and frees the memory if none remain. */
+  /** Drops the entries older than `since`, and frees memory if few remain. */
   forgetBefore(since: number): void {
     while (this.size > 0 && this.#timeOf(this.#oldest) < since) {
       this.#oldest += 1;
     }
     if (this.size === 0 && this.#next > 1) {
       this.clear();
+    } else if (this.size <= maxRebuiltIds && this.size * sparseShare < this.#mask - firstCapacity) {
+      this.#rebuild();
     }
   }
 
@@ -208,11 +213,15 @@ export class DuplicateWindow {
     this.#isSorted = true;
   }
 
-  /** Lookups by sequence are binary searches, so late entries are moved into place first. This renumbers all entries. */
+  /** Lookups by sequence are binary searches, so late entries are moved into place first. */
   #sort(): void {
-    if (this.#isSorted) {
-      return;
+    if (!this.#isSorted) {
+      this.#rebuild();
     }
+  }
+
+  /** Copies the entries, in sequence order, into columns of the smallest size. This renumbers them. */
+  #rebuild(): void {
     const [ids, sequences, times] = [this.#ids, this.#sequences, this.#times];
     const places = Array.from({ length: this.size }, (_, at) => (this.#oldest + at) & this.#mask);
     places.sort((one, other) => (sequences[one] ?? 0) - (sequences[other] ?? 0));

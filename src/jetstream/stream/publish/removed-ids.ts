@@ -2,7 +2,7 @@
 // read from the messages. Changes are written at the end of the turn and synced within a second.
 //
 // A replica needs more, because a power cut can keep the removal of a message and lose its id. Before the Raft log drops entries,
-// the replica writes a checkpoint with all ids that those entries added.
+// the replica writes a checkpoint with all ids that those entries added. From then on every id is in a checkpoint or in the log.
 //
 // A snapshot and each change are a version byte followed by ids as DuplicateWindow writes them. A checkpoint ends with a marker: an
 // id with sequence 0 whose time is the Raft index. Earlier releases skip it as an expired id.
@@ -15,6 +15,8 @@ const version = 1;
 /** When the journal is rewritten, at most this many of the newest IDs are kept. */
 const maxKeptIds = 65_536;
 const maxChangeBytes: number = maxKeptIds * writtenIdBytes * 2;
+/** The journal is rewritten when it has this many more ids than one and a half times the duplicate window. */
+const maxExpiredIds = 2048;
 const syncAfterMillis = 1000;
 const firstIds = 16;
 const markerSequence = 0;
@@ -44,6 +46,7 @@ export class RemovedIds {
   #count = 0;
   /** True if the whole journal must be rewritten, for example after a bulk removal. */
   #isStale = false;
+  #snapshotBytes = 0;
   #timer: Disposable | null = null;
   /** The ids of all lower sequences are in a checkpoint. */
   #checkpointedBelow = 0;
@@ -59,6 +62,7 @@ export class RemovedIds {
   /** Returns the journaled IDs in sequence order, without duplicates. */
   takeRecovered(): readonly RemovedId[] {
     const recovered = this.#journal?.takeRecovered() ?? null;
+    this.#snapshotBytes = recovered?.snapshot.length ?? 0;
     const found: Map<number, RemovedId> = new Map();
     for (const bytes of recovered === null ? [] : [recovered.snapshot, ...recovered.changes]) {
       for (const id of readIds(bytes)) {
@@ -74,7 +78,7 @@ export class RemovedIds {
 
   /** Records the ID of a removed message. */
   removed(sequence: number): void {
-    const entry = this.#duplicates.entryOf(sequence);
+    const entry = this.#checkpointedBelow > 0 ? 0 : this.#duplicates.entryOf(sequence);
     if (entry === 0) {
       return;
     }
@@ -95,6 +99,13 @@ export class RemovedIds {
   removedMany(): void {
     if (this.#duplicates.size > 0 || this.#journal !== null) {
       this.#isStale = true;
+      this.#settleSoon();
+    }
+  }
+
+  /** Called after ids have left the duplicate window, so that the journal shrinks with it. */
+  expired(): void {
+    if (this.#isOversized) {
       this.#settleSoon();
     }
   }
@@ -167,14 +178,19 @@ export class RemovedIds {
 
   #settle(): void {
     this.#write();
-    if (this.#isStale) {
+    if (this.#isStale || this.#isOversized) {
+      const snapshot = this.#marked(idsBetween(this.#duplicates, 0, Number.POSITIVE_INFINITY));
       this.#isStale = false;
+      this.#snapshotBytes = snapshot.length;
       this.#journal ??= this.#open(true);
-      this.#journal?.replace(
-        this.#marked(idsBetween(this.#duplicates, 0, Number.POSITIVE_INFINITY)),
-      );
+      this.#journal?.replace(snapshot);
     }
     this.#journal?.wantDurable();
+  }
+
+  get #isOversized(): boolean {
+    const ids = (this.#snapshotBytes + (this.#journal?.changeBytes ?? 0)) / writtenIdBytes;
+    return ids > this.#duplicates.size * 1.5 + maxExpiredIds;
   }
 
   #marked(ids: Uint8Array): Uint8Array {

@@ -160,7 +160,8 @@ test("an idle stream has no timer", () => {
   const ofRig = new StreamRig().time.armedCount;
   expect(rig.time.armedCount).toBe(ofRig);
   rig.publish("s.a", "", { "Nats-Msg-Id": "1" });
-  expect(rig.time.armedCount).toBe(ofRig + 1);
+  // One timer is the leader's, and one drops the id on the replica that the rig compares it with.
+  expect(rig.time.armedCount).toBe(ofRig + 2);
   rig.time.advance(600_000);
   expect(rig.time.armedCount).toBe(ofRig);
   rig.publish("s.a");

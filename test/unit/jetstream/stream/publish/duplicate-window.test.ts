@@ -78,3 +78,15 @@ test("ids that a replica learns late or twice are found by their sequence, once 
   expect(entries).toEqual([1, 2, 3, 0, 4, 5, 6]);
   expect(sequences.map((sequence) => window.find(`m${sequence}`))).toEqual(sequences);
 });
+
+test("memory is freed when a burst of ids expires, although the window never empties", () => {
+  const window = new DuplicateWindow();
+  for (let time = 1; time <= 100_000; time++) {
+    window.add(`m${time}`, time, time);
+  }
+  window.forgetBefore(99_901);
+  expect(window.memoryBytes).toBeLessThan(10_000);
+  expect(["m99900", "m99901", "m100000"].map((id) => window.find(id))).toEqual([
+    0, 99_901, 100_000,
+  ]);
+});
