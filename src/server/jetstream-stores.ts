@@ -89,6 +89,7 @@ export function openStores({ host, options, directory, wake }: StoresDeps): Stor
     log,
     checksumModule,
     copyBytes: memoryOfSystem.copy,
+    pages: memoryOfSystem,
     directory,
     syncIntervalMillis,
     maxConcurrentIo,

@@ -4,6 +4,7 @@
 import { byteTextAt } from "../../base/byte-text.ts";
 import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
 import type { Block } from "../../storage/block/block.ts";
+import type { Records } from "../../storage/block/single-record.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
 import { SegmentedLog } from "../../storage/log/segmented-log.ts";
@@ -383,6 +384,14 @@ export class FileStore implements MessageStore {
     }
   }
 
+  #isolatedRecord(sequence: number): Records | null {
+    try {
+      return this.#log.list.isolatedRecord(sequence);
+    } catch (failure) {
+      throw this.#readErrors.report(failure);
+    }
+  }
+
   #fill(sequence: number, into: MessageView): boolean {
     const block = this.#blockOf(sequence);
     const at = messageAt(block, sequence);
@@ -410,7 +419,8 @@ export class FileStore implements MessageStore {
   #removePresent(sequence: number, erases: boolean): void {
     const view = this.#own;
     const { index } = this;
-    const block = this.#blockOf(sequence);
+    const isFirst = sequence === index.state.firstSequence;
+    const block = isFirst ? this.#blockOf(sequence) : this.#isolatedRecord(sequence);
     const at = block?.find(sequence) ?? -1;
     if (block === null || at < 0) {
       this.#lose(sequence);
@@ -422,7 +432,6 @@ export class FileStore implements MessageStore {
     const length = block.view.getInt32(at + fieldOffset.length, true);
     const cost = messageCost(this.#cost, view.subjectLength, view.headerLength, view.bodyLength);
     const previous = backPointer(block.view, at, sequence);
-    const isFirst = sequence === index.state.firstSequence;
     const isHeadMoved = index.removed(view, cost, previous, unknownNeighbour);
     if (isFirst) {
       this.#log.uncount(sequence, length);

@@ -7,6 +7,7 @@ import { failureOf, messageOrRethrow } from "../../base/server-error.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { Log } from "../../ports/log.ts";
+import type { Memory } from "../../ports/memory.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { directoryName, nameOfDirectory } from "../../storage/asset-names.ts";
@@ -50,6 +51,8 @@ export interface FileStoresOptions {
   readonly checksumModule: WebAssembly.Module;
   /** The host's fast byte copy (`Host.memory.copy`), if it has one. */
   readonly copyBytes?: CopyBytes;
+  /** Takes back the memory of cache blocks that are no longer used. If omitted, it is kept. */
+  readonly pages?: Pick<Memory, "release">;
   /** `<store_dir>/jetstream`. It is created if missing, and locked for this process. */
   readonly directory: string;
   /**
@@ -81,6 +84,9 @@ export function openFileStores(options: FileStoresOptions): Stores {
   return new FileStores(options);
 }
 
+/** The memory of a free cache block is released after one to two of these intervals. */
+const idleBlockMillis = 5000;
+
 const lockName = ".lock";
 const streamsDirectory = "streams";
 const consumersDirectory = "consumers";
@@ -103,6 +109,7 @@ class FileStores implements Stores {
   readonly #redo: RedoLog;
   readonly #small: SmallFiles;
   readonly #scrubber: Scrubber | null;
+  readonly #releaseTimer: Disposable | undefined;
   /** The stores of new streams whose configuration is not yet durable, by directory. */
   readonly #undescribed: Map<string, FileStore> = new Map();
   #failure: string | null = null;
@@ -134,6 +141,9 @@ class FileStores implements Stores {
       this.#removal.remove(path.slice(0, at), path.slice(at + 1), () => undefined);
     });
     this.#sealers = new AssetSealers(this.#deps, this.#small, options.sealers);
+    const { pages } = options;
+    this.#releaseTimer =
+      pages && timers.every(idleBlockMillis, () => this.#deps.cache.buffers.releaseIdle(pages));
   }
 
   get status(): StoresStatus {
@@ -282,6 +292,7 @@ class FileStores implements Stores {
 
   async close(): Promise<void> {
     this.#scrubber?.close();
+    this.#releaseTimer?.[Symbol.dispose]();
     await this.#options.memory.close();
     await this.#small.close();
     await this.#redo.close();

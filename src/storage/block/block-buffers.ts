@@ -1,6 +1,7 @@
 // Pools the buffers of evicted blocks for reuse, because new memory needs zeroed pages from the kernel and is freed only by
 // garbage collection. A returned buffer is not reused until the end of the turn, since readers may still refer to it until then.
 
+import type { Memory } from "../../ports/memory.ts";
 import type { BlockMemory } from "./block-memory.ts";
 
 /**
@@ -21,6 +22,7 @@ export class BlockBuffers {
   #given: Uint8Array<ArrayBuffer>[] = [];
   #keptBytes = 0;
   #scratch: Uint8Array<ArrayBuffer> | null = null;
+  #isPoolIdle = true;
 
   constructor(room: BlockMemory | null = null) {
     this.#room = room;
@@ -48,6 +50,7 @@ export class BlockBuffers {
       return new Uint8Array(rounded);
     }
     this.#keptBytes -= rounded;
+    this.#isPoolIdle = false;
     return buffer;
   }
 
@@ -67,6 +70,17 @@ export class BlockBuffers {
       this.#keptBytes += length;
       this.#given.push(buffer);
     }
+  }
+
+  /** Called periodically, between turns, to give up the memory of buffers that are not being reused. */
+  releaseIdle(memory: Pick<Memory, "release">): void {
+    this.settle();
+    this.#room?.releaseIdle(memory);
+    if (this.#isPoolIdle) {
+      this.#free.clear();
+      this.#keptBytes = 0;
+    }
+    this.#isPoolIdle = true;
   }
 
   /** Called at the end of the turn to make the returned buffers available. */

@@ -3,6 +3,7 @@
 
 import { BlockBuffers } from "./block-buffers.ts";
 import type { BlockMemory } from "./block-memory.ts";
+import { maxSingleReadBytes, SingleRecord } from "./single-record.ts";
 
 /** Large entries have an additional budget of 1/`largePart` of the limit. */
 const largePart = 32;
@@ -27,6 +28,7 @@ export class BlockCache {
   readonly buffers: BlockBuffers;
   readonly #usual: Ring;
   readonly #large: Ring;
+  #single: SingleRecord | null = null;
 
   constructor(limitBytes: number, room: BlockMemory | null = null) {
     this.limitBytes = limitBytes;
@@ -37,6 +39,12 @@ export class BlockCache {
 
   get bytes(): number {
     return this.#usual.bytes + this.#large.bytes;
+  }
+
+  /** The buffer for reads that bypass the cache. */
+  get single(): SingleRecord {
+    this.#single ??= new SingleRecord(this.buffers.take(maxSingleReadBytes));
+    return this.#single;
   }
 
   /** Adds an entry, unless it is already cached. */

@@ -1,14 +1,23 @@
 // Allocates block buffers inside the checksum module's WASM memory, so that records are checksummed without copying. Like that
 // module, it is shared by all servers in a process. It does not track which caller holds a buffer.
 
+import type { Memory } from "../../ports/memory.ts";
 import type { Checksum } from "../../wasm/checksum.ts";
 
 const made: WeakMap<Checksum, BlockMemory> = new WeakMap();
 
+/** The returned buffers of one length. They are taken from the end, so the ones at the start stay unused the longest. */
+interface FreeList {
+  readonly pieces: Uint8Array<ArrayBuffer>[];
+  /** The pages of this many buffers at the start have been released. */
+  released: number;
+  /** This many buffers at the start have not been taken since the last call of `releaseIdle`. */
+  idle: number;
+}
+
 export class BlockMemory {
   readonly #room: Uint8Array<ArrayBuffer>;
-  /** Returned buffers, by length. */
-  readonly #free: Map<number, Uint8Array<ArrayBuffer>[]> = new Map();
+  readonly #free: Map<number, FreeList> = new Map();
   #used = 0;
   #scratch: Uint8Array<ArrayBuffer> | null = null;
 
@@ -28,8 +37,11 @@ export class BlockMemory {
 
   /** Returns a buffer with arbitrary contents, or null if there is no space. */
   take(length: number): Uint8Array<ArrayBuffer> | null {
-    const piece = this.#free.get(length)?.pop();
-    if (piece !== undefined) {
+    const list = this.#free.get(length);
+    const piece = list?.pieces.pop();
+    if (list !== undefined && piece !== undefined) {
+      list.released = Math.min(list.released, list.pieces.length);
+      list.idle = Math.min(list.idle, list.pieces.length);
       return piece;
     }
     const end = this.#used + length;
@@ -53,11 +65,32 @@ export class BlockMemory {
 
   /** Returns a whole buffer that is no longer referenced. */
   give(piece: Uint8Array<ArrayBuffer>): void {
-    const others = this.#free.get(piece.length);
-    if (others === undefined) {
-      this.#free.set(piece.length, [piece]);
+    const list = this.#free.get(piece.length);
+    if (list === undefined) {
+      this.#free.set(piece.length, { pieces: [piece], released: 0, idle: 0 });
     } else {
-      others.push(piece);
+      list.pieces.push(piece);
+    }
+  }
+
+  /** Returns to the operating system the pages of the buffers that have been free since the last call. */
+  releaseIdle(memory: Pick<Memory, "release">): void {
+    const idle: Uint8Array[] = [];
+    for (const list of this.#free.values()) {
+      idle.push(...list.pieces.slice(list.released, list.idle));
+      list.released = list.idle;
+      list.idle = list.pieces.length;
+    }
+    idle.sort((one, other) => one.byteOffset - other.byteOffset);
+    let length = 0;
+    for (const [at, { byteOffset, byteLength }] of idle.entries()) {
+      const end = byteOffset + byteLength;
+      length += byteLength;
+      // Adjacent buffers are released together, which saves system calls and includes the pages that they share.
+      if (idle[at + 1]?.byteOffset !== end) {
+        memory.release(this.#room, end - length - this.#room.byteOffset, length);
+        length = 0;
+      }
     }
   }
 }

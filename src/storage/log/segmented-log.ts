@@ -368,6 +368,7 @@ export class SegmentedLog implements Committed, CompactedLog {
       this.#forget(segment);
       this.#sync.removeLater(segment.path, this.written);
     }
+    this.list.evictBelow(this.firstSequence);
   }
 
   /** Replaces segments with their compacted version. */

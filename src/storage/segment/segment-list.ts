@@ -2,11 +2,14 @@
 // reads need no lookup.
 
 import { Block } from "../block/block.ts";
+import type { Records } from "../block/single-record.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentReader } from "./segment-reader.ts";
 
 /** The approximate memory use of a segment's objects. */
 const segmentBytes = 300;
+/** The first sequence advances by this much between two looks for blocks without live messages. */
+const evictionStep = 16;
 const none: readonly Segment[] = [];
 
 export class SegmentList {
@@ -16,6 +19,10 @@ export class SegmentList {
   #hint: Block | null = null;
   #hintFirst = 0;
   #hintEnd = 0;
+  /** The blocks of the first segment's table before this entry have been evicted. */
+  #evictedEntries = 0;
+  #evictedSegment: Segment | null = null;
+  #evictedBelow = 0;
 
   constructor(segments: Segment[], reader: SegmentReader) {
     this.segments = segments;
@@ -45,9 +52,8 @@ export class SegmentList {
 
   /** Returns the only block that can contain the sequence, or null if there is none. Throws DiskError. */
   blockOf(sequence: number): Block | null {
-    const hint = this.#hint;
-    if (hint !== null && sequence >= this.#hintFirst && sequence < this.#hintEnd && !hint.isGone) {
-      hint.wasUsed = true;
+    const hint = this.#hintFor(sequence);
+    if (hint !== null) {
       return hint;
     }
     const segment = this.segmentOf(sequence);
@@ -70,6 +76,12 @@ export class SegmentList {
     this.#hintFirst = table.firstOf(entry);
     this.#hintEnd = isLast ? segment.lastSequence + 1 : table.firstOf(entry + 1);
     return block;
+  }
+
+  /** Like `blockOf`, for a message whose neighbours are unlikely to be read. The result is valid until the next call on any log. */
+  isolatedRecord(sequence: number): Records | null {
+    const segment = this.#hintFor(sequence) === null ? this.segmentOf(sequence) : null;
+    return (segment && this.reader.singleRecord(segment, sequence)) ?? this.blockOf(sequence);
   }
 
   /** Like `blockOf`, but does not add the block to the cache. Throws DiskError. */
@@ -127,6 +139,25 @@ export class SegmentList {
     return segments.splice(0, count);
   }
 
+  /** Evicts the cached blocks whose messages are all below `first`. A queue would otherwise fill the cache with them. */
+  evictBelow(first: number): void {
+    const segment = this.segments[0];
+    if (first < this.#evictedBelow + evictionStep || !segment?.table) {
+      return;
+    }
+    const end = segment.table.find(first);
+    for (
+      let entry = segment === this.#evictedSegment ? this.#evictedEntries : 0;
+      entry < end;
+      entry++
+    ) {
+      this.reader.evict(segment, entry);
+    }
+    this.#evictedBelow = first;
+    this.#evictedSegment = segment;
+    this.#evictedEntries = Math.max(end, 0);
+  }
+
   /** Replaces consecutive segments with one. */
   replace(olds: readonly Segment[], by: Segment): void {
     const [first] = olds;
@@ -140,6 +171,15 @@ export class SegmentList {
   /** Clears the remembered block, after blocks have changed or were read while incomplete. */
   forgetHint(): void {
     this.#hint = null;
+  }
+
+  #hintFor(sequence: number): Block | null {
+    const hint = this.#hint;
+    if (hint === null || sequence < this.#hintFirst || sequence >= this.#hintEnd || hint.isGone) {
+      return null;
+    }
+    hint.wasUsed = true;
+    return hint;
   }
 }
 

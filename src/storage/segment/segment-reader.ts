@@ -3,6 +3,7 @@
 
 import { Block, blockBytes } from "../block/block.ts";
 import type { BlockBuffers } from "../block/block-buffers.ts";
+import { maxSingleReadBytes, type Records } from "../block/single-record.ts";
 import { openUnencrypted } from "../crypto/asset-sealer.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import { SealError } from "../crypto/sealing.ts";
@@ -32,6 +33,8 @@ const footerGuess = 16 * 1024;
 export class SegmentReader {
   readonly #deps: LogDeps;
   readonly #sealer: Sealer | null;
+  /** The file offset of the block that `singleRecord` read last. */
+  #singleStart = -1;
   salt: bigint;
 
   constructor(deps: LogDeps, sealer: Sealer | null, salt: bigint) {
@@ -50,6 +53,30 @@ export class SegmentReader {
     const block = this.#load(segment, entry, this.#deps.cache.buffers);
     this.keep(segment, entry, block);
     return block;
+  }
+
+  /**
+   * Reads one message without loading its block. Returns null if the block should be used instead: it is cached, sealed, large or
+   * damaged, or the previous call read it too. Throws DiskError.
+   */
+  singleRecord(segment: Segment, sequence: number): Records | null {
+    if (segment.isSealed || segment.restored !== null) {
+      return null;
+    }
+    const table = this.table(segment);
+    const entry = table.find(sequence);
+    if (entry < 0 || segment.blocks.has(entry)) {
+      return null;
+    }
+    const start = table.placeOf(entry);
+    const length = table.endOf(entry) - start;
+    if (start === this.#singleStart || length <= 0 || length > maxSingleReadBytes) {
+      return null;
+    }
+    this.#singleStart = start;
+    const { cache, files, checksum } = this.#deps;
+    cache.single.read(files, segment.path, start, length);
+    return cache.single.select(sequence, checksum, this.salt) ? cache.single : null;
   }
 
   /** Like `block`, but does not add the block to the cache. */
@@ -88,6 +115,15 @@ export class SegmentReader {
     this.forgetBlocks(segment);
     this.keepTable(segment, found);
     return found;
+  }
+
+  /** Evicts a block if it is cached and has no unwritten records. */
+  evict(segment: Segment, entry: number): void {
+    const block = segment.blocks.get(entry);
+    if (block?.isCached && !block.isPinned) {
+      this.#deps.cache.remove(block);
+      block.evict();
+    }
   }
 
   forgetBlocks(segment: Segment): void {

@@ -62,3 +62,26 @@ test("long buffers are at most a quarter longer than they must be", () => {
     expect(got).toBeLessThanOrEqual(length * 1.25);
   }
 });
+
+test("pages are released once, after their buffers have been free for a whole interval", () => {
+  const room = new BlockMemory(new Uint8Array(new ArrayBuffer(100_000), 64));
+  const buffers = new BlockBuffers(room);
+  const ranges: number[][] = [];
+  const memory = {
+    release: (_: Uint8Array, at: number, length: number) => ranges.push([at, length]),
+  };
+  const taken = [0, 1, 2, 3, 4].map(() => buffers.take(8192));
+  for (const at of [3, 0, 1, 4]) {
+    buffers.give(taken[at] ?? new Uint8Array(0));
+  }
+  buffers.releaseIdle(memory);
+  expect(ranges).toEqual([]);
+  buffers.give(buffers.take(8192));
+  buffers.releaseIdle(memory);
+  expect(ranges.splice(0)).toEqual([
+    [0, 16_384],
+    [24_576, 8192],
+  ]);
+  buffers.releaseIdle(memory);
+  expect(ranges).toEqual([[32_768, 8192]]);
+});
