@@ -1,6 +1,5 @@
 // Handles requests to create or update a consumer, on all three subject forms that clients use.
 
-import { guaranteesLevel } from "../../replication/frame.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
@@ -16,6 +15,7 @@ import { identityHeader, lastSequenceHeader } from "../stream/source/stream-iden
 import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
 import { consumerInfoJson } from "./consumer-info.ts";
+import { isSupportedEverywhere } from "./server-support.ts";
 import { identityOf } from "./stream-info.ts";
 import { pathSeparators } from "./streams.ts";
 
@@ -102,19 +102,10 @@ function create(call: ApiCall, named: SubjectParts): void {
 
 /** Ends the request and returns false if the consumer orders by key and some server of the cluster could not keep that order. */
 function isServedEverywhere(call: ApiCall, config: ConsumerConfig): boolean {
-  const status = call.context.cluster?.status;
-  const older =
-    status && keyOrderOf(withConsumerLevel(config)) ? status.serversBelow(guaranteesLevel) : [];
-  if (older === null) {
-    call.decline();
-  } else if (older.length > 0) {
-    call.refuse(
-      apiErrors.consumerInvalidPolicy(
-        `midge.order.key is not supported by all JetStream servers; upgrade, start or remove ${older.join(", ")}`,
-      ),
-    );
-  }
-  return older?.length === 0;
+  return (
+    !keyOrderOf(withConsumerLevel(config)) ||
+    isSupportedEverywhere(call, "midge.order.key", apiErrors.consumerInvalidPolicy)
+  );
 }
 
 /**

@@ -125,7 +125,7 @@ export function restoreStream(call: ApiCall): void {
     call.refuse(apiErrors.streamMismatch);
   } else if (pathSeparators.test(name)) {
     call.refuse(apiErrors.streamNameContainsPathSeparators);
-  } else {
+  } else if (isStreamSupported(call, config)) {
     const { first_seq: first, last_seq: last } = wanted.state;
     const onReady = call.afterChange<StreamRestore>((restore) =>
       receiveBackup(call, restore, first, last),

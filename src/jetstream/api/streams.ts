@@ -7,6 +7,7 @@ import { flag, integer, sequence, shape, subjectText } from "../json/json-kinds.
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest, type StreamRequest } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";
+import { isStreamSupported } from "./server-support.ts";
 import type { StreamChange } from "./stream-catalog.ts";
 import {
   countSubjects,
@@ -42,7 +43,7 @@ export function createStream(call: ApiCall): void {
     call.refuse(apiErrors.streamInvalidConfig("stream configuration for create can not be sealed"));
   } else if (config.mirrorDirect && config.mirror === null) {
     call.refuse(apiErrors.streamInvalidConfig("stream has no mirror but does have mirror direct"));
-  } else {
+  } else if (isStreamSupported(call, config)) {
     const onDone = (info: string): void => call.answerEncoded(info, { did_create: true });
     call.context.catalog.create(changeOf(call, config, isPedantic), call.afterChange(onDone));
   }
@@ -51,7 +52,7 @@ export function createStream(call: ApiCall): void {
 /** `STREAM.UPDATE.<stream>` */
 export function updateStream(call: ApiCall): void {
   const request = streamRequest(call);
-  if (request !== null) {
+  if (request !== null && isStreamSupported(call, request.config)) {
     const change = changeOf(call, request.config, request.isPedantic);
     call.context.catalog.update(
       change,

@@ -4,7 +4,7 @@ import type { ApiError } from "../../api-error.ts";
 import { firstBroken, invalid } from "./stream-check.ts";
 import type { StreamConfig } from "./stream-config.ts";
 
-const readsKey = "midge.reads";
+export const readsKey = "midge.reads";
 const linearizable = "linearizable";
 const allowStaleKey = "midge.direct_get.allow_stale";
 
