@@ -2,12 +2,16 @@
 
 import { goDuration } from "../../base/go-time.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
+import type { BusyKey, KeyOrderStatus } from "../../jetstream/consumer/order/order-status.ts";
 import type { Finding } from "./diagnostic.ts";
 import type { StreamName } from "./stream-checks.ts";
 
 /** A busy consumer is often at max_ack_pending. It counts as stalled only after this time without an acknowledgement. */
 const stalledMillis = 2000;
 const idleMillis = 10 * 60 * 1000;
+/** A key counts as stuck when later messages have waited this long for the same message. */
+const stuckSeconds = 60;
+const keysNamed = 3;
 const millisPerSecond = 1000;
 
 export interface ConsumerSample {
@@ -26,6 +30,8 @@ export interface ConsumerSample {
   readonly lastAckMillis: number;
   /** Why dead letters cannot be stored; "" if they can. */
   readonly deadLetterProblem: string;
+  /** Absent or null unless the consumer orders by key. */
+  readonly keyOrder?: KeyOrderStatus | null;
 }
 
 type Problem = Omit<Finding, "subject" | "asset">;
@@ -81,4 +87,45 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
       advice: "make sure that a stream captures the dead letter subject and has space",
     };
   }
+  if (consumer.keyOrder) {
+    yield* keyOrderProblemsOf(consumer.keyOrder);
+  }
+}
+
+function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
+  const { keysInFlight, heldBack, blockedKeys, limit, longestBlocked } = status;
+  const totals = `${keysInFlight} keys are in flight and ${heldBack} messages are held back`;
+  const blocked = longestBlocked.filter(({ state }) => state === "blocked");
+  const stuck = longestBlocked.filter((one) => one.state !== "blocked" && one.seconds >= stuckSeconds);
+  if (blockedKeys > 0) {
+    const subject = blocked[0]?.ackSubject ?? "the ack_subject in consumer info";
+    yield {
+      check: "keys_blocked",
+      severity: "error",
+      problem: `${blockedKeys} keys are blocked by messages that ran out of deliveries: ${named(blocked)}; ${totals}`,
+      advice: `publish -NAK to ${subject} to retry the first message, or +TERM to skip it`,
+    };
+  }
+  if (stuck.length > 0) {
+    yield {
+      check: "key_stuck",
+      severity: "warning",
+      problem: `keys are waiting for an unfinished message: ${named(stuck)}; ${totals}`,
+      advice: "its clients must acknowledge or terminate these messages; max_deliver limits the attempts",
+    };
+  }
+  if (limit !== "") {
+    yield {
+      check: "key_order_limit",
+      severity: "error",
+      problem: `later messages wait because key ordering has reached a limit: ${limit}; ${totals}`,
+      advice: "finish or purge the messages of the longest-blocked keys, which consumer info lists",
+    };
+  }
+}
+
+function named(keys: readonly BusyKey[]): string {
+  const describe = ({ key, sequence, seconds, heldBack }: BusyKey): string =>
+    `${JSON.stringify(key)} (sequence ${sequence}, ${goDuration(seconds * nanosPerSecond)}, ${heldBack} held back)`;
+  return keys.slice(0, keysNamed).map(describe).join(", ");
 }

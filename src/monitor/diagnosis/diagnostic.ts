@@ -35,6 +35,9 @@ export const checkNames = [
   "consumer_redelivering",
   "consumer_idle",
   "dead_letters_waiting",
+  "keys_blocked",
+  "key_stuck",
+  "key_order_limit",
 ] as const;
 
 export type CheckName = (typeof checkNames)[number];

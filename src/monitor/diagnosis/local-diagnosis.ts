@@ -260,5 +260,6 @@ function consumerSample(consumer: ApiConsumer): ConsumerSample {
     lastDeliveryMillis: Number(lastDelivery / bigNanosPerMilli),
     lastAckMillis: Number((status.ackFloor.lastActiveNanos ?? 0n) / bigNanosPerMilli),
     deadLetterProblem: status.deadLetters?.problem ?? "",
+    keyOrder: status.keyOrder ?? null,
   };
 }

@@ -11,6 +11,7 @@ import type {
 } from "../../jetstream/api/api-context.ts";
 import { firstSequenceOf } from "../../jetstream/api/stream-info.ts";
 import type { ConsumerPosition, ConsumerStatus } from "../../jetstream/consumer/consumer-status.ts";
+import type { KeyOrderStatus } from "../../jetstream/consumer/order/order-status.ts";
 import type { ScrubStatus } from "../../jetstream/store/scrubber.ts";
 import type { IntegrityCounts } from "../../jetstream/store/store-integrity.ts";
 import type { JetStreamStats } from "../../system/jetstream-stats.ts";
@@ -464,8 +465,31 @@ function consumerColumns(scrape: Scrape): readonly Column<ConsumerRow>[] {
       "Consumer sequence up to which all deliveries are acknowledged",
       (one) => one.ackFloor.consumerSequence,
     ),
+    ...keyOrderColumns,
   ];
 }
+
+function keyOrderColumn(
+  name: string,
+  help: string,
+  value: (status: KeyOrderStatus) => number,
+): Column<ConsumerRow> {
+  return {
+    ...named("midge_consumer_order_", name, help),
+    value: ({ status, of }) => (status.keyOrder && of.isLeader ? value(status.keyOrder) : null),
+  };
+}
+
+/** Only the leader of a consumer with ordering per key reports these. Keys are not labels, because their number is unbounded. */
+const keyOrderColumns: readonly Column<ConsumerRow>[] = [
+  keyOrderColumn("keys_in_flight", "Keys with an unacknowledged message", (one) => one.keysInFlight),
+  keyOrderColumn("held_messages", "Messages held back because their key is busy", (one) => one.heldBack),
+  keyOrderColumn("blocked_keys", "Keys blocked by a message that ran out of deliveries", (one) => one.blockedKeys),
+  keyOrderColumn("longest_blocked_seconds", "Seconds that the longest-blocked key has waited for one message", (one) =>
+    Math.max(0, ...one.longestBlocked.map(({ seconds }) => seconds)),
+  ),
+  keyOrderColumn("limit_reached", "1 while a limit of key ordering makes later messages wait", (one) => Number(one.limit !== "")),
+];
 
 function* consumerMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<string> {
   const consumers = below(rows, (row) =>
