@@ -151,4 +151,6 @@ const rows = [...measured].map(([name, [rate, micros]]) => [
   amount(micros),
   name.includes("stuck") ? `${ratio(rate, ordered)} ordered` : `ordered: ${ratio(ordered, rate)}`,
 ]);
-process.stdout.write(`${table(["Consumer", "Messages/s", "Server CPU, µs each", "Ratio"], rows)}\n`);
+process.stdout.write(
+  `${table(["Consumer", "Messages/s", "Server CPU, µs each", "Ratio"], rows)}\n`,
+);

@@ -202,7 +202,7 @@ export class Cursor {
 
   /** Whether `read` returns every matching message in sequence order, so that the ones after it may be sent without reading them. */
   get isSequential(): boolean {
-    return this.#lasts === null;
+    return this.#lasts === null && this.order === null;
   }
 
   /** Advances past `count` consecutive messages. Only for a sequential cursor. */

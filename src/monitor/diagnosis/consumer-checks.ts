@@ -96,7 +96,9 @@ function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
   const { keysInFlight, heldBack, blockedKeys, limit, longestBlocked } = status;
   const totals = `${keysInFlight} keys are in flight and ${heldBack} messages are held back`;
   const blocked = longestBlocked.filter(({ state }) => state === "blocked");
-  const stuck = longestBlocked.filter((one) => one.state !== "blocked" && one.seconds >= stuckSeconds);
+  const stuck = longestBlocked.filter(
+    (one) => one.state !== "blocked" && one.seconds >= stuckSeconds,
+  );
   if (blockedKeys > 0) {
     const subject = blocked[0]?.ackSubject ?? "the ack_subject in consumer info";
     yield {
@@ -111,7 +113,8 @@ function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
       check: "key_stuck",
       severity: "warning",
       problem: `keys are waiting for an unfinished message: ${named(stuck)}; ${totals}`,
-      advice: "its clients must acknowledge or terminate these messages; max_deliver limits the attempts",
+      advice:
+        "its clients must acknowledge or terminate these messages; max_deliver limits the attempts",
     };
   }
   if (limit !== "") {

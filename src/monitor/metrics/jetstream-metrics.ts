@@ -482,13 +482,31 @@ function keyOrderColumn(
 
 /** Only the leader of a consumer with ordering per key reports these. Keys are not labels, because their number is unbounded. */
 const keyOrderColumns: readonly Column<ConsumerRow>[] = [
-  keyOrderColumn("keys_in_flight", "Keys with an unacknowledged message", (one) => one.keysInFlight),
-  keyOrderColumn("held_messages", "Messages held back because their key is busy", (one) => one.heldBack),
-  keyOrderColumn("blocked_keys", "Keys blocked by a message that ran out of deliveries", (one) => one.blockedKeys),
-  keyOrderColumn("longest_blocked_seconds", "Seconds that the longest-blocked key has waited for one message", (one) =>
-    Math.max(0, ...one.longestBlocked.map(({ seconds }) => seconds)),
+  keyOrderColumn(
+    "keys_in_flight",
+    "Keys with an unacknowledged message",
+    (one) => one.keysInFlight,
   ),
-  keyOrderColumn("limit_reached", "1 while a limit of key ordering makes later messages wait", (one) => Number(one.limit !== "")),
+  keyOrderColumn(
+    "held_messages",
+    "Messages held back because their key is busy",
+    (one) => one.heldBack,
+  ),
+  keyOrderColumn(
+    "blocked_keys",
+    "Keys blocked by a message that ran out of deliveries",
+    (one) => one.blockedKeys,
+  ),
+  keyOrderColumn(
+    "longest_blocked_seconds",
+    "Seconds that the longest-blocked key has waited for one message",
+    (one) => Math.max(0, ...one.longestBlocked.map(({ seconds }) => seconds)),
+  ),
+  keyOrderColumn(
+    "limit_reached",
+    "1 while a limit of key ordering makes later messages wait",
+    (one) => Number(one.limit !== ""),
+  ),
 ];
 
 function* consumerMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<string> {
