@@ -8,12 +8,11 @@ import { examineServer } from "../doctor/server-examination.ts";
 import { examineStore, requireOwnStore } from "../doctor/store-examination.ts";
 import type { Diagnostic } from "../monitor/diagnosis/diagnostic.ts";
 import type { Host } from "../ports/host.ts";
+import { storeDirectoryOf } from "../server/jetstream-settings.ts";
 
 export const doctorUsage = `Usage: PROGRAM doctor DIR [-c FILE] [--quick] [--json]   check a store_dir that no server is using
        PROGRAM doctor URL [--json]                       check a running server through its monitoring port
 `;
-
-const directoryOfStreams = "jetstream";
 
 interface Asked {
   readonly target: string;
@@ -94,7 +93,7 @@ function examine(
     return examineServer(host.httpClient, target, host.clock.wallMillis());
   }
   const path = host.disk.absolute(target);
-  const inner = `${path}/${directoryOfStreams}`;
+  const inner = storeDirectoryOf({ ...defaultJetStreamOptions, storeDir: path }, host).path;
   const directory = host.disk.isDirectory(inner) ? inner : path;
   requireOwnStore(host, directory);
   return examineStore(host, {

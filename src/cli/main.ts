@@ -18,6 +18,7 @@ import { Server } from "../server/server.ts";
 import { parseArguments, type Request } from "./arguments.ts";
 import { configCommand } from "./config-command.ts";
 import { doctorCommand } from "./doctor-command.ts";
+import { importCommand } from "./import-command.ts";
 import { handleSignals, type ProcessTable, sendSignal } from "./signals.ts";
 import { tlsHelp } from "./tls-help.ts";
 import { usage } from "./usage.ts";
@@ -190,6 +191,8 @@ async function main(): Promise<number> {
     switch (command) {
       case "config":
         return explain(args);
+      case "import":
+        return await importCommand(args, host, ports, print);
       case "doctor":
         return await doctorCommand(args, host, ports, (text) => {
           print(text.replaceAll("PROGRAM", program));

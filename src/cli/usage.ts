@@ -4,6 +4,7 @@ const text = `
 Usage: PROGRAM [flags]
        PROGRAM config check|show FILE   validate a configuration, or print the effective settings
        PROGRAM config schema            print the JSON schema of the configuration file
+       PROGRAM import [--check] DIR     import the store of a stopped nats-server, or only check it
        PROGRAM doctor DIR|URL           diagnose a store or a running server and suggest fixes
 
 Server

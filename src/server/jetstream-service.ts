@@ -17,6 +17,7 @@ import { nullAccountClient } from "../jetstream/client/null-account-client.ts";
 import type { ClusteredEngineDeps } from "../jetstream/cluster/cluster-deps.ts";
 import { Engine } from "../jetstream/engine.ts";
 import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
+import { ClusterImport } from "../jetstream/import/cluster-import.ts";
 import {
   framesPrefix,
   messagesPrefix,
@@ -33,6 +34,7 @@ import type { PeerId } from "../replication/replica-id.ts";
 import { Directories } from "../storage/file/directories.ts";
 import { SyncGate } from "../storage/file/sync-gate.ts";
 import { isSubset } from "../subjects/overlap.ts";
+import { abandonClusterImport, clusterImportFiles } from "./import-directory.ts";
 import {
   accountLimitsOf,
   engineSettingsOf,
@@ -40,7 +42,7 @@ import {
   storeDirectoryOf,
 } from "./jetstream-settings.ts";
 import { clusterSealer, natsHashes, openClusterStorage, openStores } from "./jetstream-stores.ts";
-import type { Pending, Service } from "./service.ts";
+import type { Pending, Service, ServiceStatus } from "./service.ts";
 
 const hashAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const hashLength = 8;
@@ -106,6 +108,7 @@ export class JetStreamService implements Service {
   /** Resolves the promise returned by the last `start`. */
   #endStart: () => void = () => undefined;
   #engine: Engine | null = null;
+  #clusterImport: ClusterImport | null = null;
   /** Set while the engine is stopping. */
   #stopping: Promise<void> | null = null;
   #storeDirectory = "";
@@ -148,18 +151,52 @@ export class JetStreamService implements Service {
     this.#endStart = resolve;
     let isReady = false;
     const engine = this.#makeEngine();
+    const onReady = (): void => {
+      isReady = true;
+      const took = goDuration(Math.round((clock.monotonicMillis() - began) * nanosPerMilli));
+      log.notice(`Took ${took} to start JetStream`);
+      resolve();
+    };
     try {
-      engine.start(() => {
-        isReady = true;
-        const took = goDuration(Math.round((clock.monotonicMillis() - began) * nanosPerMilli));
-        log.notice(`Took ${took} to start JetStream`);
-        resolve();
-      });
+      this.#clusterImport = this.#makeClusterImport(engine);
+      if (this.#clusterImport === null) {
+        engine.start(onReady);
+      } else if (!this.#clusterImport.start(() => engine.start(onReady))) {
+        return null;
+      }
     } catch (failure) {
       this.#engine = null;
       throw startFailure(failure);
     }
     return isReady ? null : promise;
+  }
+
+  status(): ServiceStatus {
+    return { notReady: this.#clusterImport?.notReady ?? null };
+  }
+
+  /** Returns null on a standalone server. */
+  #makeClusterImport(engine: Engine): ClusterImport | null {
+    const { host, options, serverName } = this.#deps;
+    const { cluster, stores, context } = engine;
+    const parent = this.#storeDirectory.slice(0, this.#storeDirectory.lastIndexOf("/"));
+    if (cluster === null) {
+      if (this.#storeDirectory !== "") {
+        abandonClusterImport(host, parent);
+      }
+      return null;
+    }
+    return new ClusterImport({
+      systemClient: context.systemClient,
+      timers: host.timers,
+      log: host.log,
+      serverName,
+      peer: hashOf(host, serverName),
+      files: clusterImportFiles(host, options().jetStream, parent),
+      stores,
+      cluster,
+      isEnabled: (account) => engine.account(account)?.isEnabled === true,
+    });
   }
 
   drain(): Pending {
@@ -183,6 +220,11 @@ export class JetStreamService implements Service {
     const { log } = this.#deps.host;
     log.notice("Initiating JetStream Shutdown...");
     try {
+      const importing = this.#clusterImport?.stop() ?? null;
+      this.#clusterImport = null;
+      if (importing !== null) {
+        await importing;
+      }
       await engine.stop();
     } catch (failure) {
       log.error(`JetStream did not shut down cleanly: ${messageOf(failure)}`);
@@ -277,7 +319,7 @@ export class JetStreamService implements Service {
 
   #makeEngine(): Engine {
     const { host, broker, serverName, serverId, accounts } = this.#deps;
-    const { clock, timers, random, log, crypto } = host;
+    const { clock, timers, random, log } = host;
     if (accounts.system !== null && accounts.system.options.jetStream !== null) {
       const text = "Not allowed to enable JetStream on the system account";
       throw new JetStreamError("accounts", text);
@@ -301,10 +343,7 @@ export class JetStreamService implements Service {
           want: () => broker.flushList.want(),
           beforeFlush: (action) => broker.flushList.beforeFlush(action),
         },
-        hashOf: (name) => {
-          const digest = crypto.sha256(encoder.encode(name)).subarray(0, hashLength);
-          return Array.from(digest, (byte) => hashAlphabet[byte % hashAlphabet.length]).join("");
-        },
+        hashOf: (name) => hashOf(host, name),
         natsHashOf: natsHashes(host),
         flushLinksTo: this.#deps.flushLinksTo,
         requester: (message, account) => this.#requester(message, account),
@@ -348,6 +387,7 @@ export class JetStreamService implements Service {
         return { uniqueTag, maxReplicatedStreams: Math.max(limits.maxHaAssets, 0) };
       },
       onGroupChanged: this.#deps.onGroupChanged,
+      holdsRequests: () => this.#clusterImport?.holdsRequests === true,
       onDismissed: () => {
         host.log.error("JetStream being DISABLED, our server was removed from the cluster");
         void this.#follow(this.#stop());
@@ -490,6 +530,11 @@ export class JetStreamService implements Service {
     const inside: Requester = { ...internalRequester, account, startNanos: this.#startNanos };
     return clientInfo(requester ?? inside, fullDisclosure, names);
   }
+}
+
+function hashOf({ crypto }: Host, name: string): string {
+  const digest = crypto.sha256(encoder.encode(name)).subarray(0, hashLength);
+  return Array.from(digest, (byte) => hashAlphabet[byte % hashAlphabet.length]).join("");
 }
 
 /** Creates the directory and syncs its parent: files in it are only durable if its own entry is. */

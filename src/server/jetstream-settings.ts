@@ -15,6 +15,8 @@ import { defaultStreamSettings } from "../jetstream/stream/stream-deps.ts";
 import { allowsExtension } from "../links/leafnode/hub-extension.ts";
 import type { Host } from "../ports/host.ts";
 
+/** The directory within `store_dir` into which a nats-server store is imported. It has the layout of a `store_dir` itself. */
+export const importedName = "midge-data";
 const defaultRequestQueueLimit = 10_000;
 const ownNameLength = 16;
 /** Default limits, as a fraction of the machine's memory and free disk space. */
@@ -22,6 +24,8 @@ const shareOfMachine = 0.75;
 
 /** The JetStream store directory. `isTemporary` means that none was configured and the default is used. */
 export interface StoreDirectory {
+  /** The absolute `store_dir`. */
+  readonly parent: string;
   readonly path: string;
   readonly isTemporary: boolean;
 }
@@ -31,8 +35,10 @@ export function storeDirectoryOf(
   { disk, process }: Host,
 ): StoreDirectory {
   const temporary = process.environment("TMPDIR") ?? "/tmp";
-  const parent = storeDir === null ? `${temporary}/nats` : disk.absolute(storeDir);
-  return { path: `${trimEnd(parent, "/")}/jetstream`, isTemporary: storeDir === null };
+  const parent = trimEnd(storeDir === null ? `${temporary}/nats` : disk.absolute(storeDir), "/");
+  const imported = `${parent}/${importedName}/jetstream`;
+  const path = disk.exists(imported) ? imported : `${parent}/jetstream`;
+  return { parent, path, isTemporary: storeDir === null };
 }
 
 /**

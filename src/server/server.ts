@@ -26,6 +26,7 @@ import { AccountSource } from "./account-source.ts";
 import { ClientInfoService } from "./client-info.ts";
 import { TcpClients, WebsocketClients } from "./client-listeners.ts";
 import { DiscoveryFiles } from "./discovery-files.ts";
+import { ImportService } from "./import-service.ts";
 import { jetStreamPeers, relayedReplies } from "./jetstream-peers.ts";
 import { JetStreamService } from "./jetstream-service.ts";
 import { gatewayService, openCluster, openLeafnodes, routeService } from "./link-services.ts";
@@ -126,6 +127,7 @@ export class Server implements RunningState {
       [this.monitor, "monitoring"],
       [this.system ?? {}, "system"],
       [this.accountSource, "system"],
+      [new ImportService(this), "storage"],
       [this.jetStream, "storage"],
       [this.clientInfo, "cluster"],
       [this.#websocketClients, "clients"],

@@ -1,4 +1,4 @@
-// Tests that a nats-server store directory is recognized, rejected and left unchanged.
+// Tests that a nats-server store which cannot be imported is recognized, rejected and left unchanged.
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -42,7 +42,9 @@ test.each([
     ["-a", "127.0.0.1", "-p", "-1", "-js", "-sd", join(root, below), ...flags],
     root,
   );
-  expect(stderr).toContain("contains a nats-server store");
+  expect(stderr).toContain(
+    below === "" ? "Can't import the nats-server store" : "contains a nats-server store",
+  );
   expect(code).toBe(1);
   expect(listing()).toEqual(before);
 });

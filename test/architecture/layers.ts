@@ -257,6 +257,7 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
     api: ["json", "client", "store", "stream", "consumer", "meta"],
     account: ["json", "client", "store", "stream", "consumer", "replica", "api"],
     cluster: ["client", "store", "stream", "replica", "meta", "api", "account"],
+    import: ["json", "client", "store", "stream", "consumer", "replica", "meta", "api", "account"],
     catalog: ["stream", "meta", "api", "account", "cluster"],
   },
   links: {

@@ -28,6 +28,8 @@ export interface ClusteredEngineDeps {
   readonly tags: () => readonly string[];
   readonly placementRules: () => PlacementRules;
   readonly systemAccount: string;
+  /** Whether API requests must wait, because imported streams are still joining the meta group. */
+  readonly holdsRequests?: () => boolean;
   /** Called when an operator has removed this server from the cluster. */
   readonly onDismissed: () => void;
   /** Called when this server has joined or left a meta group. */

@@ -27,6 +27,7 @@ export interface RequestRoutingDeps {
   readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
   /** Whether the stream's replica here is being opened, promoted or demoted. */
   readonly isInTransition: (account: string, stream: string) => boolean;
+  readonly holdsRequests?: () => boolean;
 }
 
 export class RequestRouting {
@@ -45,6 +46,9 @@ export class RequestRouting {
     const isOfStream = scope === "stream" || scope === "show";
     if (operation.kind === "confirm" && (meta.group?.applied ?? 0) < operation.index) {
       return { kind: "wait" };
+    }
+    if (this.#deps.holdsRequests?.() === true) {
+      return { kind: isLate ? "unavailable" : "wait" };
     }
     // A server that has not joined its cluster yet still serves the streams that it had when it was standalone.
     if ((isOfStream || meta.group === null) && isLocalUnreplicated(account, stream)) {

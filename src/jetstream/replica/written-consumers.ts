@@ -39,7 +39,7 @@ function directName(entry: Decoded): readonly string[] {
 /** Entries hold configurations and states in their on-disk format, so the bytes are written unchanged. */
 async function write(stores: Stores, place: StreamLocation, read: Decoded): Promise<string | null> {
   if (read?.kind === "origins") {
-    return replace(stores.openOrigins(place, "file"), utf8Bytes(JSON.stringify(read.state)));
+    return replaceJournal(stores.openOrigins(place, "file"), utf8Bytes(JSON.stringify(read.state)));
   }
   if (read?.kind !== "consumer") {
     return "the stored state of its consumers is invalid";
@@ -48,10 +48,14 @@ async function write(stores: Stores, place: StreamLocation, read: Decoded): Prom
   if (change === consumerChange.configured) {
     return new Promise((resolve) => stores.describeConsumer(place, name, bytes, resolve));
   }
-  return replace(stores.openConsumer(place, name, "file"), bytes.slice());
+  return replaceJournal(stores.openConsumer(place, name, "file"), bytes.slice());
 }
 
-async function replace(journal: StateJournal, state: Uint8Array): Promise<string | null> {
+/** Closes the journal. Returns null once the state is durable, otherwise the failure. */
+export async function replaceJournal(
+  journal: StateJournal,
+  state: Uint8Array,
+): Promise<string | null> {
   journal.takeRecovered();
   journal.replace(state);
   journal.wantDurable();

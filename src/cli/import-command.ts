@@ -1,0 +1,70 @@
+// Implements the `import` command, which checks a nats-server store, or imports it without starting a server.
+
+import { ServerError } from "../base/server-error.ts";
+import { trimEnd } from "../base/trim.ts";
+import { type ConfigPorts, configure } from "../config/load.ts";
+import { defaultJetStreamOptions } from "../config/options/options.ts";
+import type { Host } from "../ports/host.ts";
+import {
+  describeStream,
+  describeTotals,
+  type ImportListener,
+  StoreImport,
+} from "../server/store-import.ts";
+
+const importUsage = `Usage: PROGRAM import --check DIR [-c FILE]          report what would be imported; changes nothing
+       PROGRAM import [--skip-damaged] DIR [-c FILE]  import now, instead of when the server starts
+
+DIR is the store_dir of a stopped nats-server. FILE is its configuration, which is needed for an encryption key.
+With --skip-damaged, everything that is readable is imported although there are errors.
+`;
+
+/** Returns the exit code, which is 1 if the check found an error. Throws ServerError if the import fails. */
+export async function importCommand(
+  args: readonly string[],
+  host: Host,
+  ports: ConfigPorts,
+  print: (text: string) => void,
+): Promise<number> {
+  const words = [...args];
+  const take = (name: string, count: number): readonly string[] =>
+    words.includes(name) ? words.splice(words.indexOf(name), count) : [];
+  const isCheck = take("--check", 1).length > 0;
+  const skipsDamaged = take("--skip-damaged", 1).length > 0;
+  const [flag, config] = [...take("-c", 2), ...take("--config", 2)];
+  const [target = "", ...others] = words;
+  const isMisused = target === "" || target.startsWith("-") || others.length > 0;
+  if (isMisused || (isCheck && skipsDamaged) || (flag !== undefined && config === undefined)) {
+    print(importUsage.replaceAll("PROGRAM", host.process.executableName));
+    return target === "-h" || target === "--help" ? 0 : 1;
+  }
+  const options =
+    config === undefined ? defaultJetStreamOptions : configure({ config }, ports).options.jetStream;
+  const listener: ImportListener = {
+    note: (text) => print(`${text}\n`),
+    stream: (summary) => print(`${describeStream(summary)}\n`),
+    problem: ({ severity, subject, text }) => print(`${severity}: ${subject}: ${text}\n`),
+  };
+  const path = trimEnd(host.disk.absolute(target), "/");
+  // nats-server logs the `jetstream` directory within its store_dir, so either is accepted.
+  const work = [
+    path,
+    ...(path.endsWith("/jetstream") ? [path.slice(0, path.lastIndexOf("/"))] : []),
+  ]
+    .map((directory) => new StoreImport({ host, options, directory, listener }))
+    .find(({ hasOriginal }) => hasOriginal);
+  if (work === undefined) {
+    throw new ServerError("ENOENT", `${target}: no nats-server store found`);
+  }
+  await (isCheck ? work.check() : work.run(skipsDamaged));
+  const { errors, warnings } = work.totals;
+  const outcome = isCheck
+    ? `${errors > 0 ? "readable" : "would import"}:`
+    : `imported into ${work.imported}:`;
+  print(`${outcome} ${describeTotals(work.totals)}; ${errors} errors, ${warnings} warnings\n`);
+  if (isCheck && work.isImported) {
+    work.requireUnchanged();
+    print(`the store is already imported into ${work.imported}, and has not changed since\n`);
+  }
+  return isCheck && errors > 0 ? 1 : 0;
+}

@@ -1,0 +1,155 @@
+// Decides, from the inventories of all servers, which replica of each stream a cluster starts with. Every server computes the same
+// plan. The meta leader later copies the chosen replica to as many servers as the stream's configuration asks for.
+
+import { readableText } from "../../base/byte-text.ts";
+import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
+import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
+import type { Assigned, AssignedStream, HeldConsumer, HeldStream, Inventory } from "./inventory.ts";
+import { type OnProblem, reportOn, streamLabel } from "./nats-store.ts";
+import type { EncodedConsumer } from "./stream-writer.ts";
+
+export interface ServerInventory extends Inventory {
+  /** The ID that nats-server derives from the server's name. */
+  readonly peer: string;
+  readonly serverName: string;
+}
+
+export interface PlannedStream {
+  readonly account: string;
+  readonly name: string;
+  readonly description: Uint8Array;
+  /** The server whose replica is used. Null for a memory stream, which is created empty, as after a restart of nats-server. */
+  readonly server: ServerInventory | null;
+  readonly consumers: readonly EncodedConsumer[];
+}
+
+interface Copy<T> {
+  readonly server: ServerInventory;
+  readonly held: T;
+}
+
+export function planCluster(
+  inventories: readonly ServerInventory[],
+  onProblem: OnProblem,
+): readonly PlannedStream[] {
+  const servers = inventories.toSorted((one, other) => (one.peer < other.peer ? -1 : 1));
+  const keyOf = ({ account, name }: HeldStream | AssignedStream): string => `${account} ${name}`;
+  const replicas = Map.groupBy(
+    servers.flatMap((server) => server.streams.map((held) => ({ server, held }))),
+    ({ held }) => keyOf(held),
+  );
+  const [latest] = servers
+    .flatMap(({ assignments }) => assignments ?? [])
+    .sort((one, other) => other.index - one.index);
+  const assigned = new Map(latest?.streams.map((stream) => [keyOf(stream), stream]));
+  const plan: PlannedStream[] = [];
+  for (const [key, { account, name }] of new Map<string, HeldStream | AssignedStream>([
+    ...servers.flatMap(({ streams }) => streams.map((held) => [keyOf(held), held] as const)),
+    ...assigned,
+  ])) {
+    const report = reportOn(streamLabel({ account, name: readableText(name) }), onProblem);
+    const assignment = assigned.get(key);
+    const copies = assignedAmong(replicas.get(key) ?? [], assignment);
+    const best = mostAdvanced(copies, plan.length);
+    if (assignment !== undefined && isInMemory(assignment)) {
+      plan.push({ ...assignment, server: null, consumers: consumersOf([], assignment) });
+    } else if (best === undefined) {
+      report("error", "no server has its files, so it is not imported");
+    } else if (assignment === undefined && latest !== undefined) {
+      report(
+        "warning",
+        "the cluster had deleted it, so the files that were left of it are not imported",
+      );
+    } else {
+      if (copies.some(({ held }) => compareReplicas(held, best.held) !== 0)) {
+        const each = copies.map(
+          ({ server, held }) =>
+            `${server.serverName} has ${held.messages} messages up to sequence ${held.lastSequence}`,
+        );
+        report(
+          "warning",
+          `its replicas differ, and that of ${best.server.serverName} is used: ${each.join(", ")}`,
+        );
+      }
+      const { description } = assignment ?? best.held;
+      plan.push({
+        account,
+        name,
+        description,
+        server: best.server,
+        consumers: consumersOf(copies, assignment),
+      });
+    }
+  }
+  return plan;
+}
+
+/** Leaves out the copies of servers that were no longer members. If the servers were renamed, none is recognized and all count. */
+function assignedAmong<T>(
+  copies: readonly Copy<T>[],
+  assignment: Assigned | undefined,
+): readonly Copy<T>[] {
+  const members = copies.filter(({ server }) => assignment?.peers.includes(server.peer));
+  return members.length > 0 ? members : copies;
+}
+
+/** `turn` spreads the streams over the servers when their replicas are equal. */
+function mostAdvanced(
+  copies: readonly Copy<HeldStream>[],
+  turn: number,
+): Copy<HeldStream> | undefined {
+  const sorted = copies.toSorted((one, other) => compareReplicas(one.held, other.held));
+  const equal = sorted.filter(({ held }) => compareReplicas(held, sorted[0]?.held ?? held) === 0);
+  return equal[turn % equal.length];
+}
+
+/** Orders the most advanced first. With the same last sequence, an intact replica with fewer messages has applied more removals. */
+function compareReplicas(one: HeldStream, other: HeldStream): number {
+  const byMessages = one.isDamaged ? other.messages - one.messages : one.messages - other.messages;
+  return (
+    other.lastSequence - one.lastSequence ||
+    Number(one.isDamaged) - Number(other.isDamaged) ||
+    byMessages
+  );
+}
+
+function compareConsumers(
+  { held: one }: Copy<HeldConsumer>,
+  { held: other }: Copy<HeldConsumer>,
+): number {
+  return (
+    other.deliveries - one.deliveries ||
+    other.deliveredSequence - one.deliveredSequence ||
+    one.pending - other.pending
+  );
+}
+
+/** A consumer may have fewer replicas than its stream, so its state may come from another server than the messages. */
+function consumersOf(
+  copies: readonly Copy<HeldStream>[],
+  stream: AssignedStream | undefined,
+): readonly EncodedConsumer[] {
+  const all = copies.flatMap(({ server, held }) =>
+    held.consumers.map((one) => ({ server, held: one })),
+  );
+  const byName = Map.groupBy(all.sort(compareConsumers), ({ held }) => held.name);
+  if (stream === undefined) {
+    return [...byName.values()].flatMap(([best]) => best?.held ?? []);
+  }
+  return stream.consumers.flatMap((assignment) => {
+    const { name, description } = assignment;
+    const [best] = assignedAmong(byName.get(name) ?? [], assignment);
+    const decoded = decodeConsumerDescription(description);
+    // A durable consumer whose state was in memory starts again. An ephemeral one is recreated by its client.
+    const isKept =
+      decoded.ok &&
+      !decoded.value.config.direct &&
+      (best !== undefined || decoded.value.config.durable !== "");
+    return isKept ? { name, description, snapshot: best?.held.snapshot ?? null } : [];
+  });
+}
+
+function isInMemory({ description }: AssignedStream): boolean {
+  const decoded = decodeStreamDescription(description);
+  return decoded.ok && decoded.value.config.storage === "memory";
+}

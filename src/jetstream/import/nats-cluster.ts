@@ -1,0 +1,249 @@
+// Reads what a nats-server store knows about its cluster: the servers, and the streams and consumers that the meta group has
+// assigned. The assignments identify the leftovers of deleted assets, and define those that have no files, such as memory streams.
+
+import { byteTextOf } from "../../base/byte-text.ts";
+import { concatBytes } from "../../base/bytes.ts";
+import { decodeS2 } from "../../storage/block/s2-block.ts";
+import { S2StreamReader } from "../../storage/block/s2-stream.ts";
+import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
+import type { JsonValue } from "../json/exact-json.ts";
+import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
+import { FieldReader } from "./field-reader.ts";
+import { type Report, UnreadableFileError } from "./import-problem.ts";
+import type { Assigned, AssignedStream, Assignments } from "./inventory.ts";
+import { consumerConfigOf, createdAt, jsonIn, objectIn, streamConfigOf } from "./nats-assets.ts";
+import { NatsFiles, namesIn } from "./nats-files.ts";
+import { asUnreadable } from "./nats-messages.ts";
+import { entryType, readLog, readPeers, readSnapshot } from "./nats-raft.ts";
+import {
+  attempt,
+  groupsDirectory,
+  type NatsStore,
+  type NatsStream,
+  type OnProblem,
+  reportOn,
+  streamLabel,
+} from "./nats-store.ts";
+
+const metaGroup = "_meta_";
+const maxDecompressedBytes = 512 * 1024 * 1024;
+
+/** The first byte of a log entry. */
+const operation = {
+  assignStream: 0,
+  assignConsumer: 1,
+  removeStream: 2,
+  removeConsumer: 3,
+  message: 4,
+  assignCompressedConsumer: 9,
+  updateStream: 11,
+  compressedMessage: 14,
+  batchMessage: 16,
+  batchCommit: 17,
+} as const;
+
+/** An assignment as nats-server's JSON, with those of its consumers by name. */
+interface RawStream {
+  readonly json: JsonValue;
+  readonly consumers: Map<string, JsonValue>;
+}
+
+export class NatsCluster {
+  readonly peers: readonly string[];
+  readonly assignments: Assignments | null;
+  readonly #store: NatsStore;
+  readonly #directory: string;
+  /** By account and name, separated by a space. */
+  readonly #streams: Map<string, RawStream> = new Map();
+
+  /** Returns null for the store of a standalone server. */
+  static find(store: NatsStore, onProblem: OnProblem): NatsCluster | null {
+    const { disk } = store.deps;
+    const directory = namesIn(disk, store.directory)
+      .map((account) => `${store.directory}/${account}/${groupsDirectory}`)
+      .find((path) => disk.exists(`${path}/${metaGroup}`));
+    return directory === undefined ? null : new NatsCluster(store, directory, onProblem);
+  }
+
+  private constructor(store: NatsStore, directory: string, onProblem: OnProblem) {
+    this.#store = store;
+    this.#directory = directory;
+    const report = reportOn("the cluster's meta group", onProblem);
+    this.peers = attempt(report, "error", () => readPeers(this.#filesOf(metaGroup))) ?? [];
+    const index = attempt(report, "error", () => this.#replay());
+    const streams = [...this.#streams.values()].flatMap(
+      (raw) => assignedStream(raw, onProblem) ?? [],
+    );
+    this.assignments = index === null ? null : { index, streams };
+  }
+
+  /** The key of a Raft log is derived with the group's name in place of an account's. */
+  #filesOf(group: string): NatsFiles {
+    return new NatsFiles(this.#store.deps, `${this.#directory}/${group}`, group + group);
+  }
+
+  /** Returns the last index. */
+  #replay(): number {
+    const files = this.#filesOf(metaGroup);
+    const snapshot = readSnapshot(files, metaGroup);
+    let last = snapshot.index;
+    this.#load(snapshot.data);
+    readLog(files, metaGroup, snapshot.index, (index, type, data) => {
+      if (index > last + 1) {
+        throw new UnreadableFileError(`its log lacks the entries after ${last}`);
+      }
+      last = index;
+      if (type === entryType.snapshot) {
+        this.#load(data);
+      } else if (type === entryType.normal) {
+        this.#apply(data[0], data.subarray(1));
+      }
+    });
+    return last;
+  }
+
+  #load(snapshot: Uint8Array): void {
+    this.#streams.clear();
+    const all = snapshot.length === 0 ? [] : jsonIn(decompressed(snapshot), "its snapshot");
+    for (const json of listOf(all)) {
+      const consumers = listOf(at(json, "Consumers")).map(
+        (one) => [textAt(one, "name"), one] as const,
+      );
+      this.#streams.set(keyOf(json, textAt(json, "stream", "name")), {
+        json,
+        consumers: new Map(consumers),
+      });
+    }
+  }
+
+  #apply(code: number | undefined, data: Uint8Array): void {
+    const isCompressed = code === operation.assignCompressedConsumer;
+    const json = objectIn(isCompressed ? decompressedStream(data) : data, "a log entry");
+    const streamKey = keyOf(json, textAt(json, "stream", "name"));
+    const consumers = this.#streams.get(keyOf(json, textAt(json, "stream")))?.consumers;
+    if (code === operation.assignStream || code === operation.updateStream) {
+      this.#streams.set(streamKey, {
+        json,
+        consumers: this.#streams.get(streamKey)?.consumers ?? new Map(),
+      });
+    } else if (code === operation.removeStream) {
+      this.#streams.delete(streamKey);
+    } else if (code === operation.assignConsumer || isCompressed) {
+      consumers?.set(textAt(json, "name"), json);
+    } else if (code === operation.removeConsumer) {
+      consumers?.delete(textAt(json, "name"));
+    } else {
+      throw new UnreadableFileError(`its log has an entry of the unknown kind ${code}`);
+    }
+  }
+
+  /** Reports messages that are in the stream's Raft log but not in its blocks. The stream's messages must have been read. */
+  checkLog({ account, name, messages }: NatsStream, report: Report): void {
+    const group = textAt(this.#streams.get(`${account} ${name}`)?.json, "group", "name");
+    let later = 0;
+    const count = (_: number, type: number, data: Uint8Array): void => {
+      later += type === entryType.normal && messageTime(data) > messages.lastTimeNanos ? 1 : 0;
+    };
+    const reportLog: Report = (severity, text) => report(severity, `its Raft log: ${text}`);
+    if (group !== "") {
+      attempt(reportLog, "warning", () => readLog(this.#filesOf(group), group, 0, count));
+    }
+    if (later > 0) {
+      // After a clean shutdown, the leader's blocks have every acknowledged message.
+      const remedy =
+        "to include them, start the nats-server cluster, and stop it cleanly while it is idle";
+      report(
+        messages.index === null ? "error" : "warning",
+        `${later} messages are only in its Raft log: ${remedy}`,
+      );
+    }
+  }
+}
+
+/** Returns 0 for an entry that is not a message. */
+function messageTime(entry: Uint8Array): bigint {
+  let reader = new FieldReader(entry, "an entry");
+  let code = reader.byte();
+  if (code === operation.batchMessage || code === operation.batchCommit) {
+    reader.skip(reader.fixed(2));
+    reader.number();
+    code = reader.byte();
+  }
+  if (code === operation.compressedMessage) {
+    reader = new FieldReader(decompressed(reader.rest()), "an entry");
+  } else if (code !== operation.message) {
+    return 0n;
+  }
+  reader.skip(8);
+  return reader.int64();
+}
+
+function assignedStream(
+  { json, consumers }: RawStream,
+  onProblem: OnProblem,
+): AssignedStream | null {
+  const [account, name] = [accountOf(json), textAt(json, "stream", "name")];
+  const assignedConsumer = ([consumer, one]: readonly [string, JsonValue]): Assigned | [] =>
+    attempt(reportOn(`consumer '${account} > ${name} > ${consumer}'`, onProblem), "error", () => {
+      const config = consumerConfigOf(at(one, "consumer"));
+      const description = {
+        name: byteTextOf(consumer),
+        config,
+        createdNanos: createdAt(at(one, "created")),
+      };
+      return {
+        name: description.name,
+        description: encodeConsumerDescription(description),
+        peers: peersOf(one),
+      };
+    }) ?? [];
+  return attempt(reportOn(streamLabel({ account, name }), onProblem), "error", () => {
+    const config = streamConfigOf(at(json, "stream"));
+    const description = encodeStreamDescription({
+      config,
+      createdNanos: createdAt(at(json, "created")),
+    });
+    return {
+      account,
+      name: config.name,
+      description,
+      peers: peersOf(json),
+      consumers: [...consumers].flatMap(assignedConsumer),
+    };
+  });
+}
+
+function accountOf(assignment: JsonValue): string {
+  return textAt(assignment, "client", "svc") || textAt(assignment, "client", "acc");
+}
+
+function keyOf(assignment: JsonValue, stream: string): string {
+  return `${accountOf(assignment)} ${stream}`;
+}
+
+function peersOf(assignment: JsonValue): readonly string[] {
+  return listOf(at(assignment, "group", "peers")).filter((peer) => typeof peer === "string");
+}
+
+function at(json: JsonValue | undefined, ...path: readonly string[]): JsonValue | undefined {
+  return path.reduce((value, key) => (value instanceof Map ? value.get(key) : undefined), json);
+}
+
+function textAt(json: JsonValue | undefined, ...path: readonly string[]): string {
+  const value = at(json, ...path);
+  return typeof value === "string" ? value : "";
+}
+
+function listOf(json: JsonValue | undefined): readonly JsonValue[] {
+  return Array.isArray(json) ? json : [];
+}
+
+function decompressed(block: Uint8Array): Uint8Array {
+  return asUnreadable(() => decodeS2(block, maxDecompressedBytes));
+}
+
+function decompressedStream(bytes: Uint8Array): Uint8Array {
+  const parts: Uint8Array[] = [];
+  asUnreadable(() => new S2StreamReader((part) => parts.push(part)).write(bytes));
+  return concatBytes(parts);
+}

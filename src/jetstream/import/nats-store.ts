@@ -1,0 +1,169 @@
+// Lists the streams of a nats-server store, and opens each with its consumers. Everything that cannot be read, or that nats-server
+// is not known to write, is reported.
+
+import { failureOf } from "../../base/server-error.ts";
+import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
+import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
+import type { StreamDescription } from "../stream/config/stream-config-json.ts";
+import type { ImportProblem, Report } from "./import-problem.ts";
+import {
+  readConsumerDescription,
+  readSourcePositions,
+  readState,
+  readStreamDescription,
+} from "./nats-assets.ts";
+import { NatsFiles, type NatsStoreDeps, namesIn } from "./nats-files.ts";
+import { NatsMessages } from "./nats-messages.ts";
+
+/** The directory of the system account that holds the Raft groups of a cluster. */
+export const groupsDirectory = "_js_";
+const streamEntry =
+  /^(?:meta\.(?:inf|sum|key)|sources\.db|msgs|obs|batches|__msgs__|__new_msgs__|\.snap-staging)$|\.tmp$/;
+/** Entries of the store directory that hold no data: a file system's own, and nats-server's staging area for restores. */
+const ignoredEntries: readonly string[] = ["lost+found", ".snap-staging"];
+
+/** Names are as in the file system. */
+export interface NatsStreamName {
+  readonly account: string;
+  readonly name: string;
+}
+
+export interface NatsConsumer {
+  readonly description: ConsumerDescription;
+  readonly state: ConsumerBackup | null;
+}
+
+export interface NatsStream extends NatsStreamName {
+  readonly description: StreamDescription;
+  readonly messages: NatsMessages;
+  readonly consumers: readonly NatsConsumer[];
+  readonly sourcePositions: readonly unknown[] | null;
+  /** nats-server stopped while it held atomic batches that were not completely stored. */
+  readonly hasOpenBatches: boolean;
+}
+
+export type OnProblem = (problem: ImportProblem) => void;
+
+export function streamLabel({ account, name }: NatsStreamName): string {
+  return `stream '${account} > ${name}'`;
+}
+
+export function reportOn(subject: string, onProblem: OnProblem): Report {
+  return (severity, text) => onProblem({ severity, subject, text });
+}
+
+export class NatsStore {
+  readonly deps: NatsStoreDeps;
+  /** `<store_dir>/jetstream` */
+  readonly directory: string;
+
+  constructor(deps: NatsStoreDeps, directory: string) {
+    this.deps = deps;
+    this.directory = directory;
+  }
+
+  /** Throws DiskError. */
+  list(onProblem: OnProblem): readonly NatsStreamName[] {
+    const { disk } = this.deps;
+    const unknown = (path: string): void =>
+      onProblem({
+        severity: "warning",
+        subject: path,
+        text: "this is not a stream, and is not imported",
+      });
+    const found: NatsStreamName[] = [];
+    for (const account of namesIn(disk, this.directory).filter(
+      (name) => !ignoredEntries.includes(name),
+    )) {
+      const path = `${this.directory}/${account}`;
+      const entries = disk.isDirectory(path) ? namesIn(disk, path) : [""];
+      for (const entry of entries.filter(
+        (name) => !["streams", groupsDirectory, ...ignoredEntries].includes(name),
+      )) {
+        unknown(entry === "" ? path : `${path}/${entry}`);
+      }
+      // A name with a leading dot belongs to a stream that was being deleted.
+      for (const name of namesIn(disk, `${path}/streams`).filter((one) => !one.startsWith("."))) {
+        if (namesIn(disk, `${path}/streams/${name}`).length > 0) {
+          found.push({ account, name });
+        } else {
+          unknown(`${path}/streams/${name}`);
+        }
+      }
+    }
+    return found;
+  }
+
+  /** Returns null after reporting why the stream cannot be imported. */
+  open(stream: NatsStreamName, onProblem: OnProblem): NatsStream | null {
+    const { account, name } = stream;
+    const report = reportOn(streamLabel(stream), onProblem);
+    const files = new NatsFiles(
+      this.deps,
+      `${this.directory}/${account}/streams/${name}`,
+      account + name,
+    );
+    return attempt(report, "error", () => {
+      const description = readStreamDescription(files, name);
+      const messages = new NatsMessages(files, name);
+      for (const unknown of [
+        ...files.list("").filter((one) => !streamEntry.test(one)),
+        ...messages.unknownFiles,
+      ]) {
+        report("warning", `the unknown file ${JSON.stringify(unknown)} is not imported`);
+      }
+      return {
+        account,
+        name,
+        description,
+        messages,
+        consumers: files
+          .list("obs")
+          .flatMap((consumer) => this.#consumer(stream, files, consumer, onProblem) ?? []),
+        sourcePositions: attempt(report, "warning", () => readSourcePositions(files)),
+        hasOpenBatches: files.list("batches").length > 0,
+      };
+    });
+  }
+
+  #consumer(
+    { account, name: stream }: NatsStreamName,
+    parent: NatsFiles,
+    name: string,
+    onProblem: OnProblem,
+  ): NatsConsumer | null {
+    const report = reportOn(`consumer '${account} > ${stream} > ${name}'`, onProblem);
+    const files = new NatsFiles(
+      this.deps,
+      `${parent.directory}/obs/${name}`,
+      `${account}${stream}.${name}`,
+    );
+    return attempt(report, "error", () => {
+      if (!files.has("meta.inf") && !files.has("o.dat")) {
+        report("warning", "it has neither a configuration nor a state, and is not imported");
+        return null;
+      }
+      const description = readConsumerDescription(files, name, `${stream}/${name}`, report);
+      // Mirrors and sources create their direct consumers again.
+      return description.config.direct
+        ? null
+        : { description, state: attempt(report, "error", () => readState(files)) };
+    });
+  }
+}
+
+/** Returns null after reporting the ServerError that `read` throws. */
+export function attempt<T>(
+  report: Report,
+  severity: ImportProblem["severity"],
+  read: () => T,
+): T | null {
+  let result: T | null = null;
+  const failure = failureOf(() => {
+    result = read();
+  });
+  if (failure !== null) {
+    report(severity, failure.message);
+  }
+  return result;
+}

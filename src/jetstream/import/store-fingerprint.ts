@@ -1,0 +1,52 @@
+// Computes a fingerprint of a nats-server store, to detect that it has changed since it was imported. It covers the name, size and
+// both ends of each file, where nats-server keeps its checksums and positions. Modification times are not used, because copying a
+// volume changes them.
+
+import { concatBytes, utf8Bytes } from "../../base/bytes.ts";
+import { type NatsStoreDeps, namesIn } from "./nats-files.ts";
+import { groupsDirectory } from "./nats-store.ts";
+
+const endBytes = 256;
+/** nats-server nests its directories less deeply. The limit ends a cycle of symbolic links. */
+const maxDepth = 6;
+
+/** A hash for each stream and each Raft group, by its path within the store. */
+export type Fingerprint = Readonly<Record<string, string>>;
+
+/** Throws DiskError. */
+export function fingerprintOf(deps: NatsStoreDeps, directory: string): Fingerprint {
+  const { disk } = deps;
+  const paths = namesIn(disk, directory)
+    .filter((account) => account !== "lost+found")
+    .flatMap((account) => [`${account}/streams`, `${account}/${groupsDirectory}`])
+    .flatMap((parent) =>
+      namesIn(disk, `${directory}/${parent}`).map((name) => `${parent}/${name}`),
+    );
+  return Object.fromEntries(
+    paths.map((path) => [path, hashOf(deps, `${directory}/${path}`, maxDepth)]),
+  );
+}
+
+/** The paths that were added, removed or changed. */
+export function changesBetween(before: Fingerprint, after: Fingerprint): readonly string[] {
+  return Object.keys({ ...before, ...after }).filter((path) => before[path] !== after[path]);
+}
+
+function hashOf(deps: NatsStoreDeps, path: string, depth: number): string {
+  const { disk, natsHashOf } = deps;
+  const entryOf = (name: string): string =>
+    `${name} ${hashOf(deps, `${path}/${name}`, depth - 1)}\n`;
+  const content = disk.isDirectory(path)
+    ? utf8Bytes(depth === 0 ? "" : namesIn(disk, path).map(entryOf).join(""))
+    : endsOf(deps, path);
+  return natsHashOf("").of(content).toString(16);
+}
+
+function endsOf({ disk }: NatsStoreDeps, path: string): Uint8Array {
+  using file = disk.openFile(path, "read");
+  const size = file.size();
+  const ends = new Uint8Array(2 * endBytes);
+  file.read(ends, 0, endBytes, 0);
+  file.read(ends, endBytes, endBytes, Math.max(size - endBytes, 0));
+  return concatBytes([utf8Bytes(String(size)), ends]);
+}

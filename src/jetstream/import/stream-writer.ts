@@ -1,0 +1,267 @@
+// Writes one imported stream to this server's stores, then opens it again and compares every message with what was written. A
+// failure throws ServerError, and the caller discards the whole import.
+
+import { byteTextAt } from "../../base/byte-text.ts";
+import { equalBytes, utf8Bytes } from "../../base/bytes.ts";
+import { ServerError } from "../../base/server-error.ts";
+import { openStore } from "../account/account-stores.ts";
+import { BackupError } from "../api/backup/backup-error.ts";
+import type { BlockRecord } from "../api/backup/message-block.ts";
+import { RestoredMessages } from "../api/backup/restored-messages.ts";
+import { replaceJournal } from "../replica/written-consumers.ts";
+import type { MessageStore } from "../store/message-store.ts";
+import { MessageView } from "../store/message-view.ts";
+import type { OnDone, Stores, StreamLocation } from "../store/stores.ts";
+import { attemptRead } from "../store/unreadable.ts";
+import {
+  encodeStreamDescription,
+  type StreamDescription,
+} from "../stream/config/stream-config-json.ts";
+
+/** Verification ends the turn after this many bytes. */
+const verifiedBytesPerTurn = 8 * 1024 * 1024;
+const maxConcurrentConsumers = 128;
+
+export interface StreamWriterDeps {
+  readonly stores: Stores;
+  readonly checksum: (bytes: Uint8Array) => bigint;
+  /** Resolves in a later turn. Rejects if the import is cancelled. */
+  readonly nextTurn: () => Promise<void>;
+}
+
+/** A consumer in the formats of its files. */
+export interface EncodedConsumer {
+  readonly name: string;
+  readonly description: Uint8Array;
+  /** Null if it has not chosen its start position yet. */
+  readonly snapshot: Uint8Array | null;
+}
+
+export class StreamWriter {
+  readonly #deps: StreamWriterDeps;
+  readonly #place: StreamLocation;
+  readonly #description: StreamDescription;
+  readonly #store: MessageStore;
+  readonly #messages: RestoredMessages;
+  readonly #digest: MessageDigest;
+  /** The last change before the current block. */
+  #ticket = 0;
+
+  static async create(
+    deps: StreamWriterDeps,
+    account: string,
+    description: StreamDescription,
+  ): Promise<StreamWriter> {
+    const place = { account, stream: description.config.name };
+    await written((done) =>
+      deps.stores.describeStream(place, encodeStreamDescription(description), done),
+    );
+    return new StreamWriter(deps, place, description);
+  }
+
+  private constructor(
+    deps: StreamWriterDeps,
+    place: StreamLocation,
+    description: StreamDescription,
+  ) {
+    const { config } = description;
+    this.#deps = deps;
+    this.#place = place;
+    this.#description = description;
+    this.#store = openStore(deps.stores, place.account, { ...config, persistMode: "default" });
+    // Expired messages are kept, so that the stream removes them itself and places its delete markers.
+    this.#messages = new RestoredMessages({ store: this.#store, config }, 0);
+    this.#digest = new MessageDigest(deps.checksum);
+  }
+
+  add(record: BlockRecord): void {
+    const { sequence, timeNanos, bytes, headerStart, headerLength, bodyStart, bodyLength } = record;
+    const subject = byteTextAt(bytes, record.subjectStart, record.subjectLength);
+    try {
+      this.#messages.add({
+        sequence,
+        timeNanos,
+        subject,
+        bytes,
+        headerStart,
+        headerLength,
+        bodyStart,
+        bodyLength,
+      });
+    } catch (failure) {
+      throw failure instanceof BackupError ? new ServerError("import", failure.message) : failure;
+    }
+    this.#digest.add(record);
+  }
+
+  /** Waits until the previous block is durable, so that at most two blocks are held in memory. */
+  async endBlock(): Promise<void> {
+    const store = this.#store;
+    const ticket = this.#ticket;
+    this.#ticket = store.written;
+    await new Promise<void>((resolve) => {
+      const check = (): void => {
+        if (store.durable >= ticket || store.failure !== null) {
+          resolve();
+        }
+      };
+      store.onDurable = check;
+      store.onFailed = check;
+      check();
+    });
+    requireSuccess(store.failure);
+  }
+
+  /** Records the last sequence and time, which may be those of a deleted message. */
+  endMessages(lastSequence: number, lastTimeNanos: bigint): void {
+    const store = this.#store;
+    if (lastSequence > store.state.lastSequence && lastTimeNanos > 0n) {
+      // A store keeps the time of its last message when that message is removed.
+      const empty = {
+        bytes: new Uint8Array(0),
+        headerStart: 0,
+        headerLength: 0,
+        bodyStart: 0,
+        bodyLength: 0,
+      };
+      this.#messages.add({
+        ...empty,
+        sequence: lastSequence,
+        timeNanos: lastTimeNanos,
+        subject: "_",
+      });
+      store.remove(lastSequence, false);
+    }
+    store.skipTo(lastSequence + 1);
+  }
+
+  async writeSourcePositions(positions: readonly unknown[]): Promise<void> {
+    const journal = this.#deps.stores.openOrigins(this.#place, "file");
+    requireSuccess(await replaceJournal(journal, utf8Bytes(JSON.stringify(positions))));
+  }
+
+  async writeConsumers(consumers: readonly EncodedConsumer[]): Promise<void> {
+    await writeConsumers(this.#deps.stores, this.#place, consumers);
+  }
+
+  /** Must be called even after a failure. */
+  async close(): Promise<void> {
+    await this.#store.close();
+  }
+
+  /** Reads the closed stream from its files. */
+  async verify(): Promise<void> {
+    const { stores, checksum, nextTurn } = this.#deps;
+    requireSuccess(this.#store.failure);
+    const store = openStore(stores, this.#place.account, this.#description.config);
+    const digest = new MessageDigest(checksum);
+    const view = new MessageView();
+    let next = store.nextPresent(1);
+    const readSome = (): void => {
+      for (
+        let bytes = 0;
+        bytes < verifiedBytesPerTurn && Number.isFinite(next);
+        next = store.nextPresent(next + 1)
+      ) {
+        if (store.read(next, view)) {
+          digest.add(view);
+          bytes += view.subjectLength + view.headerLength + view.bodyLength;
+        }
+      }
+    };
+    try {
+      while (Number.isFinite(next) && attemptRead(readSome) !== "unavailable") {
+        await nextTurn();
+      }
+    } finally {
+      await store.close();
+    }
+    requireSuccess(store.failure);
+    const expected = `${this.#digest}, last sequence ${this.#store.state.lastSequence}`;
+    const found = `${digest}, last sequence ${store.state.lastSequence}`;
+    requireSuccess(
+      found === expected ? null : `verification failed: wrote ${expected}, but read ${found}`,
+    );
+  }
+}
+
+/** Each consumer's state is read back from its files. */
+export async function writeConsumers(
+  stores: Stores,
+  place: StreamLocation,
+  consumers: readonly EncodedConsumer[],
+): Promise<void> {
+  const write = async ({ name, description, snapshot }: EncodedConsumer): Promise<void> => {
+    await written((done) => stores.describeConsumer(place, name, description, done));
+    if (snapshot !== null) {
+      requireSuccess(await replaceJournal(stores.openConsumer(place, name, "file"), snapshot));
+      const journal = stores.openConsumer(place, name, "file");
+      const isSame = equalBytes(journal.takeRecovered()?.snapshot ?? new Uint8Array(0), snapshot);
+      await journal.close();
+      requireSuccess(isSame ? null : `verification of the consumer ${JSON.stringify(name)} failed`);
+    }
+  };
+  await forEachConcurrently(consumers, maxConcurrentConsumers, write);
+}
+
+/** After a failure, it starts no more work, and rejects when the work in progress has ended. */
+export async function forEachConcurrently<T>(
+  items: readonly T[],
+  max: number,
+  work: (item: T) => Promise<void>,
+): Promise<void> {
+  const queue = items.values();
+  const failures: unknown[] = [];
+  const drain = async (): Promise<void> => {
+    for (const item of queue) {
+      if (failures.length === 0) {
+        await work(item).catch((failure: unknown) => failures.push(failure));
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: Math.min(max, items.length) }, drain));
+  if (failures.length > 0) {
+    throw failures[0];
+  }
+}
+
+export async function written(write: (onDone: OnDone) => void): Promise<void> {
+  requireSuccess(await new Promise<string | null>(write));
+}
+
+function requireSuccess(failure: string | null): void {
+  if (failure !== null) {
+    throw new ServerError("storage", failure);
+  }
+}
+
+/** A checksum over the sequence, time, subject, headers and body of consecutive messages. */
+class MessageDigest {
+  readonly #checksum: StreamWriterDeps["checksum"];
+  #count = 0;
+  #value = 0;
+
+  constructor(checksum: StreamWriterDeps["checksum"]) {
+    this.#checksum = checksum;
+  }
+
+  add(message: BlockRecord): void {
+    const { bytes, subjectStart, headerStart, headerLength, bodyStart } = message;
+    this.#count++;
+    this.#value = Math.imul(this.#value, 31) ^ message.sequence;
+    this.#mix(message.timeNanos);
+    this.#mix(this.#checksum(bytes.subarray(subjectStart, subjectStart + message.subjectLength)));
+    this.#mix(this.#checksum(bytes.subarray(bodyStart, bodyStart + message.bodyLength)));
+    if (headerLength > 0) {
+      this.#mix(this.#checksum(bytes.subarray(headerStart, headerStart + headerLength)));
+    }
+  }
+
+  #mix(value: bigint): void {
+    this.#value = Math.imul(this.#value, 0x0100_0193) ^ Number(BigInt.asUintN(32, value));
+  }
+
+  toString(): string {
+    return `${this.#count} messages with checksum ${(this.#value >>> 0).toString(16)}`;
+  }
+}

@@ -1,0 +1,76 @@
+// Reads and writes the files that an import leaves next to the imported streams: the fingerprint of the original, and the state of
+// a cluster's import.
+
+import { utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { isJsonObject, parseJsonObject } from "../base/decode.ts";
+import { ServerError } from "../base/server-error.ts";
+import type { JetStreamOptions } from "../config/options/options.ts";
+import type { ImportFiles } from "../jetstream/import/cluster-import.ts";
+import type { Fingerprint } from "../jetstream/import/store-fingerprint.ts";
+import type { Host } from "../ports/host.ts";
+import type { Sealer } from "../storage/crypto/sealing.ts";
+import { readWhole, replaceFileNow } from "../storage/file/atomic-file.ts";
+import type { LogDeps } from "../storage/log/log-deps.ts";
+import { clusterSealer, openClusterStorage } from "./jetstream-stores.ts";
+
+const fingerprintName = "original";
+const clusterName = "cluster-import";
+const fingerprintVersion = 1;
+
+export function writeFingerprint(host: Host, directory: string, paths: Fingerprint): void {
+  const content = utf8Bytes(JSON.stringify({ version: fingerprintVersion, paths }));
+  replaceFileNow(openClusterStorage(host), directory, fingerprintName, content);
+}
+
+/** Returns null if the file is missing or damaged. */
+export function readFingerprint(host: Host, directory: string): Fingerprint | null {
+  const content = readWhole(openClusterStorage(host), `${directory}/${fingerprintName}`);
+  const parsed = content && parseJsonObject(utf8Text(content));
+  const paths =
+    parsed?.ok && parsed.value["version"] === fingerprintVersion ? parsed.value["paths"] : null;
+  return isJsonObject(paths) ? (paths as Fingerprint) : null;
+}
+
+/** The files with which a cluster completes its import. They contain configurations, so they are encrypted like streams. */
+export function clusterImportFiles(
+  host: Host,
+  options: JetStreamOptions,
+  parent: string,
+): ImportFiles {
+  const directory = `${parent}/${clusterName}`;
+  const open = (): { storage: LogDeps; sealer: Sealer | null } => {
+    const storage = openClusterStorage(host);
+    return { storage, sealer: clusterSealer({ host, options, directory }, storage) };
+  };
+  return {
+    read: (name) => {
+      const path = `${directory}/${name}`;
+      if (!host.disk.exists(path)) {
+        return null;
+      }
+      const { storage, sealer } = open();
+      const content = readWhole(storage, path);
+      if (content === null) {
+        const advice = `if the cluster has completed its import, delete ${directory}`;
+        throw new ServerError("import", `${path} is damaged: ${advice}`);
+      }
+      return sealer === null ? content : sealer.open(content).slice();
+    },
+    write: (name, content) => {
+      const { storage, sealer } = open();
+      replaceFileNow(storage, directory, name, sealer === null ? content : sealer.seal(content));
+    },
+  };
+}
+
+/** A standalone server changes the imported replicas, so a cluster must never choose among them afterwards. */
+export function abandonClusterImport({ disk, log }: Host, parent: string): void {
+  const directory = `${parent}/${clusterName}`;
+  if (disk.exists(`${directory}/inventory`) && !disk.exists(`${directory}/remainder`)) {
+    log.warn(
+      "JetStream import: the store is from a cluster, but this server is standalone: it serves its own replicas as unreplicated streams",
+    );
+    disk.removeDirectory(directory);
+    disk.syncDirectoryNow(parent);
+  }
+}

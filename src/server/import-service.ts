@@ -1,0 +1,141 @@
+// Imports a nats-server store before JetStream starts, and on later starts checks that the original has not changed.
+
+import { addressOf } from "../base/address.ts";
+import { goDuration } from "../base/go-time.ts";
+import { DiskError, failureOf, ServerError } from "../base/server-error.ts";
+import { nanosPerMilli } from "../base/time-units.ts";
+import type { Options } from "../config/options/options.ts";
+import type { Host } from "../ports/host.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import { storeDirectoryOf } from "./jetstream-settings.ts";
+import { findNatsPeers } from "./nats-peer-probe.ts";
+import type { Pending, Service, ServiceStatus } from "./service.ts";
+import {
+  describeStream,
+  describeTotals,
+  type ImportListener,
+  StoreImport,
+} from "./store-import.ts";
+
+export interface ImportServiceDeps {
+  readonly host: Host;
+  readonly options: Options;
+  readonly tls: ServerTls;
+}
+
+export class ImportService implements Service {
+  readonly #deps: ImportServiceDeps;
+  #running: { readonly work: StoreImport; readonly ended: Promise<void> } | null = null;
+  #isStopped = false;
+
+  constructor(deps: ImportServiceDeps) {
+    this.#deps = deps;
+  }
+
+  start(): Pending {
+    const { host, options } = this.#deps;
+    const { jetStream } = options;
+    if (!jetStream.isEnabled || jetStream.isInMemory) {
+      return null;
+    }
+    const { parent: directory } = storeDirectoryOf(jetStream, host);
+    const work = new StoreImport({
+      host,
+      options: jetStream,
+      directory,
+      listener: this.#listener(),
+    });
+    if (!work.hasOriginal) {
+      return null;
+    }
+    if (work.isImported) {
+      const failure = failureOf(() => work.requireUnchanged());
+      if (failure !== null) {
+        throw new ServerError(failure.code, `Can't start JetStream: ${failure.message}`, failure);
+      }
+      return null;
+    }
+    const done = this.#import(work).catch((failure: unknown) => this.#fail(work, failure));
+    const end = (): void => {
+      this.#running = null;
+    };
+    this.#running = { work, ended: done.then(end, end) };
+    return done;
+  }
+
+  /** The next start begins the import again. */
+  stop(): Pending {
+    this.#isStopped = true;
+    this.#running?.work.cancel();
+    return this.#running?.ended ?? null;
+  }
+
+  status(): ServiceStatus {
+    return { notReady: this.#running === null ? null : "importing the store of nats-server" };
+  }
+
+  async #import(work: StoreImport): Promise<void> {
+    const { host, options, tls } = this.#deps;
+    const { clock, log } = host;
+    const began = clock.monotonicMillis();
+    this.#requireFreePort();
+    const peers = await findNatsPeers(host, tls, options);
+    if (peers.length > 0) {
+      throw new ServerError(
+        "import",
+        `nats-server is still running with JetStream at ${peers.join(", ")}. A JetStream cluster cannot be swapped one server at a time: stop every nats-server cleanly, then start Midge on all of them`,
+      );
+    }
+    log.notice(`Importing the nats-server store "${work.original}" into "${work.imported}"`);
+    await work.run(false);
+    const took = goDuration(Math.round(clock.monotonicMillis() - began) * nanosPerMilli);
+    log.notice(
+      `Imported and verified ${describeTotals(work.totals)} in ${took}; the original is unchanged`,
+    );
+  }
+
+  /** nats-server does not lock its store, but with the same configuration it holds the client port. */
+  #requireFreePort(): void {
+    const { host, port } = this.#deps.options.client;
+    const failure = failureOf(() =>
+      this.#deps.host.network
+        .listen({ host, port }, (socket) => {
+          socket.end();
+          return { data: ignore, drain: ignore, close: ignore };
+        })
+        .stop(),
+    );
+    if (failure?.code === "EADDRINUSE") {
+      throw new ServerError("import", `${addressOf(host, port)} is in use: stop nats-server first`);
+    }
+  }
+
+  #fail(work: StoreImport, failure: unknown): void {
+    if (!(failure instanceof ServerError)) {
+      throw failure;
+    }
+    if (!this.#isStopped) {
+      const isHeld = failure instanceof DiskError && failure.code === "EWOULDBLOCK";
+      const why = isHeld ? "another process is importing it" : failure.message;
+      throw new ServerError(
+        "import",
+        `Can't import the nats-server store "${work.original}", which is unchanged: ${why}`,
+        failure,
+      );
+    }
+  }
+
+  #listener(): ImportListener {
+    const { log } = this.#deps.host;
+    return {
+      note: (text) => log.notice(`  Import: ${text}`),
+      stream: (summary) => log.notice(`  Import: ${describeStream(summary)}`),
+      problem: ({ severity, subject, text }) =>
+        log[severity === "error" ? "error" : "warn"](`  Import: ${subject}: ${text}`),
+    };
+  }
+}
+
+function ignore(): void {
+  // The listener exists only for a moment.
+}

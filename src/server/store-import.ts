@@ -1,0 +1,309 @@
+// Imports the nats-server store in a `store_dir`, or only checks it. The original is opened for reading only. The import is
+// built under a temporary name and renamed when it is verified and durable, so the final directory is never partial.
+
+import { failureOf, ServerError } from "../base/server-error.ts";
+import type { JetStreamOptions } from "../config/options/options.ts";
+import { friendlyBytes } from "../config/syntax/quantity.ts";
+import type { ImportProblem } from "../jetstream/import/import-problem.ts";
+import { inventoryCodec } from "../jetstream/import/inventory.ts";
+import { NatsCluster } from "../jetstream/import/nats-cluster.ts";
+import { NatsStore } from "../jetstream/import/nats-store.ts";
+import { changesBetween, fingerprintOf } from "../jetstream/import/store-fingerprint.ts";
+import {
+  readStreams,
+  type StoreReadingDeps,
+  type StoreSurvey,
+  type StreamSummary,
+  survey,
+} from "../jetstream/import/store-reading.ts";
+import type { StreamWriterDeps } from "../jetstream/import/stream-writer.ts";
+import { encode } from "../jetstream/meta/codec.ts";
+import { isNatsServerStore } from "../jetstream/store/nats-server-store.ts";
+import type { Host } from "../ports/host.ts";
+import { Checksum } from "../wasm/checksum.ts";
+import { clusterImportFiles, readFingerprint, writeFingerprint } from "./import-directory.ts";
+import { importedName } from "./jetstream-settings.ts";
+import { natsHashes, openStores } from "./jetstream-stores.ts";
+
+/** The space that must remain free after the import. */
+const reserveBytes = 64 * 1024 * 1024;
+const progressMillis = 5000;
+const maxNamedChanges = 5;
+const lockName = ".lock";
+
+export interface ImportListener {
+  /** A line about the import as a whole. */
+  note(text: string): void;
+  stream(summary: StreamSummary): void;
+  problem(problem: ImportProblem): void;
+}
+
+export interface StoreImportDeps {
+  readonly host: Host;
+  readonly options: JetStreamOptions;
+  /** The absolute `store_dir`. */
+  readonly directory: string;
+  readonly listener: ImportListener;
+}
+
+export interface ImportTotals {
+  streams: number;
+  messages: number;
+  bytes: number;
+  consumers: number;
+  errors: number;
+  warnings: number;
+}
+
+export function describeStream({
+  account,
+  name,
+  messages,
+  bytes,
+  firstSequence,
+  lastSequence,
+  consumers,
+  replicas,
+}: StreamSummary): string {
+  const range =
+    messages === 0
+      ? `last sequence ${lastSequence}`
+      : `sequences ${firstSequence} to ${lastSequence}`;
+  const copies = replicas > 1 ? `, ${replicas} replicas` : "";
+  return `stream '${account} > ${name}': ${messages} messages, ${friendlyBytes(bytes)}, ${range}, ${consumers} consumers${copies}`;
+}
+
+export function describeTotals({ streams, messages, bytes, consumers }: ImportTotals): string {
+  return `${streams} streams with ${messages} messages (${friendlyBytes(bytes)}) and ${consumers} consumers`;
+}
+
+/** One instance runs one check or import. Its methods throw ServerError. */
+export class StoreImport {
+  readonly totals: ImportTotals = {
+    streams: 0,
+    messages: 0,
+    bytes: 0,
+    consumers: 0,
+    errors: 0,
+    warnings: 0,
+  };
+  readonly original: string;
+  readonly imported: string;
+  readonly #deps: StoreImportDeps;
+  readonly #store: NatsStore;
+  #isCancelled = false;
+
+  constructor(deps: StoreImportDeps) {
+    const { host, options, directory } = deps;
+    this.#deps = deps;
+    this.original = `${directory}/jetstream`;
+    this.imported = `${directory}/${importedName}`;
+    const keys = [options.key, options.previousKey].filter((key) => key !== null);
+    const { disk, ciphers } = host;
+    this.#store = new NatsStore(
+      { disk, ciphers, keys, natsHashOf: natsHashes(host) },
+      this.original,
+    );
+  }
+
+  get hasOriginal(): boolean {
+    return isNatsServerStore(this.#deps.host.disk, this.original);
+  }
+
+  get isImported(): boolean {
+    return this.#deps.host.disk.exists(`${this.imported}/jetstream`);
+  }
+
+  cancel(): void {
+    this.#isCancelled = true;
+  }
+
+  /** Throws if nats-server has used the original since the import: each store then has data that the other lacks. */
+  requireUnchanged(): void {
+    const before = readFingerprint(this.#deps.host, this.imported);
+    const changes = changesBetween(before ?? {}, fingerprintOf(this.#store.deps, this.original));
+    if (changes.length === 0) {
+      return;
+    }
+    const more =
+      changes.length > maxNamedChanges ? ` and ${changes.length - maxNamedChanges} more` : "";
+    const what =
+      before === null
+        ? "may have changed since it was imported (the record of the import is unreadable)"
+        : `has changed since it was imported (${changes.slice(0, maxNamedChanges).join(", ")}${more})`;
+    throw new ServerError(
+      "import",
+      `the nats-server store "${this.original}" ${what}. Choose which data to keep. ` +
+        `To import nats-server's data again and give up what Midge stored since, move or delete "${this.imported}". ` +
+        `To continue with Midge's data and give up what nats-server stored since, move or delete "${this.original}". ` +
+        "In a cluster, make the same choice on every server",
+    );
+  }
+
+  /** Reads everything and writes nothing. */
+  async check(): Promise<void> {
+    const reading = this.#reading();
+    const found = await survey(reading);
+    await readStreams({ ...reading, onProgress: this.#progress(found) }, found.streams);
+    const shortage = this.#shortage(found);
+    this.#deps.listener.note(this.#space(found));
+    if (shortage !== null && !this.isImported) {
+      reading.onProblem({ severity: "error", subject: "disk", text: shortage });
+    }
+  }
+
+  /** With `skipsDamaged`, errors are reported but do not prevent the import of the rest. */
+  async run(skipsDamaged: boolean): Promise<void> {
+    const { disk } = this.#deps.host;
+    const staging = `${this.imported}.tmp`;
+    if (disk.exists(this.imported)) {
+      throw new ServerError(
+        "import",
+        `"${this.imported}" exists already: move or delete it to import again`,
+      );
+    }
+    disk.makeDirectory(staging);
+    using _lock = disk.lock(`${staging}/${lockName}`);
+    try {
+      for (const leftover of disk.list(staging).filter((name) => name !== lockName)) {
+        disk.removeDirectory(`${staging}/${leftover}`);
+      }
+      await this.#build(staging, skipsDamaged);
+      disk.syncVolumeNow(staging);
+      disk.rename(staging, this.imported);
+    } catch (failure) {
+      failureOf(() => disk.removeDirectory(staging));
+      throw failure;
+    }
+    disk.syncDirectoryNow(this.#deps.directory);
+    disk.remove(`${this.imported}/${lockName}`);
+  }
+
+  async #build(staging: string, skipsDamaged: boolean): Promise<void> {
+    const { host, options, listener } = this.#deps;
+    const fingerprint = fingerprintOf(this.#store.deps, this.original);
+    const reading = this.#reading();
+    const found = await survey(reading);
+    const shortage = this.#shortage(found);
+    if (shortage !== null) {
+      throw new ServerError("import", shortage);
+    }
+    listener.note(
+      `${found.streams.length} streams in ${friendlyBytes(found.fileBytes)} of files; ${this.#space(found)}`,
+    );
+    const isDoomed = (): boolean => this.totals.errors > 0 && !skipsDamaged;
+    const writer = this.#openTarget(`${staging}/jetstream`);
+    // After an error the rest is still read, so that one attempt names every problem.
+    const target = (): StreamWriterDeps | null => (isDoomed() ? null : writer);
+    const streams = await readStreams(
+      { ...reading, target, onProgress: this.#progress(found) },
+      found.streams,
+    ).finally(() => writer.stores.close());
+    if (changesBetween(fingerprint, fingerprintOf(this.#store.deps, this.original)).length > 0) {
+      throw new ServerError(
+        "import",
+        "the store changed during the import: stop nats-server first",
+      );
+    }
+    if (isDoomed()) {
+      const command = `${host.process.executableName} import --skip-damaged`;
+      throw new ServerError(
+        "import",
+        `${this.totals.errors} errors are listed above, and nothing was imported. Fix them, or run "${command}" to import everything that is readable`,
+      );
+    }
+    if (reading.cluster !== null) {
+      const { peers, assignments } = reading.cluster;
+      clusterImportFiles(host, options, staging).write(
+        "inventory",
+        encode(inventoryCodec, { peers, assignments, streams }),
+      );
+    }
+    writeFingerprint(host, staging, fingerprint);
+  }
+
+  #openTarget(directory: string): StreamWriterDeps {
+    const { host, options } = this.#deps;
+    let isCommitDue = false;
+    const commit = (): void => {
+      isCommitDue = false;
+      stores.commitTurn();
+    };
+    const wake = (): void => {
+      if (!isCommitDue) {
+        isCommitDue = true;
+        host.timers.endOfTurn(commit);
+      }
+    };
+    const stores = openStores({
+      host,
+      options: { ...options, syncIntervalMillis: 0, scrubRate: 0 },
+      directory,
+      wake,
+    });
+    const checksum = Checksum.shared(host.checksumModule);
+    const nextTurn = (): Promise<void> => {
+      // The end of a turn also recycles the buffers of blocks that were only read.
+      wake();
+      return this.#nextTurn();
+    };
+    return { stores, checksum: (bytes) => checksum.of(bytes), nextTurn };
+  }
+
+  #reading(): StoreReadingDeps {
+    const { host, listener } = this.#deps;
+    const { totals } = this;
+    const onProblem = (problem: ImportProblem): void => {
+      totals[problem.severity === "error" ? "errors" : "warnings"]++;
+      listener.problem(problem);
+    };
+    return {
+      store: this.#store,
+      cluster: NatsCluster.find(this.#store, onProblem),
+      wallMillis: () => host.clock.wallMillis(),
+      nextTurn: () => this.#nextTurn(),
+      target: () => null,
+      onProblem,
+      onProgress: () => undefined,
+      onStream: (summary) => {
+        totals.streams++;
+        totals.messages += summary.messages;
+        totals.bytes += summary.bytes;
+        totals.consumers += summary.consumers;
+        listener.stream(summary);
+      },
+    };
+  }
+
+  async #nextTurn(): Promise<void> {
+    await new Promise<void>((resolve) => this.#deps.host.timers.endOfTurn(resolve));
+    if (this.#isCancelled) {
+      throw new ServerError("ECANCELED", "the server is stopping");
+    }
+  }
+
+  #progress({ fileBytes }: StoreSurvey): (bytes: number) => void {
+    const { host, listener } = this.#deps;
+    let done = 0;
+    let notedMillis = host.clock.monotonicMillis();
+    return (bytes) => {
+      done += bytes;
+      if (host.clock.monotonicMillis() - notedMillis >= progressMillis) {
+        notedMillis = host.clock.monotonicMillis();
+        listener.note(`read ${friendlyBytes(done)} of ${friendlyBytes(fileBytes)}`);
+      }
+    };
+  }
+
+  #space({ neededBytes }: StoreSurvey): string {
+    const { free } = this.#deps.host.disk.space(this.#deps.directory);
+    return `the import needs about ${friendlyBytes(neededBytes + reserveBytes)} of disk space, and ${friendlyBytes(free)} are free`;
+  }
+
+  #shortage(found: StoreSurvey): string | null {
+    const { free } = this.#deps.host.disk.space(this.#deps.directory);
+    return free < found.neededBytes + reserveBytes
+      ? `not enough free space: ${this.#space(found)}`
+      : null;
+  }
+}

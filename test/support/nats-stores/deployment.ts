@@ -1,0 +1,95 @@
+// Runs one server or a cluster of three on fixed store directories, so that nats-server and Midge can take turns on the same
+// configuration.
+
+import { join } from "node:path";
+import { HeldPorts } from "../held-ports.ts";
+import { ServerProcess } from "../server-process.ts";
+import { waitUntil } from "../wait-until.ts";
+
+export const users: readonly string[] = ["a", "b"];
+
+export interface Layout {
+  readonly servers: 1 | 3;
+  readonly cipher?: "chacha" | "aes";
+}
+
+export class Deployment implements AsyncDisposable {
+  servers: ServerProcess[] = [];
+  readonly #root: string;
+  readonly #layout: Layout;
+  readonly #routePorts: readonly number[];
+
+  constructor(root: string, layout: Layout) {
+    using held = new HeldPorts();
+    this.#root = root;
+    this.#layout = layout;
+    this.#routePorts = Array.from({ length: layout.servers }, () => held.take());
+  }
+
+  get url(): string {
+    return this.servers[0]?.url ?? "";
+  }
+
+  storeOf(index: number): string {
+    return join(this.#root, `s${index}`);
+  }
+
+  configOf(index: number): string {
+    const { cipher, servers } = this.#layout;
+    const key = cipher === undefined ? "" : `, key: "not a secret", cipher: ${cipher}`;
+    const routes = this.#routePorts.map((port) => `"nats://127.0.0.1:${port}"`).join(", ");
+    const cluster = `cluster { name: c, listen: "127.0.0.1:${this.#routePorts[index]}", routes: [${routes}] }`;
+    return `
+      server_name: s${index}
+      max_payload: 4MB
+      jetstream { store_dir: "${this.storeOf(index)}", max_file: 8GB, max_mem: 1GB${key} }
+      accounts {
+        A { jetstream: enabled, users: [{ user: a, password: a }] }
+        "Bü" { jetstream: enabled, users: [{ user: b, password: b }] }
+        SYS {}
+      }
+      system_account: SYS
+      ${servers === 1 ? "" : cluster}
+    `;
+  }
+
+  /** Without a command, it starts the program under test. */
+  async startOne(index: number, command?: readonly string[]): Promise<ServerProcess> {
+    const options = { config: this.configOf(index), monitoring: true, limitMillis: 60_000 };
+    const server = await ServerProcess.start(command ? { ...options, command } : options);
+    this.servers[index] = server;
+    return server;
+  }
+
+  async start(command?: readonly string[]): Promise<void> {
+    await Promise.all(this.#routePorts.map((_, index) => this.startOne(index, command)));
+    await this.healthy();
+  }
+
+  async healthy(): Promise<void> {
+    for (const server of this.servers) {
+      const isHealthy = async (): Promise<boolean> =>
+        (await server.page("/healthz"))["status"] === "ok";
+      await waitUntil("a healthy server", isHealthy, 60_000).catch((cause: unknown) => {
+        throw new Error(server.log(), { cause });
+      });
+    }
+  }
+
+  log(): string {
+    return this.servers.map((server) => server.log()).join("");
+  }
+
+  async stop(signal: "SIGTERM" | "SIGKILL" = "SIGTERM"): Promise<void> {
+    const servers = this.servers.splice(0).filter((server) => server !== undefined);
+    for (const server of servers) {
+      server.signal(signal);
+    }
+    await Promise.all(servers.map((server) => server.exited(30_000)));
+    await Promise.all(servers.map((server) => server[Symbol.asyncDispose]()));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop("SIGKILL");
+  }
+}
