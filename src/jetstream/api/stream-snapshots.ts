@@ -26,6 +26,7 @@ import { BackupWriter } from "./backup/backup-writer.ts";
 import { RestoreReceiver } from "./backup/restore-receiver.ts";
 import { SnapshotSender } from "./backup/snapshot-sender.ts";
 import type { StreamRestore } from "./backup/stream-restore.ts";
+import { isStreamSupported } from "./server-support.ts";
 import { stateJson, streamInfoJson } from "./stream-info.ts";
 import { changeOf, pathSeparators } from "./streams.ts";
 
