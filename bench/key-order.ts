@@ -124,7 +124,7 @@ async function measure(
   runs: number,
 ): Promise<readonly [rate: number, micros: number]> {
   const config = 'jetstream { store_dir: "js" }';
-  await using server = await ServerProcess.start({ command, config });
+  await using server = await ServerProcess.start({ command, config, limitMillis: 60_000 });
   const api = await JetStreamClient.open(server.port);
   await api.call("STREAM.CREATE.S", { name: "S", subjects: ["S.>"] });
   await fill(server.port, "S", shape.backlog);
