@@ -118,6 +118,7 @@ export {
   startAdvertising,
 } from "./delivery/links";
 export { nameBeyond } from "./delivery/renamed-accounts";
+export { setReportsRetained } from "./protocol/trace-headers";
 export { advertiseMore } from "./subject/initial-interest";
 export {
   addShadow,
@@ -129,6 +130,7 @@ export {
   matchInto,
   nextSubscriptionOf,
   setDeliveryCount,
+  setReceiver,
   subjectText,
   subscribe,
   subscribeInternal,

@@ -107,6 +107,8 @@ export class Slot {
   distance: u32;
   /** On a leaf cluster's link to its hub: the queue group in which service imports and mappings are advertised. */
   importGroup: QueueName | null;
+  /** The receiver number in the rows of subscriptions with SUB_HANDED. */
+  receiver: u32;
 }
 
 if (offsetof<Slot>() > SLOT_BYTES) {

@@ -12,6 +12,7 @@ import { Extension, writeShown } from "../subject/shadow";
 import { Match } from "../subject/subject-table";
 import {
   SUB_FILTERS_DENIED,
+  SUB_HANDED,
   SUB_INTERNAL,
   SUB_LONG_SID,
   SUB_OWN_DENIALS,
@@ -22,7 +23,7 @@ import {
   sidBytes,
 } from "../subject/subscription";
 import { appliesImports, deliverWithLinks, isNamed } from "./deliver-links";
-import { addRow } from "./handoff";
+import { addRow, rowAt, rowCount } from "./handoff";
 import {
   composeStripped,
   message,
@@ -31,6 +32,7 @@ import {
   strippedPrefixStart,
   writeVerb,
 } from "./message";
+import { stage } from "./staging";
 
 /** A receiver with more pending bytes than this stalls its publishers. */
 let stallBytes: u32 = 8 * 1024 * 1024;
@@ -130,6 +132,23 @@ export function fitsShown(extension: Extension): bool {
   return <u64>extension.showBytes * (<u64>message.subjectLength + 1) + 64 <= <u64>COMPOSE_BYTES;
 }
 
+// Delivers to a subscription with SUB_HANDED. `shown` is a subject in scratch space that replaces the message's, or 0.
+function handOver(subscription: Subscription, slot: Slot, shown: usize, shownLength: usize): bool {
+  const kept: usize = shown == 0 ? 0 : stage(shownLength);
+  if ((shown != 0 && kept == 0) || !hasRoom(slot) || !addRow(primaryOf(subscription))) {
+    return false;
+  }
+  const row = rowAt(rowCount() - 1);
+  row.receiver = slot.receiver;
+  if (shown != 0) {
+    memory.copy(kept, shown, shownLength);
+    row.shown = <u32>kept;
+    row.shownLength = <u32>shownLength;
+  }
+  countDelivery(subscription, slot, message.payloadLength - message.headerLength);
+  return true;
+}
+
 // Delivers to a shadow with a template, which needs its own frame prefix for the transformed subject.
 function deliverShown(subscription: Subscription, slot: Slot, extension: Extension): bool {
   if (!fitsShown(extension)) {
@@ -141,6 +160,9 @@ function deliverShown(subscription: Subscription, slot: Slot, extension: Extensi
   const length = writeShown(extension, message.subject, message.subjectLength, subject);
   if (isDenied(subscription, slot, subject, length)) {
     return false;
+  }
+  if (subscription.flags & SUB_HANDED) {
+    return handOver(subscription, slot, subject, length);
   }
   store<u8>(subject + length, 32);
   return deliverWith(subscription, slot, shownPrefix, verb + length + 1);
@@ -211,6 +233,9 @@ function deliverSlowly(subscription: Subscription): bool {
   if (isDenied(subscription, slot, message.subject, message.subjectLength)) {
     return false;
   }
+  if (subscription.flags & SUB_HANDED) {
+    return handOver(subscription, slot, 0, 0);
+  }
   if (message.headerLength > 0 && !(slot.flags & FLAG_HEADERS)) {
     if (!message.hasStripped) {
       composeStripped();
@@ -221,7 +246,13 @@ function deliverSlowly(subscription: Subscription): bool {
 }
 
 const SLOW_FLAGS: u16 =
-  SUB_INTERNAL | SUB_FILTERS_DENIED | SUB_OWN_DENIALS | SUB_LONG_SID | SUB_SPENT | SUB_SHADOW;
+  SUB_INTERNAL |
+  SUB_FILTERS_DENIED |
+  SUB_OWN_DENIALS |
+  SUB_LONG_SID |
+  SUB_SPENT |
+  SUB_SHADOW |
+  SUB_HANDED;
 
 // Whether the message's reply subject must be recorded for the slot's allow_responses permission.
 function remembersReplies(slot: Slot): bool {

@@ -1,5 +1,5 @@
 // Detects whether a header block may request a message trace. It only searches for the names Nats-Trace-Dest and traceparent;
-// TypeScript parses the block.
+// TypeScript parses the block. On a server with MQTT, a block that names Nmqtt-Retain takes the same path.
 
 import { Account } from "../subject/account";
 
@@ -16,6 +16,31 @@ const PARENT_LENGTH: usize = 11;
 const VERSION_LENGTH: usize = 10;
 const LOWER_8: u64 = 0x2020202020202020;
 const LOWER_4: u32 = 0x20202020;
+
+const NMQTT_RE: u64 = 0x65522d7474716d4e;
+const TAIN: u32 = 0x6e696174;
+const RETAIN_LENGTH: usize = 12;
+
+let reportsRetained: bool = false;
+
+export function setReportsRetained(isOn: u32): void {
+  reportsRetained = isOn != 0;
+}
+
+// Searches for Nmqtt-Retain, using its q as the filter.
+function holdsRetain(start: usize, end: usize): bool {
+  for (let place = start; place + RETAIN_LENGTH <= end; place += 16) {
+    let mask = i8x16.bitmask(i8x16.eq(v128.load(place, 2), i8x16.splat(113)));
+    while (mask != 0) {
+      const at = place + <usize>ctz(mask);
+      if (at + RETAIN_LENGTH <= end && load<u64>(at) == NMQTT_RE && load<u32>(at, 8) == TAIN) {
+        return true;
+      }
+      mask &= mask - 1;
+    }
+  }
+  return false;
+}
 
 function isDest(at: usize): bool {
   return load<u64>(at) == NATS_TRA && load<u64>(at, 7) == ACE_DEST;
@@ -103,5 +128,9 @@ function holdsParent(start: usize, end: usize): bool {
 export function wantsTrace(account: Account, block: usize, length: usize): bool {
   const start = block + VERSION_LENGTH;
   const end = block + length;
-  return holdsDest(start, end) || (account.tracesParents != 0 && holdsParent(start, end));
+  return (
+    holdsDest(start, end) ||
+    (account.tracesParents != 0 && holdsParent(start, end)) ||
+    (reportsRetained && holdsRetain(start, end))
+  );
 }

@@ -42,6 +42,7 @@ import {
   findSid,
   newSubscription,
   SUB_FILTERS_DENIED,
+  SUB_HANDED,
   SUB_INTERNAL,
   SUB_LEAF_ONLY,
   SUB_LINK,
@@ -94,6 +95,12 @@ export function subscribe(
     return 0;
   }
   return made == null ? 0 : changetype<usize>(made);
+}
+
+/** Makes the messages of a connection's subscription rows for this receiver. Shadows that are added later inherit that. */
+export function setReceiver(index: u32, subscription: Subscription, receiver: u32): void {
+  slotAt(index).receiver = receiver;
+  subscription.flags |= SUB_HANDED;
 }
 
 /** Sets the number of messages that a connection's subscription has received, and its auto-unsubscribe limit. */
@@ -163,7 +170,7 @@ export function addShadow(
   }
   const name = primary.queue;
   const flags: u16 =
-    SUB_SHADOW | (primary.flags & (SUB_FILTERS_DENIED | SUB_OWN_DENIALS | SUB_LINK));
+    SUB_SHADOW | (primary.flags & (SUB_FILTERS_DENIED | SUB_OWN_DENIALS | SUB_LINK | SUB_HANDED));
   const made = subscribeSlot(
     slot,
     account,

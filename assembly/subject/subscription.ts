@@ -34,6 +34,9 @@ export const SUB_UNSHARED: u16 = 1024;
 /** An internal subscription that is advertised on leaf node links only. */
 export const SUB_LEAF_ONLY: u16 = 2048;
 
+/** A connection's subscription whose messages become rows for the slot's `receiver` instead of MSG frames. */
+export const SUB_HANDED: u16 = 0x8000;
+
 const SHORT_SID: u32 = 8;
 
 /**

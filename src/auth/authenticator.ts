@@ -16,7 +16,7 @@ import { hasSecret, type Identity } from "./identity.ts";
 import type { JwtAuthResult, JwtUsers } from "./jwt/jwt-users.ts";
 import { KnownUsers } from "./known-users.ts";
 import { realmOf } from "./realm.ts";
-import type { TransportInfo } from "./transport-info.ts";
+import { isMqtt, type TransportInfo } from "./transport-info.ts";
 import { proxyRequired, TrustedProxies } from "./trusted-proxies.ts";
 
 export interface AuthenticatorDeps {
@@ -95,10 +95,14 @@ export class Authenticator {
 
   /** Returns a promise only if it must wait for bcrypt, an account resolver or an auth callout. `signal` cancels that work. */
   authenticate(
-    request: ConnectOptions,
+    given: ConnectOptions,
     transport: TransportInfo,
     signal?: AbortSignal,
   ): AuthResult | Promise<AuthResult> {
+    // In operator mode, an MQTT client sends its JWT as the password.
+    const hasJwtAsPassword =
+      this.#deps.jwtUsers !== null && isMqtt(transport.connectionType) && given.jwt === "";
+    const request = hasJwtAsPassword ? { ...given, jwt: given.password } : given;
     if (transport.proxy === null) {
       return refusal(request, "proxy is not trusted", violation.proxyNotTrusted);
     }

@@ -1,5 +1,5 @@
 // Selects the configured credentials that apply to one connection type. This is the only place where listeners differ: the
-// websocket block can replace the single user, the token and no_auth_user, the leafnodes block can replace all users, and each
+// websocket and mqtt blocks can replace the single user, the token and no_auth_user, the leafnodes block can replace all users, and each
 // listener has its own verify_and_map.
 
 import type { Options } from "../config/options/options.ts";
@@ -8,7 +8,7 @@ import type { Crypto } from "../ports/crypto.ts";
 import { allowsAnonymousGlobal } from "./anonymous-global.ts";
 import type { KnownUsers } from "./known-users.ts";
 import { Password } from "./password.ts";
-import { isLeafnode } from "./transport-info.ts";
+import { isLeafnode, isMqtt } from "./transport-info.ts";
 import {
   type ConfiguredUser,
   globalAccount,
@@ -78,11 +78,12 @@ const usersOnly: Omit<Realm, "users" | "mappedUsers"> = {
 };
 
 function withListenerOverrides(options: Options, type: ConnectionType): Options {
-  if (options.websocket === null) {
+  const block = isMqtt(type) ? options.mqtt : options.websocket;
+  if (block === null) {
     return options;
   }
-  const { user, password, token, noAuthUser } = options.websocket;
-  if (type === "WEBSOCKET" && (user || token || noAuthUser)) {
+  const { user, password, token, noAuthUser } = block;
+  if ((type === "WEBSOCKET" || isMqtt(type)) && (user || token || noAuthUser)) {
     const authorization = { ...options.authorization, user, password, token };
     return { ...options, noAuthUser, authorization };
   }

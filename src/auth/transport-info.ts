@@ -8,6 +8,7 @@ export interface TransportInfo {
   readonly host: string;
   readonly nonce: string;
   readonly connectionType: ConnectionType;
+  readonly mqttClient?: string | undefined;
   readonly tls: Pick<TlsSession, "version" | "cipher" | "verifiedChain"> | null;
   /** The verified client certificate, if the listener asked for one. */
   readonly certificate: PeerCertificate | null;
@@ -15,6 +16,10 @@ export interface TransportInfo {
   readonly proxy?: string | null;
   /** The connection is accepted only with a secret, even where the configuration allows anonymous clients. */
   readonly requiresSecret?: boolean;
+}
+
+export function isMqtt(type: ConnectionType): boolean {
+  return type === "MQTT" || type === "MQTT_WS";
 }
 
 export function isLeafnode(type: ConnectionType): boolean {

@@ -10,7 +10,7 @@ import type {
 import { isConnectionTypeAllowed } from "./identity.ts";
 import type { Password } from "./password.ts";
 import type { Passwords } from "./passwords.ts";
-import { isLeafnode } from "./transport-info.ts";
+import { isLeafnode, isMqtt } from "./transport-info.ts";
 
 export const globalAccount = "$G";
 
@@ -31,6 +31,8 @@ const certificateTypes: readonly ConnectionType[] = [
   "WEBSOCKET",
   "LEAFNODE",
   "LEAFNODE_WS",
+  "MQTT",
+  "MQTT_WS",
 ];
 const defaultResponses = { max: 1, millis: 2 * 60 * 1000 };
 
@@ -63,9 +65,12 @@ export function listLeafnodeUsers(options: Options, passwords: Passwords): UserL
 
 /** Whether verify_and_map is set for connections of this type. */
 export function mapsCertificates(
-  { tls, websocket, leafnodes }: Options,
+  { tls, websocket, leafnodes, mqtt }: Options,
   type: ConnectionType,
 ): boolean {
+  if (isMqtt(type)) {
+    return mqtt?.tls?.mapsUsers === true;
+  }
   if (isLeafnode(type)) {
     // As in nats-server, a single leaf node user with a password logs in by that password.
     return leafnodes?.tls?.mapsUsers === true && !leafnodes.authorization?.user?.password;

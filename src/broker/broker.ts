@@ -92,6 +92,7 @@ export class Broker implements AccountIndexes {
   readonly router: Router;
   readonly connections: ConnectionRegistry;
   readonly admissions: Admissions;
+  readonly clients: ClientSessions;
   readonly keepalive: Keepalive;
   readonly flushList: FlushList;
   readonly slowConsumers: SlowConsumers;
@@ -109,7 +110,6 @@ export class Broker implements AccountIndexes {
   readonly #closingSlots: ClosingSlots;
   readonly #wheel: DeadlineWheel<Connection>;
   readonly #opener: ConnectionOpener;
-  readonly #clients: ClientSessions;
   readonly #accountByIndex: Map<AccountIndex, Account> = new Map();
   readonly #linkShares: LinkShares;
   readonly #slowByAccount: Map<string, number> = new Map();
@@ -157,7 +157,7 @@ export class Broker implements AccountIndexes {
       traceLimits: () => this.#limits,
       slotOptions: () => linkSlotOptions(deps.accounts.global),
     });
-    this.#clients = new ClientSessions(this, this.#opener, deps);
+    this.clients = new ClientSessions(this, this.#opener, deps);
     for (const account of deps.accounts.all) {
       this.openAccount(account);
     }
@@ -181,7 +181,7 @@ export class Broker implements AccountIndexes {
 
   /** Greets a new client socket and returns its handlers. Never throws because of external input. */
   accept(socket: Socket, origin: ConnectionOrigin | null = null): SocketHandlers {
-    return this.#clients.accept(socket, origin);
+    return this.clients.accept(socket, origin);
   }
 
   /** Like `accept`, for an accepted or dialled socket that uses another protocol. */
@@ -191,7 +191,7 @@ export class Broker implements AccountIndexes {
 
   /** Registers a listener for client connection events. */
   listen(listener: ConnectionListener): void {
-    this.#clients.listen(listener);
+    this.clients.listen(listener);
   }
 
   /** False when there is no such client. */
@@ -304,7 +304,7 @@ export class Broker implements AccountIndexes {
     this.slowConsumers.applyLimits(limits);
     this.keepalive.applyLimits(limits);
     this.connections.maxClosedConnections = limits.maxClosedClients;
-    this.#clients.applyInfo();
+    this.clients.applyInfo();
     this.admissions.renewSlots();
     closeExcessClients(this);
   }
@@ -313,7 +313,7 @@ export class Broker implements AccountIndexes {
   applyAuthentication(authenticator: Authenticator, changes: AccountChanges | null): void {
     const former = this.#authenticator;
     this.#authenticator = authenticator;
-    this.#clients.applyInfo();
+    this.clients.applyInfo();
     renewAuthentication(this, former, changes);
     this.flushList.want();
   }
@@ -334,7 +334,7 @@ export class Broker implements AccountIndexes {
   /** Does not notify clients; call `sendInfoToAll` for that. */
   applyServerInfo(info: ServerInfo, forWebsockets: ServerInfo = info): void {
     this.#names.cluster = info.cluster;
-    this.#clients.applyServerInfo(info, forWebsockets);
+    this.clients.applyServerInfo(info, forWebsockets);
   }
 
   get alternates(): readonly string[] {
@@ -421,7 +421,7 @@ export class Broker implements AccountIndexes {
       const stopNanos = wallNanos(this.#deps.clock.wallMillis());
       this.connections.keepClosed(closedRecordOf(opened.session.record(), [], stopNanos, reason));
     }
-    const onClientClosed = client && this.#clients.onClosing(client, reason);
+    const onClientClosed = client && this.clients.onClosing(client, reason);
     return () => {
       this.connections.remove(opened);
       onClientClosed?.();

@@ -71,6 +71,7 @@ const rules: readonly Rule[] = [
   ["gateway", gatewayError],
   ["cluster gateway", clusterError],
   ["websocket ws authorization accounts operator", websocketError],
+  ["mqtt server_name jetstream cluster gateway leafnodes leaf authorization accounts", mqttError],
   ["https https_port http http_port tls", pagesError],
   ["default_js_domain accounts operator", defaultDomainsError],
   ["jetstream cluster server_name", jetStreamError],
@@ -270,6 +271,33 @@ function websocketError(options: Options): string | null {
     websocketSecretsError(websocket, allUsers(options).length > 0, options.operatorMode !== null) ??
     websocketHeadersError(Object.keys(websocket.headers))
   );
+}
+
+function mqttError(options: Options): string | null {
+  const { mqtt, cluster, gateway, leafnodes } = options;
+  if (mqtt === null) {
+    return null;
+  }
+  const isClustered = cluster !== null || gateway !== null;
+  const hasUsers = allUsers(options).length > 0;
+  const errors: readonly (readonly [boolean, string])[] = [
+    [isClustered && options.serverName === null, "mqtt requires server name to be explicitly set"],
+    [
+      hasUsers && mqtt.user !== null,
+      "mqtt authentication username not compatible with presence of users/nkeys",
+    ],
+    [
+      hasUsers && mqtt.token !== null,
+      "mqtt authentication token not compatible with presence of users/nkeys",
+    ],
+    [mqtt.ackWaitMillis < 0, "ack wait must be a positive value"],
+    [mqtt.apiTimeoutMillis < 0, "JS API timeout must be a positive value"],
+    [
+      !options.jetStream.isEnabled && !isClustered && leafnodes === null,
+      "mqtt requires JetStream to be enabled if running in standalone mode",
+    ],
+  ];
+  return noAuthUserError(options, mqtt.noAuthUser) ?? errors.find(([holds]) => holds)?.[1] ?? null;
 }
 
 function pagesError({ http, https, tls }: Options): string | null {

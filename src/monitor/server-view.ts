@@ -18,8 +18,15 @@ import type {
 } from "../jetstream/api/api-context.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
 import type { MissingLink } from "../links/missing-links.ts";
+import type { MqttAccountStatus } from "../mqtt/mqtt-broker.ts";
 import type { AccountTraffic } from "../system/server-stats.ts";
 import type { SystemView } from "../system/system-view.ts";
+
+export interface MqttStatus {
+  /** 0 without a listener. */
+  readonly port: number;
+  readonly accounts: readonly MqttAccountStatus[];
+}
 
 export interface BuildInfo {
   readonly gitCommit: string;
@@ -121,7 +128,7 @@ export interface GatewaysView {
   urlsOf(cluster: string): readonly string[];
 }
 
-export type TlsListener = "clients" | "websockets" | "routes" | "gateways" | "leafnodes";
+export type TlsListener = "clients" | "websockets" | "routes" | "gateways" | "leafnodes" | "mqtt";
 
 export interface ServerView extends SystemView {
   /** Null if gateways are not enabled. */
@@ -140,6 +147,7 @@ export interface ServerView extends SystemView {
   monitorPort(): number;
   /** The WebSocket port; 0 without a listener. */
   websocketPort(): number;
+  mqtt(): MqttStatus;
   /** The route port; 0 without a listener. */
   clusterPort(): number;
   /** The leaf node port; 0 without a listener. */

@@ -38,6 +38,9 @@ export const closedReason = {
   kicked: "Kicked",
   proxyNotTrusted: "Proxy Not Trusted",
   proxyRequired: "Proxy Required",
+  /** These two apply only to MQTT clients. */
+  quotaExceeded: "Quota Exceeded",
+  storageUnavailable: "Session Storage Unavailable",
 } as const;
 
 export type ClosedReason = (typeof closedReason)[keyof typeof closedReason];

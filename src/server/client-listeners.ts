@@ -11,6 +11,7 @@ import type { Listener } from "../ports/network.ts";
 import type { WebsocketListener } from "../ports/websocket.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import { openWebsocketListener } from "../websocket/websocket-listener.ts";
+import type { MqttService } from "./mqtt-service.ts";
 import type { Service, ServiceStatus } from "./service.ts";
 
 /** These are read on each use. */
@@ -20,6 +21,7 @@ export interface ClientListenerDeps {
   readonly broker: Broker;
   readonly tls: ServerTls;
   readonly leafnodes: Pick<LeafnodeService, "accept">;
+  readonly mqtt: Pick<MqttService, "broker">;
   readonly clientInfo: { apply(): void };
   readonly isLameDuck: boolean;
 }
@@ -85,7 +87,7 @@ export class WebsocketClients implements Service {
   }
 
   start(): void {
-    const { host, broker, tls, leafnodes } = this.#deps;
+    const { host, broker, tls, leafnodes, mqtt } = this.#deps;
     const options = this.#deps.options.websocket;
     if (options === null) {
       return;
@@ -101,6 +103,7 @@ export class WebsocketClients implements Service {
         maxPayload: () => this.#deps.options.maxPayload,
         accept: (socket, origin) => broker.accept(socket, origin),
         acceptLeafnode: (socket) => leafnodes.accept(socket),
+        acceptMqtt: mqtt.broker?.accept.bind(mqtt.broker) ?? null,
       });
     } catch (failure) {
       const message = `Unable to listen for websocket connections: ${messageOf(failure)}`;

@@ -186,7 +186,7 @@ function touchesUsers(kinds: ReadonlySet<Kind>): boolean {
 
 /** Whether verify_and_map was turned on or off for any listener. */
 function changesMapping(old: Options, next: Options): boolean {
-  const types = ["STANDARD", "WEBSOCKET", "LEAFNODE"] as const;
+  const types = ["STANDARD", "WEBSOCKET", "LEAFNODE", "MQTT"] as const;
   return types.some((type) => mapsCertificates(old, type) !== mapsCertificates(next, type));
 }
 

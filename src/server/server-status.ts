@@ -27,6 +27,7 @@ import type {
   GatewaysView,
   JetStreamView,
   LeafnodeRecord,
+  MqttStatus,
   RouteRecord,
   ServerView,
   SublistStats,
@@ -48,6 +49,7 @@ import type { ServerTls } from "../tls/server-tls.ts";
 import type { SlotIndex, SubscriptionDetail } from "../wasm/fabric.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
+import type { MqttService } from "./mqtt-service.ts";
 
 /** Number of a connection's subscriptions that are read in one batch. */
 const listBatchSize = 256;
@@ -59,6 +61,7 @@ export interface RunningState {
   readonly clientPort: number;
   readonly monitorPort: number;
   readonly websocketPort: number;
+  readonly mqtt: Pick<MqttService, "port" | "broker">;
   readonly notReady: string | null;
   readonly isLameDuck: boolean;
   readonly clusterName: ClusterName;
@@ -136,6 +139,11 @@ export class ServerStatus implements ServerView {
 
   monitorPort(): number {
     return this.#from.state.monitorPort;
+  }
+
+  mqtt(): MqttStatus {
+    const { port, broker } = this.#from.state.mqtt;
+    return { port, accounts: [...(broker?.status() ?? [])] };
   }
 
   websocketPort(): number {

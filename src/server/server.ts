@@ -31,6 +31,7 @@ import { jetStreamPeers, relayedReplies } from "./jetstream-peers.ts";
 import { JetStreamService } from "./jetstream-service.ts";
 import { gatewayService, openCluster, openLeafnodes, routeService } from "./link-services.ts";
 import { MonitorPort } from "./monitor-port.ts";
+import { MqttService } from "./mqtt-service.ts";
 import { openFabric } from "./open-fabric.ts";
 import { reload } from "./reload.ts";
 import { ReloadQueue } from "./reload-queue.ts";
@@ -53,6 +54,7 @@ export class Server implements RunningState {
   readonly clientInfo: ClientInfoService = new ClientInfoService(this);
   readonly system: SystemService | null;
   readonly leafnodes: LeafnodeService;
+  readonly mqtt: MqttService = new MqttService(this);
   readonly reloads: ReloadQueue;
   readonly services: Services;
   readonly host: Host;
@@ -130,6 +132,7 @@ export class Server implements RunningState {
       [new ImportService(this), "storage"],
       [this.jetStream, "storage"],
       [this.clientInfo, "cluster"],
+      [this.mqtt, "clients"],
       [this.#websocketClients, "clients"],
       [this.leafnodes, "leafnodes"],
       [this.#tcpClients, "clients"],

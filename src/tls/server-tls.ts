@@ -46,6 +46,7 @@ export class ServerTls implements Renewable {
   readonly routes: ListenerSecurity;
   readonly gateways: ListenerSecurity;
   readonly leafnodes: ListenerSecurity;
+  readonly mqtt: ListenerSecurity;
   #resolver: ClientCredential | null = null;
   #dialled: DialCredentials = new Map();
   readonly #host: Host;
@@ -60,12 +61,13 @@ export class ServerTls implements Renewable {
     this.routes = new ListenerSecurity(host);
     this.gateways = new ListenerSecurity(host);
     this.leafnodes = new ListenerSecurity(host);
+    this.mqtt = new ListenerSecurity(host);
     this.prepare(options).commit();
   }
 
   /** In the same order as `Read.listeners`. */
   get #listeners(): readonly ListenerSecurity[] {
-    return [this.clients, this.websockets, this.routes, this.gateways, this.leafnodes];
+    return [this.clients, this.websockets, this.routes, this.gateways, this.leafnodes, this.mqtt];
   }
 
   /** Reads the files that the options name, without applying them. Throws StartError if a file is missing or invalid. */
@@ -183,8 +185,8 @@ const trustsAnyCertificate: TlsSettings = {
 };
 
 function readAll(options: Options, host: Host): Read {
-  const { tls, websocket, cluster, gateway, leafnodes, operatorMode } = options;
-  const listeners = [tls, websocket?.tls, cluster?.tls, gateway?.tls, leafnodes?.tls];
+  const { tls, websocket, cluster, gateway, leafnodes, mqtt, operatorMode } = options;
+  const listeners = [tls, websocket?.tls, cluster?.tls, gateway?.tls, leafnodes?.tls, mqtt?.tls];
   return {
     listeners: listeners.map((of) => readCredentials(of ?? null, host)),
     resolver: readClientCredential(operatorMode?.resolverTls ?? null, host),

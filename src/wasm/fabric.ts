@@ -224,6 +224,11 @@ export interface SubscribeOptions {
   readonly filtersDenied: boolean;
   /** Further patterns not to deliver: the deny rules that name this subscription's queue group. */
   readonly alsoDenied?: readonly string[];
+  /**
+   * If set, messages become handoff rows with this receiver number instead of MSG frames, and only their bodies are counted. A
+   * slot has one such number. The rows of a shadow name its primary.
+   */
+  readonly receiver?: number;
 }
 
 export interface SubscriptionDetail {
@@ -343,6 +348,8 @@ export interface Fabric {
   setMappedSubjects(account: AccountIndex, patterns: readonly string[]): void;
   /** Whether HPUBs with `traceparent` among their headers become opKind.traced, too. */
   setTracesParents(account: AccountIndex, isOn: boolean): void;
+  /** Whether HPUBs with `Nmqtt-Retain` among their headers become opKind.traced, too, in every account. */
+  setReportsRetained(isOn: boolean): void;
   accountCounters(account: AccountIndex): AccountCounters;
 
   // --- slots

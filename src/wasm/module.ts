@@ -13,6 +13,8 @@ export interface FabricExports {
   openAccount(index: number): number;
   closeAccount(account: number): void;
   setMapped(account: number, set: number): void;
+  setReportsRetained(isOn: number): void;
+  setReceiver(slot: number, subscription: number, receiver: number): void;
   setTracesParents(account: number, isOn: number): void;
   setReportsInterest(account: number, isOn: number): void;
   takeInterestChange(): number;

@@ -122,6 +122,10 @@ export class WasmFabric implements Fabric {
     this.#exports.setMapped(this.#account(account) | 0, set | 0);
   }
 
+  setReportsRetained(isOn: boolean): void {
+    this.#exports.setReportsRetained(isOn ? 1 : 0);
+  }
+
   setTracesParents(account: AccountIndex, isOn: boolean): void {
     this.#exports.setTracesParents(this.#account(account) | 0, isOn ? 1 : 0);
   }
@@ -302,6 +306,9 @@ export class WasmFabric implements Fabric {
     this.#stage.clear();
     if (denied !== 0 && handle === 0) {
       this.#exports.freePatternSet(denied | 0);
+    }
+    if (options.receiver !== undefined && handle !== 0) {
+      this.#exports.setReceiver(options.slot, handle, options.receiver);
     }
     return unsigned(handle) as SubscriptionRef;
   }

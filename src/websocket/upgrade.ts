@@ -31,6 +31,7 @@ export type UpgradeResult =
       readonly forwardedAddress: string;
       readonly isBrowser: boolean;
       readonly isLeafnode: boolean;
+      readonly isMqtt: boolean;
       /** Only leaf nodes may send unmasked frames. */
       readonly isUnmasked: boolean;
     };
@@ -39,8 +40,16 @@ const keyForm = /^[A-Za-z0-9+/]{21}[AQgw]==$/;
 const octet = /^(?:25[0-5]|2[0-4]\d|1?\d?\d)$/;
 const ipv6Characters = /^[0-9a-f:.]+$/i;
 
-export function validateUpgrade(request: UpgradeRequest, rules: UpgradeRules): UpgradeResult {
-  const refused = pathError(request.path) ?? handshakeError(request);
+export function validateUpgrade(
+  request: UpgradeRequest,
+  rules: UpgradeRules,
+  hasMqtt = false,
+): UpgradeResult {
+  const isMqtt = request.path.endsWith("/mqtt");
+  const refused =
+    isMqtt && !hasMqtt
+      ? refusal(404, "mqtt websocket endpoint not enabled")
+      : handshakeError(request);
   if (refused !== null) {
     return refused;
   }
@@ -56,6 +65,7 @@ export function validateUpgrade(request: UpgradeRequest, rules: UpgradeRules): U
     forwardedAddress: isAddress(forwarded) ? forwarded : "",
     isBrowser: (request.header("user-agent") ?? "").startsWith("Mozilla/"),
     isLeafnode,
+    isMqtt,
     isUnmasked: isLeafnode && request.header("nats-no-masking") === "true",
   };
 }
@@ -68,10 +78,6 @@ function isAddress(text: string): boolean {
 
 function refusal(status: number, reason: string): UpgradeResult {
   return { kind: "refused", status, reason };
-}
-
-function pathError(path: string): UpgradeResult | null {
-  return path.endsWith("/mqtt") ? refusal(404, "mqtt is not supported yet") : null;
 }
 
 function handshakeError(request: UpgradeRequest): UpgradeResult | null {

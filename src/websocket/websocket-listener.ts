@@ -1,5 +1,5 @@
-// Opens the WebSocket listener, validates upgrade requests against the configuration, and passes accepted sockets to the client
-// or leaf node handler.
+// Opens the WebSocket listener, validates upgrade requests against the configuration, and passes accepted sockets to the handler
+// for clients, leaf nodes or MQTT.
 
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
@@ -16,7 +16,7 @@ import type {
 } from "../ports/websocket.ts";
 import type { ListenerSecurity } from "../tls/listener-security.ts";
 import { SecuredSocket } from "../tls/secured-socket.ts";
-import { type UpgradeResult, type UpgradeRules, validateUpgrade } from "./upgrade.ts";
+import { type UpgradeResult, validateUpgrade } from "./upgrade.ts";
 import { websocketCloseCode } from "./websocket-close-code.ts";
 import { WebsocketSocket } from "./websocket-socket.ts";
 
@@ -45,6 +45,8 @@ export interface WebsocketListenerDeps {
   readonly maxPayload: () => number;
   readonly accept: (socket: Socket, origin: ConnectionOrigin) => SocketHandlers;
   readonly acceptLeafnode: (socket: Socket) => SocketHandlers;
+  /** Null if MQTT is not enabled. */
+  readonly acceptMqtt: ((socket: Socket, origin: ConnectionOrigin) => SocketHandlers) | null;
 }
 
 /** Throws NetworkError if the address cannot be bound. */
@@ -69,16 +71,16 @@ export function openWebsocketListener(deps: WebsocketListenerDeps): WebsocketLis
   );
 }
 
-function validate(request: UpgradeRequest, rules: UpgradeRules): UpgradeResult {
+function validate(request: UpgradeRequest, deps: WebsocketListenerDeps): UpgradeResult {
   try {
-    return validateUpgrade(request, rules);
+    return validateUpgrade(request, deps.options, deps.acceptMqtt !== null);
   } catch (error) {
     return { kind: "refused", status: 400, reason: containedError(error) };
   }
 }
 
 function answerTo(request: UpgradeRequest, deps: WebsocketListenerDeps): UpgradeResponse {
-  const result = validate(request, deps.options);
+  const result = validate(request, deps);
   if (result.kind === "refused") {
     const from = `${request.remoteAddress}:${request.remotePort}`;
     deps.log.error(`${from} - websocket handshake error: ${loggable(result.reason)}`);
@@ -93,9 +95,14 @@ function answerTo(request: UpgradeRequest, deps: WebsocketListenerDeps): Upgrade
       body: `${statusTexts[result.status] ?? ""}\n`,
     };
   }
+  const accept = (result.isMqtt ? deps.acceptMqtt : null) ?? deps.accept;
+  // A browser fails the connection if the response names a subprotocol that the request did not offer.
+  const isOffered = result.isMqtt && request.header("sec-websocket-protocol") !== null;
   return {
     kind: "accepted",
-    headers: deps.options.headers,
+    headers: isOffered
+      ? { ...deps.options.headers, "Sec-WebSocket-Protocol": "mqtt" }
+      : deps.options.headers,
     isUnmasked: result.isUnmasked,
     open: (wire) => {
       const socket = new WebsocketSocket(wire, result.isBrowser, websocketCloseCode);
@@ -103,7 +110,7 @@ function answerTo(request: UpgradeRequest, deps: WebsocketListenerDeps): Upgrade
       socket.answer((opened) =>
         result.isLeafnode
           ? deps.acceptLeafnode(opened)
-          : deps.accept(opened, { ...result, tls: request.tls }),
+          : accept(opened, { ...result, tls: request.tls }),
       );
       return socket;
     },

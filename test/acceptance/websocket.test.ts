@@ -286,11 +286,11 @@ describe("a connection request", () => {
     expect(server.log()).toContain("Not configured to accept leaf node connections");
   });
 
-  test("for MQTT is rejected as unsupported", async () => {
+  test("for MQTT is rejected without an mqtt block", async () => {
     await using server = await start();
     using peer = await RawWebsocket.request(server.websocketPort, handshake({}, "/mqtt"));
     expect(peer.head).toStartWith("http/1.1 404 not found");
-    expect(server.log()).toContain("mqtt is not supported yet");
+    expect(server.log()).toContain("mqtt websocket endpoint not enabled");
   });
 
   test("gets the configured response headers", async () => {

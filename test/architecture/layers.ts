@@ -142,8 +142,18 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "mqtt",
-    mayImport: ["base", "ports", "subjects", "protocol", "accounts", "auth", "broker", "jetstream"],
-    holds: "reserved; MQTT is not implemented",
+    mayImport: [
+      "base",
+      "ports",
+      "wasm",
+      "subjects",
+      "protocol",
+      "config",
+      "accounts",
+      "auth",
+      "broker",
+    ],
+    holds: "MQTT clients, their sessions and retained messages",
   },
   {
     name: "monitor",
@@ -259,6 +269,12 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
     cluster: ["client", "store", "stream", "replica", "meta", "api", "account"],
     import: ["json", "client", "store", "stream", "consumer", "replica", "meta", "api", "account"],
     catalog: ["stream", "meta", "api", "account", "cluster"],
+  },
+  mqtt: {
+    packet: [],
+    message: ["packet"],
+    store: ["packet", "message"],
+    session: ["packet", "message", "store"],
   },
   links: {
     route: [],

@@ -113,7 +113,16 @@ function offer(
     return false;
   }
   const seen = subscription.show === null ? (message.shown ?? subject) : subject;
-  writeFrame(state, slot, message, seen, subscription.sid);
+  if (primaryOf(subscription).handedTo === undefined) {
+    writeFrame(state, slot, message, seen, subscription.sid);
+  } else {
+    handOver(
+      state,
+      slot,
+      subscription.show === null ? message : { ...message, shown: seen },
+      primaryOf(subscription),
+    );
+  }
   rememberReply(state, slot, message.reply);
   if (slot.outbox.pending > state.stallBytes && !slot.isStuck) {
     full.push(slot.index);
@@ -127,6 +136,18 @@ function countDelivered(state: PlainState, primary: PlainSubscription): void {
   if (primary.max > 0 && primary.delivered >= primary.max) {
     state.removeSubscription(primary);
   }
+}
+
+function handOver(
+  state: PlainState,
+  slot: PlainSlot,
+  message: Message,
+  primary: PlainSubscription,
+): void {
+  state.rows.add({ ...message, receiver: primary.handedTo ?? 0, subscription: primary.ref });
+  slot.counters.countOut(message.body.length);
+  state.account(slot.options.account).counters.countOut(message.body.length);
+  state.totals.countOut(message.body.length);
 }
 
 function writeFrame(

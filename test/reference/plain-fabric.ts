@@ -104,6 +104,10 @@ export class PlainFabric implements Fabric {
     this.#state.account(account).mappedSubjects = patterns.map(checkedText);
   }
 
+  setReportsRetained(isOn: boolean): void {
+    this.#state.reportsRetained = isOn;
+  }
+
   setTracesParents(account: AccountIndex, isOn: boolean): void {
     this.#state.account(account).tracesParents = isOn;
   }
@@ -261,6 +265,7 @@ export class PlainFabric implements Fabric {
       primary: null,
       source: interestSource.local,
     });
+    added.handedTo = options.receiver;
     record.subscriptions.set(sid, added);
     return added.ref;
   }

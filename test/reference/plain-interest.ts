@@ -40,6 +40,8 @@ export interface PlainSubscription {
   /** For a shadow, the subscription on which `delivered` and `max` are counted. Otherwise null. */
   readonly primary: PlainSubscription | null;
   readonly shadows: PlainSubscription[];
+  /** For a slot's subscription whose messages become rows: their receiver number. */
+  handedTo?: number | undefined;
   delivered: number;
   max: number;
   isRemoved: boolean;

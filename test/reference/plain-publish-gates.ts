@@ -27,7 +27,11 @@ const versionLine = "NATS/1.0\r\n";
 export function asksForTrace(state: PlainState, account: AccountIndex, headers: string): boolean {
   const lines = headers.slice(versionLine.length);
   const { tracesParents } = state.account(account);
-  return lines.includes("Nats-Trace-Dest") || (tracesParents && /traceparent/i.test(lines));
+  return (
+    lines.includes("Nats-Trace-Dest") ||
+    (tracesParents && /traceparent/i.test(lines)) ||
+    (state.reportsRetained && lines.includes("Nmqtt-Retain"))
+  );
 }
 
 export type PublishCheck = "allowed" | "publishDenied" | "replyDenied";

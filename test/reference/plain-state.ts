@@ -121,6 +121,7 @@ export class PlainRandom {
 }
 
 export class PlainState {
+  reportsRetained = false;
   readonly accounts: Map<AccountIndex, PlainAccount> = new Map();
   readonly slots: Map<SlotIndex, PlainSlot> = new Map();
   readonly permissions: Map<PermissionsRef, PlainPermissions> = new Map();

@@ -16,7 +16,7 @@ import { decodeJwtOf, type Jwt, jwtPrefix, timeError } from "../jwt/jwt.ts";
 import { readUserClaims, type UserClaims } from "../jwt/user-claims.ts";
 import { encodePublicNkey } from "../nkey.ts";
 import type { ServerIdentity } from "../server-identity.ts";
-import { isLeafnode, type TransportInfo } from "../transport-info.ts";
+import { isLeafnode, isMqtt, type TransportInfo } from "../transport-info.ts";
 import { CurveBox } from "./curve-box.ts";
 import { signClaims } from "./sign-claims.ts";
 
@@ -136,6 +136,7 @@ export class CalloutService {
           name_tag: omitEmpty(question.userName),
           kind: isLeafnode(client.connectionType) ? "Leafnode" : "Client",
           type: typeOf(client.connectionType),
+          mqtt_id: omitEmpty(client.mqttClient ?? ""),
           nonce: request.signature === "" ? undefined : client.nonce,
         },
         connect_opts: connectOptions(request),
@@ -250,5 +251,5 @@ function typeOf(type: ConnectionType): string | undefined {
   if (type === "WEBSOCKET") {
     return "websocket";
   }
-  return type === "MQTT" || type === "MQTT_WS" ? "mqtt" : "nats";
+  return isMqtt(type) ? "mqtt" : "nats";
 }

@@ -38,6 +38,7 @@ export interface AdmittedSession {
   readonly countsAgainst: "maxConnections" | "maxLeafnodes";
   /** The server's own limits do not apply, because the connection carries replication traffic. */
   readonly isExemptFromServerLimits?: boolean;
+  readonly mqttClient?: string;
   isBelowConnectionLimit(account: Account): boolean;
   /** Applies the current limits to the slot, and the current identity. `isChanged` says whether that is a new one. */
   renew(isChanged: boolean): void;
@@ -105,6 +106,7 @@ export class Admission {
       id: cid,
       nonce: this.nonce,
       connectionType,
+      mqttClient: this.session.mqttClient,
       host,
       tls,
       certificate: tls?.peerCertificate ?? null,

@@ -37,6 +37,8 @@ export interface ConnectionSession {
   afterResume?(): void;
   /** Called when the deadline that the session set expires. */
   onDue(nowMillis: number): void;
+  /** For a protocol without -ERR and PING: returns the last packet to send before closing, if there is one. */
+  closingPacket?(reason: ClosedReason): Uint8Array | null;
   /** Called after the connection and its slot are closed. */
   onClosed(reason: ClosedReason): void;
 }

@@ -505,7 +505,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** Sends the -ERR for a violation, and closes the connection if the violation requires it. */
   sendViolation(result: Violation): void {
-    if (!result.closes || result.isSent) {
+    if ((!result.closes || result.isSent) && this.#session?.closingPacket === undefined) {
       this.write(errorLine(result));
     }
     if (result.closes) {
@@ -522,6 +522,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
     const deps = this.#deps;
     deps.wheel.clear(this);
+    const lastPacket = this.#handshake === null ? this.#session?.closingPacket?.(reason) : null;
+    if (lastPacket) {
+      this.write(lastPacket);
+    }
     const onSlotClosed = deps.onClosing(this, reason);
     this.#isClosed = true;
     this.#isHeld = false;

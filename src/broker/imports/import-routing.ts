@@ -13,7 +13,7 @@ export interface ImportRouting {
    * if the reply subject is denied.
    */
   publishMapped(slot: SlotIndex, account: AccountIndex, subject: string): number;
-  /** The subject selected by the last `publishMapped`, for the error message of a denial. */
+  /** The subject selected by the last `publishMapped`. */
   readonly lastMappedSubject: string;
   /** Called before the slot closes, so that its pending responses can be dropped. */
   onSlotClosing(slot: SlotIndex): void;

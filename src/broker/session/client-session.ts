@@ -2,10 +2,10 @@
 // fabric handles publishing and delivery, and the session's Admission handles authentication and limits.
 
 import type { Account } from "../../accounts/account.ts";
-import { type Permissions, withDenied } from "../../accounts/permissions.ts";
+import type { Permissions } from "../../accounts/permissions.ts";
 import { claimLabel, claimOf, claimText, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
-import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
+import { byteTextAt, readableText } from "../../base/byte-text.ts";
 import { parseJsonObject } from "../../base/decode.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
@@ -20,22 +20,9 @@ import {
   withoutSecrets,
 } from "../../protocol/connect-options.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
-import {
-  publishViolation,
-  replyViolation,
-  revokedSubscriptionViolation,
-  subscriptionViolation,
-  tooManyTokensViolation,
-  violation,
-} from "../../protocol/violation.ts";
-import { clusterSubjects, reservedQueue } from "../../subjects/reserved.ts";
+import { revokedSubscriptionViolation, violation } from "../../protocol/violation.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
-import {
-  opKind,
-  type PendingOp,
-  type SubscribeOptions,
-  type SubscriptionDetail,
-} from "../../wasm/fabric.ts";
+import { opKind, type PendingOp, type SubscriptionDetail } from "../../wasm/fabric.ts";
 import type { Admission, AdmittedSession } from "../admission/admission.ts";
 import type { Connection } from "../connection/connection.ts";
 import { withOfferedCredentials } from "../connection/connection-origin.ts";
@@ -47,14 +34,14 @@ import {
 } from "../connection/connection-record.ts";
 import { type OpResult, opResult } from "../connection/connection-session.ts";
 import { connectedSlotOptions } from "../connection/slot-options.ts";
-import type { PublishRefusals } from "../trace/message-trace.ts";
 import type { Client } from "./client.ts";
 import type { PersonalInfo } from "./info-lines.ts";
 import type { PermissionSet } from "./permission-sets.ts";
-import { announcedSize, closeWithProtocolError } from "./protocol-errors.ts";
+import { closeWithProtocolError } from "./protocol-errors.ts";
+import { decidePublish, textOf, traceTooLarge } from "./publish-decisions.ts";
 import type { SessionDeps } from "./session-deps.ts";
+import { acquirePermissions, denials, maySubscribe } from "./subscription-rules.ts";
 
-const decoder: TextDecoder = new TextDecoder();
 const connectionTypes: Readonly<Record<Connection["kind"], ConnectionType>> = {
   tcp: "STANDARD",
   "in-process": "IN_PROCESS",
@@ -198,7 +185,7 @@ export class ClientSession implements Client, AdmittedSession {
       case opKind.replyDenied:
       case opKind.mapped:
       case opKind.traced:
-        decidePublish(this.#deps, this, op);
+        this.#publish(op);
         return opResult.resume;
       case opKind.ignored:
         return this.#passOver(op);
@@ -237,6 +224,13 @@ export class ClientSession implements Client, AdmittedSession {
     this.#account.removeConnection();
     this.#deps.permissionSets.release(this.#permissionSet);
     this.#permissionSet = null;
+  }
+
+  #publish(op: PendingOp): void {
+    const subject = decidePublish(this.#deps, this, op);
+    if (subject !== null && op.kind === opKind.traced) {
+      this.#deps.onHeaderPublish(this.#account, subject, op);
+    }
   }
 
   // --- authentication
@@ -304,22 +298,13 @@ export class ClientSession implements Client, AdmittedSession {
       this.#account = account;
     }
     const former = this.#permissionSet;
-    this.#permissionSet = this.#acquirePermissions(identity);
+    this.#permissionSet = acquirePermissions(this.#deps, this.#account, identity);
     this.#applySlotOptions();
     this.#deps.permissionSets.release(former);
     this.#deps.keepalive.onJoined(this.connection);
     this.#isAnnounced = true;
     this.#deps.onConnected(this);
     return !this.connection.isClosed;
-  }
-
-  /** Raft frames travel in the system account and contain the messages of every account, so its clients may not receive them. */
-  #acquirePermissions(identity: Identity | null): PermissionSet | null {
-    const own = identity?.permissions ?? null;
-    const isSystem = this.#deps.isSystemAccount(this.#account);
-    return this.#deps.permissionSets.acquire(
-      isSystem ? withDenied(own, { publish: [], subscribe: [clusterSubjects] }) : own,
-    );
   }
 
   get connectionType(): ConnectionType {
@@ -386,7 +371,7 @@ export class ClientSession implements Client, AdmittedSession {
     const { identity } = this;
     const former = this.#permissionSet;
     if (isChanged) {
-      this.#permissionSet = this.#acquirePermissions(identity);
+      this.#permissionSet = acquirePermissions(this.#deps, this.#account, identity);
     }
     this.#isOpenToAll = !this.#deps.login.isRequired;
     if (identity !== null || this.#isOpenToAll) {
@@ -431,66 +416,6 @@ export class ClientSession implements Client, AdmittedSession {
   }
 }
 
-function textOf(op: PendingOp, start: number, length: number): string {
-  return decoder.decode(op.bytes.subarray(start, start + length));
-}
-
-function decidePublish(deps: SessionDeps, session: ClientSession, op: PendingOp): void {
-  switch (op.kind) {
-    case opKind.publishDenied:
-      refusePublish(deps, session, textOf(op, op.subjectStart, op.subjectLength));
-      break;
-    case opKind.replyDenied:
-      refuseReply(deps, session, textOf(op, op.replyStart, op.replyLength));
-      break;
-    case opKind.mapped:
-      publishMapped(deps, session, op);
-      break;
-    default:
-      deps.traces.publish(session, op, refusalsOf(deps, session));
-  }
-}
-
-/** Sends the message trace, if one was requested, for an oversized publish with headers before the connection is closed. */
-function traceTooLarge(deps: SessionDeps, session: ClientSession, op: PendingOp): void {
-  if (op.headerLength > 0) {
-    const size = Number(announcedSize(op));
-    deps.traces.tooLarge(session, op, size, refusalsOf(deps, session));
-  }
-}
-
-function publishMapped(deps: SessionDeps, session: ClientSession, op: PendingOp): void {
-  const { imports } = deps;
-  const reply = textOf(op, op.replyStart, op.replyLength);
-  const subject = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
-  const receivers = imports.publishMapped(session.connection.slot, session.account.index, subject);
-  if (receivers === -1) {
-    refusePublish(deps, session, readableText(imports.lastMappedSubject));
-  } else if (receivers === -2) {
-    refuseReply(deps, session, reply);
-  }
-}
-
-function refusalsOf(deps: SessionDeps, session: ClientSession): PublishRefusals {
-  return {
-    refusePublish: (subject) => refusePublish(deps, session, subject),
-    refuseReply: (reply) => refuseReply(deps, session, reply),
-    logError: (text) => deps.log.error(`${session.connection.label} - ${text}`),
-  };
-}
-
-function refusePublish(deps: SessionDeps, session: ClientSession, subject: string): void {
-  const { connection } = session;
-  connection.sendViolation(publishViolation(subject));
-  deps.log.error(`${connection.label} - Publish Violation - Subject ${goQuote(subject)}`);
-}
-
-function refuseReply(deps: SessionDeps, session: ClientSession, reply: string): void {
-  const { connection } = session;
-  connection.sendViolation(replyViolation(reply));
-  deps.log.error(`${connection.label} - Publish Violation - Reply ${goQuote(reply)}`);
-}
-
 function decideSubscription(deps: SessionDeps, session: ClientSession, op: PendingOp): void {
   const { connection, account } = session;
   const { fabric, imports } = deps;
@@ -527,50 +452,6 @@ function decideSubscription(deps: SessionDeps, session: ClientSession, op: Pendi
     imports.addShadows(subscription, account.index, subject);
   }
   accept(session);
-}
-
-/** Returns the deny filter that must be applied to every message of a subscription. */
-function denials(
-  permissions: Permissions | undefined,
-  subject: string,
-  queue: string,
-): Pick<SubscribeOptions, "filtersDenied" | "alsoDenied"> {
-  if (permissions?.needsDenyFilter(subject, queue) !== true) {
-    return { filtersDenied: false };
-  }
-  return { filtersDenied: true, alsoDenied: permissions.deniedToQueue(queue).map(byteTextOf) };
-}
-
-/** Sends the client an error if the subscription is not allowed. */
-function maySubscribe(
-  deps: SessionDeps,
-  session: ClientSession,
-  subject: string,
-  queue: string,
-  sid: string,
-): boolean {
-  const { connection } = session;
-  const { limits } = deps;
-  const permissions = session.permissionSet?.permissions;
-  if (queue === reservedQueue || permissions?.maySubscribe(subject, queue) === false) {
-    connection.sendViolation(subscriptionViolation(subject, queue));
-    const queueText = queue === "" ? "" : `, Queue: ${goQuote(queue)}`;
-    const what = `Subject ${goQuote(subject)}${queueText}, SID ${sid}`;
-    deps.log.error(`${connection.label} - Subscription Violation - ${what}`);
-    return false;
-  }
-  const { maxSubscriptionTokens } = limits;
-  if (maxSubscriptionTokens > 0 && subject.split(".").length > maxSubscriptionTokens) {
-    connection.sendViolation(tooManyTokensViolation(subject));
-    const what = `Subject ${goQuote(subject)}, SID ${sid}`;
-    deps.log.error(`${connection.label} - Subscription Violation Too Many Tokens - ${what}`);
-    return false;
-  }
-  if (session.admission.isAtSubscriptionLimit(session.account)) {
-    session.admission.exceed(session.account, violation.tooManySubscriptions);
-    return false;
-  }
-  return true;
 }
 
 /** After a reload, removes the subscriptions that are no longer allowed and notifies the client. */

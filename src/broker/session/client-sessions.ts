@@ -64,6 +64,9 @@ export class ClientSessions {
   readonly #sessions: SessionFactory;
   readonly #websocketSessions: SessionFactory;
   readonly #listeners: ConnectionListener[] = [];
+  /** The dependencies of TCP clients, for the sessions of another client protocol. */
+  readonly sessionDeps: SessionDeps;
+  onHeaderPublish: SessionDeps["onHeaderPublish"] | null = null;
   #serverInfo: ServerInfo;
   #websocketInfo: ServerInfo;
 
@@ -77,15 +80,22 @@ export class ClientSessions {
     this.#throttle = new LogThrottle(deps.clock);
     this.#infoLines = new InfoLines(deps.serverInfo, false);
     this.#websocketInfoLines = new InfoLines(deps.serverInfo, false);
+    this.sessionDeps = this.#sessionDeps(false);
     this.#sessions = this.#factory(false);
     this.#websocketSessions = this.#factory(true);
     this.applyInfo();
   }
 
-  accept(socket: Socket, origin: ConnectionOrigin | null): SocketHandlers {
+  /** Without `sessions`, the client speaks the NATS protocol. */
+  accept(
+    socket: Socket,
+    origin: ConnectionOrigin | null,
+    sessions: SessionFactory = socket.kind === "websocket"
+      ? this.#websocketSessions
+      : this.#sessions,
+  ): SocketHandlers {
     const { limits, connections } = this.#broker;
     const isFull = limits.maxConnections > 0 && connections.clientCount >= limits.maxConnections;
-    const sessions = socket.kind === "websocket" ? this.#websocketSessions : this.#sessions;
     const connection = this.#opener.open(socket, sessions, origin);
     if (connection !== null && isFull) {
       if (this.#throttle.allows(violation.maxConnections.text)) {
@@ -186,6 +196,7 @@ export class ClientSessions {
       },
       makeNonce: () => makeNonce(random),
       isSystemAccount: (account) => accounts.isSystem(account),
+      onHeaderPublish: (account, subject, op) => this.onHeaderPublish?.(account, subject, op),
       onConnected: (session) => {
         const record = session.record();
         for (const listener of this.#listeners) {

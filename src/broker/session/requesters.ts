@@ -59,9 +59,9 @@ export class SlotRequesters implements Requesters {
   }
 
   wantRtt(slot: SlotIndex): void {
-    const connection = this.#connections.clientAt(slot)?.connection;
-    if (connection !== undefined && connection.pingsOut === 0) {
-      this.#keepalive.ping(connection);
+    const client = this.#connections.clientAt(slot);
+    if (client?.session.kind === "client" && client.connection.pingsOut === 0) {
+      this.#keepalive.ping(client.connection);
     }
   }
 
@@ -83,6 +83,6 @@ function describe({ connection, session }: OpenClient): Requester {
     lang: language,
     version,
     kind: "Client",
-    clientType: "nats",
+    clientType: session.kind === "mqtt" ? "mqtt" : "nats",
   };
 }

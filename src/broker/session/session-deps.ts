@@ -5,7 +5,7 @@ import type { LoginRequirements } from "../../auth/authenticator.ts";
 import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
 import type { Options } from "../../config/options/options.ts";
 import type { Log } from "../../ports/log.ts";
-import type { Fabric } from "../../wasm/fabric.ts";
+import type { Fabric, PendingOp } from "../../wasm/fabric.ts";
 import type { Admissions } from "../admission/admissions.ts";
 import type { Keepalive } from "../connection/keepalive.ts";
 import type { ImportRouting } from "../imports/import-routing.ts";
@@ -80,6 +80,8 @@ export interface SessionDeps {
   readonly admissions: Admissions;
   makeNonce(): string;
   isSystemAccount(account: Account): boolean;
+  /** A NATS client's opKind.traced publish was delivered under this subject. It may have a header that asks for more. */
+  onHeaderPublish(account: Account, subject: string, op: PendingOp): void;
   onConnected(session: Client): void;
   onAuthenticationFailed(session: Client, reason: string): void;
 }

@@ -107,21 +107,24 @@ export class MessageTraces {
     this.#routing = routing;
   }
 
-  /** Performs a client's opKind.traced publish, whether or not it ends up being traced. */
-  publish(session: PublishingClient, op: PendingOp, refusals: PublishRefusals): void {
+  /**
+   * Performs a client's opKind.traced publish, whether or not it ends up being traced. Returns the subject under which it was
+   * delivered, "" if it was not to be delivered, or null if it was denied.
+   */
+  publish(session: PublishingClient, op: PendingOp, refusals: PublishRefusals): string | null {
     const block = op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
     const validated = this.#validate(this.#senderOf(session), block, refusals, true);
     const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
     const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
     switch (validated.kind) {
       case "dropped":
-        return;
+        return null;
       case "untraced": {
         const subject = this.#routing.mappedSubject(session.account, published);
         const { slot } = session.connection;
         const result = this.#delivery.fabric.publishTraced(slot, subject, true, validated.headers);
         this.#traceRefusal(result, subject, reply, refusals);
-        return;
+        return result < 0 ? null : subject;
       }
       case "traced": {
         const record = this.#recordOf(
@@ -130,9 +133,9 @@ export class MessageTraces {
           op.bodyLength,
           published,
         );
-        this.#follow(session, record, validated, op, refusals);
+        const subject = this.#follow(session, record, validated, op, refusals);
         this.#send(session.account, validated, record, refusals);
-        return;
+        return subject;
       }
     }
   }
@@ -278,7 +281,7 @@ export class MessageTraces {
     { wanted: { isOnly }, destination }: Traced,
     op: PendingOp,
     refusals: PublishRefusals,
-  ): void {
+  ): string | null {
     const { account } = session;
     const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
     const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
@@ -303,11 +306,14 @@ export class MessageTraces {
           : replyViolation(readableText(reply));
       record.refused(outcome.text);
       this.#traceRefusal(result, subject, reply, refusals);
-    } else if (!isOnly) {
+      return null;
+    }
+    if (!isOnly) {
       this.#routing.routeTraced(trace);
     } else if (!trace.survey(target) && reply !== "") {
       fabric.sendNoResponders(slot, reply, subject);
     }
+    return isOnly ? "" : subject;
   }
 
   #traceRefusal(result: number, subject: string, reply: string, refusals: PublishRefusals): void {

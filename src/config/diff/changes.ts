@@ -4,6 +4,7 @@
 import { atOnce } from "../../base/gradual.ts";
 import { authTimeoutMillis } from "../options/auth-timeout.ts";
 import type { ListenOptions } from "../options/listen-options.ts";
+import type { MqttOptions } from "../options/mqtt-options.ts";
 import type { OperatorModeOptions } from "../options/operator-mode-options.ts";
 import type { LogOptions, Options } from "../options/options.ts";
 import type { WebsocketOptions } from "../options/websocket-options.ts";
@@ -46,6 +47,7 @@ type SimpleKind =
   | "max-control-line"
   | "max-payload"
   | "metadata"
+  | "mqtt"
   | "no-auth-user"
   | "operator-mode"
   | "operators"
@@ -78,6 +80,7 @@ export function changesBetween(
       ...tlsChangeTexts(old, next).map((text): ConfigChange => ({ kind: "tls", text })),
       ...numberChanges(old, next),
       ...otherChanges(old, next),
+      ...mqttChanges(old.mqtt, next.mqtt),
       ...jetStreamChanges(old.jetStream, next.jetStream),
       ...links.changes,
     ],
@@ -323,6 +326,7 @@ function blocksThatStay(old: Options, next: Options): readonly string[] {
   });
   const blocks: readonly (readonly [string, ListenOptions | null, ListenOptions | null])[] = [
     ["Websocket", withoutTls(old.websocket), withoutTls(next.websocket)],
+    ["MQTT", fixedMqttPart(old.mqtt), fixedMqttPart(next.mqtt)],
   ];
   return [
     ...fixed,
@@ -346,6 +350,28 @@ function operatorModeParts(
 /** A reload may change the certificates, but may not turn TLS on or off. */
 function withoutTls(websocket: WebsocketOptions | null): ListenOptions | null {
   return websocket && { ...websocket, ...{ tls: websocket.tls !== null } };
+}
+
+/** The MQTT settings that a reload may change. They apply to new connections. */
+const mqttSettings = [
+  ["ackWaitMillis", "ack_wait", formatDuration],
+  ["maxAckPending", "max_ack_pending", String],
+  ["streamReplicas", "stream_replicas", String],
+  ["inactiveThresholdMillis", "consumer_inactive_threshold", formatDuration],
+  ["maxKeepaliveSeconds", "max_keepalive", String],
+] as const;
+
+function mqttChanges(old: MqttOptions | null, next: MqttOptions | null): readonly ConfigChange[] {
+  return mqttSettings.flatMap(([field, name, format]) =>
+    next === null || old?.[field] === next[field]
+      ? []
+      : [{ kind: "mqtt", text: set(`MQTT ${name}`, format(next[field])) }],
+  );
+}
+
+function fixedMqttPart(mqtt: MqttOptions | null): ListenOptions | null {
+  const reloadable = Object.fromEntries(mqttSettings.map(([field]) => [field, 0]));
+  return mqtt && { ...mqtt, ...reloadable, ...{ tls: mqtt.tls !== null } };
 }
 
 function isSameButForPort(before: ListenOptions | null, after: ListenOptions | null): boolean {

@@ -6,6 +6,7 @@ import type { ClusterOptions } from "./cluster-options.ts";
 import type { GatewayOptions } from "./gateway-options.ts";
 import type { LeafnodeOptions } from "./leafnode-options.ts";
 import type { ListenOptions } from "./listen-options.ts";
+import type { MqttOptions } from "./mqtt-options.ts";
 import type { OperatorModeOptions } from "./operator-mode-options.ts";
 import type { TlsOptions } from "./tls-options.ts";
 import type { PermissionOptions, UserOptions } from "./user-options.ts";
@@ -250,6 +251,8 @@ export interface Options {
   readonly httpAuth: HttpLogin | null;
   /** Null if there is no WebSocket listener. */
   readonly websocket: WebsocketOptions | null;
+  /** Null if there is no MQTT listener. */
+  readonly mqtt: MqttOptions | null;
   readonly maxControlLine: number;
   readonly maxPayload: number;
   readonly maxPending: number;
@@ -393,6 +396,7 @@ export const defaultOptions: Options = {
   httpBasePath: "",
   httpAuth: null,
   websocket: null,
+  mqtt: null,
   maxControlLine: 4096,
   maxPayload: 1024 * 1024,
   maxPending: 64 * 1024 * 1024,

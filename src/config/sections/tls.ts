@@ -44,8 +44,6 @@ const pinnedKey = /^[0-9a-f]{64}$/;
 const ocspReason = "is not supported: this runtime has no OCSP";
 const storeReason = "is not supported: the certificate store is specific to Windows";
 
-const plainValue = { blockKeys: null, isOffWhenEmpty: false };
-
 /** The keys that do not apply to each kind of block, and why. */
 const ignoredKeys: Readonly<Record<TlsPeers, readonly [keys: readonly string[], reason: string]>> =
   {
@@ -141,7 +139,7 @@ const pinnedForm =
 
 /** Rejects OCSP settings unless they are off. OCSP is unsupported, and operators must not assume that revocation is checked. */
 export function refuseOcsp(node: ConfigNode, diagnostics: Diagnostics): void {
-  if (!isOff(node, plainValue)) {
+  if (!isOff(node)) {
     diagnostics.error(node, `${quote(node.key)} ${ocspReason}`);
   }
 }
@@ -185,7 +183,7 @@ function readTls(node: ConfigNode, peers: TlsPeers, diagnostics: Diagnostics): R
     onlyLaterCiphers: false,
   };
   readBlock(node, readers, reading, diagnostics);
-  for (const entry of entriesOf(node).filter((one) => !isOff(one, plainValue))) {
+  for (const entry of entriesOf(node).filter((one) => !isOff(one))) {
     const [keys, reason] = ignoredKeys[peers];
     if (keys.includes(entry.key.toLowerCase())) {
       diagnostics.noEffect(entry, reason);

@@ -21,12 +21,12 @@ import { readLeafnodes } from "./leafnodes.ts";
 import { limitKeys } from "./limits.ts";
 import { loggingKeys } from "./logging.ts";
 import { decodeMappings } from "./mappings.ts";
+import { readMqtt } from "./mqtt.ts";
 import { networkKeys } from "./network.ts";
 import { operatorModeKeys } from "./operator-mode.ts";
 import { readProxies } from "./proxies.ts";
 import { identityKeys } from "./server-identity.ts";
-import { unimplementedTopKeys } from "./unimplemented-keys.ts";
-import { refuseUnlessOff } from "./unsupported.ts";
+import { refuseUnlessOff, unimplementedTopKeys } from "./unsupported.ts";
 import { readWebsocket } from "./websocket.ts";
 
 const systemAccount: KeyReader = (node, draft) => {
@@ -71,6 +71,7 @@ const tables: readonly KeyTable[] = [
   authorizationKeys,
   operatorModeKeys,
   websocketKeys,
+  { mqtt: readMqtt },
   linkKeys,
   jetStreamKeys,
 ];
@@ -87,7 +88,7 @@ const longReaders: ReadonlyMap<string, LongKeyReader> = new Map([
 export const topLevelKeys: readonly string[] = [
   ...readers.keys(),
   ...longReaders.keys(),
-  ...unimplementedTopKeys.keys(),
+  ...unimplementedTopKeys,
 ];
 
 /** Decodes every key that it can, and records the errors in `diagnostics`. */
@@ -108,12 +109,11 @@ export function* decodeTopLevel(entries: ConfigEntries, diagnostics: Diagnostics
 function readKey(key: string, node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const name = key.toLowerCase();
   const reader = readers.get(name);
-  const unbuilt = unimplementedTopKeys.get(name);
   if (reader !== undefined) {
     reader(node, draft, diagnostics, key);
-  } else if (unbuilt === undefined) {
+  } else if (!unimplementedTopKeys.includes(name)) {
     diagnostics.unknownField(node, key, topLevelKeys);
   } else {
-    refuseUnlessOff(node, key, unbuilt, diagnostics);
+    refuseUnlessOff(node, key, diagnostics);
   }
 }

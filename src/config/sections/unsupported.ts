@@ -3,39 +3,20 @@
 
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import type { UnimplementedKey } from "./unimplemented-keys.ts";
 
 const offWord = /^(?:|disabled?)$/i;
 const switchName = /^enabled?$/i;
 
-export function refuseUnlessOff(
-  node: ConfigNode,
-  key: string,
-  unbuilt: UnimplementedKey,
-  diagnostics: Diagnostics,
-): void {
-  if (node.content.kind === "map" && unbuilt.blockKeys !== null) {
-    refuseUnknown(node.content.entries, unbuilt.blockKeys, diagnostics);
-  }
-  if (!isOff(node, unbuilt)) {
+/** The top-level keys of nats-server for features that Midge does not implement. */
+export const unimplementedTopKeys: readonly string[] = ["max_connect_line", "allowed_algorithms"];
+
+export function refuseUnlessOff(node: ConfigNode, key: string, diagnostics: Diagnostics): void {
+  if (!isOff(node)) {
     diagnostics.notSupported(node, key);
   }
 }
 
-function refuseUnknown(
-  entries: ConfigEntries,
-  known: ReadonlySet<string>,
-  diagnostics: Diagnostics,
-): void {
-  for (const value of entries) {
-    const { key } = value;
-    if (!known.has(key.toLowerCase())) {
-      diagnostics.unknownField(value, key, [...known]);
-    }
-  }
-}
-
-export function isOff(node: ConfigNode, unbuilt: UnimplementedKey): boolean {
+export function isOff(node: ConfigNode): boolean {
   const content = node.content;
   switch (content.kind) {
     case "null":
@@ -49,7 +30,7 @@ export function isOff(node: ConfigNode, unbuilt: UnimplementedKey): boolean {
     case "array":
       return content.items.length === 0;
     case "map":
-      return content.entries.length === 0 ? unbuilt.isOffWhenEmpty : isSwitchedOff(content.entries);
+      return isSwitchedOff(content.entries);
     default:
       return false;
   }

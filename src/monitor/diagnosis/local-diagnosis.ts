@@ -45,6 +45,7 @@ const millisPerSecond = 1000;
 const certificates: readonly (readonly [TlsListener, string])[] = [
   ["clients", "certificate"],
   ["websockets", "WebSocket certificate"],
+  ["mqtt", "MQTT certificate"],
   ["routes", "cluster certificate"],
   ["gateways", "gateway certificate"],
   ["leafnodes", "leaf node certificate"],

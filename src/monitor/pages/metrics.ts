@@ -5,6 +5,7 @@ import type { HttpResponse } from "../../ports/http.ts";
 import { connectionMetrics } from "../metrics/connection-metrics.ts";
 import { Exposition, inSeconds, labelled } from "../metrics/exposition.ts";
 import { jetStreamMetrics } from "../metrics/jetstream-metrics.ts";
+import { mqttMetrics } from "../metrics/mqtt-metrics.ts";
 import { type MetricsOptions, Scrape } from "../metrics/scrape.ts";
 import { serverMetrics } from "../metrics/server-metrics.ts";
 import type { ServerView } from "../server-view.ts";
@@ -48,6 +49,7 @@ function* everything(
   }
   yield* connectionMetrics(scrape);
   yield* jetStreamMetrics(scrape);
+  yield* mqttMetrics(scrape);
   yield* exposition.table(
     [
       {

@@ -57,13 +57,32 @@ function limits(view: ServerView): object {
     cluster: clusterJson(view),
     gateway: gatewayJson(view),
     leaf: leafnodesJson(view),
-    mqtt: {},
+    mqtt: mqtt(view),
     websocket: websocket(view),
     jetstream: jetStreamBody(reportedJetStreamStats(view)),
     tls_timeout: tlsTimeoutMillis(options.tls) / millisPerSecond,
     write_deadline: options.writeDeadlineMillis * nanosPerMilli,
     write_timeout: options.writeTimeout === "default" ? undefined : options.writeTimeout,
   };
+}
+
+function mqtt(view: ServerView): object {
+  const { mqtt: options } = view.options();
+  return options === null
+    ? {}
+    : {
+        host: options.host,
+        port: view.mqtt().port,
+        no_auth_user: omitEmpty(options.noAuthUser ?? ""),
+        auth_timeout: omitEmpty(options.authTimeoutMillis / millisPerSecond),
+        tls_map: omitEmpty(options.tls?.mapsUsers ?? false),
+        tls_timeout: tlsTimeoutMillis(options.tls) / millisPerSecond,
+        tls_pinned_certs: omitEmpty(options.tls?.pinnedKeys ?? []),
+        js_domain: omitEmpty(options.domain ?? ""),
+        ack_wait: omitEmpty(options.ackWaitMillis * nanosPerMilli),
+        max_ack_pending: omitEmpty(options.maxAckPending),
+        tls_cert_not_after: expiry(view, "mqtt"),
+      };
 }
 
 function websocket(view: ServerView): object {
@@ -146,7 +165,7 @@ function configured(view: ServerView, requests: RequestCounts): object {
 }
 
 /** The expiry time of the listener's first certificate. */
-function expiry(view: ServerView, listener: "clients" | "websockets"): string | undefined {
+function expiry(view: ServerView, listener: "clients" | "websockets" | "mqtt"): string | undefined {
   const millis = view.certificateExpiryMillis(listener);
   return millis === null ? undefined : goTime(BigInt(millis) * BigInt(nanosPerMilli));
 }

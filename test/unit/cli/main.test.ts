@@ -12,7 +12,7 @@ beforeAll(() => {
     "good.conf": "port: -1\n",
     "unknown.conf": "port: -1\nfoo: 1\n",
     "broken.conf": "port: -1\nlisten: [\n",
-    "unbuilt.conf": "port: -1\nmqtt { port: 1883 }\n",
+    "unbuilt.conf": "port: -1\nmax_connect_line: 1\n",
     "accounts.conf":
       'accounts {\n A { imports: [{ stream: { account: "Z", subject: "x" } }] }\n}\n',
   };

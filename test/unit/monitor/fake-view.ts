@@ -157,6 +157,10 @@ export class FakeView implements ServerView {
     return 8222;
   }
 
+  mqtt(): ReturnType<ServerView["mqtt"]> {
+    return { port: 0, accounts: [] };
+  }
+
   websocketPort(): number {
     return 8080;
   }

@@ -76,7 +76,7 @@ describe("the handshake", () => {
     ["without version", { headers: { "sec-websocket-version": null } }, "400 invalid version"],
     ["for a leafnode", { path: "/leafnode" }, "accepted"],
     ["for a leafnode below", { path: "/a/leafnode" }, "accepted"],
-    ["for MQTT", { path: "/mqtt" }, "404 mqtt is not supported yet"],
+    ["for MQTT", { path: "/mqtt" }, "404 mqtt websocket endpoint not enabled"],
   ];
   test.each(rows)("%s", (_, asked, verdict) => {
     expect(verdictOn(asked)).toBe(verdict);

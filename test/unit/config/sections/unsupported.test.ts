@@ -3,7 +3,6 @@ import { errorOf } from "../loading.ts";
 
 describe("keys of unsupported features", () => {
   const refused: readonly string[] = [
-    "mqtt { port: 1883 }",
     "max_connect_line: 65536",
     "allowed_algorithms: [ed25519]",
   ];
@@ -38,9 +37,7 @@ describe("keys of unsupported features", () => {
   });
 
   test("misspelled keys are distinguished from known ones", () => {
-    expect(errorOf("mqtt { lisen: 1883 }")).toBe(
-      't.conf:1:7: unknown field "lisen"\nt.conf:1:0: "mqtt" is not supported yet',
-    );
+    expect(errorOf("mqtt { lisen: 1883 }")).toBe('t.conf:1:7: unknown field "lisen"');
   });
 });
 

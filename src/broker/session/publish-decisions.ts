@@ -1,0 +1,76 @@
+// Completes the publishes that the fabric passes to a client's session: denied, mapped, traced and oversized ones. Clients of
+// every protocol share this code.
+
+import { byteTextAt, readableText } from "../../base/byte-text.ts";
+import { utf8Text } from "../../base/bytes.ts";
+import { goQuote } from "../../protocol/go-quote.ts";
+import { publishViolation, replyViolation } from "../../protocol/violation.ts";
+import { opKind, type PendingOp } from "../../wasm/fabric.ts";
+import type { Connection } from "../connection/connection.ts";
+import type { PublishRefusals } from "../trace/message-trace.ts";
+import type { Client } from "./client.ts";
+import { announcedSize } from "./protocol-errors.ts";
+import type { SessionDeps } from "./session-deps.ts";
+
+type Publisher = Client & { readonly connection: Connection };
+
+export function textOf(op: PendingOp, start: number, length: number): string {
+  return utf8Text(op.bytes.subarray(start, start + length));
+}
+
+/** Returns the subject after mappings as byte text, which is "" if the message was dropped, or null if it was denied. */
+export function decidePublish(deps: SessionDeps, session: Publisher, op: PendingOp): string | null {
+  switch (op.kind) {
+    case opKind.publishDenied:
+      refusePublish(deps, session, textOf(op, op.subjectStart, op.subjectLength));
+      return null;
+    case opKind.replyDenied:
+      refuseReply(deps, session, textOf(op, op.replyStart, op.replyLength));
+      return null;
+    case opKind.mapped:
+      return publishMapped(deps, session, op);
+    default:
+      return deps.traces.publish(session, op, refusalsOf(deps, session));
+  }
+}
+
+/** Sends the message trace, if one was requested, for an oversized publish with headers before the connection is closed. */
+export function traceTooLarge(deps: SessionDeps, session: Publisher, op: PendingOp): void {
+  if (op.headerLength > 0) {
+    const size = Number(announcedSize(op));
+    deps.traces.tooLarge(session, op, size, refusalsOf(deps, session));
+  }
+}
+
+function publishMapped(deps: SessionDeps, session: Publisher, op: PendingOp): string | null {
+  const { imports } = deps;
+  const reply = textOf(op, op.replyStart, op.replyLength);
+  const subject = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
+  const receivers = imports.publishMapped(session.connection.slot, session.account.index, subject);
+  if (receivers === -1) {
+    refusePublish(deps, session, readableText(imports.lastMappedSubject));
+  } else if (receivers === -2) {
+    refuseReply(deps, session, reply);
+  }
+  return receivers < 0 ? null : imports.lastMappedSubject;
+}
+
+function refusalsOf(deps: SessionDeps, session: Publisher): PublishRefusals {
+  return {
+    refusePublish: (subject) => refusePublish(deps, session, subject),
+    refuseReply: (reply) => refuseReply(deps, session, reply),
+    logError: (text) => deps.log.error(`${session.connection.label} - ${text}`),
+  };
+}
+
+function refusePublish(deps: SessionDeps, session: Publisher, subject: string): void {
+  const { connection } = session;
+  connection.sendViolation(publishViolation(subject));
+  deps.log.error(`${connection.label} - Publish Violation - Subject ${goQuote(subject)}`);
+}
+
+function refuseReply(deps: SessionDeps, session: Publisher, reply: string): void {
+  const { connection } = session;
+  connection.sendViolation(replyViolation(reply));
+  deps.log.error(`${connection.label} - Publish Violation - Reply ${goQuote(reply)}`);
+}

@@ -1,0 +1,52 @@
+// Defines the options of the mqtt block: the listener, its authentication, and how sessions are stored.
+
+import type { TlsOptions } from "./tls-options.ts";
+
+/** Unless stated otherwise, 0 or null means "not set". */
+export interface MqttOptions {
+  readonly host: string;
+  /** 0 is any free port. */
+  readonly port: number;
+  readonly tls: TlsOptions | null;
+  /** If `user`, `token` or `noAuthUser` is set, these four fields replace the server's settings for MQTT clients. */
+  readonly user: string | null;
+  readonly password: string | null;
+  readonly token: string | null;
+  readonly noAuthUser: string | null;
+  readonly authTimeoutMillis: number;
+  /** Only reported. Messages are redelivered when a session is resumed, never by a timer. */
+  readonly ackWaitMillis: number;
+  /** How long a client waits for JetStream before it is disconnected. */
+  readonly apiTimeoutMillis: number;
+  /** The number of unacknowledged QoS 1 and 2 messages that one client is sent. */
+  readonly maxAckPending: number;
+  /** The JetStream domain that stores sessions and retained messages. */
+  readonly domain: string | null;
+  readonly streamReplicas: number;
+  /** The longest time for which the session of a disconnected client is kept. */
+  readonly inactiveThresholdMillis: number;
+  readonly rejectsQos2Publish: boolean;
+  readonly downgradesQos2Subscribe: boolean;
+  /** The longest keep-alive interval that a version 5 client may use. */
+  readonly maxKeepaliveSeconds: number;
+}
+
+export const defaultMqttOptions: MqttOptions = {
+  host: "",
+  port: 0,
+  tls: null,
+  user: null,
+  password: null,
+  token: null,
+  noAuthUser: null,
+  authTimeoutMillis: 0,
+  ackWaitMillis: 0,
+  apiTimeoutMillis: 0,
+  maxAckPending: 0,
+  domain: null,
+  streamReplicas: 0,
+  inactiveThresholdMillis: 0,
+  rejectsQos2Publish: false,
+  downgradesQos2Subscribe: false,
+  maxKeepaliveSeconds: 0,
+};

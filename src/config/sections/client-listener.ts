@@ -1,0 +1,62 @@
+// Decodes the keys that the websocket and mqtt blocks share: the address, TLS and the authentication of their clients.
+
+import { defaultOptions } from "../options/options.ts";
+import type { WebsocketOptions } from "../options/websocket-options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import { aliases, type BlockKey, type BlockKeys, field, readEntries } from "./block-keys.ts";
+import { entriesOf, portOf, stringOf, stringOrNull } from "./expect.ts";
+import { decodeListen } from "./listen.ts";
+import { decodeTls } from "./tls.ts";
+
+/** While a block is decoded, the port is kept as written: 0 means none and -1 any free port. */
+type ClientListener = Pick<
+  WebsocketOptions,
+  "host" | "port" | "tls" | "user" | "password" | "token" | "noAuthUser" | "authTimeoutMillis"
+>;
+
+type ListenerKey = BlockKey<ClientListener>;
+
+const loginKeys: BlockKeys<ClientListener> = {
+  ...aliases<ListenerKey>("user username", (reading, node) => {
+    reading.user = stringOrNull(node);
+  }),
+  ...aliases<ListenerKey>("pass password", (reading, node) => {
+    reading.password = stringOrNull(node);
+  }),
+  token: field("token", stringOrNull),
+  timeout: field("authTimeoutMillis", authTimeoutOf),
+};
+
+/** As in nats-server, a value that is not a number counts as one second. */
+function authTimeoutOf({ content }: ConfigNode): number {
+  return content.kind === "integer" || content.kind === "float"
+    ? Number(content.value) * 1000
+    : 1000;
+}
+
+export const listenerKeys: BlockKeys<ClientListener> = {
+  listen: (reading, node, diagnostics) => {
+    const listen = decodeListen(node, diagnostics);
+    if (listen !== null) {
+      reading.host = listen.host;
+      reading.port = listen.port;
+    }
+  },
+  port: field("port", portOf),
+  ...aliases<ListenerKey>("host net", field("host", stringOf)),
+  tls: (reading, node, diagnostics) => {
+    reading.tls = decodeTls(node, diagnostics);
+  },
+  ...aliases<ListenerKey>("authorization authentication", (reading, node, diagnostics) => {
+    readEntries(entriesOf(node), loginKeys, reading, diagnostics);
+  }),
+  no_auth_user: field("noAuthUser", stringOrNull),
+};
+
+/** Completes the address of a decoded block. Returns null if it has no port. */
+export function listening<Block extends ClientListener>(options: Block): Block | null {
+  const host = options.host || defaultOptions.client.host;
+  return options.port === 0
+    ? null
+    : { ...options, host, port: options.port === -1 ? 0 : options.port };
+}

@@ -1,0 +1,135 @@
+// Defines an application message, and its form as a NATS message. The QoS, the retain flag and the expiry travel in headers; the
+// other properties of version 5 are kept as header lines, which message-properties.ts translates.
+
+import { byteTextAt } from "../../base/byte-text.ts";
+import { type Qos, qosIn } from "../packet/codes.ts";
+
+/** Strings are byte text. */
+export interface Message {
+  readonly subject: string;
+  /** "" if there is none. */
+  readonly reply: string;
+  /** Header lines, each with its CRLF. */
+  readonly lines: string;
+  readonly payload: Uint8Array;
+  readonly qos: Qos;
+  readonly retain: boolean;
+  /** Wall time; 0 if the message does not expire. */
+  readonly expiresAtMillis: number;
+}
+
+/** A message as it was read from NATS. Its payload is a view that the receiver must copy to keep. */
+export interface ArrivedMessage extends Message {
+  /** The session log in which the publisher's server stores the message, or "". */
+  readonly log: string;
+}
+
+export const header = {
+  qos: "Nmqtt-Pub",
+  retain: "Nmqtt-Retain",
+  expiry: "Nmqtt-Expiry",
+  log: "Nmqtt-Log",
+} as const;
+
+const versionLine = "NATS/1.0\r\n";
+const plainBlocks: readonly string[] = [0, 1, 2].map(
+  (qos) => `${versionLine}${header.qos}:${qos}\r\n\r\n`,
+);
+const maxExpirySeconds = 0xffffffff;
+/** `byteTextAt` passes every byte as an argument, so long blocks are converted in pieces. */
+const pieceBytes = 8192;
+
+export function keptMessage({
+  subject,
+  reply,
+  lines,
+  payload,
+  qos,
+  retain,
+  expiresAtMillis,
+}: Message): Message {
+  return { subject, reply, lines, payload: new Uint8Array(payload), qos, retain, expiresAtMillis };
+}
+
+export function messageBytes({ subject, reply, lines, payload }: Message): number {
+  return subject.length + reply.length + lines.length + payload.length;
+}
+
+export function hasExpired(message: Message, nowMillis: number): boolean {
+  return message.expiresAtMillis !== 0 && message.expiresAtMillis < nowMillis;
+}
+
+/** Returns null if the message does not expire. */
+export function secondsLeft(message: Message, nowMillis: number): number | null {
+  const seconds = Math.ceil((message.expiresAtMillis - nowMillis) / 1000);
+  return message.expiresAtMillis === 0 ? null : Math.min(Math.max(0, seconds), maxExpirySeconds);
+}
+
+/** Returns the header block as byte text. */
+export function headerBlockOf(message: Message, nowMillis: number, log = ""): string {
+  const seconds = secondsLeft(message, nowMillis);
+  return (
+    `${versionLine}${header.qos}:${message.qos}\r\n` +
+    (message.retain ? `${header.retain}:1\r\n` : "") +
+    (seconds === null ? "" : `${header.expiry}:${seconds}\r\n`) +
+    (log === "" ? "" : `${header.log}:${log}\r\n`) +
+    `${message.lines}\r\n`
+  );
+}
+
+export function blockText(block: Uint8Array): string {
+  let text = "";
+  for (let start = 0; start < block.length; start += pieceBytes) {
+    text += byteTextAt(block, start, Math.min(pieceBytes, block.length - start));
+  }
+  return text;
+}
+
+/** Splits header lines into names and values. A line without a name is left out. */
+export function entriesOf(lines: string): (readonly [name: string, value: string])[] {
+  return lines.split("\r\n").flatMap((line) => {
+    const colon = line.indexOf(":");
+    return colon > 0
+      ? [[line.slice(0, colon), line.slice(colon + 1).replace(/^[ \t]+/, "")] as const]
+      : [];
+  });
+}
+
+/** Reads a NATS message. `block` is its header block as byte text, and may be empty or malformed. */
+export function arrivedMessage(
+  subject: string,
+  reply: string,
+  block: string,
+  payload: Uint8Array,
+  nowMillis: number,
+): ArrivedMessage {
+  const plainQos = block === "" ? 0 : plainBlocks.indexOf(block);
+  const message = {
+    subject,
+    reply,
+    lines: "",
+    payload,
+    qos: qosIn(Math.max(plainQos, 0)),
+    retain: false,
+    expiresAtMillis: 0,
+    log: "",
+  };
+  for (const [name, value] of plainQos < 0
+    ? entriesOf(block.slice(block.indexOf("\r\n") + 2))
+    : []) {
+    if (name === header.qos) {
+      message.qos = /^[012]$/.test(value) ? qosIn(Number(value)) : 0;
+    } else if (name === header.retain) {
+      message.retain = value === "1" || value === "true";
+    } else if (name === header.expiry) {
+      message.expiresAtMillis = /^\d{1,10}$/.test(value)
+        ? Math.round(nowMillis) + Number(value) * 1000
+        : 0;
+    } else if (name === header.log) {
+      message.log = value;
+    } else {
+      message.lines += `${name}: ${value}\r\n`;
+    }
+  }
+  return message;
+}

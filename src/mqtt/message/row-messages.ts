@@ -1,0 +1,64 @@
+// Reads the messages that the fabric hands to MQTT subscriptions. All subscribers of one message share the work of reading it and
+// the copy that their queues keep.
+
+import type { PassingMessage } from "../../broker/message.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { ackPrefix } from "../../subjects/reserved.ts";
+import {
+  type ArrivedMessage,
+  arrivedMessage,
+  blockText,
+  keptMessage,
+  type Message,
+} from "./message.ts";
+
+/** A consumer's delivery to its client carries the subject of a stored message, and must not count as that message again. */
+export function isFromConsumer(row: PassingMessage): boolean {
+  return row.hasReply && row.reply.startsWith(ackPrefix);
+}
+
+export class RowMessages {
+  readonly #clock: Clock;
+  #round = 0;
+  #bodyStart = 0;
+  #last: ArrivedMessage | null = null;
+  #kept: Message | null = null;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** The result is valid while the row is. */
+  read(row: PassingMessage): ArrivedMessage {
+    const { shownSubject, reply, round, bodyStart } = row;
+    const last = this.#last;
+    if (
+      last?.subject === shownSubject &&
+      last.reply === reply &&
+      this.#round === round &&
+      this.#bodyStart === bodyStart
+    ) {
+      return last;
+    }
+    this.#round = round;
+    this.#bodyStart = bodyStart;
+    this.#kept = null;
+    this.#last = arrivedMessage(
+      shownSubject,
+      reply,
+      blockText(row.headers),
+      row.body,
+      this.#clock.wallMillis(),
+    );
+    return this.#last;
+  }
+
+  /** Returns a copy that may be kept. */
+  keep(message: Message): Message {
+    if (message !== this.#last) {
+      return keptMessage(message);
+    }
+    this.#kept ??= keptMessage(message);
+    return this.#kept;
+  }
+}

@@ -1,0 +1,106 @@
+// Maps MQTT topics and filters to NATS subjects and back. The mapping is that of nats-server, plus escapes for spaces and for
+// levels that would be NATS wildcards. All strings are byte text.
+
+import { isValidString } from "../packet/packet-reader.ts";
+
+/** The prefix of the subjects that the MQTT service itself uses. MQTT clients can neither publish nor subscribe there. */
+export const internalPrefix = "$MQTT.";
+/** The most levels that a filter may have. */
+export const maxFilterLevels = 256;
+
+const sharePrefix = "$share/";
+/** Control characters and Unicode noncharacters, which the standard lets a server reject, in their UTF-8 form. */
+const unprintable =
+  /[^ -~\x80-\xff]|\xc2[\x80-\x9f]|\xef\xb7[\x90-\xaf]|(?:\xef|[\xf0-\xf4][\x8f\x9f\xaf\xbf])\xbf[\xbe\xbf]/;
+const wildcard = /[+#]/;
+/** Finds anything that needs more than exchanging the separator. */
+const unusualTopic = /[^!"$-)+-\-/-=?-~]|\+|^\/|\/\/|\/$/;
+const unusualSubject = /[^!"$-*,-.0-~]/;
+const escapes: Readonly<Record<string, string>> = {
+  "//": ".",
+  "/20": " ",
+  "/2A": "*",
+  "/3E": ">",
+  "/": "",
+};
+
+export function hasUnprintable(text: string): boolean {
+  return unprintable.test(text);
+}
+
+function tokenOf(level: string): string {
+  switch (level) {
+    case "":
+      return "/";
+    case "*":
+      return "/2A";
+    case ">":
+      return "/3E";
+    default:
+      return level.replaceAll(".", "//").replaceAll(" ", "/20");
+  }
+}
+
+/** Returns null if this is not a valid topic name. */
+export function subjectOfTopic(topic: string): string | null {
+  if (!unusualTopic.test(topic)) {
+    return topic === "" ? null : topic.replaceAll("/", ".");
+  }
+  return wildcard.test(topic) || hasUnprintable(topic)
+    ? null
+    : topic.split("/").map(tokenOf).join(".");
+}
+
+/** Returns null if the subject of a NATS publisher cannot be a topic name. */
+export function topicOfSubject(subject: string): string | null {
+  const topic = unusualSubject.test(subject)
+    ? subject.replace(/\/(?:\/|20|2A|3E)?|\./g, (found) => escapes[found] ?? "/")
+    : subject.replaceAll(".", "/");
+  return topic !== "" && isValidString(topic) && !wildcard.test(topic) && !hasUnprintable(topic)
+    ? topic
+    : null;
+}
+
+/** What a topic filter subscribes to. */
+export interface Interest {
+  readonly subject: string;
+  /** The queue group of a shared subscription, otherwise "". */
+  readonly queue: string;
+}
+
+/** Returns null if this is not a valid filter. */
+export function interestOf(filter: string): Interest | null {
+  const levels = filter.split("/", maxFilterLevels + 1);
+  if (levels.length > maxFilterLevels || hasUnprintable(filter)) {
+    return null;
+  }
+  const name = filter.startsWith(sharePrefix) ? (levels.splice(0, 2)[1] ?? "") : null;
+  const isValid = (level: string, at: number): boolean =>
+    level === "+" || (level === "#" ? at === levels.length - 1 : !wildcard.test(level));
+  if (
+    name === "" ||
+    wildcard.test(name ?? "") ||
+    levels.join("/") === "" ||
+    !levels.every(isValid)
+  ) {
+    return null;
+  }
+  const subject = levels.map((level) => wildcardTokens.get(level) ?? tokenOf(level)).join(".");
+  // NATS tells queue groups apart by name alone, MQTT by name and filter.
+  return { subject, queue: name === null ? "" : `${tokenOf(name)}:${subject}` };
+}
+
+const wildcardTokens: ReadonlyMap<string, string> = new Map([
+  ["+", "*"],
+  ["#", ">"],
+]);
+
+/** Returns the NATS patterns of a filter's subject. There are two for `a/#`, which also matches `a`. */
+export function patternsOf(subject: string): readonly string[] {
+  return subject.endsWith(".>") ? [subject, subject.slice(0, -2)] : [subject];
+}
+
+/** Whether a subject that matches the pattern is withheld, because a leading wildcard does not match a topic that begins with $. */
+export function isHiddenFrom(pattern: string, subject: string): boolean {
+  return subject[0] === "$" && pattern[0] !== "$";
+}

@@ -1,0 +1,150 @@
+// Accepts MQTT connections for the broker, and keeps the MQTT state of each account that uses MQTT.
+
+import type { Account } from "../accounts/account.ts";
+import type { AccountListener } from "../broker/broker.ts";
+import type { ConnectionOrigin } from "../broker/connection/connection-origin.ts";
+import { startHandshake } from "../broker/connection/handshake.ts";
+import type { TransportSecurity } from "../broker/connection/transport-security.ts";
+import type { SessionFactory } from "../broker/session/session.ts";
+import { loginTimeoutMillis } from "../config/options/auth-timeout.ts";
+import type { Socket, SocketHandlers } from "../ports/network.ts";
+import { reservedQueue } from "../subjects/reserved.ts";
+import { isValidLiteral } from "../subjects/subject.ts";
+import type { PendingOp } from "../wasm/fabric.ts";
+import { arrivedMessage, blockText } from "./message/message.ts";
+import { RowMessages } from "./message/row-messages.ts";
+import { internalPrefix } from "./message/topics.ts";
+import { reasonCode } from "./packet/codes.ts";
+import { FrameBuffer } from "./packet/frame-buffer.ts";
+import { apiPrefixOf, MqttAccount } from "./session/mqtt-account.ts";
+import type { MqttServerDeps } from "./session/mqtt-deps.ts";
+import { MqttSession, type MqttSessionDeps } from "./session/mqtt-session.ts";
+import { logStream } from "./store/streams.ts";
+
+/** The interval at which accounts are checked for a session log that this server does not follow yet. */
+const discoveryMillis = 500;
+
+/** The MQTT state of one account on this server. */
+export interface MqttAccountStatus {
+  readonly account: string;
+  readonly connections: number;
+  /** The persistent sessions of the whole cluster, and their queues. */
+  readonly sessions: number;
+  readonly queuedMessages: number;
+  readonly queuedBytes: number;
+  readonly droppedMessages: number;
+}
+
+export class MqttBroker implements AccountListener {
+  readonly #deps: MqttSessionDeps;
+  readonly #sessions: SessionFactory;
+  readonly #homes: Map<Account, MqttAccount> = new Map();
+  readonly #allAccounts: () => Iterable<Account>;
+  readonly #discovery: Disposable;
+  #isStopped = false;
+
+  constructor(
+    deps: MqttServerDeps,
+    security: TransportSecurity,
+    allAccounts: () => Iterable<Account>,
+  ) {
+    const { broker, clock, timers, log } = deps;
+    this.#allAccounts = allAccounts;
+    this.#deps = {
+      ...deps,
+      sessions: broker.clients.sessionDeps,
+      rows: new RowMessages(clock),
+      frames: new FrameBuffer(),
+      homeOf: (account) => this.#homeOf(account),
+      authTimeoutMillis: () => {
+        const { authTimeoutMillis, tls } = deps.options();
+        return (
+          authTimeoutMillis || Math.max(broker.limits.authTimeoutMillis, loginTimeoutMillis(0, tls))
+        );
+      },
+    };
+    this.#sessions = {
+      open: (connection) => new MqttSession(this.#deps, connection),
+      handshake: (connection, session) =>
+        startHandshake({ clock, log, security }, connection, session, false),
+    };
+    broker.accountListeners.add(this);
+    broker.fabric.setReportsRetained(true);
+    broker.clients.onHeaderPublish = (account, subject, op) =>
+      this.#retainFromNats(account, subject, op);
+    this.#discovery = timers.every(discoveryMillis, () => this.#discover());
+    this.#discover();
+  }
+
+  accept(socket: Socket, origin: ConnectionOrigin | null = null): SocketHandlers {
+    return this.#deps.broker.clients.accept(socket, origin, this.#sessions);
+  }
+
+  /** Disconnects all clients. What they leave to be stored is sent to JetStream before this returns. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#discovery[Symbol.dispose]();
+    for (const home of this.#homes.values()) {
+      home.close(reasonCode.serverShuttingDown, true);
+    }
+    this.#homes.clear();
+  }
+
+  *status(): Generator<MqttAccountStatus> {
+    for (const [{ name }, { clients, store }] of this.#homes) {
+      yield {
+        account: name,
+        connections: clients.size,
+        sessions: store?.state.sessions.size ?? 0,
+        queuedMessages: store?.state.totals.deliveries ?? 0,
+        queuedBytes: store?.state.totals.bytes ?? 0,
+        droppedMessages: store?.state.dropped ?? 0,
+      };
+    }
+  }
+
+  onAccountOpened(): void {
+    // Its state is created on first use.
+  }
+
+  onAccountClosing(account: Account): void {
+    const home = this.#homes.get(account);
+    this.#homes.delete(account);
+    home?.close(reasonCode.serverUnavailable, false);
+  }
+
+  #homeOf(account: Account): MqttAccount | null {
+    let home = this.#homes.get(account) ?? null;
+    if (home === null && !this.#isStopped) {
+      home = new MqttAccount(this.#deps, account, () => this.onAccountClosing(account));
+      this.#homes.set(account, home);
+    }
+    return home;
+  }
+
+  /** Sessions expire, and receive messages from NATS publishers, even if no MQTT client has connected to this server yet. */
+  #discover(): void {
+    for (const account of this.#allAccounts()) {
+      const isKnown = (this.#homes.get(account)?.store ?? null) !== null;
+      const subject = `${apiPrefixOf(this.#deps, account)}.DIRECT.GET.${logStream}`;
+      if (
+        !isKnown &&
+        account.isOpen &&
+        this.#deps.broker.fabric.hasListener(account.index, subject, reservedQueue)
+      ) {
+        this.#homeOf(account)?.open();
+      }
+    }
+  }
+
+  #retainFromNats(account: Account, subject: string, op: PendingOp): void {
+    const bodyStart = op.headerStart + op.headerLength;
+    const block = blockText(op.bytes.subarray(op.headerStart, bodyStart));
+    const payload = op.bytes.subarray(bodyStart, op.headerStart + op.bodyLength);
+    // The reply subject is left out: it is usually the inbox of one request, and of no use to later subscribers.
+    const message = arrivedMessage(subject, "", block, payload, this.#deps.clock.wallMillis());
+    if (message.retain && isValidLiteral(subject) && !subject.startsWith(internalPrefix)) {
+      this.#homeOf(account)?.retain(message);
+    }
+  }
+}

@@ -1,0 +1,168 @@
+// Splits a connection's input into packets and reads their fields. Every read is checked against the end of the packet and throws
+// PacketError. Strings are returned as byte text.
+
+import { byteTextAt, byteTextBytes } from "../../base/byte-text.ts";
+import { malformed, PacketError, reasonCode } from "./codes.ts";
+
+const noBytes: Uint8Array = new Uint8Array(0);
+const strictDecoder: TextDecoder = new TextDecoder("utf-8", { fatal: true });
+const plainAscii = /^[^\0\x80-\xff]*$/;
+const maxStringBytes = 0xffff;
+
+/** Whether this byte text may be sent as an MQTT string: well-formed UTF-8 without U+0000. */
+export function isValidString(text: string): boolean {
+  if (text.length > maxStringBytes || plainAscii.test(text)) {
+    return text.length <= maxStringBytes;
+  }
+  try {
+    return !strictDecoder.decode(byteTextBytes(text)).includes("\0");
+  } catch {
+    return false;
+  }
+}
+
+export class PacketReader {
+  /** The first byte of the current packet: its type and flags. */
+  first = 0;
+  #bytes: Uint8Array = noBytes;
+  #at = 0;
+  /** The end of the current packet, where the next one begins. */
+  #packetEnd = 0;
+  #inputEnd = 0;
+
+  /** Adds input. The chunk is kept, not copied, unless an incomplete packet precedes it. */
+  add(chunk: Uint8Array): void {
+    const kept = this.#inputEnd - this.#packetEnd;
+    if (kept === 0) {
+      this.#bytes = chunk;
+      this.#packetEnd = 0;
+      this.#inputEnd = chunk.length;
+      return;
+    }
+    if (this.#inputEnd + chunk.length > this.#bytes.length) {
+      // The buffer grows with the bytes that have arrived, whatever length the packet declares.
+      const grown = new Uint8Array(2 * kept + chunk.length);
+      grown.set(this.#bytes.subarray(this.#packetEnd, this.#inputEnd));
+      this.#bytes = grown;
+      this.#packetEnd = 0;
+      this.#inputEnd = kept;
+    }
+    this.#bytes.set(chunk, this.#inputEnd);
+    this.#inputEnd += chunk.length;
+  }
+
+  /** Returns the first byte of the next packet, or null if it has not arrived. */
+  peek(): number | null {
+    return this.#packetEnd === this.#inputEnd ? null : (this.#bytes[this.#packetEnd] ?? null);
+  }
+
+  /** Moves to the next packet. Returns false if it is incomplete. */
+  next(maxPacketBytes: number): boolean {
+    const start = this.#packetEnd;
+    if (start === this.#inputEnd) {
+      this.add(noBytes);
+      return false;
+    }
+    this.first = this.#bytes[start] ?? 0;
+    this.#at = start + 1;
+    const length = this.#variable(this.#inputEnd);
+    if (length > maxPacketBytes) {
+      throw new PacketError(
+        reasonCode.packetTooLarge,
+        `maximum payload exceeded: ${length} vs ${maxPacketBytes}`,
+      );
+    }
+    if (length < 0 || this.#at + length > this.#inputEnd) {
+      return false;
+    }
+    this.#packetEnd = this.#at + length;
+    return true;
+  }
+
+  /** The number of unread bytes in the current packet. */
+  get remaining(): number {
+    return this.#packetEnd - this.#at;
+  }
+
+  byte(): number {
+    return this.#bytes[this.#take(1)] ?? 0;
+  }
+
+  twoBytes(): number {
+    return this.byte() * 0x100 + this.byte();
+  }
+
+  fourBytes(): number {
+    return this.twoBytes() * 0x10000 + this.twoBytes();
+  }
+
+  variableInteger(): number {
+    const value = this.#variable(this.#packetEnd);
+    if (value < 0) {
+      throw malformed("packet ends inside a variable byte integer");
+    }
+    return value;
+  }
+
+  packetId(): number {
+    const id = this.twoBytes();
+    if (id === 0) {
+      throw malformed("packet identifier cannot be 0");
+    }
+    return id;
+  }
+
+  /** Reads binary data, preceded by its length, as byte text. */
+  binary(): string {
+    const length = this.twoBytes();
+    return byteTextAt(this.#bytes, this.#take(length), length);
+  }
+
+  string(): string {
+    const text = this.binary();
+    if (!isValidString(text)) {
+      throw malformed("string is not valid UTF-8 or contains a null character");
+    }
+    return text;
+  }
+
+  /** Returns a view of the input, which the caller must copy to keep. */
+  view(length: number): Uint8Array {
+    const start = this.#take(length);
+    return this.#bytes.subarray(start, start + length);
+  }
+
+  /** Checks that the whole packet has been read. */
+  end(): void {
+    if (this.remaining !== 0) {
+      throw malformed("packet is longer than its fields");
+    }
+  }
+
+  #take(length: number): number {
+    if (length > this.remaining) {
+      throw malformed("packet is shorter than its fields");
+    }
+    this.#at += length;
+    return this.#at - length;
+  }
+
+  /** Returns -1 if the integer does not end before `end`. */
+  #variable(end: number): number {
+    let value = 0;
+    for (let shift = 0; shift < 28; shift += 7) {
+      if (this.#at === end) {
+        return -1;
+      }
+      const byte = this.#bytes[this.#at++] ?? 0;
+      value |= (byte & 0x7f) << shift;
+      if (byte === 0 && shift > 0) {
+        throw malformed("variable byte integer is not in its shortest form");
+      }
+      if (byte < 0x80) {
+        return value;
+      }
+    }
+    throw malformed("variable byte integer is too long");
+  }
+}

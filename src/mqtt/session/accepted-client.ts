@@ -1,0 +1,344 @@
+// Runs an MQTT connection from its authentication on: it finds or creates the client's session, dispatches its packets, and on
+// close detaches the session and publishes the will.
+
+import { readableText } from "../../base/byte-text.ts";
+import { closedReason } from "../../protocol/closed-reason.ts";
+import { goQuote } from "../../protocol/go-quote.ts";
+import { headerBlockOf } from "../message/message.ts";
+import { subjectOfTopic } from "../message/topics.ts";
+import {
+  checkFlags,
+  readDisconnect,
+  readPublish,
+  readResult,
+  readSubscribe,
+  readUnsubscribe,
+} from "../packet/client-packets.ts";
+import { packetType, protocolError, type ReasonCode, reasonCode } from "../packet/codes.ts";
+import type { PacketReader } from "../packet/packet-reader.ts";
+import { property } from "../packet/properties.ts";
+import { connack, pingResponse } from "../packet/server-packets.ts";
+import { isPublishableWill, type Operation, type Will } from "../store/operations.ts";
+import type { SessionStore } from "../store/session-store.ts";
+import type { StoredSession } from "../store/stored-session.ts";
+import { type ConnectTerms, grantedExpiry, serverLimits } from "./connect-terms.ts";
+import type { AdmittedClient, ClientLimits, Device } from "./device.ts";
+import type { ConnectedClient, MqttAccount } from "./mqtt-account.ts";
+import { type Outgoing, Publisher } from "./publisher.ts";
+import { Receiver } from "./receiver.ts";
+
+/** A client id is rejected when it has displaced its own connection this many times, each within `flapMillis`. */
+export const maxQuickTakeovers = 10;
+const flapMillis = 1000;
+
+export class AcceptedClient implements Device, ConnectedClient {
+  readonly session: AdmittedClient;
+  readonly home: MqttAccount;
+  readonly clientId: string;
+  readonly limits: ClientLimits;
+  readonly connectedAtMillis: number;
+  readonly takeovers: number;
+  stored: StoredSession | null = null;
+  /** CONNACK has been sent. */
+  isAcknowledged = false;
+  /** Null after CONNACK. */
+  #terms: ConnectTerms | null;
+  #expirySeconds: number;
+  #will: Will | null;
+  #publisher: Publisher | null = null;
+  #receiver: Receiver | null = null;
+
+  constructor(session: AdmittedClient, home: MqttAccount, terms: ConnectTerms) {
+    this.session = session;
+    this.home = home;
+    this.clientId = terms.clientId;
+    this.limits = terms.limits;
+    this.#terms = terms;
+    this.#expirySeconds = terms.expirySeconds;
+    this.#will = terms.will;
+    this.connectedAtMillis = Math.round(session.deps.clock.wallMillis());
+    const former = home.clients.get(terms.clientId);
+    this.takeovers =
+      former !== undefined && this.connectedAtMillis - former.connectedAtMillis < flapMillis
+        ? former.takeovers + 1
+        : 0;
+  }
+
+  get wantsPersistence(): boolean {
+    return this.stored !== null || this.#expirySeconds > 0;
+  }
+
+  get publisher(): Publisher {
+    this.#publisher ??= new Publisher(this);
+    return this.#publisher;
+  }
+
+  get receiver(): Receiver {
+    this.#receiver ??= new Receiver(this);
+    return this.#receiver;
+  }
+
+  end(code: ReasonCode, text?: string): void {
+    this.session.end(code, text);
+  }
+
+  // --- connecting
+
+  begin(): void {
+    if (this.takeovers > maxQuickTakeovers) {
+      this.home.warn(
+        `client ID ${goQuote(readableText(this.clientId))} keeps replacing its own connection`,
+      );
+      this.end(reasonCode.connectionRateExceeded);
+    } else if (this.home.store?.writer.isFull) {
+      this.end(reasonCode.serverUnavailable);
+    } else {
+      this.session.wait();
+      this.home.add(this);
+    }
+  }
+
+  onOpened(isAvailable: boolean): void {
+    const { store } = this.home;
+    if (!isAvailable) {
+      this.end(reasonCode.serverUnavailable);
+    } else if (store !== null) {
+      this.#attach(store);
+    } else if (this.#expirySeconds > 0) {
+      this.end(
+        reasonCode.serverUnavailable,
+        "persistent sessions require JetStream in the account",
+      );
+    } else {
+      this.#acknowledge();
+    }
+  }
+
+  /** A clean session is written to the log only if it has to end or take over a persistent one. */
+  #attach(store: SessionStore): void {
+    const { connection } = this.session;
+    const client = this.clientId;
+    const cleanStart = this.#terms?.cleanStart ?? true;
+    const expirySeconds = this.#expirySeconds;
+    const operation: Operation =
+      cleanStart && expirySeconds === 0
+        ? { kind: "remove", client }
+        : {
+            kind: "attach",
+            client,
+            connection: connection.cid,
+            cleanStart,
+            expirySeconds,
+            will: this.#permittedWill(),
+          };
+    store.writer.submit({
+      operation,
+      isNeeded: () =>
+        !connection.isClosed && (expirySeconds > 0 || store.state.sessions.has(client)),
+      onDone: (isStored) => {
+        const found = store.state.sessions.get(client);
+        this.stored = found !== undefined && this.#owns(found) ? found : null;
+        if (connection.isClosed) {
+          this.#detach(0, false);
+        } else if (!isStored) {
+          this.end(reasonCode.serverUnavailable);
+        } else if (this.stored === null && (expirySeconds > 0 || found !== undefined)) {
+          this.end(
+            reasonCode.serverUnavailable,
+            "the session was taken over at once, or the account has too many sessions",
+          );
+        } else {
+          this.#acknowledge();
+        }
+      },
+    });
+  }
+
+  #owns({ owner }: StoredSession): boolean {
+    return owner?.server === this.home.server && owner.connection === this.session.connection.cid;
+  }
+
+  #acknowledge(): void {
+    const { deps, version, connection, admission, account } = this.session;
+    const limits = serverLimits(
+      deps,
+      admission.slotLimitsIn(account).maxPayload,
+      this.home.store !== null,
+    );
+    const packet = connack(
+      version,
+      reasonCode.success,
+      this.stored?.isResumed ?? false,
+      limits + (this.#terms?.overrides ?? ""),
+    );
+    this.#terms = null;
+    this.isAcknowledged = true;
+    if (packet !== null) {
+      connection.write(packet);
+    }
+    if (this.stored !== null && this.stored.subscriptions.size > 0) {
+      this.#receiver = new Receiver(this);
+    }
+    this.onStoredChange();
+    this.session.goOn();
+  }
+
+  onStoredChange(): void {
+    const { stored } = this;
+    if (stored === null) {
+      return;
+    }
+    if (!this.#owns(stored)) {
+      const wasAbandoned =
+        stored.owner === null && this.home.store?.state.sessions.get(this.clientId) === stored;
+      this.end(wasAbandoned ? reasonCode.serverUnavailable : reasonCode.sessionTakenOver);
+    } else if (stored.queue.size > 0) {
+      this.receiver.sender.sendQueued();
+    }
+  }
+
+  // --- packets
+
+  /** Throws PacketError. */
+  onPacket(reader: PacketReader): Outgoing | null {
+    const { version, connection } = this.session;
+    const type = reader.first >> 4;
+    if (type === packetType.publish) {
+      return this.#onPublish(reader);
+    }
+    checkFlags(reader.first);
+    switch (type) {
+      case packetType.pubrel: {
+        const packetId = reader.packetId();
+        readResult(reader, version);
+        return this.publisher.onRelease(packetId);
+      }
+      case packetType.puback:
+      case packetType.pubrec:
+      case packetType.pubcomp:
+        this.receiver.sender.onAcknowledgement(
+          type,
+          reader.packetId(),
+          readResult(reader, version),
+        );
+        return null;
+      case packetType.subscribe:
+        this.receiver.onSubscribe(readSubscribe(reader, version));
+        return null;
+      case packetType.unsubscribe: {
+        const { packetId, filters } = readUnsubscribe(reader, version);
+        this.receiver.onUnsubscribe(packetId, filters);
+        return null;
+      }
+      case packetType.pingreq:
+        reader.end();
+        this.#publisher === null ? connection.write(pingResponse) : this.#publisher.onPing();
+        return null;
+      case packetType.disconnect:
+        this.#onDisconnect(reader);
+        return null;
+      default:
+        throw protocolError(
+          type === packetType.connect
+            ? "received a second CONNECT packet"
+            : `received unexpected packet type ${type}`,
+        );
+    }
+  }
+
+  #onPublish(reader: PacketReader): Outgoing | null {
+    const packet = readPublish(reader, this.session.version);
+    const outgoing = this.publisher.onPublish(packet);
+    const correlation = packet.properties.text(property.correlationData);
+    const reply =
+      correlation === null
+        ? null
+        : subjectOfTopic(packet.properties.text(property.responseTopic) ?? "");
+    // A client that responds with the properties of the request names its own topic as the response topic.
+    if (correlation !== null && reply !== null && reply !== outgoing?.message.subject) {
+      this.receiver.sender.requests.add(reply, correlation);
+    }
+    return outgoing;
+  }
+
+  #onDisconnect(reader: PacketReader): void {
+    const { version, deps, connection } = this.session;
+    const { code, expirySeconds } = readDisconnect(reader, version);
+    if (expirySeconds !== null && expirySeconds > 0 && this.#expirySeconds === 0) {
+      throw protocolError("the session expiry interval cannot be raised from 0");
+    }
+    this.#expirySeconds = grantedExpiry(deps, expirySeconds ?? this.#expirySeconds);
+    this.#will = code === reasonCode.success ? null : this.#will;
+    connection.closeFor(closedReason.clientClosed);
+  }
+
+  /** Applies changed permissions. */
+  renew(): void {
+    this.#receiver?.subscriptions.renew();
+  }
+
+  // --- closing
+
+  onClosed(isTakenOver: boolean): void {
+    const { stored, home } = this;
+    home.remove(this);
+    const unsent = this.#receiver?.close() ?? 0;
+    // As in nats-server, a 3.1.1 client that is replaced by a new connection has no will published.
+    const will =
+      this.isAcknowledged && !(isTakenOver && this.session.version === 4)
+        ? this.#permittedWill()
+        : null;
+    const outlivesConnection =
+      stored !== null &&
+      home.store?.state.sessions.get(this.clientId) === stored &&
+      this.#expirySeconds > 0;
+    const isDelayed = will !== null && will.delaySeconds > 0 && outlivesConnection;
+    this.#detach(unsent, isDelayed);
+    if (will !== null && !isDelayed) {
+      home.publishWill(will);
+    }
+  }
+
+  #detach(unsent: number, keepsWill: boolean): void {
+    if (this.stored !== null && this.#owns(this.stored)) {
+      const { cid } = this.session.connection;
+      this.home.store?.writer.submit({
+        operation: {
+          kind: "detach",
+          client: this.clientId,
+          connection: cid,
+          expirySeconds: this.#expirySeconds,
+          unsent,
+          keepsWill,
+        },
+      });
+    }
+  }
+
+  /** Returns the will under its mapped subject, or null if the client could not publish it now. */
+  #permittedWill(): Will | null {
+    const { deps, account, permissionSet, admission, connection } = this.session;
+    if (this.#will === null) {
+      return null;
+    }
+    const message = {
+      ...this.#will.message,
+      subject: deps.broker.imports.mappedSubject(account, this.#will.message.subject),
+    };
+    const subject = readableText(message.subject);
+    const fits =
+      headerBlockOf(message, 0).length + message.payload.length <=
+      admission.slotLimitsIn(account).maxPayload;
+    if (
+      fits &&
+      isPublishableWill(message) &&
+      permissionSet?.permissions.mayPublish(subject) !== false
+    ) {
+      return { ...this.#will, message };
+    }
+    if (subject !== "") {
+      deps.log.error(`${connection.label} - Publish Violation - Will ${goQuote(subject)}`);
+    }
+    return null;
+  }
+}

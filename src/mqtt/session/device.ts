@@ -1,0 +1,39 @@
+// Declares what the parts of an accepted MQTT connection know about it: the terms of its CONNECT, and its session.
+
+import type { Admission } from "../../broker/admission/admission.ts";
+import type { Connection } from "../../broker/connection/connection.ts";
+import type { Client } from "../../broker/session/client.ts";
+import type { ReasonCode, Version } from "../packet/codes.ts";
+import type { StoredSession } from "../store/stored-session.ts";
+import type { MqttAccount } from "./mqtt-account.ts";
+import type { MqttDeps } from "./mqtt-deps.ts";
+
+/** The limits that a client sets for the packets that it receives. */
+export interface ClientLimits {
+  readonly receiveMaximum: number;
+  readonly maxPacketBytes: number;
+  readonly topicAliases: number;
+}
+
+/** The connection as the broker sees it. */
+export interface AdmittedClient extends Client {
+  readonly deps: MqttDeps;
+  readonly connection: Connection;
+  readonly admission: Admission;
+  readonly version: Version;
+  /** Stops reading packets until `goOn` has been called as often as this. The connection is closed if that takes too long. */
+  wait(): void;
+  goOn(): void;
+  /** Closes the connection. A version 5 client is sent the code. `text` is logged. */
+  end(code: ReasonCode, text?: string): void;
+}
+
+export interface Device {
+  readonly session: AdmittedClient;
+  /** Byte text. */
+  readonly clientId: string;
+  readonly limits: ClientLimits;
+  readonly home: MqttAccount;
+  /** Null for a clean session. */
+  readonly stored: StoredSession | null;
+}

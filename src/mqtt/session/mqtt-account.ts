@@ -1,0 +1,325 @@
+// Holds the MQTT state of one account on this server: its connected clients, and its storage, which is opened on first use.
+
+import type { Account } from "../../accounts/account.ts";
+import { byteTextBytes } from "../../base/byte-text.ts";
+import type { InternalClient } from "../../broker/internal-client.ts";
+import { LogThrottle } from "../../broker/log-throttle.ts";
+import { goQuote } from "../../protocol/go-quote.ts";
+import { QueueTotals } from "../message/delivery-queue.ts";
+import { headerBlockOf, keptMessage, type Message } from "../message/message.ts";
+import { withDeathTime } from "../message/sparkplug.ts";
+import { type ReasonCode, reasonCode } from "../packet/codes.ts";
+import type { Will } from "../store/operations.ts";
+import { type Notice, PeerNotices } from "../store/peer-notices.ts";
+import { SessionStore } from "../store/session-store.ts";
+import { tickMillis } from "../store/session-timers.ts";
+import type { StoredSession } from "../store/stored-session.ts";
+import { retryMillis, StreamClient } from "../store/stream-client.ts";
+import { type OpenedStreams, openStreams } from "../store/streams.ts";
+import { apiTimeoutMillis, type MqttDeps, uniqueId } from "./mqtt-deps.ts";
+
+/** The streams are looked up again at most this often while JetStream does not reply. */
+const verifyMillis = 1000;
+/** The most retained messages from NATS publishers that wait for the streams to be opened. */
+export const maxEarlyRetained = 1024;
+
+/** A connection that has sent CONNECT. */
+export interface ConnectedClient {
+  readonly clientId: string;
+  readonly connectedAtMillis: number;
+  /** How many connections with this client id were displaced in quick succession before this one. */
+  readonly takeovers: number;
+  /** Null for a clean session, and until the session has been attached. */
+  readonly stored: StoredSession | null;
+  /** The session will be persistent, or is. */
+  readonly wantsPersistence: boolean;
+  /** Called when the storage has been opened, or cannot be. */
+  onOpened(isAvailable: boolean): void;
+  onStoredChange(): void;
+  end(code: ReasonCode): void;
+}
+
+export function apiPrefixOf(deps: MqttDeps, account: Account): string {
+  const domain = deps.domainOf(account.name);
+  return domain === null ? "$JS.API" : `$JS.${domain}.API`;
+}
+
+export class MqttAccount implements Disposable {
+  /** The identity of this object in the session log. */
+  readonly server: string;
+  /** By client id. */
+  readonly clients: Map<string, ConnectedClient> = new Map();
+  /** The queues of clean sessions. */
+  readonly totals: QueueTotals = new QueueTotals();
+  /** Null until it has been loaded, and in an account without JetStream. */
+  store: SessionStore | null = null;
+  readonly #deps: MqttDeps;
+  readonly #account: Account;
+  readonly #client: InternalClient;
+  readonly #streams: StreamClient;
+  readonly #throttle: LogThrottle;
+  readonly #owned: DisposableStack = new DisposableStack();
+  readonly #onReset: () => void;
+  readonly #waiting: Set<ConnectedClient> = new Set();
+  readonly #earlyRetained: Message[] = [];
+  #notices: PeerNotices | null = null;
+  /** "" until the streams have been found. */
+  #logId = "";
+  #isLookingUp = false;
+
+  /** `onReset` is called when the streams were deleted or replaced. The caller then disposes of this object. */
+  constructor(deps: MqttDeps, account: Account, onReset: () => void) {
+    const { timers, clock, broker } = deps;
+    this.#deps = deps;
+    this.#account = account;
+    this.#onReset = onReset;
+    this.server = uniqueId(deps);
+    this.#client = broker.internalClient(account);
+    this.#throttle = new LogThrottle(clock);
+    const streamDeps = {
+      client: this.#client,
+      timers,
+      id: this.server,
+      timeoutMillis: apiTimeoutMillis(deps),
+    };
+    this.#streams = this.#owned.use(
+      new StreamClient({ ...streamDeps, apiPrefix: apiPrefixOf(deps, account) }),
+    );
+  }
+
+  /** Disconnects the clients, and sends what remains to be stored if `isStoring`. */
+  close(code: ReasonCode, isStoring: boolean): void {
+    for (const client of [...this.clients.values()]) {
+      client.end(code);
+    }
+    if (isStoring) {
+      this.#deps.broker.router.route();
+      this.store?.writer.flush();
+    }
+    this[Symbol.dispose]();
+  }
+
+  [Symbol.dispose](): void {
+    this.#notices?.[Symbol.dispose]();
+    this.#owned.dispose();
+  }
+
+  // --- clients
+
+  /** Registers a client in place of any other with its id, and calls its `onOpened`. */
+  add(client: ConnectedClient): void {
+    this.clients.get(client.clientId)?.end(reasonCode.sessionTakenOver);
+    this.clients.set(client.clientId, client);
+    this.#waiting.add(client);
+    if (this.store === null) {
+      this.open();
+    } else {
+      this.#admitWaiting(true);
+    }
+  }
+
+  remove(client: ConnectedClient): void {
+    this.#waiting.delete(client);
+    if (this.clients.get(client.clientId) === client) {
+      this.clients.delete(client.clientId);
+    }
+  }
+
+  #admitWaiting(isAvailable: boolean): void {
+    for (const client of this.#waiting) {
+      this.#waiting.delete(client);
+      if (isAvailable) {
+        this.#notices?.announce({ client: client.clientId, atMillis: client.connectedAtMillis });
+      }
+      client.onOpened(isAvailable);
+    }
+  }
+
+  /** The session log settles which of two persistent connections stays. Otherwise the later CONNECT wins. */
+  #onNotice({ server, applied, arrivals }: Notice): void {
+    this.store?.timers.onHeartbeat(server);
+    this.store?.writer.follow(applied);
+    for (const { client, atMillis } of arrivals) {
+      const own = this.clients.get(client);
+      if (
+        own !== undefined &&
+        !own.wantsPersistence &&
+        (own.connectedAtMillis - atMillis || (this.server < server ? -1 : 1)) < 0
+      ) {
+        own.end(reasonCode.sessionTakenOver);
+      }
+    }
+  }
+
+  // --- opening the storage
+
+  /** Finds or creates the streams and loads the sessions. Once they are open, it checks that they are still the same. */
+  open(): void {
+    if (!this.#isLookingUp) {
+      this.#isLookingUp = true;
+      const request = {
+        streams: this.#streams,
+        replicas: this.#deps.replicas(),
+        newLogId: uniqueId(this.#deps).slice(0, 12),
+      };
+      this.#streams.soon(() =>
+        openStreams(request, (result) => this.#streams.soon(() => this.#onStreams(result))),
+      );
+    }
+  }
+
+  #onStreams(result: OpenedStreams): void {
+    if (this.#logId !== "") {
+      this.#verify(result);
+      return;
+    }
+    this.#isLookingUp = false;
+    if (result.kind === "open") {
+      this.#logId = result.logId;
+      this.#load();
+    } else if (result.kind === "disabled") {
+      this.#earlyRetained.length = 0;
+      this.#exchangeNotices("none");
+      this.#admitWaiting(true);
+    } else {
+      this.warn(`unable to open ${result.reason}`);
+      if (!result.isTemporary) {
+        this.#admitWaiting(false);
+      } else if (this.#waiting.size > 0) {
+        this.#streams.after(retryMillis, () => this.open());
+      }
+    }
+  }
+
+  #verify(result: OpenedStreams): void {
+    if (result.kind === "disabled" || (result.kind === "open" && result.logId !== this.#logId)) {
+      this.#reset();
+      return;
+    }
+    this.#streams.after(verifyMillis, () => {
+      this.#isLookingUp = false;
+    });
+  }
+
+  #reset(): void {
+    this.warn("the session log was deleted or replaced, so all clients are disconnected");
+    this.#onReset();
+  }
+
+  #load(): void {
+    const deps = this.#deps;
+    const store = new SessionStore({
+      ...deps,
+      client: this.#client,
+      streams: this.#streams,
+      logId: this.#logId,
+      server: this.server,
+      isShared: deps.isLinked,
+      isFromOwnClient: ({ origin }) => {
+        const session = deps.broker.connections.at(origin)?.session;
+        return session?.kind === "mqtt" && session.account === this.#account;
+      },
+      onChanged: (session) => this.clients.get(session.client)?.onStoredChange(),
+      onReplaced: () => {
+        for (const client of [...this.clients.values().filter(({ stored }) => stored !== null)]) {
+          client.end(reasonCode.serverUnavailable);
+        }
+      },
+      onWill: (will) => this.publishWill(will),
+      onAppended: () => this.#notices?.announce(),
+      onTrouble: () => this.open(),
+      onRewound: () => this.#streams.soon(() => this.#reset()),
+      warn: (text) => this.warn(text),
+    });
+    this.#owned.use(store);
+    store.load(() => {
+      this.store = store;
+      this.#exchangeNotices(this.#logId);
+      this.#owned.use(deps.timers.every(tickMillis, () => this.#tick(store)));
+      for (const message of this.#earlyRetained.splice(0)) {
+        this.retain(message);
+      }
+      this.#admitWaiting(true);
+    });
+  }
+
+  #exchangeNotices(logId: string): void {
+    const applied = (): number => this.store?.reader.applied ?? 0;
+    const deps = {
+      client: this.#client,
+      streams: this.#streams,
+      logId,
+      server: this.server,
+      applied,
+    };
+    this.#notices?.[Symbol.dispose]();
+    this.#notices = this.#deps.isLinked
+      ? new PeerNotices({ ...deps, onNotice: (notice) => this.#onNotice(notice) })
+      : null;
+  }
+
+  #tick(store: SessionStore): void {
+    store.timers.tick();
+    const owned = store.state.owned.get(this.server);
+    if (owned === undefined) {
+      return;
+    }
+    this.#notices?.announce();
+    // A session stays attached without a connection if JetStream rejected the entry that detached it.
+    for (const { client, owner, expirySeconds, queue } of store.writer.isIdle ? owned : []) {
+      if (!this.clients.has(client)) {
+        const connection = owner?.connection ?? 0;
+        store.writer.submit({
+          operation: {
+            kind: "detach",
+            client,
+            connection,
+            expirySeconds,
+            unsent: queue.end,
+            keepsWill: false,
+          },
+        });
+      }
+    }
+  }
+
+  // --- messages without a connection
+
+  /** Retains a message whose publisher gets no acknowledgement. */
+  retain(message: Message): void {
+    if (this.store !== null) {
+      this.store.retained.store(message, () => undefined);
+    } else if (this.#earlyRetained.length < maxEarlyRetained) {
+      this.#earlyRetained.push(keptMessage(message));
+      this.open();
+    } else {
+      this.warn("unable to store retained message: the streams are not open");
+    }
+  }
+
+  /** Publishes a will that has been mapped and authorized. */
+  publishWill({ message, expirySeconds }: Will): void {
+    const now = Math.round(this.#deps.clock.wallMillis());
+    this.publish(
+      withDeathTime(
+        { ...message, expiresAtMillis: expirySeconds === null ? 0 : now + expirySeconds * 1000 },
+        now,
+      ),
+    );
+  }
+
+  /** Publishes on behalf of the server. Persistent sessions get the message as they do from a NATS publisher. */
+  publish(message: Message): void {
+    const headers = byteTextBytes(headerBlockOf(message, this.#deps.clock.wallMillis()));
+    this.#client.publish(message.subject, message.payload, { reply: message.reply, headers });
+    if (message.retain && this.store !== null) {
+      this.retain(message);
+    }
+  }
+
+  warn(text: string): void {
+    if (this.#throttle.allows(text)) {
+      this.#deps.log.warn(`MQTT in account ${goQuote(this.#account.name)}: ${text}`);
+    }
+  }
+}

@@ -1,0 +1,45 @@
+// Declares what all MQTT sessions of a server share.
+
+import type { Broker } from "../../broker/broker.ts";
+import type { SessionDeps } from "../../broker/session/session-deps.ts";
+import type { MqttOptions } from "../../config/options/mqtt-options.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Log } from "../../ports/log.ts";
+import type { Random } from "../../ports/random.ts";
+import type { Timers } from "../../ports/timers.ts";
+import type { RowMessages } from "../message/row-messages.ts";
+import type { FrameBuffer } from "../packet/frame-buffer.ts";
+
+const defaultApiTimeoutMillis = 5000;
+
+/** The parts of the server that the MQTT module is given. */
+export interface MqttServerDeps {
+  readonly broker: Broker;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly log: Log;
+  readonly serverName: string;
+  /** Whether the server is configured with routes, gateways or leaf nodes. */
+  readonly isLinked: boolean;
+  options(): MqttOptions;
+  /** The JetStream domain in which an account's streams are, or null for the default one. */
+  domainOf(account: string): string | null;
+  /** The numbers of replicas to try for a new stream, in order. */
+  replicas(): readonly number[];
+}
+
+export interface MqttDeps extends MqttServerDeps {
+  readonly sessions: SessionDeps;
+  readonly rows: RowMessages;
+  readonly frames: FrameBuffer;
+}
+
+export function apiTimeoutMillis(deps: MqttServerDeps): number {
+  return deps.options().apiTimeoutMillis || defaultApiTimeoutMillis;
+}
+
+/** Returns 22 characters that are unique among all servers. */
+export function uniqueId({ random }: MqttServerDeps): string {
+  return random.bytes(11).toHex();
+}

@@ -1,0 +1,361 @@
+// Presents an MQTT connection to the broker as a client. It reads CONNECT, passes the credentials to the common admission path, and
+// keeps the slot's options and the connection's deadline up to date. AcceptedClient takes over after authentication.
+
+import type { Account } from "../../accounts/account.ts";
+import { claimLabel, claimOf, displayUser } from "../../auth/claim.ts";
+import type { Identity } from "../../auth/identity.ts";
+import { readableText } from "../../base/byte-text.ts";
+import type { Admission, AdmittedSession } from "../../broker/admission/admission.ts";
+import type { Connection } from "../../broker/connection/connection.ts";
+import { withOfferedCredentials } from "../../broker/connection/connection-origin.ts";
+import {
+  type ClientDetails,
+  type ConnectionRecord,
+  jwtDetailsOf,
+  recordOf,
+} from "../../broker/connection/connection-record.ts";
+import { type OpResult, opResult } from "../../broker/connection/connection-session.ts";
+import { connectedSlotOptions } from "../../broker/connection/slot-options.ts";
+import type { PermissionSet } from "../../broker/session/permission-sets.ts";
+import { closeWithProtocolError } from "../../broker/session/protocol-errors.ts";
+import { decidePublish } from "../../broker/session/publish-decisions.ts";
+import { acquirePermissions } from "../../broker/session/subscription-rules.ts";
+import type { ConnectionType } from "../../config/options/user-options.ts";
+import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
+import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
+import { goQuote } from "../../protocol/go-quote.ts";
+import { opKind, type PendingOp } from "../../wasm/fabric.ts";
+import { checkFlags, readConnect, readVersion } from "../packet/client-packets.ts";
+import {
+  PacketError,
+  packetType,
+  protocolError,
+  type ReasonCode,
+  reasonCode,
+  type Version,
+} from "../packet/codes.ts";
+import type { PacketReader } from "../packet/packet-reader.ts";
+import { connack, disconnect } from "../packet/server-packets.ts";
+import { AcceptedClient } from "./accepted-client.ts";
+import { codeOfReason, reasonOfCode } from "./close-reasons.ts";
+import { type ConnectTerms, credentialsOf, termsOfConnect } from "./connect-terms.ts";
+import type { AdmittedClient } from "./device.ts";
+import type { MqttAccount } from "./mqtt-account.ts";
+import { apiTimeoutMillis, type MqttDeps } from "./mqtt-deps.ts";
+import { type PacketHandler, PacketInput } from "./packet-input.ts";
+import { maxPublishLineBytes, type Outgoing } from "./publisher.ts";
+
+/** The largest CONNECT packet. Each of its five strings may have 65,535 bytes. */
+export const maxConnectBytes: number = 384 * 1024;
+/** A packet may exceed max_payload by this much, for its topic and identifier. */
+const packetOverheadBytes = 0xffff + 8;
+/** The time allowed for CONNECT if the server requires no authentication. */
+const openConnectMillis = 30_000;
+/** A client waits for storage for this many times js_api_timeout, because opening the streams takes several requests. */
+const waitFactor = 3;
+
+const slotFlags: ConnectOptions = { ...connectDefaults, verbose: false, pedantic: false };
+
+export interface MqttSessionDeps extends MqttDeps {
+  homeOf(account: Account): MqttAccount | null;
+  /** The time allowed for CONNECT and its authentication. */
+  authTimeoutMillis(): number;
+}
+
+export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandler {
+  readonly deps: MqttSessionDeps;
+  readonly connection: Connection;
+  readonly admission: Admission;
+  readonly decoder: PacketInput;
+  account: Account;
+  permissionSet: PermissionSet | null = null;
+  version: Version = 4;
+  mqttClient = "";
+  isAnnounced = false;
+  maxPacketBytes: number = maxConnectBytes;
+  /** CONNECT has been read far enough to respond to it. */
+  #hasVersion = false;
+  #accepted: AcceptedClient | null = null;
+  #refusedUser = "";
+  #keepaliveMillis = 0;
+  #waits = 0;
+  #closeCode: ReasonCode | null = null;
+
+  constructor(deps: MqttSessionDeps, connection: Connection) {
+    this.deps = deps;
+    this.connection = connection;
+    this.account = deps.broker.globalAccount;
+    this.admission = deps.sessions.admissions.open(this, "");
+    this.decoder = new PacketInput(this, deps.sessions.fabric);
+    this.account.addConnection();
+  }
+
+  get kind(): "mqtt" {
+    return "mqtt";
+  }
+
+  get countsAgainst(): "maxConnections" {
+    return "maxConnections";
+  }
+
+  get isOpenToAll(): boolean {
+    return false;
+  }
+
+  get hasEcho(): boolean {
+    return true;
+  }
+
+  get connectionType(): ConnectionType {
+    return this.connection.kind === "websocket" ? "MQTT_WS" : "MQTT";
+  }
+
+  get identity(): Identity | null {
+    return this.admission.identity;
+  }
+
+  get details(): ClientDetails {
+    const user = this.identity?.user ?? this.#refusedUser;
+    return {
+      name: "",
+      language: "",
+      version: "",
+      user,
+      account: this.account.name,
+      token: jwtDetailsOf(this.identity),
+    };
+  }
+
+  record(): ConnectionRecord {
+    const counters = this.deps.sessions.fabric.slotCounters(this.connection.slot);
+    return {
+      ...recordOf(this.connection, this.details, counters),
+      type: "mqtt",
+      mqttClient: this.mqttClient,
+    };
+  }
+
+  get logSuffix(): string {
+    const claim = this.identity === null ? "" : claimLabel(this.identity.claim);
+    const parts = [this.mqttClient, claim && `${this.account.name}/${claim}`];
+    return parts.map((part) => (part === "" ? "" : ` - ${goQuote(part.slice(0, 256))}`)).join("");
+  }
+
+  sendInfo(): boolean {
+    return false;
+  }
+
+  greet(): void {
+    // The client speaks first.
+  }
+
+  // --- deadlines
+
+  awaitPeer(): void {
+    const { isRequired } = this.deps.broker.authenticator.requirementsFor(this.connectionType);
+    const millis = this.deps.authTimeoutMillis();
+    this.connection.dueAfter(isRequired ? millis : Math.max(millis, openConnectMillis));
+  }
+
+  get isWaiting(): boolean {
+    return this.#waits > 0;
+  }
+
+  wait(): void {
+    this.#waits += 1;
+    if (!this.connection.isClosed) {
+      this.connection.dueAfter(waitFactor * apiTimeoutMillis(this.deps));
+    }
+  }
+
+  goOn(): void {
+    const { connection } = this;
+    this.#waits -= 1;
+    if (this.#waits === 0 && !connection.isClosed) {
+      connection.lastInMillis = this.deps.clock.monotonicMillis();
+      this.#watchKeepalive(this.#keepaliveMillis);
+      // The caller may be inside another connection's input, which the fabric must finish first.
+      this.deps.timers.endOfTurn(() => connection.goOn());
+    }
+  }
+
+  #watchKeepalive(millis: number): void {
+    if (this.#keepaliveMillis > 0) {
+      this.connection.dueAfter(millis);
+    }
+  }
+
+  onDue(nowMillis: number): void {
+    const { connection } = this;
+    const leftMillis = connection.lastInMillis + this.#keepaliveMillis - nowMillis;
+    if (this.#accepted === null) {
+      connection.closeFor(closedReason.authenticationTimeout);
+    } else if (this.isWaiting) {
+      this.#accepted.home.warn("clients are disconnected because JetStream does not respond");
+      this.end(reasonCode.serverUnavailable);
+    } else if (this.#keepaliveMillis === 0 || leftMillis > 0 || connection.isHeld) {
+      this.#watchKeepalive(leftMillis > 0 ? leftMillis : this.#keepaliveMillis);
+    } else {
+      this.end(reasonCode.keepaliveTimeout);
+    }
+  }
+
+  // --- packets
+
+  checkType(first: number): void {
+    if (this.#accepted === null && first >> 4 !== packetType.connect) {
+      const isHttp = first === "G".charCodeAt(0);
+      throw protocolError(
+        isHttp
+          ? "MQTT clients over websocket must connect to the Websocket port, not the MQTT port"
+          : `the first packet should be a CONNECT, got packet type ${first >> 4}`,
+      );
+    }
+  }
+
+  onPacket(reader: PacketReader): Outgoing | null {
+    if (this.#accepted !== null) {
+      return this.#accepted.onPacket(reader);
+    }
+    checkFlags(reader.first);
+    const version = readVersion(reader);
+    this.#hasVersion = true;
+    if (version === null) {
+      throw new PacketError(reasonCode.unsupportedVersion, "unacceptable protocol version");
+    }
+    this.version = version;
+    const connect = readConnect(reader, version);
+    const terms = termsOfConnect(this.deps, version, connect);
+    this.mqttClient = readableText(terms.clientId);
+    this.deps.sessions.keepalive.onConnect(this.connection);
+    this.#waits += 1;
+    this.admission.authenticate(
+      withOfferedCredentials(credentialsOf(connect), this.connection.origin),
+      (identity) => this.#join(identity, terms),
+    );
+    return null;
+  }
+
+  onPublished(outgoing: Outgoing, subject: string | null): void {
+    this.#accepted?.publisher.onPublished(outgoing, subject);
+  }
+
+  decide(op: PendingOp): OpResult {
+    const { sessions } = this.deps;
+    if (op.kind === opKind.error) {
+      closeWithProtocolError(
+        sessions,
+        this.connection,
+        op,
+        this.admission.slotLimitsIn(this.account).maxPayload,
+      );
+      return opResult.stop;
+    }
+    this.decoder.subject = decidePublish(sessions, this, op);
+    return opResult.resume;
+  }
+
+  // --- admission
+
+  #join(identity: Identity, terms: ConnectTerms): void {
+    const account = this.admission.admit(identity);
+    if (account === null) {
+      return;
+    }
+    const home = this.deps.homeOf(account);
+    if (home === null) {
+      this.end(reasonCode.serverUnavailable);
+      return;
+    }
+    this.account.removeConnection();
+    account.addConnection();
+    this.account = account;
+    this.renew(true);
+    this.isAnnounced = true;
+    this.deps.sessions.onConnected(this);
+    this.#keepaliveMillis = terms.keepaliveSeconds * 1500;
+    this.#waits -= 1;
+    if (!this.connection.isClosed) {
+      this.#accepted = new AcceptedClient(this, home, terms);
+      this.#accepted.begin();
+    }
+  }
+
+  isBelowConnectionLimit(account: Account): boolean {
+    return account.mayConnect;
+  }
+
+  onRefused(reason: ClosedReason, request: ConnectOptions | null): void {
+    this.#refusedUser = request === null ? "" : displayUser(claimOf(request));
+    this.deps.sessions.onAuthenticationFailed(this, reason);
+  }
+
+  renew(isChanged: boolean): void {
+    const { sessions } = this.deps;
+    const { account, identity } = this;
+    if (identity === null) {
+      return;
+    }
+    const former = this.permissionSet;
+    const permissionSet = isChanged ? acquirePermissions(sessions, account, identity) : former;
+    const limits = this.admission.slotLimitsIn(account);
+    const options = connectedSlotOptions(sessions, {
+      account,
+      limits,
+      permissionSet,
+      options: slotFlags,
+      reportsFirstPing: false,
+    });
+    this.permissionSet = permissionSet;
+    this.maxPacketBytes = limits.maxPayload + packetOverheadBytes;
+    sessions.fabric.setSlotOptions(this.connection.slot, {
+      ...options,
+      headers: true,
+      maxControlLine: maxPublishLineBytes,
+    });
+    if (permissionSet !== former) {
+      this.#accepted?.renew();
+    }
+    if (isChanged) {
+      sessions.permissionSets.release(former);
+    }
+  }
+
+  // --- closing
+
+  end(code: ReasonCode, text?: string): void {
+    const { connection } = this;
+    if (!connection.isClosed) {
+      if (text !== undefined) {
+        this.deps.log.error(`${connection.label} - ${text}`);
+      }
+      this.#closeCode = code;
+      connection.closeFor(reasonOfCode(code));
+    }
+  }
+
+  closingPacket(reason: ClosedReason): Uint8Array | null {
+    const code = this.#closeCode ?? codeOfReason(reason);
+    if (code === null || !this.#hasVersion) {
+      return null;
+    }
+    if (this.#accepted?.isAcknowledged) {
+      // DISCONNECT and CONNACK do not have the same reason codes.
+      return this.version === 5
+        ? disconnect(code === reasonCode.serverUnavailable ? reasonCode.serverBusy : code)
+        : null;
+    }
+    const isForDisconnect =
+      code === reasonCode.serverShuttingDown ||
+      code === reasonCode.sessionTakenOver ||
+      code === reasonCode.administrativeAction;
+    return connack(this.version, isForDisconnect ? reasonCode.serverUnavailable : code);
+  }
+
+  onClosed(reason: ClosedReason): void {
+    this.#accepted?.onClosed(reason === closedReason.duplicateClientId);
+    this.account.removeConnection();
+    this.deps.sessions.permissionSets.release(this.permissionSet);
+    this.permissionSet = null;
+  }
+}

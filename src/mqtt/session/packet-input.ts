@@ -1,0 +1,101 @@
+// Reads a connection's packets for its session. While a published message passes through the fabric, the fabric's outcomes go to
+// the connection unchanged, so flushing and back-pressure work as for a NATS client.
+
+import { containedError } from "../../base/input-guard.ts";
+import type { Connection } from "../../broker/connection/connection.ts";
+import type { Decoder } from "../../broker/connection/decoder.ts";
+import { type Fabric, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
+import { PacketError, type ReasonCode, reasonCode } from "../packet/codes.ts";
+import { PacketReader } from "../packet/packet-reader.ts";
+import type { Outgoing } from "./publisher.ts";
+
+export interface PacketHandler {
+  readonly connection: Connection;
+  readonly maxPacketBytes: number;
+  /** No packet may be read now. The handler calls the connection's `goOn` later. */
+  readonly isWaiting: boolean;
+  /** Checks the first byte of a packet, which may be incomplete. Throws PacketError. */
+  checkType(first: number): void;
+  /** Handles the reader's current packet. Returns a message to publish, or null. Throws PacketError. */
+  onPacket(reader: PacketReader): Outgoing | null;
+  onPublished(outgoing: Outgoing, subject: string | null): void;
+  end(code: ReasonCode, text: string): void;
+}
+
+export class PacketInput implements Decoder {
+  readonly keepsChunks = true;
+  /** The subject of the message in the fabric, after mappings; null if it was denied. The session sets it when it decides an op. */
+  subject: string | null = null;
+  readonly #handler: PacketHandler;
+  readonly #fabric: Fabric;
+  readonly #reader: PacketReader = new PacketReader();
+  #outgoing: Outgoing | null = null;
+  #nowMillis = 0;
+
+  constructor(handler: PacketHandler, fabric: Fabric) {
+    this.#handler = handler;
+    this.#fabric = fabric;
+  }
+
+  ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome {
+    this.#nowMillis = nowMillis;
+    this.#reader.add(chunk);
+    return this.#readPackets(slot);
+  }
+
+  resume(slot: SlotIndex): Outcome {
+    return this.#outgoing === null
+      ? this.#readPackets(slot)
+      : this.#afterFabric(this.#outgoing, this.#fabric.resume(slot));
+  }
+
+  hold(slot: SlotIndex): void {
+    this.#fabric.hold(slot);
+  }
+
+  #readPackets(slot: SlotIndex): Outcome {
+    const handler = this.#handler;
+    if (handler.isWaiting) {
+      handler.connection.hold();
+      return outcome.done;
+    }
+    let outgoing: Outgoing | null = null;
+    try {
+      const isComplete = this.#next();
+      if (!isComplete) {
+        return outcome.done;
+      }
+      outgoing = handler.onPacket(this.#reader);
+    } catch (error) {
+      const isExpected = error instanceof PacketError;
+      handler.end(
+        isExpected ? error.code : reasonCode.unspecified,
+        isExpected ? error.message : containedError(error),
+      );
+    }
+    if (outgoing === null) {
+      // The connection checks its time budget and resumes.
+      return outcome.rows;
+    }
+    this.#outgoing = outgoing;
+    this.subject = outgoing.message.subject;
+    return this.#afterFabric(outgoing, this.#fabric.ingest(slot, outgoing.frame, this.#nowMillis));
+  }
+
+  #next(): boolean {
+    const first = this.#reader.peek();
+    if (first !== null) {
+      this.#handler.checkType(first);
+    }
+    return this.#reader.next(this.#handler.maxPacketBytes);
+  }
+
+  #afterFabric(outgoing: Outgoing, result: Outcome): Outcome {
+    if (result !== outcome.done) {
+      return result;
+    }
+    this.#outgoing = null;
+    this.#handler.onPublished(outgoing, this.subject);
+    return outcome.rows;
+  }
+}

@@ -1,0 +1,172 @@
+// Handles everything that one client receives: its SUBSCRIBE and UNSUBSCRIBE packets, and the messages of its subscriptions. A
+// persistent session gets QoS 1 and 2 messages from its stored queue, and ignores their rows.
+
+import type { PassingMessage } from "../../broker/message.ts";
+import type { Subscriber } from "../../broker/subscriber.ts";
+import { isFromConsumer } from "../message/row-messages.ts";
+import type { Subscription } from "../message/subscription.ts";
+import { interestOf } from "../message/topics.ts";
+import { type Subscribe, subscriptionOption } from "../packet/client-packets.ts";
+import { lowerQos, qosIn, reasonCode } from "../packet/codes.ts";
+import { suback, unsuback } from "../packet/server-packets.ts";
+import type { Operation } from "../store/operations.ts";
+import type { Device } from "./device.ts";
+import { RetainedReplay } from "./retained-replay.ts";
+import { Sender } from "./sender.ts";
+import { Subscriptions } from "./subscriptions.ts";
+
+const keptOptions: number = subscriptionOption.noLocal | subscriptionOption.retainAsPublished;
+const retainHandling = { always: 0, ifNew: 1 } as const;
+
+export class Receiver implements Subscriber {
+  readonly subscriptions: Subscriptions;
+  readonly #device: Device;
+  /** Created for the first message, so that an idle client does without. */
+  #sender: Sender | null = null;
+  #replay: RetainedReplay | null = null;
+
+  constructor(device: Device) {
+    this.#device = device;
+    this.subscriptions = new Subscriptions(device, this);
+    for (const subscription of device.stored?.subscriptions.values() ?? []) {
+      this.subscriptions.put(subscription);
+    }
+  }
+
+  get sender(): Sender {
+    this.#sender ??= new Sender(this.#device);
+    return this.#sender;
+  }
+
+  /** Returns the number of the first delivery that was not sent. */
+  close(): number {
+    this.subscriptions.close();
+    this.#sender?.close();
+    return this.#sender?.unsent ?? 0;
+  }
+
+  deliver(row: PassingMessage): void {
+    if (isFromConsumer(row)) {
+      return;
+    }
+    const message = this.#device.session.deps.rows.read(row);
+    const terms = this.subscriptions.termsFor(row, message);
+    if (terms !== null) {
+      this.#replay?.onLive(message);
+      if (terms.qos === 0 || this.#device.stored === null) {
+        this.sender.send(message, terms);
+      }
+    }
+  }
+
+  onSubscribe({ packetId, id, filters }: Subscribe): void {
+    const { stored, home } = this.#device;
+    const { version, deps } = this.#device.session;
+    const maxQos = deps.options().downgradesQos2Subscribe ? 1 : 2;
+    const accepted: Subscription[] = [];
+    const retained: Subscription[] = [];
+    const codes = filters.map(({ filter, options }) => {
+      const interest = interestOf(filter);
+      if (interest === null) {
+        return reasonCode.invalidFilter;
+      }
+      const qos = lowerQos(qosIn(options), maxQos);
+      const subscription = {
+        subject: interest.subject,
+        queue: interest.queue,
+        filter,
+        options: (options & keptOptions) | qos,
+        id,
+      };
+      const isNew = this.subscriptions.get(filter) === null;
+      // New options of an existing subscription take effect together with the stored ones.
+      const refusal = isNew ? this.subscriptions.put(subscription) : null;
+      const handling = options >> subscriptionOption.retainHandlingShift;
+      if (refusal === null) {
+        accepted.push(subscription);
+        if (
+          interest.queue === "" &&
+          (handling === retainHandling.always || (handling === retainHandling.ifNew && isNew))
+        ) {
+          retained.push(subscription);
+        }
+      }
+      return refusal ?? qos;
+    });
+    const hasRepeats = new Set(accepted.map(({ filter }) => filter)).size < accepted.length;
+    const changed = accepted.filter(({ filter, options }) => {
+      const known = stored?.subscriptions.get(filter);
+      return known?.options !== options || known.id !== id || hasRepeats;
+    });
+    const operations = changed.map(({ filter, options }) => ({
+      kind: "subscribe" as const,
+      session: stored?.number ?? 0,
+      filter,
+      options,
+      id,
+    }));
+    this.#store(operations, () => {
+      for (const subscription of accepted) {
+        this.subscriptions.put(subscription);
+      }
+      const packet = suback(version, packetId, codes);
+      if (retained.length === 0 || home.store === null) {
+        this.#device.session.connection.write(packet);
+      } else {
+        this.#replayRetained(retained, packet);
+      }
+    });
+  }
+
+  #replayRetained(subscriptions: readonly Subscription[], packet: Uint8Array): void {
+    this.#replay ??= new RetainedReplay({
+      device: this.#device,
+      subscriptions: this.subscriptions,
+      sender: () => this.sender,
+      onFinished: () => {
+        this.#replay = null;
+      },
+    });
+    this.#device.session.wait();
+    this.#replay.add(subscriptions, packet);
+  }
+
+  onUnsubscribe(packetId: number, filters: readonly string[]): void {
+    const { stored } = this.#device;
+    const { version, connection } = this.#device.session;
+    const operations = filters.flatMap((filter) =>
+      stored?.subscriptions.has(filter)
+        ? [{ kind: "unsubscribe" as const, session: stored.number, filter }]
+        : [],
+    );
+    const codes = filters.map((filter) => {
+      const exists = this.subscriptions.get(filter) !== null || stored?.subscriptions.has(filter);
+      this.subscriptions.remove(filter);
+      return exists ? reasonCode.success : reasonCode.noSubscriptionExisted;
+    });
+    this.#store(operations, () => connection.write(unsuback(version, packetId, codes)));
+  }
+
+  /** Calls `onStored` when the operations are durable, or at once for a clean session. No packet is read meanwhile. */
+  #store(operations: readonly Operation[], onStored: () => void): void {
+    const device = this.#device;
+    if (device.stored === null || operations.length === 0) {
+      onStored();
+      return;
+    }
+    let left = operations.length;
+    const onDone = (isStored: boolean): void => {
+      left -= 1;
+      if (!isStored) {
+        device.session.end(reasonCode.serverUnavailable);
+      } else if (left === 0 && !device.session.connection.isClosed) {
+        onStored();
+        device.session.goOn();
+      }
+    };
+    device.session.wait();
+    for (const operation of operations) {
+      device.home.store?.writer.submit({ operation, onDone });
+    }
+  }
+}

@@ -1,0 +1,167 @@
+// Sends the retained messages for a client's new subscriptions, one page at a time and no faster than the client takes them.
+
+import { readableText } from "../../base/byte-text.ts";
+import type { Message } from "../message/message.ts";
+import { type Subscription, termsOf } from "../message/subscription.ts";
+import { patternsOf } from "../message/topics.ts";
+import { reasonCode } from "../packet/codes.ts";
+import type { RetainedPage } from "../store/retained-messages.ts";
+import { retryMillis } from "../store/stream-client.ts";
+import type { Device } from "./device.ts";
+import type { Sender } from "./sender.ts";
+import type { Subscriptions } from "./subscriptions.ts";
+
+/** The next page is read when less than this waits for the client. */
+const backlogBytes = 1024 * 1024;
+const pollMillis = 10;
+/** The most subjects that are remembered as replaced during one replay. */
+export const maxReplacedSubjects = 100_000;
+
+interface Job {
+  readonly subscription: Subscription;
+  readonly pattern: string;
+  from: number;
+}
+
+export interface ReplayDeps {
+  readonly device: Device;
+  readonly subscriptions: Subscriptions;
+  sender(): Sender;
+  onFinished(): void;
+}
+
+export class RetainedReplay {
+  readonly #deps: ReplayDeps;
+  /** By filter and pattern, so that a repeated subscription starts its job again instead of adding one. */
+  readonly #jobs: Map<string, Job> = new Map();
+  /** Subjects whose new retained message the client has received since the replay began. A page may still have the old one. */
+  readonly #replaced: Set<string> = new Set();
+  /** The SUBACK, which is sent with the first page so that the client cannot act between the two. */
+  #suback: Uint8Array | null = null;
+  #isHolding = false;
+  #isRunning = false;
+  #hasSent = false;
+
+  constructor(deps: ReplayDeps) {
+    this.#deps = deps;
+  }
+
+  /** The device must be waiting. It goes on when the replay has ended or needs the client's acknowledgements. */
+  add(subscriptions: readonly Subscription[], suback: Uint8Array): void {
+    for (const subscription of subscriptions) {
+      for (const pattern of patternsOf(subscription.subject)) {
+        this.#jobs.set(`${subscription.filter}\0${pattern}`, { subscription, pattern, from: 1 });
+      }
+    }
+    this.#suback = suback;
+    this.#isHolding = true;
+    this.#replaced.clear();
+    if (!this.#isRunning) {
+      this.#isRunning = true;
+      this.#step();
+    }
+  }
+
+  onLive(message: Message): void {
+    if (message.retain && this.#replaced.size < maxReplacedSubjects) {
+      this.#replaced.add(message.subject);
+    }
+  }
+
+  #step(): void {
+    const { device, subscriptions } = this.#deps;
+    const { home } = device;
+    const { connection, deps } = device.session;
+    if (connection.isClosed) {
+      return;
+    }
+    const [key, job] = this.#jobs.entries().next().value ?? [];
+    if (key === undefined || job === undefined) {
+      this.#release();
+      this.#deps.onFinished();
+    } else if (subscriptions.get(job.subscription.filter) === null) {
+      this.#jobs.delete(key);
+      deps.timers.endOfTurn(() => this.#step());
+    } else if (this.#isBacklogged) {
+      this.#release();
+      deps.timers.after(pollMillis, () => this.#step());
+    } else {
+      home.store?.retained.read(job.pattern, job.from, (page) => this.#onPage(key, job, page));
+    }
+  }
+
+  get #isBacklogged(): boolean {
+    const { connection, deps } = this.#deps.device.session;
+    return (
+      this.#hasSent &&
+      deps.sessions.fabric.pendingBytes(connection.slot) + this.#deps.sender().queue.bytes >=
+        backlogBytes
+    );
+  }
+
+  #release(): void {
+    this.#acknowledge();
+    if (this.#isHolding) {
+      this.#isHolding = false;
+      this.#deps.device.session.goOn();
+    }
+  }
+
+  #acknowledge(): void {
+    if (this.#suback !== null) {
+      this.#deps.device.session.connection.write(this.#suback);
+      this.#suback = null;
+    }
+  }
+
+  #onPage(key: string, job: Job, { messages, next, end }: RetainedPage): void {
+    const { device } = this.#deps;
+    const { stored, home } = device;
+    const { connection, deps } = device.session;
+    if (connection.isClosed) {
+      return;
+    }
+    if (end !== "failed" || messages.length > 0) {
+      this.#acknowledge();
+    }
+    for (const message of messages) {
+      this.#send(message, job.subscription);
+    }
+    job.from = next;
+    this.#hasSent ||= messages.length > 0;
+    if (end === "complete" && this.#jobs.get(key) === job) {
+      this.#jobs.delete(key);
+    }
+    if (end === "failed") {
+      deps.timers.after(retryMillis, () => this.#step());
+    } else if (stored !== null && messages.length > 0) {
+      home.store?.writer.submit({ operation: null, onDone: () => this.#step() });
+    } else {
+      deps.timers.endOfTurn(() => this.#step());
+    }
+  }
+
+  #send(message: Message, subscription: Subscription): void {
+    const { device, sender } = this.#deps;
+    const { stored, home } = device;
+    const { permissionSet, connection } = device.session;
+    const terms = { ...termsOf(message, subscription), retain: true };
+    if (
+      connection.isClosed ||
+      this.#replaced.has(message.subject) ||
+      permissionSet?.permissions.maySubscribe(readableText(message.subject), "") === false
+    ) {
+      return;
+    }
+    if (stored === null || terms.qos === 0) {
+      sender().send(message, terms);
+    } else {
+      const onDone = (isStored: boolean): unknown =>
+        isStored || device.session.end(reasonCode.serverUnavailable);
+      home.store?.writer.submit({
+        operation: { kind: "enqueue", session: stored.number, message, terms },
+        onDone,
+      });
+    }
+  }
+}

@@ -1,0 +1,287 @@
+// Sends PUBLISH packets to one client, and takes its acknowledgements. QoS 1 and 2 messages go through the session's queue, in
+// order and within the client's window. They are sent again only when the session is resumed.
+
+import { readableText } from "../../base/byte-text.ts";
+import {
+  type Delivery,
+  DeliveryQueue,
+  deliveryOf,
+  packetIdCount,
+  packetIdOf,
+} from "../message/delivery-queue.ts";
+import { hasExpired, type Message, messageBytes } from "../message/message.ts";
+import { encodedPropertiesOf } from "../message/message-properties.ts";
+import { certificatePrefix } from "../message/sparkplug.ts";
+import type { Terms } from "../message/subscription.ts";
+import { topicOfSubject } from "../message/topics.ts";
+import { packetType, protocolError, reasonCode } from "../packet/codes.ts";
+import {
+  encodeProperty,
+  property,
+  twoBytes,
+  variableInteger,
+  withLength,
+} from "../packet/properties.ts";
+import { acknowledgement } from "../packet/server-packets.ts";
+import type { Collector } from "../store/session-store.ts";
+import type { Device } from "./device.ts";
+import { OpenRequests } from "./open-requests.ts";
+
+const defaultMaxAckPending = 1024;
+/** No further message is sent from the queue while this many bytes are unacknowledged. */
+export const maxInFlightBytes: number = 4 * 1024 * 1024;
+/** The most topic aliases that the server assigns on one connection, and the longest topic that gets one. */
+export const maxOutgoingAliases = 256;
+const longestAliasedTopic = 512;
+
+interface InFlight {
+  readonly number: number;
+  readonly bytes: number;
+  /** The packet that the client must send next, or 0 while its PUBREC is being stored. */
+  awaited: number;
+}
+
+export class Sender implements Collector {
+  readonly queue: DeliveryQueue;
+  readonly #device: Device;
+  /** By packet identifier. */
+  readonly #inFlight: Map<number, InFlight> = new Map();
+  readonly #window: number;
+  #inFlightBytes = 0;
+  /** The number of the next delivery to send. */
+  #next: number;
+  /** Deliveries of a persistent session that are finished but not yet submitted to the log. */
+  #finished: number[] = [];
+  #aliases: Map<string, number> | null = null;
+  #requests: OpenRequests | null = null;
+
+  constructor(device: Device) {
+    this.#device = device;
+    this.queue = device.stored?.queue ?? new DeliveryQueue(device.home.totals);
+    this.#next = this.queue.first;
+    this.#window = Math.min(
+      device.limits.receiveMaximum,
+      device.session.deps.options().maxAckPending || defaultMaxAckPending,
+    );
+  }
+
+  /** The number of the first delivery that this connection has not sent. */
+  get unsent(): number {
+    return this.#next;
+  }
+
+  get requests(): OpenRequests {
+    this.#requests ??= new OpenRequests(this.#device.session.deps.clock);
+    return this.#requests;
+  }
+
+  /** Sends a message with QoS 0, or queues it for a clean session. */
+  send(message: Message, terms: Terms): void {
+    const { deps } = this.#device.session;
+    if (terms.qos === 0) {
+      this.#write(message, terms, 0, false);
+    } else if (this.queue.isFull) {
+      this.#device.session.end(
+        reasonCode.quotaExceeded,
+        "Slow Consumer Detected: too many unacknowledged messages",
+      );
+    } else {
+      this.queue.add(deliveryOf(deps.rows.keep(message), terms));
+      this.sendQueued();
+    }
+  }
+
+  sendQueued(): void {
+    const { queue } = this;
+    this.#next = Math.max(this.#next, queue.first);
+    while (this.#next < queue.end && this.#hasSpace) {
+      const number = this.#next++;
+      const delivery = queue.at(number);
+      if (delivery !== null && !this.#begin(delivery, number)) {
+        this.#finish(number);
+      }
+    }
+  }
+
+  get #hasSpace(): boolean {
+    return (
+      this.#inFlight.size < this.#window &&
+      this.#inFlightBytes < maxInFlightBytes &&
+      // An identifier is not used again before the end of its last delivery is stored.
+      this.#next - this.queue.first < packetIdCount &&
+      !this.#inFlight.has(packetIdOf(this.#next))
+    );
+  }
+
+  /** Returns false if the message is not for this client after all. */
+  #begin(delivery: Delivery, number: number): boolean {
+    const { stored } = this.#device;
+    const { permissionSet, deps } = this.#device.session;
+    const { message } = delivery;
+    const packetId = packetIdOf(number);
+    if (delivery.isReleased) {
+      this.#inFlight.set(packetId, { number, bytes: 0, awaited: packetType.pubcomp });
+      this.#reply(packetId);
+      return true;
+    }
+    const isRepeated = number < (stored?.unsent ?? 0);
+    const isDenied =
+      permissionSet?.permissions.maySubscribe(
+        readableText(message.subject),
+        readableText(delivery.queue),
+      ) === false;
+    // A QoS 2 delivery that may have begun must be completed, or the client would keep its packet identifier.
+    const isStale =
+      message.expiresAtMillis !== 0 &&
+      !(isRepeated && delivery.qos === 2) &&
+      hasExpired(message, deps.clock.wallMillis());
+    if (isDenied || isStale || !this.#write(message, delivery, packetId, isRepeated)) {
+      return false;
+    }
+    const bytes = messageBytes(message);
+    this.#inFlight.set(packetId, {
+      number,
+      bytes,
+      awaited: delivery.qos === 1 ? packetType.puback : packetType.pubrec,
+    });
+    this.#inFlightBytes += bytes;
+    return true;
+  }
+
+  /** Returns false if the message has no valid topic or is too large for the client. */
+  #write(
+    message: Message,
+    { qos, retain, ids }: Terms,
+    packetId: number,
+    isRepeated: boolean,
+  ): boolean {
+    const { limits } = this.#device;
+    const { version, connection, deps } = this.#device.session;
+    const topic = topicOfSubject(message.subject);
+    if (topic === null) {
+      return false;
+    }
+    const known = this.#aliases?.get(topic);
+    const alias = known ?? this.#nextAlias(topic);
+    let head = withLength(known === undefined ? topic : "") + (qos === 0 ? "" : twoBytes(packetId));
+    if (version === 5) {
+      const properties =
+        encodedPropertiesOf(
+          message,
+          deps.clock.wallMillis(),
+          this.#requests?.takeCorrelation(message.subject) ?? null,
+        ) +
+        encodeProperty(property.topicAlias, alias) +
+        ids.map((id) => encodeProperty(property.subscriptionId, id)).join("");
+      head += variableInteger(properties.length) + properties;
+    }
+    const isRetained = retain || message.subject.startsWith(certificatePrefix);
+    const first =
+      (packetType.publish << 4) | (isRepeated ? 8 : 0) | (qos << 1) | (isRetained ? 1 : 0);
+    head =
+      String.fromCharCode(first) + variableInteger(head.length + message.payload.length) + head;
+    if (head.length + message.payload.length > limits.maxPacketBytes) {
+      return false;
+    }
+    if (alias !== null && known === undefined) {
+      this.#aliases ??= new Map();
+      this.#aliases.set(topic, alias);
+    }
+    connection.write(deps.frames.join(head, message.payload));
+    return true;
+  }
+
+  /** Aliases go to the first topics of a connection and are never reassigned. */
+  #nextAlias(topic: string): number | null {
+    const used = this.#aliases?.size ?? 0;
+    const isFree = used < Math.min(this.#device.limits.topicAliases, maxOutgoingAliases);
+    return isFree && topic.length <= longestAliasedTopic ? used + 1 : null;
+  }
+
+  // --- acknowledgements
+
+  /** Takes PUBACK, PUBREC or PUBCOMP. Throws PacketError. */
+  onAcknowledgement(type: number, packetId: number, code: number): void {
+    const sent = this.#inFlight.get(packetId);
+    const isReceipt = type === packetType.pubrec && code < reasonCode.unspecified;
+    if (sent === undefined) {
+      if (isReceipt) {
+        this.#reply(packetId, reasonCode.packetIdNotFound);
+      }
+    } else if (sent.awaited !== type) {
+      this.#onUnexpected(sent, isReceipt, packetId);
+    } else if (isReceipt) {
+      this.#release(sent, packetId);
+    } else {
+      this.#inFlight.delete(packetId);
+      this.#inFlightBytes -= sent.bytes;
+      this.#finish(sent.number);
+      this.sendQueued();
+    }
+  }
+
+  #onUnexpected({ awaited }: InFlight, isReceipt: boolean, packetId: number): void {
+    if (!isReceipt || awaited === packetType.puback) {
+      throw protocolError(`wrong kind of acknowledgement for packet identifier ${packetId}`);
+    }
+    if (awaited === packetType.pubcomp) {
+      this.#reply(packetId);
+    }
+  }
+
+  /** After PUBREL the client accepts the identifier as a new message, so the server must first be sure never to repeat this one. */
+  #release(sent: InFlight, packetId: number): void {
+    const { stored, home } = this.#device;
+    const onDone = (isStored: boolean): void => {
+      if (isStored) {
+        sent.awaited = packetType.pubcomp;
+        this.#reply(packetId);
+      } else {
+        this.#device.session.end(reasonCode.serverUnavailable);
+      }
+    };
+    sent.awaited = 0;
+    if (stored === null) {
+      onDone(true);
+    } else {
+      home.store?.writer.submit({
+        operation: { kind: "received", session: stored.number, number: sent.number },
+        onDone,
+      });
+    }
+  }
+
+  #reply(packetId: number, code: number = reasonCode.success): void {
+    this.#device.session.connection.write(
+      acknowledgement(this.#device.session.version, packetType.pubrel, packetId, code),
+    );
+  }
+
+  #finish(number: number): void {
+    if (this.#device.stored === null) {
+      this.queue.finish(number);
+    } else if (this.#finished.push(number) === 1) {
+      this.#device.home.store?.collectFrom(this);
+    }
+  }
+
+  submitCollected(): void {
+    const { stored, home } = this.#device;
+    if (stored !== null && this.#finished.length > 0) {
+      const onDone = (isStored: boolean): unknown =>
+        isStored || this.#device.session.end(reasonCode.serverUnavailable);
+      home.store?.writer.submit({
+        operation: { kind: "finish", session: stored.number, numbers: this.#finished },
+        onDone,
+      });
+      this.#finished = [];
+    }
+  }
+
+  close(): void {
+    if (this.#device.stored === null) {
+      this.queue.clear();
+    }
+    this.submitCollected();
+  }
+}

@@ -1,0 +1,201 @@
+// Keeps one client's subscriptions on its slot in the fabric, and selects the terms on which it receives a message.
+
+import { readableText } from "../../base/byte-text.ts";
+import type { PassingMessage } from "../../broker/message.ts";
+import { denials, maySubscribe } from "../../broker/session/subscription-rules.ts";
+import type { Subscriber } from "../../broker/subscriber.ts";
+import { collide } from "../../subjects/overlap.ts";
+import { hasWildcard } from "../../subjects/subject.ts";
+import type { SubscriptionRef } from "../../wasm/fabric.ts";
+import { FilterIndex } from "../message/filter-index.ts";
+import type { Message } from "../message/message.ts";
+import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
+import { internalPrefix, isHiddenFrom, patternsOf } from "../message/topics.ts";
+import { type ReasonCode, reasonCode } from "../packet/codes.ts";
+import type { Device } from "./device.ts";
+
+/** The most filters of one client, unless max_subscriptions is lower. */
+export const maxClientFilters = 100_000;
+/** With more filters than this, a wildcard is assumed to overlap another filter, instead of comparing them all. */
+const comparedFilters = 16;
+
+interface Active {
+  subscription: Subscription;
+  /** One for each pattern. */
+  readonly refs: SubscriptionRef[];
+}
+
+export class Subscriptions {
+  readonly #device: Device;
+  readonly #receiver: number;
+  readonly #byFilter: Map<string, Active> = new Map();
+  readonly #byRef: Map<SubscriptionRef, Active> = new Map();
+  /** The subscriptions that are not shared. Null as long as no message can match two of them. */
+  #overlapping: FilterIndex<Active> | null = null;
+  #hasWildcards = false;
+  #lastSid = 0;
+
+  constructor(device: Device, subscriber: Subscriber) {
+    this.#device = device;
+    this.#receiver = device.session.deps.broker.router.register(subscriber);
+  }
+
+  /** Called after the slot has been closed. */
+  close(): void {
+    this.#device.session.deps.broker.router.release(this.#receiver);
+  }
+
+  get(filter: string): Subscription | null {
+    return this.#byFilter.get(filter)?.subscription ?? null;
+  }
+
+  /** Adds a subscription, or replaces the options of the one with its filter. Returns why that is not possible, or null. */
+  put(subscription: Subscription): ReasonCode | null {
+    const { permissionSet, admission, account } = this.#device.session;
+    const { filter, subject, queue } = subscription;
+    const known = this.#byFilter.get(filter);
+    if (known !== undefined) {
+      known.subscription = subscription;
+      return null;
+    }
+    if (`${subject}.`.startsWith(internalPrefix)) {
+      return reasonCode.notAuthorized;
+    }
+    const active: Active = { subscription, refs: [] };
+    // The parent level of "a/#" is left out if only the levels below it are permitted.
+    const isWanted = (pattern: string): boolean =>
+      pattern === subject ||
+      permissionSet?.permissions.maySubscribe(readableText(pattern), readableText(queue)) !== false;
+    if (
+      this.#byFilter.size >= maxClientFilters ||
+      !patternsOf(subject)
+        .filter(isWanted)
+        .every((pattern) => this.#subscribe(active, pattern))
+    ) {
+      const isAtLimit =
+        this.#byFilter.size >= maxClientFilters || admission.isAtSubscriptionLimit(account);
+      this.#unsubscribe(active);
+      return isAtLimit ? reasonCode.quotaExceeded : reasonCode.notAuthorized;
+    }
+    this.#index(active);
+    this.#byFilter.set(filter, active);
+    return null;
+  }
+
+  #subscribe(active: Active, pattern: string): boolean {
+    const { deps, connection, account, permissionSet } = this.#device.session;
+    const { fabric, imports } = deps.sessions;
+    const { queue } = active.subscription;
+    const [subjectText, queueText, sid] = [
+      readableText(pattern),
+      readableText(queue),
+      String(++this.#lastSid),
+    ];
+    if (!maySubscribe(deps.sessions, this.#device.session, subjectText, queueText, sid)) {
+      return false;
+    }
+    const ref = fabric.subscribe({
+      slot: connection.slot,
+      account: account.index,
+      subject: pattern,
+      queue,
+      sid,
+      receiver: this.#receiver,
+      ...denials(permissionSet?.permissions, subjectText, queueText),
+    });
+    if (ref !== 0) {
+      imports.addShadows(ref, account.index, subjectText);
+      active.refs.push(ref);
+      this.#byRef.set(ref, active);
+    }
+    return ref !== 0;
+  }
+
+  #unsubscribe({ refs }: Active): void {
+    for (const ref of refs) {
+      this.#device.session.deps.sessions.fabric.unsubscribe(ref);
+      this.#byRef.delete(ref);
+    }
+  }
+
+  #index(added: Active): void {
+    const { subject, queue } = added.subscription;
+    if (queue !== "") {
+      return;
+    }
+    this.#hasWildcards ||= hasWildcard(subject);
+    if (this.#overlapping === null && this.#hasWildcards) {
+      const others = [...this.#byFilter.values()].filter(
+        ({ subscription }) => subscription.queue === "",
+      );
+      const overlaps = ({ subscription }: Active): boolean =>
+        patternsOf(subscription.subject).some((one) =>
+          patternsOf(subject).some((other) => collide(one, other)),
+        );
+      if (this.#byFilter.size >= comparedFilters || others.some(overlaps)) {
+        this.#overlapping = new FilterIndex();
+        for (const other of others) {
+          this.#overlapping.add(other.subscription.subject, other);
+        }
+      }
+    }
+    this.#overlapping?.add(subject, added);
+  }
+
+  remove(filter: string): void {
+    const active = this.#byFilter.get(filter);
+    if (active !== undefined) {
+      this.#byFilter.delete(filter);
+      this.#overlapping?.remove(active.subscription.subject, active);
+      this.#unsubscribe(active);
+    }
+  }
+
+  /** Subscribes again under changed permissions. Subscriptions that are no longer permitted end. */
+  renew(): void {
+    this.#device.session.deps.broker.router.route();
+    for (const { subscription } of [...this.#byFilter.values()]) {
+      this.remove(subscription.filter);
+      this.put(subscription);
+    }
+  }
+
+  /** Returns null if this row does not cause a delivery. Of the rows for overlapping filters, only one does. */
+  termsFor(row: PassingMessage, message: Message): Terms | null {
+    const active = this.#byRef.get(row.subscription);
+    if (active === undefined || isHiddenFrom(active.subscription.subject, message.subject)) {
+      return null;
+    }
+    const isOwn = row.origin === this.#device.session.connection.slot;
+    const applies = ({ subscription }: Active): boolean => !(isOwn && isNoLocal(subscription));
+    if (this.#overlapping === null || active.subscription.queue !== "") {
+      return applies(active) && !this.#isQueuedForGroup(active.subscription, message)
+        ? termsOf(message, active.subscription)
+        : null;
+    }
+    const matching = this.#overlapping
+      .match(message.subject)
+      .filter((one) => applies(one) && covers(one, message.subject));
+    return matching[0] === active
+      ? (matching.reduce<Terms | undefined>(
+          (terms, one) => termsOf(message, one.subscription, terms),
+          undefined,
+        ) ?? null)
+      : null;
+  }
+
+  /** The QoS 1 and 2 messages of a shared group go to its persistent sessions while one of them is connected. */
+  #isQueuedForGroup({ filter, queue }: Subscription, message: Message): boolean {
+    return (
+      queue !== "" &&
+      message.qos > 0 &&
+      this.#device.home.store?.state.interest.hasConnectedMember(filter) === true
+    );
+  }
+}
+
+/** Whether the fabric produces a row for a matching subject. It does not if that is a parent level that was left out. */
+function covers({ subscription, refs }: Active, subject: string): boolean {
+  const [, parent] = patternsOf(subscription.subject);
+  return parent === undefined || refs.length > 1 || !collide(parent, subject);
+}

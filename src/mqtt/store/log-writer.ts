@@ -1,0 +1,232 @@
+// Appends this server's operations to the session log, one entry at a time, so that all operations of a sync interval share one
+// write. An operation completes when it is durable and has been applied here; operations complete in the order of submission.
+
+import type { Clock } from "../../ports/clock.ts";
+import { messageBytes } from "../message/message.ts";
+import { type LogReader, logTimeoutMillis } from "./log-reader.ts";
+import { type Entry, entryCodec, type Operation } from "./operations.ts";
+import { encode } from "./record-codec.ts";
+import { maxEntryOperations } from "./session-state.ts";
+import { retryMillis, type StreamClient } from "./stream-client.ts";
+
+/** An entry ends when it has reached about this size. */
+const entryBytes = 256 * 1024;
+/** While this much waits to be appended, publishers are paused and new connections are rejected. */
+export const maxLogBacklogBytes: number = 64 * 1024 * 1024;
+const operationOverheadBytes = 96;
+
+export interface Submission {
+  /** Null only waits until this server has read the whole log. */
+  readonly operation: Operation | null;
+  /** If given, the operation is written only if this holds before or after the log has been read to its end. */
+  readonly isNeeded?: () => boolean;
+  /** Receives false if JetStream rejected the write. */
+  readonly onDone?: ((isStored: boolean) => void) | undefined;
+}
+
+export interface LogWriterDeps {
+  readonly streams: StreamClient;
+  readonly reader: LogReader;
+  readonly clock: Clock;
+  readonly server: string;
+  readonly serverName: string;
+  /** Whether other servers may write to the same log. */
+  readonly isShared: boolean;
+  /** Called before each entry is put together. */
+  beforeEntry(): void;
+  /** Called after entries were applied. `isOwn` says whether this server appended one. */
+  onApplied(isOwn: boolean): void;
+  onRejected(description: string): void;
+  onTrouble(): void;
+  /** The stream is shorter than what this server has applied, so it was restored or replaced. */
+  onRewound(): void;
+}
+
+function sizeOf({ operation }: Submission): number {
+  switch (operation?.kind) {
+    case "publish":
+    case "enqueue":
+    case "hold":
+      return operationOverheadBytes + messageBytes(operation.message);
+    case "attach":
+      return (
+        operationOverheadBytes +
+        operation.client.length +
+        (operation.will === null ? 0 : messageBytes(operation.will.message))
+      );
+    case "subscribe":
+    case "unsubscribe":
+      return operationOverheadBytes + operation.filter.length;
+    default:
+      return operationOverheadBytes;
+  }
+}
+
+export class LogWriter {
+  readonly #deps: LogWriterDeps;
+  readonly #waiting: Submission[] = [];
+  #backlogBytes = 0;
+  #number = 0;
+  #isBusy = false;
+  /** Another step must follow the current one. */
+  #isWanted = false;
+  /** The highest sequence that another server has announced. */
+  #announced = 0;
+
+  constructor(deps: LogWriterDeps) {
+    this.#deps = deps;
+  }
+
+  get isFull(): boolean {
+    return this.#backlogBytes >= maxLogBacklogBytes;
+  }
+
+  get isIdle(): boolean {
+    return !this.#isBusy;
+  }
+
+  submit(submission: Submission): void {
+    this.#waiting.push(submission);
+    this.#backlogBytes += sizeOf(submission);
+    this.wake();
+  }
+
+  /** Another server has applied the log up to this sequence. */
+  follow(sequence: number): void {
+    if (sequence > this.#deps.reader.applied) {
+      this.#announced = sequence;
+      this.wake();
+    }
+  }
+
+  wake(): void {
+    this.#isWanted = true;
+    if (!this.#isBusy) {
+      this.#isBusy = true;
+      this.#deps.streams.soon(() => this.#step());
+    }
+  }
+
+  /** Sends everything that is waiting without expecting replies, because the server is stopping. */
+  flush(): void {
+    const { streams, reader } = this.#deps;
+    this.#deps.beforeEntry();
+    while (this.#waiting.length > 0) {
+      const entry = this.#entryOf(this.#take().filter(isNeeded));
+      if (entry.operations.length > 0) {
+        streams.publish(reader.entrySubject, encode(entryCodec, entry), "", () => undefined);
+      }
+    }
+  }
+
+  #step(): void {
+    this.#deps.beforeEntry();
+    const batch = this.#take();
+    this.#isWanted = this.#waiting.length > 0;
+    const failed = new Set<Submission>();
+    const isBehind = this.#announced > this.#deps.reader.applied;
+    this.#announced = 0;
+    const isCurrent = !this.#deps.isShared || (batch.length === 0 && !isBehind);
+    this.#commit(batch, isCurrent, failed, () => {
+      for (const submission of batch) {
+        this.#backlogBytes -= sizeOf(submission);
+      }
+      this.#isBusy = false;
+      for (const submission of batch) {
+        submission.onDone?.(!failed.has(submission));
+      }
+      if (this.#isWanted) {
+        this.wake();
+      }
+    });
+  }
+
+  #take(): Submission[] {
+    let count = 0;
+    let bytes = 0;
+    for (const submission of this.#waiting) {
+      bytes += sizeOf(submission);
+      if (count === maxEntryOperations || (count > 0 && bytes > entryBytes)) {
+        break;
+      }
+      count += 1;
+    }
+    return this.#waiting.splice(0, count);
+  }
+
+  /** `isCurrent` means that the log has been read to its end since these operations were submitted. */
+  #commit(
+    open: readonly Submission[],
+    isCurrent: boolean,
+    failed: Set<Submission>,
+    onDone: () => void,
+  ): void {
+    const { true: needed = [], false: rest = [] } = Object.groupBy(open, (one) =>
+      String(isNeeded(one)),
+    );
+    if (needed.length > 0) {
+      const entry = this.#entryOf(needed);
+      this.#append(entry, encode(entryCodec, entry), (isStored) => {
+        for (const submission of isStored ? [] : needed) {
+          failed.add(submission);
+        }
+        this.#commit(rest, isCurrent || isStored, failed, onDone);
+      });
+    } else if (isCurrent) {
+      onDone();
+    } else {
+      this.#deps.reader.catchUp(0, () => {
+        this.#deps.onApplied(false);
+        this.#commit(rest, true, failed, onDone);
+      });
+    }
+  }
+
+  #entryOf(submissions: readonly Submission[]): Entry {
+    const { server, serverName, clock } = this.#deps;
+    this.#number += 1;
+    const operations = submissions.flatMap(({ operation }) => operation ?? []);
+    return {
+      format: 1,
+      server,
+      serverName,
+      number: this.#number,
+      atMillis: Math.round(clock.wallMillis()),
+      operations,
+    };
+  }
+
+  #append(entry: Entry, bytes: Uint8Array, onDone: (isStored: boolean) => void): void {
+    const { streams, reader } = this.#deps;
+    const onApplied = (): void => {
+      this.#deps.onApplied(true);
+      onDone(true);
+    };
+    streams.publish(
+      reader.entrySubject,
+      bytes,
+      "",
+      (reply) => {
+        const sequence = reply.kind === "ok" ? Number(reply.body["seq"]) : 0;
+        if (reply.kind === "error" && !reply.isTemporary) {
+          this.#deps.onRejected(reply.description);
+          onDone(false);
+        } else if (!(sequence > 0)) {
+          this.#deps.onTrouble();
+          streams.after(retryMillis, () => this.#append(entry, bytes, onDone));
+        } else if (sequence <= reader.applied) {
+          this.#deps.onRewound();
+        } else if (reader.applyOwn(entry, sequence, bytes.length)) {
+          onApplied();
+        } else {
+          reader.catchUp(sequence, onApplied);
+        }
+      },
+      logTimeoutMillis,
+    );
+  }
+}
+
+function isNeeded({ operation, isNeeded: holds }: Submission): boolean {
+  return operation !== null && (holds?.() ?? true);
+}

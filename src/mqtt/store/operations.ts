@@ -1,0 +1,184 @@
+// Defines the entries of the session log. An entry is one server's batch of operations, which every server applies in log order.
+
+import type { Message } from "../message/message.ts";
+import type { Terms } from "../message/subscription.ts";
+import type { Qos } from "../packet/codes.ts";
+import {
+  bytes,
+  type Codec,
+  count,
+  flag,
+  listOf,
+  orNull,
+  plain,
+  record,
+  text,
+  variants,
+} from "./record-codec.ts";
+
+const maxWillSubjectBytes = 0xffff;
+
+export interface Will {
+  readonly message: Message;
+  readonly delaySeconds: number;
+  /** The message expiry interval, which starts when the will is published. */
+  readonly expirySeconds: number | null;
+}
+
+/** A will is published by the server and not by a connection, so it may not reach the server's own services. */
+export function isPublishableWill({ subject, reply }: Message): boolean {
+  const isPlain = (name: string): boolean =>
+    /^[!-~\x80-\xff]+$/.test(name) &&
+    name.length <= maxWillSubjectBytes &&
+    !/^(?:\$(?:JS|MQTT|MIDGE|NRG|GR|SYS\.REQ)|_G?R_)\./.test(name);
+  return isPlain(subject) && (reply === "" || isPlain(reply));
+}
+
+/** The session expiry interval that means "never". */
+export const neverExpires = 0xffffffff;
+
+/** `session` is a session's number, and `connection` the writer's connection id. */
+export type Operation =
+  /** Gives a connection the client's session, creating it if necessary. */
+  | {
+      readonly kind: "attach";
+      readonly client: string;
+      readonly connection: number;
+      readonly cleanStart: boolean;
+      readonly expirySeconds: number;
+      readonly will: Will | null;
+    }
+  /** The connection has closed. Deliveries from `unsent` on were never sent. */
+  | {
+      readonly kind: "detach";
+      readonly client: string;
+      readonly connection: number;
+      readonly expirySeconds: number;
+      readonly unsent: number;
+      readonly keepsWill: boolean;
+    }
+  /** Detaches all sessions of a server that has stopped. */
+  | { readonly kind: "abandon"; readonly server: string }
+  /** Ends the client's session. */
+  | { readonly kind: "remove"; readonly client: string }
+  /** Publishes the will and ends the session, each if its time has come. */
+  | { readonly kind: "due"; readonly session: number }
+  | {
+      readonly kind: "subscribe";
+      readonly session: number;
+      readonly filter: string;
+      readonly options: number;
+      readonly id: number;
+    }
+  | { readonly kind: "unsubscribe"; readonly session: number; readonly filter: string }
+  /** Queues a message for all matching sessions. `served` lists the shared groups whose connected clean sessions receive it. */
+  | {
+      readonly kind: "publish";
+      readonly message: Message;
+      readonly from: string;
+      readonly served: readonly string[];
+    }
+  /** Queues a retained message for one session. */
+  | {
+      readonly kind: "enqueue";
+      readonly session: number;
+      readonly message: Message;
+      readonly terms: Terms;
+    }
+  /** The client has acknowledged these deliveries. */
+  | { readonly kind: "finish"; readonly session: number; readonly numbers: readonly number[] }
+  /** The client has sent PUBREC for this delivery. */
+  | { readonly kind: "received"; readonly session: number; readonly number: number }
+  /** Keeps a QoS 2 message from the client until its PUBREL. */
+  | {
+      readonly kind: "hold";
+      readonly session: number;
+      readonly packetId: number;
+      readonly message: Message;
+    }
+  /** Publishes a held message once, under its mapped subject. An empty subject discards it. */
+  | {
+      readonly kind: "release";
+      readonly session: number;
+      readonly packetId: number;
+      readonly subject: string;
+      readonly served: readonly string[];
+    };
+
+export interface Entry {
+  readonly format: 1;
+  /** The id of the writing server, which is new at every start. */
+  readonly server: string;
+  readonly serverName: string;
+  /** Increases with each entry of this writer, so that an entry that was sent twice is applied once. */
+  readonly number: number;
+  /** The writer's wall time. Operations use no other clock. */
+  readonly atMillis: number;
+  readonly operations: readonly Operation[];
+}
+
+export const formatCodec: Codec<1> = plain((stored) => stored === 1);
+const qos: Codec<Qos> = plain((stored) => stored === 0 || stored === 1 || stored === 2);
+
+export const messageCodec: Codec<Message> = record({
+  subject: text,
+  reply: text,
+  lines: text,
+  payload: bytes,
+  qos,
+  retain: flag,
+  expiresAtMillis: count,
+});
+export const termsCodec: Codec<Terms> = record({
+  qos,
+  retain: flag,
+  ids: listOf(count),
+  queue: text,
+});
+/** The server publishes a stored will itself, so a forged entry must not be able to break a protocol line with one. */
+const willMessageCodec: Codec<Message> = {
+  write: messageCodec.write,
+  read: (stored) => {
+    const will = messageCodec.read(stored);
+    if (!isPublishableWill(will)) {
+      throw new TypeError("invalid will");
+    }
+    return will;
+  },
+};
+export const willCodec: Codec<Will | null> = orNull(
+  record({ message: willMessageCodec, delaySeconds: count, expirySeconds: orNull(count) }),
+);
+
+const session = count;
+const message = messageCodec;
+const operationCodec: Codec<Operation> = variants({
+  attach: {
+    client: text,
+    connection: count,
+    cleanStart: flag,
+    expirySeconds: count,
+    will: willCodec,
+  },
+  detach: { client: text, connection: count, expirySeconds: count, unsent: count, keepsWill: flag },
+  abandon: { server: text },
+  remove: { client: text },
+  due: { session },
+  subscribe: { session, filter: text, options: count, id: count },
+  unsubscribe: { session, filter: text },
+  publish: { message, from: text, served: listOf(text) },
+  enqueue: { session, message, terms: termsCodec },
+  finish: { session, numbers: listOf(count) },
+  received: { session, number: count },
+  hold: { session, packetId: count, message },
+  release: { session, packetId: count, subject: text, served: listOf(text) },
+});
+
+export const entryCodec: Codec<Entry> = record({
+  format: formatCodec,
+  server: text,
+  serverName: text,
+  number: count,
+  atMillis: count,
+  operations: listOf(operationCodec),
+});

@@ -1,0 +1,218 @@
+// Stores and reads the retained messages of one account. They stay in their stream, one for each subject, and take no memory here.
+
+import type { Clock } from "../../ports/clock.ts";
+import {
+  hasExpired,
+  keptMessage,
+  type Message,
+  messageBytes,
+  secondsLeft,
+} from "../message/message.ts";
+import { fromBase64, toBase64 } from "../message/message-properties.ts";
+import { isHiddenFrom, topicOfSubject } from "../message/topics.ts";
+import { qosIn } from "../packet/codes.ts";
+import {
+  type ReadEnd,
+  retryMillis,
+  type StreamClient,
+  type StreamMessage,
+} from "./stream-client.ts";
+import { retainedPrefix, retainedStream } from "./streams.ts";
+
+/** While this much waits to be stored, further retained messages are rejected. */
+export const maxRetainedBacklogBytes: number = 128 * 1024 * 1024;
+const writeOverheadBytes = 512;
+
+const header = {
+  topic: "Nmqtt-RTopic",
+  /** The flags of the PUBLISH packet in hexadecimal. A leading "-" marks a deletion. */
+  flags: "Nmqtt-RFlags",
+  /** The message's own headers in base64, so that JetStream does not act on them. */
+  lines: "Nmqtt-RHeaders",
+  reply: "Nmqtt-RReply",
+  /** Wall time in milliseconds. */
+  expiry: "Nmqtt-RExpires",
+} as const;
+
+export interface RetainedDeps {
+  readonly streams: StreamClient;
+  readonly clock: Clock;
+  onRejected(description: string): void;
+  onTrouble(): void;
+}
+
+interface Write {
+  readonly message: Message;
+  readonly callbacks: ((isStored: boolean) => void)[];
+  /** The next write to the same subject. */
+  successor: Write | null;
+  /** Null until it has finished. */
+  isStored: boolean | null;
+}
+
+export interface RetainedPage {
+  readonly messages: readonly Message[];
+  /** The sequence at which the next page begins. */
+  readonly next: number;
+  readonly end: ReadEnd;
+}
+
+export class RetainedMessages {
+  readonly #deps: RetainedDeps;
+  /** The newest unfinished write of each subject. */
+  readonly #writes: Map<string, Write> = new Map();
+  #last: Write | null = null;
+  #backlogBytes = 0;
+
+  constructor(deps: RetainedDeps) {
+    this.#deps = deps;
+  }
+
+  /** Half of the limit, so that publishers are paused before their messages are rejected. */
+  get isBusy(): boolean {
+    return this.#backlogBytes * 2 >= maxRetainedBacklogBytes;
+  }
+
+  /** Replaces the subject's message, or deletes it if the payload is empty. `onDone` may be called before this returns. */
+  store(message: Message, onDone: (isStored: boolean) => void): void {
+    if (this.#backlogBytes >= maxRetainedBacklogBytes) {
+      this.#deps.onRejected("too many retained messages are waiting to be stored");
+      onDone(false);
+      return;
+    }
+    const write: Write = {
+      message: keptMessage(message),
+      callbacks: [onDone],
+      successor: null,
+      isStored: null,
+    };
+    const former = this.#writes.get(message.subject);
+    if (former !== undefined) {
+      former.successor = write;
+    }
+    this.#writes.set(message.subject, write);
+    this.#last = write;
+    this.#backlogBytes += writeOverheadBytes + messageBytes(message);
+    this.#send(write);
+  }
+
+  #send(write: Write): void {
+    const { streams, clock } = this.#deps;
+    const { message } = write;
+    streams.publish(
+      retainedPrefix + message.subject,
+      message.payload,
+      linesOf(message, clock.wallMillis()),
+      (reply) => {
+        if (reply.kind === "none" || (reply.kind === "error" && reply.isTemporary)) {
+          this.#deps.onTrouble();
+          streams.after(retryMillis, () => this.#repeat(write));
+          return;
+        }
+        if (reply.kind === "error") {
+          this.#deps.onRejected(reply.description);
+        }
+        this.#finish(write, reply.kind === "ok");
+      },
+    );
+  }
+
+  /** A write that a newer one has replaced is not repeated, and shares the outcome of the newest. */
+  #repeat(write: Write): void {
+    let newest = write;
+    while (newest.successor !== null) {
+      newest = newest.successor;
+    }
+    if (newest === write) {
+      this.#send(write);
+    } else {
+      write.successor = newest;
+      whenFinished(newest, (isStored) => this.#finish(write, isStored));
+    }
+  }
+
+  #finish(write: Write, isStored: boolean): void {
+    const { message } = write;
+    write.isStored = isStored;
+    this.#backlogBytes -= writeOverheadBytes + messageBytes(message);
+    if (this.#writes.get(message.subject) === write) {
+      this.#writes.delete(message.subject);
+    }
+    if (this.#last === write) {
+      this.#last = null;
+    }
+    for (const callback of write.callbacks.splice(0)) {
+      callback(isStored);
+    }
+  }
+
+  /** Reads the messages that match a pattern, from a sequence on, after the writes that this server has begun. */
+  read(pattern: string, from: number, onPage: (page: RetainedPage) => void): void {
+    const { streams, clock } = this.#deps;
+    const messages: Message[] = [];
+    let next = from;
+    const onMessage = (stored: StreamMessage): void => {
+      next = stored.sequence + 1;
+      const message = retainedOf(stored);
+      if (
+        message !== null &&
+        !isHiddenFrom(pattern, message.subject) &&
+        !hasExpired(message, clock.wallMillis())
+      ) {
+        messages.push(message);
+      }
+    };
+    const begin = (): void =>
+      streams.read(retainedStream, retainedPrefix + pattern, from, onMessage, (end) => {
+        if (end === "failed") {
+          this.#deps.onTrouble();
+        }
+        onPage({ messages, next, end });
+      });
+    if (this.#last === null) {
+      begin();
+    } else {
+      whenFinished(this.#last, begin);
+    }
+  }
+}
+
+function whenFinished(write: Write, callback: (isStored: boolean) => void): void {
+  if (write.isStored === null) {
+    write.callbacks.push(callback);
+  } else {
+    callback(write.isStored);
+  }
+}
+
+function linesOf(message: Message, nowMillis: number): string {
+  const isDeletion = message.payload.length === 0;
+  // The marker of a deletion replaces the old message, and then expires itself.
+  const seconds = isDeletion ? 1 : secondsLeft(message, nowMillis);
+  const entries = [
+    [header.topic, topicOfSubject(message.subject) ?? ""],
+    [header.flags, `${isDeletion ? "-" : ""}${(message.qos << 1) | 1}`],
+    [header.lines, toBase64(message.lines)],
+    [header.reply, message.reply],
+    [header.expiry, message.expiresAtMillis === 0 ? "" : String(message.expiresAtMillis)],
+    ["Nats-TTL", seconds === null ? "" : String(Math.max(1, seconds))],
+  ];
+  return entries.map(([name, value]) => (value === "" ? "" : `${name}:${value}\r\n`)).join("");
+}
+
+function retainedOf({ subject, headers, body }: StreamMessage): Message | null {
+  const flags = headers.get(header.flags) ?? "";
+  if (!/^[0-9a-f]{1,2}$/i.test(flags) || body.length === 0) {
+    return null;
+  }
+  const expiry = headers.get(header.expiry) ?? "";
+  return {
+    subject: subject.slice(retainedPrefix.length),
+    reply: headers.get(header.reply) ?? "",
+    lines: fromBase64(headers.get(header.lines) ?? "") ?? "",
+    payload: body.slice(),
+    qos: qosIn(Number.parseInt(flags, 16) >> 1),
+    retain: true,
+    expiresAtMillis: /^\d{1,15}$/.test(expiry) ? Number(expiry) : 0,
+  };
+}

@@ -1,0 +1,261 @@
+// Assembles the storage of one account on one server: the session log with its reader, writer and compaction, and the retained
+// messages. It also captures QoS 1 and 2 messages for persistent sessions from publishers that do not write to the log themselves.
+
+import { readableText } from "../../base/byte-text.ts";
+import type { InternalClient } from "../../broker/internal-client.ts";
+import type { PassingMessage } from "../../broker/message.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Timers } from "../../ports/timers.ts";
+import { goQuote } from "../../protocol/go-quote.ts";
+import type { Message } from "../message/message.ts";
+import { isFromConsumer, type RowMessages } from "../message/row-messages.ts";
+import { patternsOf } from "../message/topics.ts";
+import { LogCompaction } from "./log-compaction.ts";
+import { LogReader } from "./log-reader.ts";
+import { LogWriter, type Submission } from "./log-writer.ts";
+import type { Will } from "./operations.ts";
+import { RetainedMessages } from "./retained-messages.ts";
+import { serveSessionApi } from "./session-api.ts";
+import type { SessionState, StateListener } from "./session-state.ts";
+import { SessionTimers } from "./session-timers.ts";
+import type { Group } from "./stored-interest.ts";
+import { dueAtMillis, type StoredSession } from "./stored-session.ts";
+import type { StreamClient } from "./stream-client.ts";
+
+export interface SessionStoreDeps {
+  readonly client: InternalClient;
+  readonly streams: StreamClient;
+  readonly rows: RowMessages;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly logId: string;
+  readonly server: string;
+  readonly serverName: string;
+  /** Whether this server has links, so that other servers may use the same streams. */
+  readonly isShared: boolean;
+  /** Whether an MQTT client of this account on this server published the row. */
+  isFromOwnClient(row: PassingMessage): boolean;
+  onChanged(session: StoredSession): void;
+  /** The state was loaded again, so no connection's session object is valid any more. */
+  onReplaced(): void;
+  onWill(will: Will): void;
+  /** This server has appended to the log. */
+  onAppended(): void;
+  /** JetStream did not reply. The streams may have been deleted. */
+  onTrouble(): void;
+  onRewound(): void;
+  warn(text: string): void;
+}
+
+/** Collects acknowledgements, and submits them as one operation when the next entry is put together. */
+export interface Collector {
+  submitCollected(): void;
+}
+
+export class SessionStore implements StateListener, Disposable {
+  readonly reader: LogReader;
+  readonly writer: LogWriter;
+  readonly timers: SessionTimers;
+  readonly retained: RetainedMessages;
+  readonly #deps: SessionStoreDeps;
+  readonly #compaction: LogCompaction;
+  readonly #captures: Map<Group, readonly Disposable[]> = new Map();
+  readonly #changed: Set<StoredSession> = new Set();
+  readonly #collectors: Set<Collector> = new Set();
+  readonly #wills: Will[] = [];
+  #api: Disposable | null = null;
+
+  constructor(deps: SessionStoreDeps) {
+    const { warn } = deps;
+    this.#deps = deps;
+    const reader = new LogReader({
+      ...deps,
+      onReplaced: () => this.#onReplaced(),
+      onChunk: () => this.#compaction.postpone(),
+    });
+    const writer = new LogWriter({
+      ...deps,
+      reader,
+      beforeEntry: () => this.#collect(),
+      onApplied: (isOwn) => this.#onApplied(isOwn),
+      onRejected: (description) => warn(`unable to store sessions: ${description}`),
+    });
+    this.reader = reader;
+    this.writer = writer;
+    this.#compaction = new LogCompaction({
+      ...deps,
+      reader,
+      onWritten: (sequence) => writer.follow(sequence),
+    });
+    this.timers = new SessionTimers({ ...deps, reader, writer });
+    this.retained = new RetainedMessages({
+      ...deps,
+      onRejected: (description) => warn(`unable to store retained message: ${description}`),
+    });
+  }
+
+  get state(): SessionState {
+    return this.reader.state;
+  }
+
+  /** Loads the sessions, and detaches those that were attached to this server before it restarted. */
+  load(onLoaded: () => void): void {
+    const { client, serverName, isShared } = this.#deps;
+    this.reader.catchUp(0, () => {
+      this.#adoptState();
+      for (const [server, sessions] of this.state.owned) {
+        if (!isShared || sessions.values().next().value?.owner?.serverName === serverName) {
+          this.writer.submit({ operation: { kind: "abandon", server } });
+        }
+      }
+      this.#api = serveSessionApi({ client, reader: this.reader, writer: this.writer });
+      onLoaded();
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.#api?.[Symbol.dispose]();
+    this.timers[Symbol.dispose]();
+    this.#endCaptures();
+  }
+
+  #onReplaced(): void {
+    if (this.#api !== null) {
+      this.#adoptState();
+      this.#deps.onReplaced();
+    }
+  }
+
+  #adoptState(): void {
+    this.#endCaptures();
+    this.state.listener = this;
+    for (const group of this.state.interest.groups) {
+      this.onGroup(group, true);
+    }
+    this.timers.expectAll();
+  }
+
+  // --- writing
+
+  /** Returns the value for the header that tells other servers not to capture a message. Null binds it to no subject. */
+  markOf(subject: string | null): string {
+    // The hash makes the mark void if a service passes the headers on under another subject.
+    let hash = 0;
+    for (let at = 0; at < (subject?.length ?? 0); at++) {
+      hash = Math.imul(hash ^ (subject?.charCodeAt(at) ?? 0), 0x01000193);
+    }
+    return subject === null ? this.#deps.logId : `${this.#deps.logId}.${(hash >>> 0).toString(36)}`;
+  }
+
+  /** Queues a message that the caller no longer changes for the matching persistent sessions. Without any, nothing is written. */
+  publish(message: Message, from: string, onDone?: Submission["onDone"]): void {
+    this.writer.submit({
+      operation: { kind: "publish", message, from, served: this.servedGroups(message.subject) },
+      isNeeded: () => this.state.interest.matches(message.subject),
+      onDone,
+    });
+  }
+
+  /** Returns the shared groups in which only clean sessions are connected. They receive the message instead of a queue. */
+  servedGroups(subject: string): readonly string[] {
+    const groups = this.state.interest.unattendedGroups(subject);
+    return groups
+      .filter((group) => this.#deps.client.hasListener(group.subject, group.queue))
+      .map(({ queue }) => queue);
+  }
+
+  collectFrom(collector: Collector): void {
+    this.#collectors.add(collector);
+    this.writer.wake();
+  }
+
+  #collect(): void {
+    for (const collector of this.#collectors) {
+      collector.submitCollected();
+    }
+    this.#collectors.clear();
+  }
+
+  // --- the effects of entries
+
+  onChanged(session: StoredSession): void {
+    this.#changed.add(session);
+  }
+
+  onOverflow({ client }: StoredSession): void {
+    this.#deps.warn(
+      `the queue of session ${goQuote(readableText(client))} is full, and further messages for it are dropped`,
+    );
+  }
+
+  onWill(will: Will, writer: string): void {
+    if (writer === this.#deps.server) {
+      this.#wills.push(will);
+    }
+  }
+
+  #onApplied(isOwn: boolean): void {
+    for (const session of this.#changed) {
+      this.#changed.delete(session);
+      if (session.owner === null) {
+        this.timers.expect(dueAtMillis(session));
+      }
+      this.#deps.onChanged(session);
+    }
+    for (const will of this.#wills.splice(0)) {
+      this.#deps.onWill(will);
+    }
+    if (isOwn) {
+      this.#deps.onAppended();
+      this.#compaction.consider();
+    }
+  }
+
+  // --- capturing
+
+  /** All servers subscribe in one queue group, so one of them receives each message once, however many filters match. */
+  onGroup(group: Group, exists: boolean): void {
+    const { client, logId } = this.#deps;
+    if (exists) {
+      this.#captures.set(
+        group,
+        patternsOf(group.subject).map((pattern) =>
+          client.subscribe(pattern, this, `_midge_mqtt_${logId}`),
+        ),
+      );
+      return;
+    }
+    for (const subscription of this.#captures.get(group) ?? []) {
+      subscription[Symbol.dispose]();
+    }
+    this.#captures.delete(group);
+  }
+
+  #endCaptures(): void {
+    for (const group of this.#captures.keys()) {
+      this.onGroup(group, false);
+    }
+  }
+
+  deliver(row: PassingMessage): void {
+    const { rows, isFromOwnClient, warn } = this.#deps;
+    if (row.headerLength === 0 || isFromOwnClient(row) || isFromConsumer(row)) {
+      return;
+    }
+    const message = rows.read(row);
+    if (
+      message.qos === 0 ||
+      message.log === this.markOf(null) ||
+      message.log === this.markOf(message.subject)
+    ) {
+      return;
+    }
+    if (this.writer.isFull) {
+      warn(
+        "the session log is behind, and messages from NATS publishers to persistent sessions are dropped",
+      );
+    } else {
+      this.publish(rows.keep(message), "");
+    }
+  }
+}

@@ -1,0 +1,237 @@
+// Converts the persistent sessions of an account to the chunks of a snapshot and back. A snapshot replaces the log entries before
+// it.
+
+import { unreachable } from "../../base/assert.ts";
+import { type Delivery, deliveryOf } from "../message/delivery-queue.ts";
+import { type Message, messageBytes } from "../message/message.ts";
+import type { Subscription, Terms } from "../message/subscription.ts";
+import { formatCodec, messageCodec, termsCodec, willCodec } from "./operations.ts";
+import {
+  type Codec,
+  count,
+  decode,
+  encode,
+  flag,
+  listOf,
+  orNull,
+  record,
+  text,
+  variants,
+} from "./record-codec.ts";
+import { SessionState } from "./session-state.ts";
+import type { SessionFields, StoredSession } from "./stored-session.ts";
+
+/** A chunk ends when it has reached about this size. */
+const chunkBytes = 256 * 1024;
+const recordOverheadBytes = 48;
+
+/** Completes a snapshot, and is written after its chunks. */
+export interface SnapshotHead {
+  readonly format: 1;
+  /** The sequence of the last log message that the snapshot includes. */
+  readonly upTo: number;
+  /** The subject of the chunks. */
+  readonly subject: string;
+  readonly chunks: number;
+  readonly bytes: number;
+}
+
+export const headCodec: Codec<SnapshotHead> = record({
+  format: formatCodec,
+  upTo: count,
+  subject: text,
+  chunks: count,
+  bytes: count,
+});
+
+/** The records after a session belong to it. Messages are numbered in the order of their records. */
+type SnapshotRecord =
+  | {
+      readonly kind: "writer";
+      readonly server: string;
+      readonly number: number;
+      readonly atMillis: number;
+    }
+  | { readonly kind: "session"; readonly fields: SessionFields; readonly first: number }
+  | {
+      readonly kind: "subscription";
+      readonly filter: string;
+      readonly options: number;
+      readonly id: number;
+    }
+  | { readonly kind: "held"; readonly packetId: number; readonly message: Message }
+  | { readonly kind: "message"; readonly message: Message }
+  | {
+      readonly kind: "delivery";
+      readonly message: number;
+      readonly terms: Terms;
+      readonly isReleased: boolean;
+    }
+  | { readonly kind: "finished" };
+
+const fieldsCodec: Codec<SessionFields> = record({
+  number: count,
+  client: text,
+  owner: orNull(record({ server: text, serverName: text, connection: count })),
+  isResumed: flag,
+  expirySeconds: count,
+  detachedAtMillis: count,
+  will: willCodec,
+  unsent: count,
+  dropped: count,
+});
+
+const chunkCodec: Codec<readonly SnapshotRecord[]> = listOf(
+  variants({
+    writer: { server: text, number: count, atMillis: count },
+    session: { fields: fieldsCodec, first: count },
+    subscription: { filter: text, options: count, id: count },
+    held: { packetId: count, message: messageCodec },
+    message: { message: messageCodec },
+    delivery: { message: count, terms: termsCodec, isReleased: flag },
+    finished: {},
+  }),
+);
+
+interface FrozenSession {
+  readonly fields: SessionFields;
+  readonly first: number;
+  readonly subscriptions: readonly Subscription[];
+  readonly held: readonly (readonly [number, Message])[];
+  readonly deliveries: readonly (Delivery | null)[];
+}
+
+/** Copies the references of the state now, and encodes one chunk at each step, while the state may change. */
+export function snapshotChunks(state: SessionState): Iterator<Uint8Array, undefined> {
+  const writers = Array.from(state.writers, ([server, writer]) => ({
+    kind: "writer" as const,
+    server,
+    ...writer,
+  }));
+  const sessions = Array.from(
+    state.sessions.values(),
+    ({ queue, subscriptions, held, ...fields }) => ({
+      fields,
+      first: queue.first,
+      subscriptions: [...subscriptions.values()],
+      held: [...(held ?? [])],
+      deliveries: queue.list(),
+    }),
+  );
+  return chunksOf(recordsOf(writers, sessions));
+}
+
+function* recordsOf(
+  writers: readonly SnapshotRecord[],
+  sessions: readonly FrozenSession[],
+): Generator<SnapshotRecord> {
+  yield* writers;
+  const numbers = new Map<Message, number>();
+  for (const { fields, first, subscriptions, held, deliveries } of sessions) {
+    yield { kind: "session", fields, first };
+    yield* subscriptions.map((subscription) => ({
+      kind: "subscription" as const,
+      ...subscription,
+    }));
+    yield* held.map(([packetId, message]) => ({ kind: "held" as const, packetId, message }));
+    for (const delivery of deliveries) {
+      if (delivery === null) {
+        yield { kind: "finished" };
+        continue;
+      }
+      const { message, isReleased } = delivery;
+      if (!numbers.has(message)) {
+        numbers.set(message, numbers.size);
+        yield { kind: "message", message };
+      }
+      yield { kind: "delivery", message: numbers.get(message) ?? 0, terms: delivery, isReleased };
+    }
+  }
+}
+
+function sizeOf(one: SnapshotRecord): number {
+  switch (one.kind) {
+    case "session":
+      return (
+        one.fields.client.length +
+        (one.fields.will === null ? 0 : messageBytes(one.fields.will.message))
+      );
+    case "subscription":
+      return one.filter.length;
+    case "held":
+    case "message":
+      return messageBytes(one.message);
+    default:
+      return 0;
+  }
+}
+
+function* chunksOf(records: Iterable<SnapshotRecord>): Generator<Uint8Array, undefined> {
+  let chunk: SnapshotRecord[] = [];
+  let bytes = 0;
+  for (const one of records) {
+    const size = recordOverheadBytes + sizeOf(one);
+    if (bytes > 0 && bytes + size > chunkBytes) {
+      yield encode(chunkCodec, chunk);
+      chunk = [];
+      bytes = 0;
+    }
+    chunk.push(one);
+    bytes += size;
+  }
+  yield encode(chunkCodec, chunk);
+}
+
+/** Builds a state from chunks, in order. */
+export class SnapshotReader {
+  readonly state: SessionState = new SessionState();
+  /** The number of chunks that were readable. */
+  chunks = 0;
+  readonly #messages: Message[] = [];
+  #session: StoredSession | null = null;
+
+  add(chunk: Uint8Array): void {
+    const records = decode(chunkCodec, chunk);
+    this.chunks += records === null ? 0 : 1;
+    for (const one of records ?? []) {
+      if (one.kind === "writer") {
+        this.state.writers.set(one.server, one);
+      } else if (one.kind === "session") {
+        this.#session = this.state.add(one.fields, one.first);
+      } else if (this.#session !== null) {
+        this.#addTo(this.#session, one);
+      }
+    }
+  }
+
+  #addTo(
+    session: StoredSession,
+    one: Exclude<SnapshotRecord, { kind: "writer" | "session" }>,
+  ): void {
+    switch (one.kind) {
+      case "subscription":
+        this.state.subscribe(session, one);
+        return;
+      case "held":
+        this.state.hold(session, one.packetId, one.message);
+        return;
+      case "message":
+        this.#messages.push(one.message);
+        return;
+      case "delivery": {
+        const message = this.#messages[one.message];
+        session.queue.add(
+          message === undefined
+            ? null
+            : { ...deliveryOf(message, one.terms), isReleased: one.isReleased },
+        );
+        return;
+      }
+      case "finished":
+        session.queue.add(null);
+        return;
+      default:
+        unreachable(one);
+    }
+  }
+}

@@ -1,0 +1,128 @@
+// Indexes the QoS 1 and 2 subscriptions of an account's persistent sessions, and selects the sessions that receive a message.
+
+import { FilterIndex } from "../message/filter-index.ts";
+import type { Message } from "../message/message.ts";
+import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
+import { qosIn } from "../packet/codes.ts";
+import type { StoredSession } from "./stored-session.ts";
+
+/** The subscriptions with one filter. */
+export interface Group {
+  readonly subject: string;
+  readonly queue: string;
+  readonly members: Map<StoredSession, Subscription>;
+}
+
+export class StoredInterest {
+  readonly #index: FilterIndex<Group> = new FilterIndex();
+  /** By filter. */
+  readonly #groups: Map<string, Group> = new Map();
+  readonly #onGroup: (group: Group, exists: boolean) => void;
+  #sharedGroups = 0;
+
+  constructor(onGroup: (group: Group, exists: boolean) => void) {
+    this.#onGroup = onGroup;
+  }
+
+  add(session: StoredSession, subscription: Subscription): void {
+    const { filter, subject, queue, options } = subscription;
+    if (qosIn(options) === 0) {
+      this.remove(session, filter);
+      return;
+    }
+    let group = this.#groups.get(filter);
+    if (group === undefined) {
+      group = { subject, queue, members: new Map() };
+      this.#groups.set(filter, group);
+      this.#index.add(subject, group);
+      this.#sharedGroups += queue === "" ? 0 : 1;
+      this.#onGroup(group, true);
+    }
+    group.members.set(session, subscription);
+  }
+
+  remove(session: StoredSession, filter: string): void {
+    const group = this.#groups.get(filter);
+    if (group?.members.delete(session) && group.members.size === 0) {
+      this.#groups.delete(filter);
+      this.#index.remove(group.subject, group);
+      this.#sharedGroups -= group.queue === "" ? 0 : 1;
+      this.#onGroup(group, false);
+    }
+  }
+
+  get groups(): Iterable<Group> {
+    return this.#groups.values();
+  }
+
+  matches(subject: string): boolean {
+    return this.#index.match(subject).length > 0;
+  }
+
+  /** Whether a connected persistent session receives the QoS 1 and 2 messages of this shared filter. */
+  hasConnectedMember(filter: string): boolean {
+    return (
+      this.#groups
+        .get(filter)
+        ?.members.keys()
+        .some(({ owner }) => owner !== null) ?? false
+    );
+  }
+
+  /** Returns the matching shared groups whose persistent sessions are all disconnected. */
+  unattendedGroups(subject: string): readonly Group[] {
+    return this.#sharedGroups === 0
+      ? []
+      : this.#index
+          .match(subject)
+          .filter(
+            ({ queue, members }) =>
+              queue !== "" && members.keys().every(({ owner }) => owner === null),
+          );
+  }
+
+  /**
+   * Calls `onReceiver` once for each session with matching subscriptions, and once more for each shared group that selects it.
+   * Every server gets the same result for each session, in whatever order it learned of the subscriptions.
+   */
+  select(
+    message: Message,
+    from: string,
+    served: readonly string[],
+    onReceiver: (session: StoredSession, terms: Terms) => void,
+  ): void {
+    const groups = this.#index.match(message.subject);
+    const merged = new Map<StoredSession, Terms>();
+    for (const { members } of groups.filter(({ queue }) => queue === "")) {
+      for (const [session, subscription] of members) {
+        if (!isNoLocal(subscription) || session.client !== from) {
+          merged.set(session, termsOf(message, subscription, merged.get(session)));
+        }
+      }
+    }
+    for (const [session, terms] of merged) {
+      onReceiver(session, terms);
+    }
+    const shared = groups
+      .filter(({ queue }) => queue !== "")
+      .sort((one, other) => (one.queue < other.queue ? -1 : 1));
+    for (const { queue, members } of shared) {
+      const [session, subscription] = members
+        .entries()
+        .reduce((best, next) => (isPreferred(next[0], best[0]) ? next : best));
+      if (session.owner !== null || !served.includes(queue)) {
+        onReceiver(session, termsOf(message, subscription));
+      }
+    }
+  }
+}
+
+/** Within a shared group, a connected session comes first, then the shortest queue, then the fewest deliveries so far. */
+function isPreferred(one: StoredSession, other: StoredSession): boolean {
+  const order =
+    Number(one.owner === null) - Number(other.owner === null) ||
+    one.queue.size - other.queue.size ||
+    one.queue.end - other.queue.end ||
+    one.number - other.number;
+  return order < 0;
+}

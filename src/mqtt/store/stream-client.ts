@@ -1,0 +1,266 @@
+// Uses JetStream the way a client does, through its public subjects. The streams may therefore be on this server, elsewhere in the
+// cluster, or behind a leaf node link. No callback is called after the client was disposed of.
+
+import { byteTextBytes, readableText } from "../../base/byte-text.ts";
+import { isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
+import type { InternalClient } from "../../broker/internal-client.ts";
+import type { PassingMessage } from "../../broker/message.ts";
+import type { Timers } from "../../ports/timers.ts";
+import { blockText, entriesOf } from "../message/message.ts";
+import { internalPrefix } from "../message/topics.ts";
+
+/** The pause before a request that got no reply is repeated. */
+export const retryMillis = 100;
+/** The limits of one batch of a direct get. */
+const readBatchSize = 1024;
+const readBatchBytes = 512 * 1024;
+
+export interface StreamClientDeps {
+  readonly client: InternalClient;
+  readonly timers: Timers;
+  /** "$JS.API", or the prefix of a domain. */
+  readonly apiPrefix: string;
+  /** Unique to this object among all servers. */
+  readonly id: string;
+  readonly timeoutMillis: number;
+}
+
+export type Reply =
+  | { readonly kind: "ok"; readonly body: JsonObject }
+  | {
+      readonly kind: "error";
+      readonly code: number;
+      readonly description: string;
+      readonly isTemporary: boolean;
+    }
+  /** Nothing is known about the outcome. */
+  | { readonly kind: "none" };
+
+/** A message of a stream. `body` is a view that is valid only during the callback. */
+export interface StreamMessage {
+  readonly sequence: number;
+  readonly subject: string;
+  readonly headers: ReadonlyMap<string, string>;
+  readonly body: Uint8Array;
+}
+
+/** "more" means that the batch was full. */
+export type ReadEnd = "complete" | "more" | "failed";
+
+interface Request {
+  /** Returns true if more replies follow. Null is a timeout. */
+  readonly onReply: (reply: PassingMessage | null) => boolean;
+  readonly timer: Disposable;
+}
+
+/** JetStream errors that end without anybody's help: no meta leader, an offline stream, too many requests. */
+const temporaryErrors: readonly number[] = [10008, 10009, 10118, 10167];
+
+export class StreamClient implements Disposable {
+  readonly #deps: StreamClientDeps;
+  readonly #replyPrefix: string;
+  readonly #subscription: Disposable;
+  /** By reply subject. */
+  readonly #requests: Map<string, Request> = new Map();
+  readonly #timers: Set<Disposable> = new Set();
+  #next = 0;
+  #isClosed = false;
+
+  constructor(deps: StreamClientDeps) {
+    this.#deps = deps;
+    // An inbox below $MQTT does not match the filter "#" of an MQTT client.
+    this.#replyPrefix = `${internalPrefix}reply.${deps.id}.`;
+    this.#subscription = deps.client.subscribe(`${this.#replyPrefix}*`, {
+      deliver: (reply) => this.#receive(reply.subject, reply),
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.#isClosed = true;
+    this.#subscription[Symbol.dispose]();
+    for (const timer of [
+      ...this.#timers,
+      ...this.#requests.values().map((request) => request.timer),
+    ]) {
+      timer[Symbol.dispose]();
+    }
+    this.#requests.clear();
+  }
+
+  /** Runs the action at the end of the turn, outside any delivery. */
+  soon(action: () => void): void {
+    this.#deps.timers.endOfTurn(() => this.#isClosed || action());
+  }
+
+  after(millis: number, action: () => void): void {
+    if (!this.#isClosed) {
+      const timer = this.#deps.timers.after(millis, () => {
+        this.#timers.delete(timer);
+        action();
+      });
+      this.#timers.add(timer);
+    }
+  }
+
+  /** `name` is the part of the subject after the API prefix. */
+  api(name: string, request: object | null, onReply: (reply: Reply) => void): void {
+    this.publish(
+      `${this.#deps.apiPrefix}.${name}`,
+      request === null ? "" : JSON.stringify(request),
+      "",
+      onReply,
+    );
+  }
+
+  /** `lines` are header lines as byte text. The callback may be called before this returns. */
+  publish(
+    subject: string,
+    body: Uint8Array | string,
+    lines: string,
+    onReply: (reply: Reply) => void,
+    timeoutMillis?: number,
+  ): void {
+    const receive = (reply: PassingMessage | null): boolean => {
+      onReply(replyOf(reply));
+      return false;
+    };
+    this.#request(subject, body, lines, receive, timeoutMillis);
+  }
+
+  /** Reads one batch of the messages from a sequence on that match a pattern. */
+  read(
+    stream: string,
+    pattern: string,
+    from: number,
+    onMessage: (message: StreamMessage) => void,
+    onEnd: (end: ReadEnd) => void,
+    timeoutMillis?: number,
+  ): void {
+    const request = {
+      seq: from,
+      next_by_subj: readableText(pattern),
+      batch: readBatchSize,
+      max_bytes: readBatchBytes,
+    };
+    let previous = 0;
+    const receive = (reply: PassingMessage | null): boolean => {
+      const { status, headers } = headOf(reply);
+      // Each message names the one before it, which reveals replies that were lost on the way.
+      const isInOrder = Number(headers.get("Nats-Last-Sequence") ?? previous) === previous;
+      if (reply !== null && status === "" && isInOrder) {
+        const message = streamMessageOf(reply, headers);
+        previous = message.sequence;
+        onMessage(message);
+        return true;
+      }
+      const isComplete =
+        status === "404" ||
+        (status === "204" && isInOrder && headers.get("Nats-Num-Pending") === "0");
+      if (isComplete) {
+        onEnd("complete");
+      } else {
+        onEnd(status === "204" ? "more" : "failed");
+      }
+      return false;
+    };
+    this.#request(
+      `${this.#deps.apiPrefix}.DIRECT.GET.${stream}`,
+      JSON.stringify(request),
+      "",
+      receive,
+      timeoutMillis,
+    );
+  }
+
+  readLast(
+    stream: string,
+    subject: string,
+    onResult: (result: StreamMessage | "absent" | "failed") => void,
+  ): void {
+    const request = JSON.stringify({ last_by_subj: readableText(subject) });
+    this.#request(`${this.#deps.apiPrefix}.DIRECT.GET.${stream}`, request, "", (reply) => {
+      const { status, headers } = headOf(reply);
+      if (reply !== null && status === "") {
+        onResult(streamMessageOf(reply, headers));
+      } else {
+        onResult(status === "404" ? "absent" : "failed");
+      }
+      return false;
+    });
+  }
+
+  #request(
+    subject: string,
+    body: Uint8Array | string,
+    lines: string,
+    onReply: Request["onReply"],
+    timeoutMillis: number = this.#deps.timeoutMillis,
+  ): void {
+    if (this.#isClosed) {
+      return;
+    }
+    const { client, timers } = this.#deps;
+    this.#next += 1;
+    const reply = this.#replyPrefix + this.#next.toString(36);
+    this.#requests.set(reply, {
+      onReply,
+      timer: timers.after(timeoutMillis, () => this.#receive(reply, null)),
+    });
+    const headers = byteTextBytes(lines === "" ? "" : `NATS/1.0\r\n${lines}\r\n`);
+    if (client.publish(subject, body, { reply, headers }) <= 0) {
+      this.#receive(reply, null);
+    }
+  }
+
+  #receive(subject: string, reply: PassingMessage | null): void {
+    const request = this.#requests.get(subject);
+    if (request !== undefined && !request.onReply(reply)) {
+      this.#requests.delete(subject);
+      request.timer[Symbol.dispose]();
+    }
+  }
+}
+
+function replyOf(reply: PassingMessage | null): Reply {
+  const parsed = parseJsonObject(reply?.bodyText() ?? "");
+  if (!parsed.ok) {
+    return { kind: "none" };
+  }
+  const error = parsed.value["error"];
+  if (!isJsonObject(error)) {
+    return { kind: "ok", body: parsed.value };
+  }
+  const code = Number(error["err_code"]);
+  return {
+    kind: "error",
+    code,
+    description: String(error["description"]),
+    isTemporary: temporaryErrors.includes(code),
+  };
+}
+
+/** The status is "" for a message, and "none" if there is no reply or it is not from a stream. */
+function headOf(reply: PassingMessage | null): {
+  readonly status: string;
+  readonly headers: ReadonlyMap<string, string>;
+} {
+  const block = reply === null ? "" : blockText(reply.headers);
+  const headers = new Map(entriesOf(block.slice(block.indexOf("\r\n") + 2)));
+  const status = /^NATS\/1\.0 (\d{3})/.exec(block)?.[1];
+  return {
+    status: status ?? (/^\d{1,15}$/.test(headers.get("Nats-Sequence") ?? "") ? "" : "none"),
+    headers,
+  };
+}
+
+function streamMessageOf(
+  reply: PassingMessage,
+  headers: ReadonlyMap<string, string>,
+): StreamMessage {
+  return {
+    sequence: Number(headers.get("Nats-Sequence")),
+    subject: headers.get("Nats-Subject") ?? "",
+    headers,
+    body: reply.body,
+  };
+}

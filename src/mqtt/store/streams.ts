@@ -1,0 +1,127 @@
+// Finds or creates the two streams of an account: the session log and the retained messages.
+
+import { isJsonObject, type JsonObject } from "../../base/decode.ts";
+import { internalPrefix } from "../message/topics.ts";
+import type { Reply, StreamClient } from "./stream-client.ts";
+
+export const logStream = "$MQTT_log";
+/** The name, subjects and headers of this stream are those of nats-server. */
+export const retainedStream = "$MQTT_rmsgs";
+export const retainedPrefix: string = `${internalPrefix}rmsgs.`;
+
+const streamNotFound = 10059;
+const streamNameInUse = 10058;
+const notEnabledForAccount = 10039;
+
+export type OpenedStreams =
+  /** `logId` is new whenever the log stream is created. */
+  | { readonly kind: "open"; readonly logId: string }
+  /** The account has no JetStream. */
+  | { readonly kind: "disabled" }
+  | { readonly kind: "failed"; readonly reason: string; readonly isTemporary: boolean };
+
+export interface StreamsRequest {
+  readonly streams: StreamClient;
+  /** The numbers of replicas to try for a new stream, in order. */
+  readonly replicas: readonly number[];
+  /** The id for the log if it has to be created. */
+  readonly newLogId: string;
+}
+
+/** The subjects of a log contain its id, so that the logs of two domains that a leaf node link joins stay separate. */
+export function logPrefix(logId: string): string {
+  return `${internalPrefix}log.${logId}.`;
+}
+
+export function openStreams(
+  request: StreamsRequest,
+  onDone: (result: OpenedStreams) => void,
+): void {
+  const common = { storage: "file", retention: "limits", allow_direct: true };
+  const log = {
+    ...common,
+    name: logStream,
+    description: "MQTT sessions",
+    subjects: [`${logPrefix(request.newLogId)}>`],
+  };
+  const retained = {
+    ...common,
+    name: retainedStream,
+    subjects: [`${retainedPrefix}>`],
+    max_msgs_per_subject: 1,
+    allow_msg_ttl: true,
+  };
+  ensure(request, log, request.replicas, (ofLog) => {
+    const logId = /^\$MQTT\.log\.(\w+)\.>$/.exec(String(configIn(ofLog)["subjects"]))?.[1];
+    if (logId === undefined) {
+      onDone(failureOf(logStream, ofLog));
+      return;
+    }
+    const finish = (reply: Reply): void =>
+      onDone(reply.kind === "ok" ? { kind: "open", logId } : failureOf(retainedStream, reply));
+    ensure(request, retained, request.replicas, (reply) => {
+      const config = configIn(reply);
+      if (
+        reply.kind !== "ok" ||
+        (config["allow_direct"] === true && config["allow_msg_ttl"] === true)
+      ) {
+        finish(reply);
+      } else {
+        // nats-server created this stream.
+        request.streams.api(
+          `STREAM.UPDATE.${retainedStream}`,
+          { ...config, allow_direct: true, allow_msg_ttl: true },
+          finish,
+        );
+      }
+    });
+  });
+}
+
+function ensure(
+  request: StreamsRequest,
+  config: { readonly name: string },
+  replicas: readonly number[],
+  onDone: (reply: Reply) => void,
+): void {
+  const { streams } = request;
+  streams.api(`STREAM.INFO.${config.name}`, null, (found) => {
+    if (found.kind !== "error" || found.code !== streamNotFound) {
+      onDone(found);
+      return;
+    }
+    streams.api(
+      `STREAM.CREATE.${config.name}`,
+      { ...config, num_replicas: replicas[0] ?? 1 },
+      (created) => {
+        if (created.kind === "error" && created.code === streamNameInUse) {
+          streams.api(`STREAM.INFO.${config.name}`, null, onDone);
+        } else if (created.kind === "error" && !created.isTemporary && replicas.length > 1) {
+          ensure(request, config, replicas.slice(1), onDone);
+        } else {
+          onDone(created);
+        }
+      },
+    );
+  });
+}
+
+function configIn(reply: Reply): JsonObject {
+  const config = reply.kind === "ok" ? reply.body["config"] : null;
+  return isJsonObject(config) ? config : {};
+}
+
+function failureOf(stream: string, reply: Reply): OpenedStreams {
+  if (reply.kind === "error" && reply.code === notEnabledForAccount) {
+    return { kind: "disabled" };
+  }
+  const reasons = {
+    ok: "it has other subjects",
+    none: "JetStream did not reply",
+    error: reply.kind === "error" ? reply.description : "",
+  };
+  const isTemporary =
+    reply.kind === "none" ||
+    (reply.kind === "error" && (reply.isTemporary || reply.code === streamNotFound));
+  return { kind: "failed", reason: `stream ${stream}: ${reasons[reply.kind]}`, isTemporary };
+}

@@ -1,0 +1,112 @@
+// Runs the MQTT listener, and connects the MQTT module to the rest of the server.
+
+import type { AccountRegistry } from "../accounts/account-registry.ts";
+import { addressOf } from "../base/address.ts";
+import { messageOf } from "../base/server-error.ts";
+import { listenError } from "../base/start-error.ts";
+import type { Broker } from "../broker/broker.ts";
+import type { MqttOptions } from "../config/options/mqtt-options.ts";
+import type { Options } from "../config/options/options.ts";
+import type { Cluster } from "../links/cluster.ts";
+import { MqttBroker } from "../mqtt/mqtt-broker.ts";
+import type { Host } from "../ports/host.ts";
+import type { Listener } from "../ports/network.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import type { JetStreamService } from "./jetstream-service.ts";
+import type { Service } from "./service.ts";
+
+const defaultReplicas = 3;
+
+/** These are read on each use. */
+export interface MqttServiceDeps {
+  readonly host: Host;
+  readonly name: string;
+  readonly options: Options;
+  readonly broker: Broker;
+  readonly accounts: AccountRegistry;
+  readonly tls: ServerTls;
+  readonly cluster: Cluster;
+  readonly jetStream: JetStreamService;
+}
+
+export class MqttService implements Service {
+  /** Null without an mqtt block. */
+  broker: MqttBroker | null = null;
+  readonly #deps: MqttServiceDeps;
+  #listener: Listener | null = null;
+
+  constructor(deps: MqttServiceDeps) {
+    this.#deps = deps;
+  }
+
+  /** 0 if no MQTT listener is configured. */
+  get port(): number {
+    return this.#listener?.port ?? this.#deps.options.mqtt?.port ?? 0;
+  }
+
+  start(): void {
+    const { network, log } = this.#deps.host;
+    const options = this.#deps.options.mqtt;
+    if (options === null) {
+      return;
+    }
+    const broker = this.#openBroker(options);
+    this.broker = broker;
+    try {
+      this.#listener = network.listen(options, (socket) => broker.accept(socket));
+    } catch (failure) {
+      throw listenError(`Unable to listen for MQTT connections: ${messageOf(failure)}`, failure);
+    }
+    log.notice(
+      `Listening for MQTT clients on ${options.tls === null ? "mqtt" : "tls"}://${addressOf(options.host, this.port)}`,
+    );
+  }
+
+  /** A standalone server's JetStream stops with lame duck mode, so its MQTT clients cannot be served any longer. */
+  drain(): void {
+    this.#listener?.stop();
+    if (this.#deps.jetStream.engine !== null && !this.#deps.jetStream.hasReplicas) {
+      this.broker?.stop();
+    }
+  }
+
+  stop(): void {
+    this.#listener?.stop();
+    this.broker?.stop();
+  }
+
+  #openBroker(first: MqttOptions): MqttBroker {
+    const deps = this.#deps;
+    const { clock, timers, random, log } = deps.host;
+    const { cluster, gateway, leafnodes, defaultJetStreamDomains } = deps.options;
+    const options = (): MqttOptions => deps.options.mqtt ?? first;
+    const serverDeps = {
+      broker: deps.broker,
+      clock,
+      timers,
+      random,
+      log,
+      serverName: deps.name,
+      isLinked: cluster !== null || gateway !== null || leafnodes !== null,
+      options,
+      domainOf: (account: string) =>
+        options().domain ??
+        (Object.hasOwn(defaultJetStreamDomains, account)
+          ? defaultJetStreamDomains[account] || null
+          : null),
+      replicas: () =>
+        options().streamReplicas > 0 ? [options().streamReplicas] : this.#defaultReplicas(),
+    };
+    return new MqttBroker(serverDeps, deps.tls.mqtt, () => deps.accounts.all);
+  }
+
+  /** One replica on each JetStream server of the cluster, up to three. Streams behind a leaf node link get as many as are possible. */
+  #defaultReplicas(): readonly number[] {
+    const { jetStream, cluster, options } = this.#deps;
+    const peers =
+      [...cluster.mesh.servers].filter(({ info }) => info.jetstream).length +
+      cluster.unanswered.length;
+    const isLocal = jetStream.hasReplicas && options.mqtt?.domain === null && peers > 0;
+    return isLocal ? [Math.min(defaultReplicas, peers + 1)] : [defaultReplicas, 2, 1];
+  }
+}
