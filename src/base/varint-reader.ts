@@ -5,16 +5,26 @@ import { wholeNumber } from "./whole-number.ts";
 
 /** A number up to 2^53 needs at most eight 7-bit groups. */
 const longestNumber = 8;
-const noBytes: Uint8Array = new Uint8Array(0);
 
 export class VarintReader {
-  readonly #bytes: Uint8Array;
+  #bytes: Uint8Array;
   #at = 0;
   /** Set when the input is truncated or holds an invalid number. Numbers read after that are 0. */
   isBroken = false;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
+  }
+
+  /** Starts again with other input. */
+  open(bytes: Uint8Array): void {
+    this.#bytes = bytes;
+    this.#at = 0;
+    this.isBroken = false;
+  }
+
+  get offset(): number {
+    return this.#at;
   }
 
   get isAtEnd(): boolean {
@@ -64,14 +74,25 @@ export class VarintReader {
 
   /** Reads a length-prefixed byte range and returns a view of it, without copying. */
   range(): Uint8Array {
-    const length = this.number();
+    const start = this.skip(this.number());
+    return this.#bytes.subarray(start, this.#at);
+  }
+
+  /** Like `range`, but returns a copy. */
+  copy(): Uint8Array {
+    const start = this.skip(this.number());
+    return this.#bytes.slice(start, this.#at);
+  }
+
+  /** Skips `length` bytes, or none if fewer are left, and returns the offset of the first. */
+  skip(length: number): number {
     const start = this.#at;
-    if (length > this.bytesLeft) {
+    if (length > this.#bytes.length - start) {
       this.isBroken = true;
-      return noBytes;
+    } else {
+      this.#at += length;
     }
-    this.#at += length;
-    return this.#bytes.subarray(start, start + length);
+    return start;
   }
 
   /**
@@ -105,9 +126,17 @@ export class VarintReader {
     return sum;
   }
 
-  text(): string {
-    const bytes = this.range();
-    return byteTextAt(bytes, 0, bytes.length);
+  /** If the text equals `likely`, that string is returned instead of a new one. */
+  text(likely = ""): string {
+    const bytes = this.#bytes;
+    const start = this.skip(this.number());
+    const length = this.#at - start;
+    // Similar texts usually differ at their end.
+    let left = length === likely.length ? length : -1;
+    while (left > 0 && bytes[start + left - 1] === likely.charCodeAt(left - 1)) {
+      left--;
+    }
+    return left === 0 ? likely : byteTextAt(bytes, start, length);
   }
 
   #checked(value: number): number {

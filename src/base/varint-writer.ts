@@ -3,6 +3,9 @@
 import { type CopyBytes, copyBytes } from "./bytes.ts";
 
 const firstCapacity = 256;
+/** `endRange` pads the length to this many bytes, which hold any 32-bit number. */
+const paddedBytes = 5;
+const maxInt32 = 0x7fff_ffff;
 
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -22,6 +25,11 @@ export class VarintWriter {
   /** Valid until the next write. */
   get bytes(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
+  }
+
+  /** Returns a copy of `bytes`. */
+  copy(): Uint8Array {
+    return this.#bytes.slice(0, this.#length);
   }
 
   byte(value: number): void {
@@ -46,12 +54,18 @@ export class VarintWriter {
     this.#reserve(8);
     let rest = value;
     let at = this.#length;
-    while (rest > 0x7f) {
-      this.#bytes[at] = (rest % 0x80) | 0x80;
+    const bytes = this.#bytes;
+    while (rest > maxInt32) {
+      bytes[at++] = (rest & 0x7f) | 0x80;
       rest = Math.floor(rest / 0x80);
-      at++;
     }
-    this.#bytes[at] = rest;
+    // Shifts are much faster than division.
+    let low = rest | 0;
+    while (low > 0x7f) {
+      bytes[at++] = (low & 0x7f) | 0x80;
+      low >>= 7;
+    }
+    bytes[at] = low;
     this.#length = at + 1;
   }
 
@@ -70,6 +84,21 @@ export class VarintWriter {
       this.#copy(bytes, start, start + length, this.#bytes, this.#length);
     }
     this.#length += length;
+  }
+
+  /** Starts a range whose length is not known yet. Returns the value to pass to `endRange` after its content is written. */
+  beginRange(): number {
+    this.#reserve(paddedBytes);
+    this.#length += paddedBytes;
+    return this.#length;
+  }
+
+  endRange(start: number): void {
+    let rest = this.#length - start;
+    for (let at = start - paddedBytes; at < start; at++) {
+      this.#bytes[at] = (rest & 0x7f) | (at < start - 1 ? 0x80 : 0);
+      rest >>>= 7;
+    }
   }
 
   /** Writes the length, followed by the byte text. */

@@ -191,14 +191,15 @@ export class Leadership {
 
   /**
    * Sends entries up to `maxSendableIndex` before they are locally durable, so that followers write in parallel with the leader.
-   * A new commit index is piggybacked on the next append, and is sent immediately only if the whole log is committed.
+   * A new commit index is piggybacked on the next append, and is sent immediately only if the whole log is committed and
+   * `holdsCommit` is false.
    */
-  replicate(maxSendableIndex: number): void {
+  replicate(maxSendableIndex: number, holdsCommit: boolean): void {
     const { log, committed } = this.#store;
     this.#reads.beginRound();
     const { round } = this.#reads;
     const last = Math.min(log.lastIndex, maxSendableIndex);
-    const sent = committed === log.lastIndex ? committed : this.#tickCommitted;
+    const sent = committed === log.lastIndex && !holdsCommit ? committed : this.#tickCommitted;
     for (const [id, progress] of this.#progress) {
       while (!this.#silent.has(id) && progress.isDue(last, sent, round)) {
         this.#sendNext(id, progress, round);
@@ -224,8 +225,15 @@ export class Leadership {
       return;
     }
     const entries = progress.hasRoom ? log.from(progress.next, maxMessageBytes) : [];
-    const place = { previousIndex, previousTerm };
-    this.#outbox.send(to, { kind: "append", term, ...place, committed, round, entries });
+    this.#outbox.send(to, {
+      kind: "append",
+      term,
+      previousIndex,
+      previousTerm,
+      committed,
+      round,
+      entries,
+    });
     const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
     progress.appendSent(previousIndex + entries.length, bytes, committed, round);
   }

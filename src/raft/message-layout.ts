@@ -83,10 +83,9 @@ export function writeMessage(writer: VarintWriter, message: Message): void {
   }
 }
 
-/** The caller may reuse `bytes` afterwards: a message with entries is copied once, and its entries share that copy. */
+/** The caller may reuse `bytes` afterwards, because the entries are copied. */
 export function readMessage(bytes: Uint8Array): Message | null {
-  const hasEntries = bytes[0] === kinds.append || bytes[0] === kinds.fetched;
-  const reader = new VarintReader(hasEntries ? bytes.slice() : bytes);
+  const reader = new VarintReader(bytes);
   const kind = reader.byte();
   const term = reader.number();
   const message = readKind(reader, kind, term);
@@ -223,7 +222,7 @@ function readEntries(reader: VarintReader): readonly Entry[] {
     const step = reader.number();
     index += step;
     term += reader.number();
-    const bytes = reader.range();
+    const bytes = reader.copy();
     reader.isBroken ||= step === 0 || !isEntry(kind, bytes) || !Number.isSafeInteger(index + term);
     entries.push({ index, term, kind, bytes });
   }

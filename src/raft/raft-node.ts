@@ -306,9 +306,15 @@ export class RaftNode {
 
   // --- actions
 
-  /** Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are held back for batching. */
-  takeActions(maxSendableIndex: number = Number.POSITIVE_INFINITY): readonly Action[] {
-    this.#leadership?.replicate(maxSendableIndex);
+  /**
+   * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are held back for batching. With
+   * `holdsCommit`, a new commit index waits for the next entries or the next tick.
+   */
+  takeActions(
+    maxSendableIndex: number = Number.POSITIVE_INFINITY,
+    holdsCommit = false,
+  ): readonly Action[] {
+    this.#leadership?.replicate(maxSendableIndex, holdsCommit);
     if (this.#leadership?.isOver) {
       this.#follow(noMember);
     }
@@ -484,7 +490,8 @@ export class RaftNode {
     if (this.#catchUpIndex === null || !acceptance.isAccepted) {
       this.#catchUpTo(message.committed);
     }
-    this.#outbox.answer(from, { ...acceptance, round: message.round });
+    const { isAccepted, index, hint } = acceptance;
+    this.#outbox.answer(from, { isAccepted, index, hint, round: message.round });
   }
 
   #requestSnapshot(from: MemberId, marker: SnapshotPoint): void {

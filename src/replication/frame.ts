@@ -1,6 +1,7 @@
 // Encodes and decodes the frames that servers exchange for replication. A frame holds typed items for many groups. Decoding stops
 // at the first invalid item.
 
+import { ByteTextCache } from "../base/byte-text-cache.ts";
 import { VarintReader } from "../base/varint-reader.ts";
 import { VarintWriter } from "../base/varint-writer.ts";
 import { readMembers, type SnapshotPoint, writeMembers } from "../raft/entry.ts";
@@ -112,7 +113,6 @@ export type FrameItem =
 
 export class FrameWriter {
   readonly #writer: VarintWriter = new VarintWriter();
-  readonly #message: VarintWriter = new VarintWriter();
 
   get isEmpty(): boolean {
     return this.#writer.length === 0;
@@ -130,7 +130,6 @@ export class FrameWriter {
   /** Empties the frame and releases any buffer larger than `max` bytes. */
   clear(max: number): void {
     this.#writer.trim(max);
-    this.#message.trim(max);
   }
 
   add(item: FrameItem): void {
@@ -147,9 +146,9 @@ export class FrameWriter {
     writer.text(item.from);
     writer.text(item.to);
     if (item.kind === "message") {
-      this.#message.clear();
-      writeMessage(this.#message, item.message);
-      writer.range(this.#message.bytes, 0, this.#message.length);
+      const start = writer.beginRange();
+      writeMessage(writer, item.message);
+      writer.endRange(start);
       return;
     }
     if (item.kind === "question" || item.kind === "answer") {
@@ -186,33 +185,43 @@ export class FrameWriter {
   }
 }
 
-/** Yields the items of a frame, up to the first one that cannot be decoded. */
-export function* readFrame(bytes: Uint8Array): IterableIterator<FrameItem> {
+/** Adds the items of a frame to `items`, up to the first one that cannot be decoded, and returns that list. */
+export function readFrame(bytes: Uint8Array, items: FrameItem[] = []): readonly FrameItem[] {
   const reader = new VarintReader(bytes);
-  if (reader.byte() !== frameVersion) {
-    return;
-  }
-  while (!reader.isAtEnd) {
-    const item = readItem(reader);
+  const isKnown = reader.byte() === frameVersion;
+  while (isKnown && !reader.isAtEnd) {
+    const item = readItem(reader, bytes);
     if (item === null || reader.isBroken) {
-      return;
+      break;
     }
-    yield item;
+    items.push(item);
   }
+  return items;
 }
 
-function readItem(reader: VarintReader): FrameItem | null {
+/** Every item repeats the names of its group and members. The cache is created on first use, because only clusters need it. */
+let names: ByteTextCache | null = null;
+
+function readName(reader: VarintReader, bytes: Uint8Array): string {
+  const start = reader.skip(reader.number());
+  names ??= new ByteTextCache();
+  return names.at(bytes, start, reader.offset - start);
+}
+
+function readItem(reader: VarintReader, bytes: Uint8Array): FrameItem | null {
   const kind = reader.byte();
   if (kind === itemKind.beat) {
     return readHeartbeat(reader);
   }
-  const group = reader.text();
-  const address = { group, from: reader.text() as MemberId, to: reader.text() as MemberId };
+  const group = readName(reader, bytes);
+  const from = readName(reader, bytes) as MemberId;
+  const to = readName(reader, bytes) as MemberId;
+  if (kind === itemKind.message) {
+    const message = readMessage(reader.range());
+    return message === null ? null : { kind: "message", group, from, to, message };
+  }
+  const address = { group, from, to };
   switch (kind) {
-    case itemKind.message: {
-      const message = readMessage(reader.range());
-      return message === null ? null : { kind: "message", ...address, message };
-    }
     case itemKind.askPiece:
       return { kind: "askPiece", ...address, snapshotId: reader.number(), piece: reader.number() };
     case itemKind.piece:

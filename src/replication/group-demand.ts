@@ -15,6 +15,8 @@ export class GroupDemand {
   readonly missed: Set<ReplicaGroup> = new Set();
   /** Groups whose new entries are held back until the current journal write completes. */
   readonly held: Set<ReplicaGroup> = new Set();
+  /** Groups with work that waits for their next entry. See linger.ts. */
+  readonly lingering: Set<ReplicaGroup> = new Set();
 
   /** Updates the sets after work was done for a group. */
   look(group: ReplicaGroup): void {
@@ -22,6 +24,7 @@ export class GroupDemand {
     put(this.missed, group, group.isMissed);
     put(this.untrimmed, group, group.needsTrimming);
     put(this.held, group, group.isHeld);
+    put(this.lingering, group, group.linger.isWaiting);
   }
 
   /**
@@ -45,7 +48,7 @@ export class GroupDemand {
   }
 
   forget(group: ReplicaGroup): void {
-    for (const groups of [this.ticking, this.untrimmed, this.missed, this.held]) {
+    for (const groups of [this.ticking, this.untrimmed, this.missed, this.held, this.lingering]) {
       groups.delete(group);
     }
   }

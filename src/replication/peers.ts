@@ -27,6 +27,8 @@ interface Peer {
   readonly frame: FrameWriter;
   incarnation: number;
   level: number | null;
+  /** False from the time the peer was down until its next heartbeat, because it may have come back with another release. */
+  isLevelCurrent: boolean;
   lastSeenMillis: number;
   /** Like `lastSeenMillis`, but a pause of this process does not move it. */
   lastFrameMillis: number;
@@ -47,6 +49,8 @@ export interface PeersOwner {
 }
 
 export class Peers {
+  /** Counts the changes of any peer's protocol level. */
+  levelChanges = 0;
   readonly #transport: PeerTransport;
   readonly #owner: PeersOwner;
   readonly #incarnation: number;
@@ -70,6 +74,7 @@ export class Peers {
         frame,
         incarnation: 0,
         level: null,
+        isLevelCurrent: false,
         lastSeenMillis,
         lastFrameMillis: lastSeenMillis,
         isSilent: false,
@@ -145,15 +150,19 @@ export class Peers {
         if (peer.frame.isEmpty) {
           peer.frame.clear(maxFrameBytes);
         }
-        const notLeading = this.#owner.notLeadingAt(id);
-        peer.frame.add({
-          kind: "beat",
-          incarnation: this.#incarnation,
-          level: protocolLevel,
-          notLeading,
-        });
+        this.postHeartbeat(id);
       }
     }
+  }
+
+  postHeartbeat(id: PeerId): void {
+    const notLeading = this.#owner.notLeadingAt(id);
+    this.post(id, {
+      kind: "beat",
+      incarnation: this.#incarnation,
+      level: protocolLevel,
+      notLeading,
+    });
   }
 
   /**
@@ -177,17 +186,24 @@ export class Peers {
     return this.#peers.get(id)?.level ?? null;
   }
 
+  currentLevelOf(id: PeerId): number | null {
+    const peer = this.#peers.get(id);
+    return peer?.isLevelCurrent === true ? peer.level : null;
+  }
+
   /** A new incarnation means that the peer has restarted, possibly with another version. */
   takeHeartbeat(id: PeerId, { incarnation, level }: Heartbeat): void {
     const peer = this.#peers.get(id);
-    if (peer === undefined || peer.incarnation === incarnation) {
+    if (peer === undefined || (peer.incarnation === incarnation && peer.isLevelCurrent)) {
       return;
     }
-    if (peer.incarnation !== 0) {
+    if (peer.incarnation !== 0 && peer.incarnation !== incarnation) {
       this.#owner.silent(id);
     }
     peer.incarnation = incarnation;
     peer.level = level;
+    peer.isLevelCurrent = true;
+    this.levelChanges++;
     this.#owner.onPeerActive(id);
   }
 
@@ -195,6 +211,7 @@ export class Peers {
     const peer = this.#peers.get(id);
     if (peer !== undefined && !peer.isSilent) {
       peer.isSilent = true;
+      peer.isLevelCurrent = false;
       this.#owner.silent(id);
     }
   }

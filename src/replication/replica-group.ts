@@ -11,11 +11,23 @@ import { allOf, type MemberId, type Members, noMember } from "../raft/members.ts
 import type { Message } from "../raft/message.ts";
 import { RaftNode } from "../raft/raft-node.ts";
 import type { FrameItem, ReplicaMessage } from "./frame.ts";
+import { Linger } from "./linger.ts";
+import { MemberLevels, type PeerLevels } from "./member-levels.ts";
 import { ReadIndex } from "./read-index.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
 
-/** The bytes of applied entries that are retained after compaction, so that slightly lagging followers need no snapshot. */
+/**
+ * The bytes of applied entries that are retained after compaction, so that slightly lagging followers need no snapshot. If many groups
+ * are busy, they share `maxSharedBytes` instead, unless a member is down or lags.
+ */
 const maxRetainedBytes = 1024 * 1024;
+const minRetainedBytes = 64 * 1024;
+const maxSharedBytes = 16 * 1024 * 1024;
+/**
+ * A log of this size is compacted as soon as the state allows, without waiting for the periodic check. If it outgrew the journal's
+ * segments, the journal would have to write it again.
+ */
+const largeLogBytes = 8 * 1024 * 1024;
 /** The delay between the campaigns of successive voters after a peer connects. */
 const turnTicks = 2;
 /** A replica that lacks at most this many committed entries counts as up to date. */
@@ -29,17 +41,16 @@ const maxIdleBytes = 16 * 1024;
 /** How long a leader keeps entries that are due for purging, so that a slow follower need not take a snapshot. */
 const maxPurgeDelayTicks = 50;
 
-export interface GroupOwner {
+export interface GroupOwner extends PeerLevels {
   readonly draw: IntegerSource;
   readonly wallNanos: bigint;
+  readonly monotonicMillis: number;
   /** Schedules the group's pending work for the end of the turn. */
   touch(group: ReplicaGroup): void;
   change(group: ReplicaGroup, changes: Changes): void;
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
   snapshotId(group: ReplicaGroup, from: MemberId): void;
   post(to: MemberId, item: FrameItem): void;
-  /** The protocol level of this member's server, or null before its first heartbeat. */
-  levelOf(id: MemberId): number | null;
   /** Until this time the member's server has no reason to consider this one down. */
   leaseOf(id: MemberId): number;
 }
@@ -57,10 +68,14 @@ export class ReplicaGroup {
   readonly readIndex: ReadIndex;
   /** The time at which the current leadership began, or null if this replica is not the leader. */
   leaderSinceNanos: bigint | null = null;
+  readonly linger: Linger = new Linger();
   readonly #owner: GroupOwner;
+  readonly #levels: MemberLevels;
   #node: RaftNode;
   #held: Held[] = [];
   #storedChange = 0;
+  /** True during the state's `flush`, after which the node's actions are taken anyway. */
+  #isFlushing = false;
   /** Later entries are held back until the current journal write completes, and are then sent as one batch. */
   #maxSendableIndex = 0;
   /** The state includes all entries up to this index. */
@@ -93,6 +108,7 @@ export class ReplicaGroup {
     this.id = id;
     this.state = state;
     this.#owner = owner;
+    this.#levels = new MemberLevels(this, owner);
     this.readIndex = new ReadIndex(this, owner);
     this.#stateIndex = isIntact ? saved.log.marker.index : 0;
     this.#node = new RaftNode(id, saved, owner.draw, this.#stateIndex);
@@ -202,8 +218,29 @@ export class ReplicaGroup {
    * turn and the entry is never applied.
    */
   append(bytes: Uint8Array): number {
-    this.#owner.touch(this);
+    this.linger.appended();
+    if (!this.#isFlushing) {
+      this.#owner.touch(this);
+    }
     return this.#node.append(bytes);
+  }
+
+  /** Requests a call to the state's `flush` at the end of the turn. */
+  wantFlush(): void {
+    this.#owner.touch(this);
+  }
+
+  /** Ends the delay of commit indexes and collected changes, because a request depends on them. */
+  hurry(): void {
+    this.linger.stop();
+    if (this.linger.isWaiting) {
+      this.#owner.touch(this);
+    }
+  }
+
+  /** The lowest protocol level among the members. The state must propose no entry that needs a higher one. */
+  get commonLevel(): number {
+    return this.#levels.common;
   }
 
   /** This leader commits the entries from `first` to `last` in one step, so its state never shows only some of them. */
@@ -375,18 +412,34 @@ export class ReplicaGroup {
     this.#owner.touch(this);
   }
 
+  receiveMessage(from: MemberId, message: Message): void {
+    this.#node.receive(from, message);
+    const request =
+      message.kind === "appended" ? this.#levels.responded(from, message.committed) : null;
+    if (request !== null) {
+      this.#send(from, request);
+    }
+    this.#owner.touch(this);
+  }
+
   stored(change: number): void {
     this.#storedChange = change;
-    this.withNode((node) => node.stored(change));
-    const free = this.#held.filter(({ after }) => after <= change);
-    this.#held = this.#held.filter(({ after }) => after > change);
-    for (const { to, message } of free) {
-      this.#owner.send(this, to, message);
+    this.#node.stored(change);
+    this.#owner.touch(this);
+    // The messages are in the order of their changes.
+    for (
+      let held = this.#held[0];
+      held !== undefined && held.after <= change;
+      held = this.#held[0]
+    ) {
+      this.#held.shift();
+      this.#send(held.to, held.message);
     }
   }
 
   /** Halts the replica on request. Pending changes are passed to the journal, and the state is notified before this returns. */
   halt(reason: string): void {
+    this.hurry();
     this.work(false);
     this.withNode((node) => node.halt(reason));
     this.work(false);
@@ -396,11 +449,24 @@ export class ReplicaGroup {
    * Performs the node's actions. If `isWriting`, the journal is busy, and new entries are sent when their own write can start.
    */
   work(isWriting: boolean): void {
+    const { linger, state } = this;
+    const mayWait = linger.begin() && this.#node.refusal === null;
+    this.#isFlushing = true;
+    const hasKept = state.flush?.(mayWait) === true;
+    this.#isFlushing = false;
+    if (hasKept) {
+      linger.wait(this.#owner.monotonicMillis);
+    }
     if (!isWriting) {
       this.release();
     }
     this.#hasBeenLeader ||= this.#node.isLeading;
-    for (const action of this.#node.takeActions(this.#maxSendableIndex)) {
+    this.#levels.scan();
+    const due = this.#levels.dueForCompaction;
+    if (due > Math.max(this.#purgeIndex, this.log.marker.index)) {
+      this.purge(due);
+    }
+    for (const action of this.#node.takeActions(this.#maxSendableIndex, mayWait)) {
       this.#do(action);
     }
     if (this.isServed) {
@@ -420,22 +486,34 @@ export class ReplicaGroup {
   }
 
   /** Compacts entries that the state has stored durably. Returns false if nothing is left to compact. */
-  trim(ticks: number): boolean {
+  trim(ticks: number, busyGroups: number): boolean {
     this.#idleTicks += ticks;
     const { log, applied } = this.#node;
     const isIdle = this.#idleTicks >= idleTicks && this.#areAllDone;
-    const isLong = log.bytes > (isIdle ? maxIdleBytes : maxRetainedBytes);
+    const share = Math.min(
+      Math.max(maxSharedBytes / busyGroups, minRetainedBytes),
+      maxRetainedBytes,
+    );
+    const isLong = log.bytes > (isIdle ? maxIdleBytes : share);
     if (this.state.durableIndex < applied && isLong) {
       this.state.makeDurable();
     }
     const index = Math.min(
       this.state.durableIndex,
-      isIdle ? log.lastIndex : log.indexBefore(maxRetainedBytes),
+      isIdle ? log.lastIndex : this.#indexBeforeRetained(share),
     );
     if (index > log.marker.index) {
       this.withNode((node) => node.compact(index));
     }
     return this.needsTrimming;
+  }
+
+  #indexBeforeRetained(share: number): number {
+    const { log } = this;
+    const index = log.indexBefore(share);
+    const isNeeded = (id: MemberId): boolean =>
+      this.isLeading ? this.matchOf(id) < index : this.#owner.currentLevelOf(id) === null;
+    return this.peers.some(isNeeded) ? log.indexBefore(maxRetainedBytes) : index;
   }
 
   /** True while a `purge` is unfinished. */
@@ -497,6 +575,30 @@ export class ReplicaGroup {
     return !this.#node.isLeading || this.peers.every((id) => this.matchOf(id) === lastIndex);
   }
 
+  /** Keeps the entries that a reachable follower still needs, which the periodic `trim` does only within `maxRetainedBytes`. */
+  #shorten(): void {
+    const { log, state } = this;
+    const needed = this.isLeading
+      ? this.peers
+          .filter((id) => this.#owner.currentLevelOf(id) !== null)
+          .map((id) => this.matchOf(id))
+      : [];
+    const index = Math.min(state.durableIndex, log.indexBefore(maxRetainedBytes), ...needed);
+    if (index > log.marker.index) {
+      this.withNode((node) => node.compact(index));
+    }
+    if (log.bytes > largeLogBytes && state.durableIndex < log.indexBefore(largeLogBytes)) {
+      state.makeDurable();
+    }
+  }
+
+  #send(to: MemberId, message: Message): void {
+    const allowed = this.#levels.outgoing(to, message);
+    if (allowed !== null) {
+      this.#owner.send(this, to, allowed);
+    }
+  }
+
   #do(action: Action): void {
     switch (action.kind) {
       case "store":
@@ -504,18 +606,22 @@ export class ReplicaGroup {
         break;
       case "send":
         if (action.after <= this.#storedChange) {
-          this.#owner.send(this, action.to, action.message);
+          this.#send(action.to, action.message);
         } else {
           this.#held.push(action);
         }
         break;
       case "stopLeading":
         this.leaderSinceNanos = null;
+        this.hurry();
         this.state.stopLeading();
         this.#answerReaders([...this.#readers.keys()], false);
         break;
       case "apply":
         this.#apply(action.entries);
+        if (this.log.bytes > largeLogBytes) {
+          this.#shorten();
+        }
         break;
       case "lead":
         this.leaderSinceNanos = this.#owner.wallNanos;
@@ -539,6 +645,9 @@ export class ReplicaGroup {
   #apply(entries: readonly Entry[]): void {
     const index = entries.at(-1)?.index ?? 0;
     this.#idleTicks = 0;
+    if (this.leaderSinceNanos !== null && this.state.flush !== undefined) {
+      this.linger.committed(this.#owner.monotonicMillis);
+    }
     if (index > this.#stateIndex) {
       const isFresh = (entry: Entry): boolean =>
         entry.index > this.#stateIndex && entry.kind === entryKind.data;

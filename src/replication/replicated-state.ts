@@ -47,6 +47,13 @@ export interface ReplicatedState {
    * must then have no effect. Returns false if an entry cannot be applied, which halts the replica.
    */
   apply(entries: readonly CommittedEntry[], index: number): boolean;
+  /**
+   * Appends the entries that the state has collected. Called before the group's pending work is done. With `mayWait`, the state may keep
+   * changes that nothing waits for; it then returns true, and is called again within a few milliseconds.
+   */
+  flush?(mayWait: boolean): boolean;
+  /** The protocol level that a server needs to apply this entry. */
+  levelOf?(entry: Uint8Array): number;
   /** Why `apply` returned false, if the cause was the state's own storage and not the entry. */
   readonly failure?: string | null;
   /** Called when this replica is the leader, has applied all committed entries, and accepts proposals. */

@@ -13,6 +13,7 @@ import type { LogDeps } from "../storage/log/log-deps.ts";
 import { type FrameItem, type NotLeading, readFrame } from "./frame.ts";
 import { GroupDemand } from "./group-demand.ts";
 import { Journal } from "./journal/journal.ts";
+import { lingerMillis } from "./linger.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
 import { ReplicaGroup } from "./replica-group.ts";
@@ -42,6 +43,8 @@ const reopenTicks = 50;
 const maxRounds = 8;
 /** Limits the log bytes that one batch copies out of old segments. */
 const maxRewriteBytes = 4 * 1024 * 1024;
+/** The cache of the members' peer IDs is emptied at this size. */
+const maxCachedMembers = 16_384;
 
 export interface ReplicatorOptions {
   readonly storage: LogDeps;
@@ -70,6 +73,7 @@ export class Replicator {
   #journal: Journal;
   readonly #groups: Map<string, ReplicaGroup> = new Map();
   readonly #atPeer: Map<PeerId, Set<ReplicaGroup>> = new Map();
+  readonly #peerIds: Map<MemberId, PeerId> = new Map();
   /** Each group's peers as of the last call to `#look`. */
   readonly #peersOf: Map<ReplicaGroup, readonly MemberId[]> = new Map();
   /** Groups with work to do at the end of the turn. */
@@ -84,6 +88,8 @@ export class Replicator {
   #failedTicks = 0;
   #isRewriteDue = false;
   readonly #ticker: Ticker;
+  #lingerTimer: Disposable | null = null;
+  #isStopped = false;
 
   /** Throws ServerError if the journal cannot be read; an unreadable journal is never treated as empty. */
   constructor(options: ReplicatorOptions) {
@@ -104,7 +110,11 @@ export class Replicator {
     this.#snapshots = new SnapshotTransfers(storage.random, (item) => this.post(item.to, item));
     transport.listen(this.peer, {
       frame: (from, bytes) => this.#frame(from, bytes),
-      connected: (peer) => this.#notifyGroups(peer, (group, id) => group.connected(id)),
+      connected: (peer) => {
+        this.#peers.postHeartbeat(peer);
+        this.#flushLater();
+        this.#notifyGroups(peer, (group, id) => group.connected(id));
+      },
       refused: (peer) => this.#peers.lose(peer),
     });
   }
@@ -115,7 +125,9 @@ export class Replicator {
 
   /** Stops replication. Pending proposals may or may not be committed. */
   async stop(): Promise<void> {
+    this.#isStopped = true;
     this.#ticker[Symbol.dispose]();
+    this.#lingerTimer?.[Symbol.dispose]();
     this.#snapshots.close();
     this.#rewriteIfDue();
     await this.#journal.close();
@@ -315,6 +327,14 @@ export class Replicator {
     return this.#options.storage.clock.wallNanos();
   }
 
+  get monotonicMillis(): number {
+    return this.#options.storage.clock.monotonicMillis();
+  }
+
+  get levelChanges(): number {
+    return this.#peers.levelChanges;
+  }
+
   touch(group: ReplicaGroup): void {
     // A removed group may still be notified of its last changes, and a new group may have taken its name.
     if (this.#groups.get(group.name) === group) {
@@ -340,7 +360,7 @@ export class Replicator {
   }
 
   post(to: MemberId, item: FrameItem): void {
-    const peer = peerOf(to);
+    const peer = this.#peerOf(to);
     this.#peers.know(peer);
     this.#peers.post(peer, item);
     this.#flushLater();
@@ -358,6 +378,10 @@ export class Replicator {
 
   levelOf(id: MemberId): number | null {
     return this.#peers.levelOf(peerOf(id));
+  }
+
+  currentLevelOf(id: MemberId): number | null {
+    return this.#peers.currentLevelOf(this.#peerOf(id));
   }
 
   silenceOf(peer: PeerId): Silence {
@@ -385,6 +409,19 @@ export class Replicator {
   }
 
   // --- internals
+
+  /** Like `peerOf`, without creating and hashing a string for each message. */
+  #peerOf(id: MemberId): PeerId {
+    let peer = this.#peerIds.get(id);
+    if (peer === undefined) {
+      if (this.#peerIds.size >= maxCachedMembers) {
+        this.#peerIds.clear();
+      }
+      peer = peerOf(id);
+      this.#peerIds.set(id, peer);
+    }
+    return peer;
+  }
 
   #open(): Journal {
     const { storage: deps, directory, sealer, segmentBytes } = this.#options;
@@ -416,9 +453,7 @@ export class Replicator {
   #decode(bytes: Uint8Array): readonly FrameItem[] {
     const items: FrameItem[] = [];
     try {
-      for (const item of readFrame(bytes)) {
-        items.push(item);
-      }
+      readFrame(bytes, items);
     } catch (error) {
       this.#options.storage.log.error(`Replication frame: ${containedError(error)}`);
     }
@@ -436,16 +471,17 @@ export class Replicator {
         continue;
       }
       const group = this.#groups.get(item.group);
-      if (group === undefined || group.id !== item.to || peerOf(item.from) !== from) {
+      if (group === undefined || group.id !== item.to || this.#peerOf(item.from) !== from) {
         continue;
       }
       if (item.kind === "message") {
-        group.withNode((node) => node.receive(item.from, item.message));
+        group.receiveMessage(item.from, item.message);
       } else if (item.kind === "askPiece") {
         this.#snapshots.give(group, item);
       } else if (item.kind === "piece") {
         this.#snapshots.take(group, item);
       } else if ("id" in item) {
+        group.hurry();
         group.readIndex.receive(item);
       } else {
         group.receive(item);
@@ -484,8 +520,12 @@ export class Replicator {
     this.#journal.isReceivingSnapshot = this.#receiving.size > 0;
     this.#journal.rest();
     const isRare = this.#ticks % rareTicks === 0;
+    let busy = 1;
     for (const group of this.#needs.untrimmed) {
-      if ((isRare || !group.isIdle) && !group.trim(trimTicks)) {
+      busy += group.isIdle ? 0 : 1;
+    }
+    for (const group of this.#needs.untrimmed) {
+      if ((isRare || !group.isIdle) && !group.trim(trimTicks, busy)) {
         this.#needs.untrimmed.delete(group);
       }
     }
@@ -533,6 +573,22 @@ export class Replicator {
     this.#journal.flush();
     this.#peers.flush();
     this.#ticker.wake();
+    this.#watchLingering();
+  }
+
+  #watchLingering(): void {
+    if (this.#lingerTimer === null && this.#needs.lingering.size > 0 && !this.#isStopped) {
+      this.#lingerTimer = this.#options.storage.timers.after(lingerMillis, () => {
+        this.#lingerTimer = null;
+        const nowMillis = this.monotonicMillis;
+        for (const group of this.#needs.lingering) {
+          if (group.linger.expire(nowMillis)) {
+            this.touch(group);
+          }
+        }
+        this.#watchLingering();
+      });
+    }
   }
 
   /** Copies some of the logs that keep old segments alive into the next batch. */

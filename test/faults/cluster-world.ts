@@ -88,6 +88,11 @@ export class ClusterWorld implements AsyncDisposable {
     return this.#underLoad(publishers, command, () => this.#upgrade());
   }
 
+  /** Starts the server under test, and replaces one server after another with this command. */
+  rollBackTo(command: readonly string[], publishers: number): Promise<void> {
+    return this.#underLoad(publishers, serverCommand(), () => this.#upgrade(command));
+  }
+
   async #underLoad(
     publishers: number,
     command: readonly string[],
@@ -193,12 +198,12 @@ export class ClusterWorld implements AsyncDisposable {
   }
 
   /** After each step an old and a new server lead in turn, so that each version replicates to the other. */
-  async #upgrade(): Promise<void> {
+  async #upgrade(command?: readonly string[]): Promise<void> {
     await this.#serveFrom(0);
     for (const [at, name] of names.entries()) {
       this.#note(`${name} upgrade`);
       await this.#end(at, "SIGTERM");
-      await this.#start(at);
+      await this.#start(at, command);
       const isHealthy = async (): Promise<boolean> =>
         (await this.#servers[at]?.page("/healthz"))?.["status"] === "ok";
       await waitUntil(`${name} to be healthy`, isHealthy, timeoutMillis);

@@ -25,3 +25,19 @@ test.skipIf(problem !== null)(
   },
   300_000,
 );
+
+test.skipIf(problem !== null || process.env["MIDGE_ROLL_BACK"] === undefined)(
+  "servers that are rolled back one at a time catch up from snapshots and lose no acknowledged message",
+  async () => {
+    using previous = await openPreviousRelease();
+    await using world = new ClusterWorld(1);
+    try {
+      await world.rollBackTo(previous.command, 2);
+    } finally {
+      process.stdout.write(`${world.acknowledged} acknowledged\n${world.history.join("\n")}\n`);
+    }
+    expect(world.faults).toEqual([]);
+    expect(world.acknowledged).toBeGreaterThan(10);
+  },
+  300_000,
+);

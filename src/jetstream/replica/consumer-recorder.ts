@@ -12,16 +12,22 @@ import { consumerChange, entryKind, entryVersion } from "./entry-layout.ts";
 /** Calls `onDone` once all entries written so far are committed. */
 export type WhenCommitted = (onDone: () => void) => void;
 
+/** Adds a consumer's ledger changes to an entry that other changes share. Returns false if they need their own entry. */
+export type ShareEntry = (name: string, ledger: Uint8Array) => boolean;
+
 export class ConsumerRecorder implements ConsumerLog {
   readonly #writer: VarintWriter = new VarintWriter();
   readonly #keep: (entry: Uint8Array) => void;
   readonly #whenCommitted: WhenCommitted;
+  readonly #share: ShareEntry;
   readonly #changes: Map<string, ChangeWriter> = new Map();
 
   constructor(
     keep: (entry: Uint8Array) => void,
     whenCommitted: WhenCommitted = (onDone): void => onDone(),
+    share: ShareEntry = (): boolean => false,
   ) {
+    this.#share = share;
     this.#keep = keep;
     this.#whenCommitted = whenCommitted;
   }
@@ -97,7 +103,10 @@ export class ConsumerRecorder implements ConsumerLog {
     for (const [name, changes] of this.#changes) {
       changes.settle();
       if (!changes.isEmpty) {
-        this.#write(name, consumerChange.ledger, changes.take());
+        const ledger = changes.take();
+        if (!this.#share(name, ledger)) {
+          this.#write(name, consumerChange.ledger, ledger);
+        }
       }
     }
   }

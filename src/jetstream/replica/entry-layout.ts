@@ -14,6 +14,13 @@
 //   configure   the stream's stored configuration, in its on-disk format
 //   origins     the stream's positions in its mirror and sources, in their on-disk format
 //   consumer    name, kind of change, and the consumer's configuration or state in its on-disk format
+//   changes     1 if a change is of kind `ledger`, otherwise 0; then changes up to the end, each a kind byte and:
+//                 run           flags; sequence and time of the first message; subject; count; and for each message:
+//                               offset and length of its ID within the headers; headers; body
+//                 remove        sequence
+//                 acknowledged  sequence of a message that no consumer needs any more
+//                 evict         filter, the sequence below which limits push messages out
+//                 ledger        name of a consumer, its deliveries and acknowledgements in their on-disk format
 //
 // The format of a version never changes. Anything it cannot express needs a new kind or a new version.
 
@@ -30,6 +37,22 @@ export const entryKind = {
   consumer: 8,
   origins: 9,
   run: 10,
+  /** Requires `changesLevel` of every replica. */
+  changes: 11,
+} as const;
+
+/** The protocol level from which a server can read entries of kind `changes`. */
+export const changesLevel = 2;
+
+export const changeKind = { run: 1, remove: 2, acknowledged: 3, evict: 4, ledger: 5 } as const;
+
+export const runFlag = {
+  /** The sequence and time are omitted. Each is one more than that of the entry's previous message. */
+  follows: 1,
+  hasHeaders: 2,
+  hasIds: 4,
+  /** The run's last message removes all earlier messages on its subject. */
+  replaces: 8,
 } as const;
 
 export const messageFlag = {

@@ -52,6 +52,8 @@ export class EntryWriter {
           writeRun(writer, entry);
         }
         break;
+      case "logged":
+        throw new TypeError("a run from the log cannot be proposed again");
       case "skip":
         writer.byte(entryKind.skip);
         writer.number(entry.next);

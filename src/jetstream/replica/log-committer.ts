@@ -1,16 +1,24 @@
-// Commits the entries of a replicated stream: appends each entry to the Raft log and applies it once it is committed. Until then,
-// the stream's rules see it through `inFlight`.
+// Commits the changes of a replicated stream: appends them to the Raft log and applies them once they are committed. Until then,
+// the stream's rules see them through `inFlight`. The frequent changes of a turn share one log entry; any other change gets its own.
 
 import type { CopyBytes } from "../../base/bytes.ts";
+import { hasWildcard } from "../../subjects/subject.ts";
 import { unavailableOrRethrow } from "../store/unreadable.ts";
 import type { CommitRefusal, CommitTarget, Committer, OnCommitted } from "../stream/committer.ts";
+import type { DraftRun } from "../stream/publish/draft-run.ts";
+import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { Removed, StreamEntry } from "../stream/stream-entry.ts";
 import type { RetentionView } from "../stream/stream-view.ts";
+import { ChangesReader } from "./changes-reader.ts";
+import { ChangesWriter, type FrequentChange, isFrequent } from "./changes-writer.ts";
 import { ConsumerRecorder } from "./consumer-recorder.ts";
 import { readEntry } from "./entry-reader.ts";
 import { EntryWriter } from "./entry-writer.ts";
 import { EvictionEntries } from "./eviction-entries.ts";
 import { ProposedView } from "./proposed-view.ts";
+
+/** A `changes` entry of this size takes no further change. */
+const maxChangesBytes = 256 * 1024;
 
 export interface ReplicatedLog {
   /** Returns the entry's index, which is above that of the previous one. Nothing is committed before this returns. */
@@ -19,17 +27,25 @@ export interface ReplicatedLog {
   commitTogether(first: number, last: number): void;
   /** See `Committer.hasLease`. */
   hasLease(nowMillis: number): boolean;
+  /** Requests a call to `LogCommitter.appendChanges` at the end of the turn. */
+  wantAppend(): void;
+  /** Whether every replica can read entries of kind `changes`. */
+  readonly takesChanges: boolean;
   readonly refusal: CommitRefusal | null;
 }
 
 interface Waiting {
-  readonly index: number;
+  readonly ticket: number;
   readonly onDone: () => void;
 }
 
+/** A log entry that is not applied yet. */
 interface Proposal {
   readonly index: number;
-  readonly entry: StreamEntry;
+  /** The ticket of its last change. */
+  readonly ticket: number;
+  /** One change, an encoded `changes` entry, or null if the entry changes only consumers. */
+  readonly content: StreamEntry | Uint8Array | null;
   readonly onCommitted: OnCommitted | undefined;
 }
 
@@ -41,23 +57,32 @@ export class LogCommitter implements Committer {
   readonly #target: CommitTarget;
   readonly #log: ReplicatedLog;
   readonly #writer: EntryWriter;
+  /** The changes that are not in the log yet. */
+  readonly #changes: ChangesWriter;
+  readonly #reader: ChangesReader = new ChangesReader();
   readonly #evictions: EvictionEntries = new EvictionEntries();
+  readonly #view: ProposedView;
   #proposals: Proposal[] = [];
   /** Replies of consumers, in order. They are dropped when the leadership ends. */
   #waiting: Waiting[] = [];
   /** Callers of `whenApplied`, in order. */
   #awaitingApply: Waiting[] = [];
-  /** The index of the last entry of the stream or of a consumer. */
+  /** The ticket of the last change of the stream or of a consumer, and of the last one that is in the log. */
   #last = 0;
-  #view: ProposedView | null = null;
+  #appended = 0;
+  /** Whether a reply waits for `#changes`. */
+  #isAwaited = false;
 
   constructor(target: CommitTarget, log: ReplicatedLog, createdNanos: bigint, copy?: CopyBytes) {
     this.#target = target;
     this.#log = log;
     this.#writer = new EntryWriter(createdNanos, copy);
+    this.#changes = new ChangesWriter(copy);
+    this.#view = new ProposedView(target, () => this.#changes.bytes);
     this.consumers = new ConsumerRecorder(
-      (entry) => this.#append(entry),
+      (entry) => this.#appendAlone(entry, null),
       (onDone) => this.#whenCommitted(onDone),
+      (name, ledger) => this.#addLedger(name, ledger),
     );
   }
 
@@ -66,24 +91,38 @@ export class LogCommitter implements Committer {
   }
 
   get waitingMessages(): number {
-    return this.#view?.proposedMessages ?? 0;
+    return this.#view.proposedMessages;
   }
 
   get inFlight(): RetentionView | null {
-    return this.#view;
+    return this.#view.isEmpty ? null : this.#view;
   }
 
   propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed {
     this.consumers.before(entry);
+    if (onCommitted === undefined && this.#mayShare(entry)) {
+      this.#addChange(entry, false);
+      return 0;
+    }
     const bytes = this.#writer.write(entry).slice();
+    // The caller reuses the entry and its buffers.
     const kept = readEntry(bytes);
     if (kept === null || kept.kind === "consumer") {
       throw new TypeError(`a log entry of kind ${entry.kind} cannot be decoded`);
     }
-    this.proposed = this.#append(bytes);
-    this.#proposals.push({ index: this.proposed, entry: kept, onCommitted });
-    this.#openView().add(kept);
+    this.#appendAlone(bytes, kept, onCommitted);
+    this.proposed = this.#last;
+    this.#view.addEntry(kept);
     return 0;
+  }
+
+  proposeReplacing(entry: MessageDraft | DraftRun): boolean {
+    if (!this.#mayShare(entry) || hasWildcardSubject(entry)) {
+      return false;
+    }
+    this.consumers.flush();
+    this.#addChange(entry, true);
+    return true;
   }
 
   hasLease(nowMillis: number): boolean {
@@ -91,7 +130,7 @@ export class LogCommitter implements Committer {
   }
 
   evict(sequence: number, knownSubject: string | null): boolean {
-    const subject = this.#openView().evict(sequence, knownSubject);
+    const subject = this.#view.evict(sequence, knownSubject);
     if (subject !== null) {
       this.#evictions.add(sequence, subject);
     }
@@ -99,46 +138,64 @@ export class LogCommitter implements Committer {
   }
 
   endEvictions(): void {
-    if (this.#view !== null && !this.#evictions.isEmpty) {
+    if (!this.#evictions.isEmpty) {
       const cause = this.proposed;
-      for (const entry of this.#evictions.take(this.#firstSequence(this.#view))) {
+      for (const entry of this.#evictions.take(this.#firstSequence())) {
         this.propose(entry);
       }
-      if (cause > this.settled) {
-        this.#log.commitTogether(cause, this.proposed);
+      if (cause > this.settled && cause <= this.#appended) {
+        this.#commitTogetherFrom(cause);
       }
     }
-    this.#closeViewIfIdle();
+    this.#view.endEvictions();
   }
 
   whenApplied(onDone: () => void): void {
-    if (this.#proposals.length === 0) {
+    if (this.proposed <= this.settled) {
       onDone();
     } else {
-      this.#awaitingApply.push({ index: this.proposed, onDone });
+      this.#awaitingApply.push({ ticket: this.proposed, onDone });
+      this.#hurry();
     }
   }
 
-  /** Applies the proposals up to this index, and then lets the stream act on them. */
-  committed(index: number): void {
-    const done = takeUpTo(this.#proposals, index);
-    for (const { entry, onCommitted } of done) {
-      const removed = this.#target.apply(entry);
-      this.#view?.applied();
-      onCommitted?.(removed);
+  /**
+   * Appends the collected changes to the log. With `mayWait`, changes that no reply waits for are kept for a later entry; the result
+   * is then true, and the caller must call again.
+   */
+  appendChanges(mayWait = false): boolean {
+    if (this.#changes.length === 0) {
+      return false;
     }
-    this.#closeViewIfIdle();
-    this.settled = index;
-    for (const { entry } of done) {
-      this.#target.follow(entry);
+    if (mayWait && !this.#isAwaited) {
+      return true;
+    }
+    const bytes = this.#changes.take();
+    this.#isAwaited = false;
+    this.#append(bytes, this.#view.endChanges(bytes) ? bytes : null, undefined);
+    return false;
+  }
+
+  /** Applies the proposals up to this log index, and then lets the stream act on them. */
+  committed(index: number): void {
+    const later = this.#proposals.findIndex((proposal) => proposal.index > index);
+    const done = this.#proposals.splice(0, later < 0 ? this.#proposals.length : later);
+    for (const { content, onCommitted } of done) {
+      if (content !== null) {
+        const removed = this.#apply(content);
+        this.#view.applied();
+        onCommitted?.(removed);
+      }
+    }
+    this.settled = done.at(-1)?.ticket ?? this.settled;
+    for (const { content } of done) {
+      if (content !== null && !(content instanceof Uint8Array)) {
+        this.#target.follow(content);
+      }
     }
     this.#target.onSettled();
-    for (const { onDone } of takeUpTo(this.#waiting, index)) {
-      onDone();
-    }
-    for (const { onDone } of takeUpTo(this.#awaitingApply, index)) {
-      onDone();
-    }
+    release(this.#waiting, this.settled);
+    release(this.#awaitingApply, this.settled);
   }
 
   /** This server no longer leads the stream. Uncommitted entries may be lost, so they are not acknowledged to clients. */
@@ -147,9 +204,12 @@ export class LogCommitter implements Committer {
     this.#proposals = [];
     this.#waiting = [];
     this.#awaitingApply = [];
-    this.#view = null;
+    this.#changes.clear();
+    this.#isAwaited = false;
+    this.#view.clear();
     this.proposed = this.settled;
     this.#last = this.settled;
+    this.#appended = this.settled;
     this.consumers.forget();
     this.#target.onAbandoned();
     for (const { onDone } of awaiting) {
@@ -157,49 +217,132 @@ export class LogCommitter implements Committer {
     }
   }
 
-  /** Appends the changes that consumers made in this turn. */
+  /** Records the changes that consumers made in this turn. */
   flush(): void {
     this.consumers.flush();
   }
 
+  /** Counters and schedules read messages in flight, which is quick only for a message with its own entry. */
+  #mayShare(entry: StreamEntry): entry is FrequentChange {
+    const { allowCounter, allowSchedules } = this.#target.stored.config;
+    return this.#log.takesChanges && !allowCounter && !allowSchedules && isFrequent(entry);
+  }
+
+  #addChange(change: FrequentChange, replaces: boolean): void {
+    this.#makeRoom();
+    this.#changes.add(change, replaces);
+    this.#view.addChange(change, replaces);
+    this.proposed = ++this.#last;
+    if (change.kind === "append" || change.kind === "run") {
+      this.#hurry();
+    }
+  }
+
+  #addLedger(consumer: string, ledger: Uint8Array): boolean {
+    if (!this.#log.takesChanges) {
+      return false;
+    }
+    this.#makeRoom();
+    this.#changes.addLedger(consumer, ledger);
+    this.#last++;
+    return true;
+  }
+
+  #makeRoom(): void {
+    if (this.#changes.length >= maxChangesBytes) {
+      this.appendChanges();
+    }
+    if (this.#changes.length === 0) {
+      this.#log.wantAppend();
+    }
+  }
+
+  #hurry(): void {
+    if (!this.#isAwaited && this.#changes.length > 0) {
+      this.#isAwaited = true;
+      this.#log.wantAppend();
+    }
+  }
+
+  #appendAlone(bytes: Uint8Array, entry: StreamEntry | null, onCommitted?: OnCommitted): void {
+    this.appendChanges();
+    this.#last++;
+    this.#append(bytes, entry, onCommitted);
+  }
+
+  #append(
+    bytes: Uint8Array,
+    content: Proposal["content"],
+    onCommitted: OnCommitted | undefined,
+  ): void {
+    const index = this.#log.append(bytes);
+    this.#appended = this.#last;
+    this.#proposals.push({ index, ticket: this.#last, content, onCommitted });
+  }
+
+  /** Makes the entry that holds this ticket commit in one step with all later changes. */
+  #commitTogetherFrom(ticket: number): void {
+    this.appendChanges();
+    const proposals = this.#proposals;
+    const first = proposals[proposals.findLastIndex((one) => one.ticket < ticket) + 1];
+    const last = proposals.at(-1);
+    if (first !== undefined && last !== undefined) {
+      this.#log.commitTogether(first.index, last.index);
+    }
+  }
+
+  #apply(content: StreamEntry | Uint8Array): Removed {
+    if (!(content instanceof Uint8Array)) {
+      return this.#target.apply(content);
+    }
+    const reader = this.#reader.open(content);
+    for (let change = reader.next(); change !== null; change = reader.next()) {
+      if (change.kind !== "consumer") {
+        this.#target.apply(change);
+      }
+    }
+    return 0;
+  }
+
   /** Returns 0 if it is unknown. Other replicas may have older messages that this one has lost, which a purge would also remove. */
-  #firstSequence(view: ProposedView): number {
+  #firstSequence(): number {
     try {
-      return this.#target.store.lost === null ? view.firstSequence : 0;
+      return this.#target.store.lost === null ? this.#view.firstSequence : 0;
     } catch (failure) {
       unavailableOrRethrow(failure);
       return 0;
     }
   }
 
-  #append(entry: Uint8Array): number {
-    this.#last = this.#log.append(entry);
-    return this.#last;
-  }
-
   #whenCommitted(onDone: () => void): void {
     if (this.#last <= this.settled) {
       onDone();
     } else {
-      this.#waiting.push({ index: this.#last, onDone });
-    }
-  }
-
-  #openView(): ProposedView {
-    const { store, stored, config } = this.#target;
-    this.#view ??= new ProposedView(store, stored, config.storage);
-    return this.#view;
-  }
-
-  #closeViewIfIdle(): void {
-    if (this.#view?.isEmpty === true) {
-      this.#view = null;
+      this.#waiting.push({ ticket: this.#last, onDone });
+      this.#hurry();
     }
   }
 }
 
-/** Removes and returns the items at the front of the queue whose index is at most `last`. */
-function takeUpTo<Item extends { readonly index: number }>(queue: Item[], last: number): Item[] {
-  const end = queue.findIndex(({ index }) => index > last);
-  return queue.splice(0, end < 0 ? queue.length : end);
+/** A client may publish to a subject with a literal "*", which the retry of a failed removal would take for a pattern. */
+function hasWildcardSubject(entry: MessageDraft | DraftRun): boolean {
+  if (entry.kind === "append") {
+    return hasWildcard(entry.subject);
+  }
+  let isFound = false;
+  while (!isFound && entry.next()) {
+    isFound = hasWildcard(entry.subject);
+  }
+  entry.rewind();
+  return isFound;
+}
+
+/** Removes and calls the callbacks whose ticket is at most `last`. */
+function release(queue: Waiting[], last: number): void {
+  if (queue.length > 0) {
+    const end = queue.findIndex(({ ticket }) => ticket > last);
+    for (const { onDone } of queue.splice(0, end < 0 ? queue.length : end)) {
+      onDone();
+    }
+  }
 }

@@ -5,7 +5,7 @@
 import { matches } from "../../subjects/overlap.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { type CostKind, messageCost } from "../store/message-cost.ts";
-import type { MessageStore, NewMessage } from "../store/message-store.ts";
+import type { MessageRun, MessageStore, NewMessage } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { DraftRun } from "../stream/publish/draft-run.ts";
@@ -88,7 +88,7 @@ export class ProjectedMessages {
       : this.#sequences[this.#rowFrom(sequence)] === sequence;
   }
 
-  /** A proposed message that was published on its own or in a batch. Messages of a run have no draft. */
+  /** A proposed message that has its own log entry or is part of an atomic batch. Other messages have no draft. */
   draftAt(sequence: number): MessageDraft | null {
     return this.#isRemoved(sequence) ? null : (this.#drafts.get(sequence) ?? null);
   }
@@ -140,19 +140,28 @@ export class ProjectedMessages {
     return last < this.#floor ? 0 : last;
   }
 
-  /** Does to the overlay what apply.ts will do to the store. */
-  add(entry: StreamEntry): void {
+  /**
+   * Does to the overlay what apply.ts will do to the store. `isKept` means that the entry stays valid after the call. With `replaces`,
+   * each message removes the earlier ones on its subject.
+   */
+  add(entry: StreamEntry, isKept: boolean, replaces: boolean): void {
     switch (entry.kind) {
       case "append":
-        this.#addDraft(entry);
+        this.#addDraft(entry, isKept);
+        if (replaces) {
+          this.#purge(entry.subject, 0, entry.sequence);
+        }
         break;
       case "batch":
         for (const draft of entry.drafts) {
-          this.#addDraft(draft);
+          this.#addDraft(draft, isKept);
         }
         break;
       case "run":
-        this.#addRun(entry);
+        this.#addRun(entry, replaces);
+        break;
+      case "logged":
+        this.#addMessages(entry, entry.replaces);
         break;
       case "remove":
         this.remove(entry.sequence);
@@ -211,27 +220,27 @@ export class ProjectedMessages {
     this.#proposedBytes -= cost;
   }
 
-  #addDraft(draft: MessageDraft): void {
+  #addDraft(draft: MessageDraft, isKept: boolean): void {
     const { rollup, subject, sequence, purgesSchedule } = draft;
     if (rollup !== "") {
       this.#purge(rollup === "sub" ? subject : "", 0, sequence);
     }
     if (!draft.isUnwanted) {
       this.#addMessage(draft);
-      this.#drafts.set(sequence, draft);
+      if (isKept) {
+        this.#drafts.set(sequence, draft);
+      }
     }
     if (purgesSchedule !== "") {
       this.#purge(purgesSchedule, 0, sequence + 1);
     }
   }
 
-  #addRun(run: DraftRun): void {
+  #addRun(run: DraftRun, replaces: boolean): void {
     run.rewind();
     try {
       while (run.next()) {
-        for (let index = 0; index < run.count; index++) {
-          this.#addMessage(run.select(index));
-        }
+        this.#addMessages(run, replaces);
       }
     } finally {
       // The same run is applied later, from its current position.
@@ -239,7 +248,20 @@ export class ProjectedMessages {
     }
   }
 
+  #addMessages(run: MessageRun, replaces: boolean): void {
+    for (let index = 0; index < run.count; index++) {
+      this.#addMessage(run.select(index));
+    }
+    if (replaces) {
+      this.#purge(run.subject, 0, run.firstSequence + run.count - 1);
+    }
+  }
+
   #addMessage({ sequence, subject, headerLength, bodyLength }: NewMessage): void {
+    if (sequence <= this.#lastStored) {
+      // The overlay was created while this message's entry was being applied.
+      return;
+    }
     const cost = messageCost(this.#costKind, subject.length, headerLength, bodyLength);
     this.#sequences.push(sequence);
     this.#costs.push(cost);

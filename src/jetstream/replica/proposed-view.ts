@@ -2,74 +2,94 @@
 // this view, so they decide exactly as they would on a stream that applies entries at once.
 
 import { type CostKind, messageCost, runCost } from "../store/message-cost.ts";
-import type { MessageStore } from "../store/message-store.ts";
+import type { NewMessage } from "../store/message-store.ts";
 import { unavailableOrRethrow } from "../store/unreadable.ts";
 import type { StagedView } from "../stream/batch/batch-view.ts";
-import type { MessageDraft } from "../stream/publish/message-draft.ts";
+import type { CommitTarget } from "../stream/committer.ts";
+import type { DraftRun } from "../stream/publish/draft-run.ts";
+import { DuplicateWindow } from "../stream/publish/duplicate-window.ts";
+import { IdHash } from "../stream/publish/id-hash.ts";
+import { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
 import type { RetentionView } from "../stream/stream-view.ts";
+import { ChangesReader } from "./changes-reader.ts";
+import type { FrequentChange } from "./changes-writer.ts";
 import { ProjectedMessages } from "./projected-messages.ts";
 
-/** The projection is rebuilt when it covers this many applied entries for each one still in flight. That bounds its memory. */
+/**
+ * The projection also lists applied changes. To bound its memory, it is rebuilt once it has more than `maxAppliedChanges` of them and
+ * `maxAppliedPerProposed` for each one in flight.
+ */
+const maxAppliedChanges = 8192;
 const maxAppliedPerProposed = 4;
 
 interface ProposedEntry {
-  readonly entry: StreamEntry;
+  /** One change, or an encoded `changes` entry. */
+  readonly content: StreamEntry | Uint8Array;
+  readonly changes: number;
   readonly messages: number;
   readonly bytes: number;
 }
 
 export class ProposedView implements StagedView, RetentionView {
-  lastSequence: number;
-  lastMessageId: string;
   /** Messages that are proposed and not applied. */
   proposedMessages = 0;
   #proposedBytes = 0;
-  readonly #store: MessageStore;
+  /** Proposed messages and other changes. */
+  #proposedChanges = 0;
+  /** The part of these three totals that is in `#entries`. The rest is in the entry that is still being collected. */
+  #listedMessages = 0;
+  #listedBytes = 0;
+  #listedChanges = 0;
+  #lastSequence = 0;
+  #lastMessageId = "";
+  readonly #target: CommitTarget;
   readonly #stored: RetentionView;
   readonly #costKind: CostKind;
+  readonly #collected: () => Uint8Array;
   readonly #entries: ProposedEntry[] = [];
-  readonly #ids: Map<string, number> = new Map();
+  /** The IDs of the proposed messages, with their sequence in place of a time. It may also have some that are applied. */
+  readonly #ids: DuplicateWindow = new DuplicateWindow();
+  #lastIdSequence = 0;
+  readonly #id: IdHash = new IdHash();
   /** Built on demand: most streams have no limits, and their publishes need only the fields above. */
   #projection: ProjectedMessages | null = null;
-  /** How many of `#entries` the projection includes. */
-  #projected = 0;
   #appliedSinceBuilt = 0;
   #countsSubjects = false;
   #hasEvicted = false;
+  #hasReplaced = false;
+  /** True from an eviction until its entry is added. */
+  #isEvicting = false;
 
-  constructor(store: MessageStore, stored: RetentionView, costKind: CostKind) {
-    this.#store = store;
-    this.#stored = stored;
-    this.#costKind = costKind;
-    this.lastSequence = stored.lastSequence;
-    this.lastMessageId = stored.lastMessageId;
+  /** `collected` returns the encoded changes that were added since the last `endChanges`. */
+  constructor(target: CommitTarget, collected: () => Uint8Array) {
+    this.#target = target;
+    this.#stored = target.stored;
+    this.#costKind = target.config.storage;
+    this.#collected = collected;
   }
 
-  /** Projecting an entry twice changes nothing, so the entries for evictions are added like any other. */
-  add(entry: StreamEntry): void {
-    const [messages, bytes] = [this.proposedMessages, this.#proposedBytes];
-    if (entry.kind === "run") {
-      this.proposedMessages += entry.total;
-      while (entry.next()) {
-        this.#proposedBytes += runCost(this.#costKind, entry);
-        this.lastSequence = entry.lastSequence;
-      }
-      this.lastMessageId = entry.lastMessageId;
-      entry.rewind();
-    } else if (entry.kind === "skip") {
-      this.lastSequence = Math.max(this.lastSequence, entry.next - 1);
-    } else if (entry.kind === "purge" && entry.filter === "") {
-      this.lastSequence = Math.max(this.lastSequence, entry.below - 1);
+  /** Adds a change that has its own log entry, and keeps the object. */
+  addEntry(entry: StreamEntry): void {
+    this.#add(entry);
+    this.#projectAdded(entry, true, false);
+    this.#list(entry);
+  }
+
+  /** Adds a change that shares a log entry with others. With `replaces`, each message removes the earlier ones on its subject. */
+  addChange(change: FrequentChange, replaces: boolean): void {
+    this.#add(change);
+    this.#hasReplaced ||= replaces;
+    this.#projectAdded(change, false, replaces);
+  }
+
+  /** The changes added since the last entry are now in this one. Returns false if there were none. */
+  endChanges(entry: Uint8Array): boolean {
+    const hasChanges = this.#proposedChanges > this.#listedChanges;
+    if (hasChanges) {
+      this.#list(entry);
     }
-    for (const draft of draftsOf(entry)) {
-      this.#addDraft(draft);
-    }
-    this.#entries.push({
-      entry,
-      messages: this.proposedMessages - messages,
-      bytes: this.#proposedBytes - bytes,
-    });
+    return hasChanges;
   }
 
   /** The oldest proposed entry has been applied to the store. */
@@ -78,15 +98,35 @@ export class ProposedView implements StagedView, RetentionView {
     if (oldest === undefined) {
       return;
     }
-    this.proposedMessages -= oldest.messages;
-    this.#proposedBytes -= oldest.bytes;
-    for (const { messageId } of this.#ids.size > 0 ? draftsOf(oldest.entry) : noDrafts) {
-      this.#ids.delete(messageId);
-    }
-    const isOutgrown = ++this.#appliedSinceBuilt > this.#entries.length * maxAppliedPerProposed;
-    if (--this.#projected < 0 || isOutgrown) {
+    const { changes, messages, bytes } = oldest;
+    this.#proposedChanges -= changes;
+    this.#listedChanges -= changes;
+    this.proposedMessages -= messages;
+    this.#listedMessages -= messages;
+    this.#proposedBytes -= bytes;
+    this.#listedBytes -= bytes;
+    // The newest ID stays, because an empty window releases its arrays.
+    this.#ids.forgetBefore(Math.min(this.#stored.lastSequence + 1, this.#lastIdSequence));
+    this.#appliedSinceBuilt += changes;
+    const max = Math.max(maxAppliedChanges, this.#proposedChanges * maxAppliedPerProposed);
+    if (this.isEmpty) {
+      this.#rest();
+    } else if (this.#appliedSinceBuilt > max) {
       this.#dropProjection();
     }
+  }
+
+  /** Forgets all proposed changes. */
+  clear(): void {
+    while (this.#entries.length > 0) {
+      this.applied();
+    }
+    this.#proposedChanges = 0;
+    this.proposedMessages = 0;
+    this.#proposedBytes = 0;
+    this.#isEvicting = false;
+    this.#ids.clear();
+    this.#rest();
   }
 
   /**
@@ -94,19 +134,41 @@ export class ProposedView implements StagedView, RetentionView {
    * or null if the message does not exist. Throws UnreadableError.
    */
   evict(sequence: number, knownSubject: string | null): string | null {
+    this.#wake();
+    this.#isEvicting = true;
     const projection = this.#project();
     projection.removedSubject = "";
     this.#hasEvicted = true;
     return projection.remove(sequence, knownSubject) ? projection.removedSubject : null;
   }
 
-  get isEmpty(): boolean {
-    return this.#entries.length === 0;
+  /** Called after the entries for the evicted messages have been added. */
+  endEvictions(): void {
+    this.#isEvicting = false;
+    if (this.isEmpty) {
+      this.#rest();
+    }
   }
 
+  /** While this is true, only the methods that add or evict may be used. */
+  get isEmpty(): boolean {
+    return this.#proposedChanges === 0 && !this.#isEvicting;
+  }
+
+  get lastSequence(): number {
+    return this.#lastSequence;
+  }
+
+  get lastMessageId(): string {
+    return this.#lastMessageId;
+  }
+
+  /** Subtracting replaced messages needs the projection, so that is done only when the storage budget is nearly used up. */
   get bytesInLine(): number {
+    const mustSubtract =
+      this.#hasEvicted || (this.#hasReplaced && !this.#target.hasAmpleRoom(this.#proposedBytes));
     try {
-      return this.#hasEvicted ? Math.max(this.bytes - this.#stored.bytes, 0) : this.#proposedBytes;
+      return mustSubtract ? Math.max(this.bytes - this.#stored.bytes, 0) : this.#proposedBytes;
     } catch (failure) {
       unavailableOrRethrow(failure);
       // This upper bound ignores the evictions.
@@ -135,11 +197,16 @@ export class ProposedView implements StagedView, RetentionView {
   }
 
   stagedAt(sequence: number): MessageDraft | null {
-    return this.#project().draftAt(sequence) ?? this.#draftFromRun(sequence);
+    return this.#project().draftAt(sequence) ?? this.#findMessage(sequence);
   }
 
   sequenceOfMessageId(id: string): number {
-    return this.#ids.get(id) ?? this.#stored.sequenceOfMessageId(id);
+    const found = this.#ids.find(id);
+    return found > this.#stored.lastSequence ? found : this.#stored.sequenceOfMessageId(id);
+  }
+
+  knowsId(hash: IdHash): boolean {
+    return this.#ids.findHashed(hash) > this.#stored.lastSequence || this.#stored.knowsId(hash);
   }
 
   lastSequenceOf(subject: string): number {
@@ -161,29 +228,124 @@ export class ProposedView implements StagedView, RetentionView {
     return first === 0 ? 0 : projection.costOf(first);
   }
 
+  #wake(): void {
+    if (this.isEmpty) {
+      this.#lastSequence = this.#stored.lastSequence;
+      this.#lastMessageId = this.#stored.lastMessageId;
+    }
+  }
+
+  #rest(): void {
+    this.#dropProjection();
+    this.#countsSubjects = false;
+    this.#hasEvicted = false;
+    this.#hasReplaced = false;
+  }
+
+  #add(entry: StreamEntry): void {
+    this.#wake();
+    const before = this.proposedMessages;
+    if (entry.kind === "append") {
+      this.#addDraft(entry);
+    } else if (entry.kind === "run") {
+      this.#addRun(entry);
+    } else if (entry.kind === "batch") {
+      for (const draft of entry.drafts) {
+        this.#addDraft(draft);
+      }
+    } else if (entry.kind === "skip") {
+      this.#lastSequence = Math.max(this.#lastSequence, entry.next - 1);
+    } else if (entry.kind === "purge" && entry.filter === "") {
+      this.#lastSequence = Math.max(this.#lastSequence, entry.below - 1);
+    }
+    this.#proposedChanges += Math.max(this.proposedMessages - before, 1);
+  }
+
   #addDraft(draft: MessageDraft): void {
     const { subject, sequence, messageId, headerLength, bodyLength } = draft;
     this.proposedMessages++;
-    this.lastSequence = sequence;
-    this.lastMessageId = messageId;
+    this.#lastSequence = sequence;
+    this.#lastMessageId = messageId;
     if (messageId !== "") {
-      this.#ids.set(messageId, sequence);
+      this.#ids.add(messageId, sequence, sequence);
+      this.#lastIdSequence = sequence;
     }
     if (!draft.isUnwanted) {
       this.#proposedBytes += messageCost(this.#costKind, subject.length, headerLength, bodyLength);
     }
   }
 
-  #draftFromRun(sequence: number): MessageDraft | null {
-    for (const { entry } of sequence > this.#stored.lastSequence ? this.#entries : []) {
-      if (entry.kind === "run" && this.isPresent(sequence)) {
-        const draft = entry.draftAt(sequence);
-        if (draft !== null) {
-          return draft;
+  #addRun(run: DraftRun): void {
+    const { total, firstSequence } = run;
+    this.proposedMessages += total;
+    this.#lastSequence = firstSequence + total - 1;
+    this.#lastMessageId = run.lastMessageId;
+    this.#proposedBytes += runCost(this.#costKind, run.totals);
+    for (let index = 0; run.hasHeaders && index < total; index++) {
+      this.#lastIdSequence = firstSequence + index;
+      run.ids.read(index, this.#id);
+      this.#ids.addHashed(this.#id, this.#lastIdSequence, this.#lastIdSequence);
+    }
+  }
+
+  #list(content: ProposedEntry["content"]): void {
+    this.#entries.push({
+      content,
+      changes: this.#proposedChanges - this.#listedChanges,
+      messages: this.proposedMessages - this.#listedMessages,
+      bytes: this.#proposedBytes - this.#listedBytes,
+    });
+    this.#listedChanges = this.#proposedChanges;
+    this.#listedMessages = this.proposedMessages;
+    this.#listedBytes = this.#proposedBytes;
+  }
+
+  /** Projecting a removal twice changes nothing, so the entries for evictions are added like any other. */
+  #projectAdded(entry: StreamEntry, isKept: boolean, replaces: boolean): void {
+    try {
+      this.#projection?.add(entry, isKept, replaces);
+    } catch (failure) {
+      unavailableOrRethrow(failure);
+      // The entry is only partly projected, so the next query starts again.
+      this.#dropProjection();
+    }
+  }
+
+  /** Visits the proposed changes in order. A change is valid only during the call unless `isKept` is set. */
+  #eachChange(visit: (change: StreamEntry, isKept: boolean) => void): void {
+    const contents = this.#entries.map(({ content }) => content);
+    if (this.#proposedChanges > this.#listedChanges) {
+      contents.push(this.#collected());
+    }
+    const reader = new ChangesReader();
+    for (const content of contents) {
+      if (!(content instanceof Uint8Array)) {
+        visit(content, true);
+        continue;
+      }
+      reader.open(content);
+      for (let change = reader.next(); change !== null; change = reader.next()) {
+        if (change.kind !== "consumer") {
+          visit(change, false);
         }
       }
     }
-    return null;
+  }
+
+  /** Searches the proposed messages that have no draft of their own. */
+  #findMessage(sequence: number): MessageDraft | null {
+    let found: MessageDraft | null = null;
+    if (sequence > this.#stored.lastSequence && this.isPresent(sequence)) {
+      this.#eachChange((change) => {
+        if (change.kind === "run") {
+          found ??= change.draftAt(sequence);
+        } else if (change.kind === "logged") {
+          const index = sequence - change.firstSequence;
+          found ??= index >= 0 && index < change.count ? draftOf(change.select(index)) : null;
+        }
+      });
+    }
+    return found;
   }
 
   #projectWithSubjects(): ProjectedMessages {
@@ -195,37 +357,29 @@ export class ProposedView implements StagedView, RetentionView {
   }
 
   #project(): ProjectedMessages {
-    if (this.#projection !== null && this.#projected === this.#entries.length) {
-      return this.#projection;
+    if (this.#projection === null) {
+      const { store } = this.#target;
+      const projection = new ProjectedMessages(store, this.#costKind, this.#countsSubjects);
+      this.#eachChange((change, isKept) => projection.add(change, isKept, false));
+      this.#projection = projection;
+      this.#appliedSinceBuilt = 0;
     }
-    const projection =
-      this.#projection ?? new ProjectedMessages(this.#store, this.#costKind, this.#countsSubjects);
-    try {
-      for (const { entry } of this.#entries.slice(this.#projected)) {
-        projection.add(entry);
-      }
-    } catch (failure) {
-      // An entry is only partly projected, so the next call starts again.
-      this.#dropProjection();
-      throw failure;
-    }
-    this.#projection = projection;
-    this.#projected = this.#entries.length;
-    return projection;
+    return this.#projection;
   }
 
   #dropProjection(): void {
     this.#projection = null;
-    this.#projected = 0;
     this.#appliedSinceBuilt = 0;
   }
 }
 
-const noDrafts: readonly MessageDraft[] = [];
-
-function draftsOf(entry: StreamEntry): readonly MessageDraft[] {
-  if (entry.kind === "append") {
-    return [entry];
-  }
-  return entry.kind === "batch" ? entry.drafts : noDrafts;
+function draftOf(message: NewMessage): MessageDraft {
+  const { headerBytes, headerStart, headerLength, bodyBytes, bodyStart, bodyLength } = message;
+  const draft = new MessageDraft();
+  draft.sequence = message.sequence;
+  draft.timeMicros = message.timeMicros;
+  draft.subject = message.subject;
+  draft.setHeaders(headerBytes.slice(headerStart, headerStart + headerLength));
+  draft.setBody(bodyBytes.slice(bodyStart, bodyStart + bodyLength));
+  return draft;
 }

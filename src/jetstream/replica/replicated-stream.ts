@@ -19,7 +19,8 @@ import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer.ts";
 import type { Stream } from "../stream/stream.ts";
-import { entryKind } from "./entry-layout.ts";
+import { isChanges } from "./changes-reader.ts";
+import { changesLevel } from "./entry-layout.ts";
 import { ErasedMessages, isErasure } from "./erased-messages.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
 import { lastSequenceIn } from "./log-coverage.ts";
@@ -122,6 +123,7 @@ export class ReplicatedStream implements ReplicatedState {
       const refusal = this.group?.refusal ?? null;
       return refusal === null || refusal === "full" ? refusal : "leaving";
     };
+    const takesChanges = (): boolean => (this.group?.commonLevel ?? 0) >= changesLevel;
     return {
       append: (entry) => {
         assert(this.group !== null, "the leader has no Raft group");
@@ -129,6 +131,10 @@ export class ReplicatedStream implements ReplicatedState {
       },
       hasLease: (nowMillis) => this.group?.hasLease(nowMillis) ?? false,
       commitTogether: (first, last) => this.group?.commitTogether(first, last),
+      wantAppend: () => this.group?.wantFlush(),
+      get takesChanges() {
+        return takesChanges();
+      },
       get refusal() {
         return refusalNow();
       },
@@ -137,11 +143,21 @@ export class ReplicatedStream implements ReplicatedState {
 
   // --- the log
 
+  flush(mayWait: boolean): boolean {
+    return this.#committer.appendChanges(mayWait);
+  }
+
+  levelOf(entry: Uint8Array): number {
+    return isChanges(entry) ? changesLevel : 0;
+  }
+
   apply(entries: readonly CommittedEntry[], index: number): boolean {
     for (const { index: place, bytes } of entries) {
       // The leader's own stream entries are applied together below, by the committer.
-      const isOurs = this.#isLeading && bytes[1] !== entryKind.consumer;
-      if (!isOurs && !this.replica.apply(place, bytes)) {
+      const isApplied = this.#isLeading
+        ? this.replica.applyToConsumers(place, bytes)
+        : this.replica.apply(place, bytes);
+      if (!isApplied) {
         return false;
       }
       this.#noteErasure(place, bytes);
@@ -165,7 +181,6 @@ export class ReplicatedStream implements ReplicatedState {
   lead(_term: number): void {
     this.#isLeading = true;
     this.replica.isLocalLeader = true;
-    this.#committer.settled = this.#applied;
     this.#deps.consumers.lead(this.replica, this.#committer.consumers);
     this.stream.start();
     // The previous leader may have committed an acknowledgement but not the removal that follows from it.

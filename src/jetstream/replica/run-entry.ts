@@ -103,9 +103,14 @@ class EntryRows implements PublishRows {
     return this.#bodies[row * 2 + 1] ?? 0;
   }
 
-  /** The subject and body bytes of all messages in the group that begins at this row. */
-  contentBytes(row: number): number {
-    const found = this.#subjects.get(row);
-    return found === undefined ? 0 : found.subject.length * found.count + found.bodyBytes;
+  /** The subject and body bytes of these rows, which are whole groups. */
+  contentBytes(row: number, count: number): number {
+    let sum = 0;
+    for (let next = row; next < row + count; ) {
+      const found = this.#subjects.get(next);
+      sum += found === undefined ? 0 : found.subject.length * found.count + found.bodyBytes;
+      next += found?.count ?? count;
+    }
+    return sum;
   }
 }

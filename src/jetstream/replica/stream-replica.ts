@@ -2,6 +2,7 @@
 
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { Stream } from "../stream/stream.ts";
+import { ChangesReader, hasConsumerChanges, isChanges } from "./changes-reader.ts";
 import { entriesOf } from "./consumer-recorder.ts";
 import { ConsumerReplica } from "./consumer-replica.ts";
 import { consumerChange, entryKind } from "./entry-layout.ts";
@@ -12,6 +13,7 @@ export class StreamReplica {
   readonly stream: Stream;
   readonly consumers: Map<string, ConsumerReplica> = new Map();
   readonly clock: StateClock;
+  readonly #reader: ChangesReader = new ChangesReader();
   #isLocalLeader = false;
 
   /** The stream must not be running. */
@@ -26,6 +28,9 @@ export class StreamReplica {
    * entry or one of a later version; the replica must then stop.
    */
   apply(index: number, bytes: Uint8Array): boolean {
+    if (isChanges(bytes)) {
+      return this.#applyChanges(index, bytes, true);
+    }
     const entry = readEntry(bytes);
     if (entry === null) {
       return false;
@@ -36,6 +41,14 @@ export class StreamReplica {
     }
     this.stream.replay(entry);
     return true;
+  }
+
+  /** Like `apply`, but only for the consumers. The leader's committer applies the changes of the stream. */
+  applyToConsumers(index: number, bytes: Uint8Array): boolean {
+    if (isChanges(bytes)) {
+      return !hasConsumerChanges(bytes) || this.#applyChanges(index, bytes, false);
+    }
+    return bytes[1] !== entryKind.consumer || this.apply(index, bytes);
   }
 
   /** Whether the consumers are running on this server, in addition to their replicas that follow the log. */
@@ -71,6 +84,30 @@ export class StreamReplica {
       others.every((entry) => this.apply(index, entry)) &&
       this.#takeConsumers(entries.filter(isOfConsumer), index)
     );
+  }
+
+  #applyChanges(index: number, bytes: Uint8Array, includesStream: boolean): boolean {
+    // The entry may change a consumer several times, so the consumers' indexes advance after the last change.
+    const changed: ConsumerReplica[] = [];
+    const reader = this.#reader.open(bytes);
+    for (let change = reader.next(); change !== null; change = reader.next()) {
+      if (change.kind === "consumer") {
+        const consumer = this.consumers.get(change.name);
+        if (consumer === undefined || index <= consumer.index) {
+          continue;
+        }
+        if (!consumer.apply(change.change, change.bytes)) {
+          return false;
+        }
+        changed.push(consumer);
+      } else if (includesStream) {
+        this.stream.replay(change);
+      }
+    }
+    for (const consumer of changed) {
+      consumer.index = index;
+    }
+    return !reader.isBroken;
   }
 
   #takeConsumers(entries: readonly Uint8Array[], index: number): boolean {

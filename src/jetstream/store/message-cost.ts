@@ -26,7 +26,10 @@ export function messageCost(
 }
 
 /** The total cost of the messages in a run. */
-export function runCost(kind: CostKind, run: MessageRun): number {
+export function runCost(
+  kind: CostKind,
+  run: Pick<MessageRun, "count" | "hasHeaders" | "contentBytes">,
+): number {
   const minHeaders = run.hasHeaders ? 1 : 0;
   return (messageCost(kind, 0, minHeaders, 0) - minHeaders) * run.count + run.contentBytes;
 }

@@ -3,7 +3,12 @@
 // already has are skipped.
 
 import { unreachable } from "../../base/assert.ts";
-import { emptyMessage, type MessageStore, type NewMessage } from "../store/message-store.ts";
+import {
+  emptyMessage,
+  type MessageRun,
+  type MessageStore,
+  type NewMessage,
+} from "../store/message-store.ts";
 import type { FilterGroups } from "./filter-groups.ts";
 import type { DraftRun } from "./publish/draft-run.ts";
 import { IdHash } from "./publish/id-hash.ts";
@@ -12,7 +17,7 @@ import type { Removal } from "./removal.ts";
 import type { Origins } from "./source/source-origins.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { StorageBudget } from "./stream-deps.ts";
-import type { Removed, StreamEntry } from "./stream-entry.ts";
+import type { LoggedRun, Removed, StreamEntry } from "./stream-entry.ts";
 import type { Visibility } from "./visibility.ts";
 
 export interface ApplyDeps {
@@ -57,6 +62,9 @@ export class Apply {
         return 0;
       case "run":
         this.#appendRun(entry);
+        return 0;
+      case "logged":
+        this.#appendLogged(entry);
         return 0;
       case "batch":
         for (const draft of entry.drafts) {
@@ -177,24 +185,57 @@ export class Apply {
     view.lastMessageId = run.lastMessageId;
   }
 
+  #appendLogged(run: LoggedRun): void {
+    const { groups, visibility, view, removal } = this.#deps;
+    const store = this.#store;
+    const { state } = store;
+    const { subject, count, firstSequence } = run;
+    const last = firstSequence + count - 1;
+    const isNew = firstSequence > state.lastSequence;
+    if (isNew) {
+      const before = state.bytes;
+      store.appendRun(run);
+      groups.stored(subject, last, count);
+      visibility.stored(store.written, last, state.bytes - before, count);
+    } else {
+      this.#appendMissing(run);
+    }
+    for (let index = 0; run.hasIds && index < count && view.windowMicros > 0; index++) {
+      run.hashId(index, this.#id);
+      view.duplicates.addHashed(this.#id, firstSequence + index, run.firstMicros + index);
+    }
+    if (last === state.lastSequence && !run.isFollowed) {
+      view.lastMessageId = run.lastMessageId;
+    }
+    if (run.replaces) {
+      removal.replace(subject, last, isNew);
+    }
+  }
+
   /** Reapplies a run of which some messages are already stored. */
   #appendRest(run: DraftRun): void {
-    const { groups, visibility, view } = this.#deps;
-    const store = this.#store;
     while (run.next()) {
-      for (let index = 0; index < run.count; index++) {
-        const message = run.select(index);
-        const { sequence } = message;
-        if (sequence > store.state.lastSequence) {
-          const before = store.state.bytes;
-          store.append(message);
-          visibility.stored(store.written, sequence, store.state.bytes - before);
-          groups.stored(run.subject, sequence);
-        }
-      }
+      this.#appendMissing(run);
     }
-    if (run.firstSequence > store.state.lastSequence) {
-      view.lastMessageId = run.lastMessageId;
+    if (run.firstSequence > this.#store.state.lastSequence) {
+      this.#deps.view.lastMessageId = run.lastMessageId;
+    }
+  }
+
+  #appendMissing(run: MessageRun): void {
+    const { groups, visibility } = this.#deps;
+    const store = this.#store;
+    for (let index = 0; index < run.count; index++) {
+      const message = run.select(index);
+      const { sequence } = message;
+      if (sequence > store.state.lastSequence) {
+        const before = store.state.bytes;
+        store.append(message);
+        visibility.stored(store.written, sequence, store.state.bytes - before);
+        groups.stored(run.subject, sequence);
+      } else {
+        store.restore?.(message);
+      }
     }
   }
 

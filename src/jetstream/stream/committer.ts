@@ -5,6 +5,8 @@ import { assert } from "../../base/assert.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { UnreadableError } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
+import type { DraftRun } from "./publish/draft-run.ts";
+import type { MessageDraft } from "./publish/message-draft.ts";
 import type { Removed, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 
@@ -19,6 +21,11 @@ export interface Committer {
   readonly refusal: CommitRefusal | null;
   /** Returns the number of messages that a removal deleted, or 0 if the entry is not applied yet. */
   propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed;
+  /**
+   * Proposes messages that each replace the earlier ones on their subject, without looking those up first. Returns false, and proposes
+   * nothing, if the caller must use `propose` and `evict` instead.
+   */
+  proposeReplacing(entry: MessageDraft | DraftRun): boolean;
   /**
    * Removes the oldest message of the stream or of a subject from the view at once. Returns false if it does not exist, and throws
    * UnreadableError if it cannot be read. `subject` is null if the caller does not know it.
@@ -46,7 +53,9 @@ export interface CommitTarget {
   readonly config: StreamConfig;
   readonly store: MessageStore;
   /** A view of the applied state, without the entries in flight. */
-  readonly stored: RetentionView;
+  readonly stored: RetentionView & { readonly config: StreamConfig };
+  /** Whether the storage budget has room for these bytes and for any further message. */
+  hasAmpleRoom(bytes: number): boolean;
   apply(entry: StreamEntry): Removed;
   /** Lets the leader act on an entry that was applied. It may propose further entries. */
   follow(entry: StreamEntry): void;
@@ -100,6 +109,10 @@ export class LocalCommitter implements Committer {
     onCommitted?.(removed);
     this.#target.follow(entry);
     return removed;
+  }
+
+  proposeReplacing(): boolean {
+    return false;
   }
 
   evict(sequence: number): boolean {

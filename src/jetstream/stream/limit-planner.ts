@@ -33,6 +33,7 @@ export class LimitPlanner {
   #config: StreamConfig;
   /** Whether a publish can push out other messages. */
   #hasLimits = false;
+  #keepsOnlyLast = false;
   /** Subjects that may have too many messages, because the limit was lowered or a read failed. */
   #subjectsOver: string[] = [];
   /** True while a gradual change removes a backlog that is too large for one step. */
@@ -56,6 +57,16 @@ export class LimitPlanner {
     this.#config = config;
     const makesRoom = config.discard === "old" && (config.maxMessages > 0 || config.maxBytes > 0);
     this.#hasLimits = makesRoom || config.maxMessagesPerSubject > 0;
+    this.#keepsOnlyLast = !makesRoom && config.maxMessagesPerSubject === 1;
+  }
+
+  /** Whether the only effect of the limits is that a new message replaces the one message on its subject. */
+  get onlyReplaces(): boolean {
+    const isWithinLimits =
+      !(this.#isBehind || this.#mustFindSubjects) &&
+      this.#subjectsOver.length === 0 &&
+      this.#scanAfter === null;
+    return this.#keepsOnlyLast && isWithinLimits;
   }
 
   /** Evicts what the messages of an entry that was just proposed push out. */

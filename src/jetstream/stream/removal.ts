@@ -85,6 +85,29 @@ export class Removal {
     this.purge(filter, below, found <= maxIndividualNotifications);
   }
 
+  /**
+   * Evicts the messages of a literal subject that are older than `sequence`. `isLast` means that this message is the subject's last
+   * one, which is not certain when a log is replayed.
+   */
+  replace(subject: string, sequence: number, isLast: boolean): void {
+    const store = this.#store;
+    const { messages } = store.state;
+    const kept = isLast ? 1 : 0;
+    try {
+      let first = store.firstAbove(subject, kept);
+      while (first > 0 && first < sequence && this.#take(first, false)) {
+        this.#notify(first, subject);
+        first = store.firstAbove(subject, kept);
+      }
+    } catch (failure) {
+      this.#interrupted(
+        failure,
+        { kind: "purge", filter: subject, below: sequence, isFew: false },
+        messages,
+      );
+    }
+  }
+
   /** Applies one step of a wide purge. Consumers are notified once, after the last step. */
   clear({ filter, from, below }: ClearEntry): Removed {
     const { messages } = this.#store.state;

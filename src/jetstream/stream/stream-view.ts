@@ -1,6 +1,8 @@
 // Defines the read-only view of a stream that the admission rules use. It covers stored messages and those still in flight.
 // All members except `lastSequence`, `lastMessageId`, `sequenceOfMessageId` and `bytesInLine` may throw UnreadableError.
 
+import type { IdHash } from "./publish/id-hash.ts";
+
 export interface StreamView {
   readonly lastSequence: number;
   /** The ID of the last message, or "" if it had none. */
@@ -26,6 +28,8 @@ export interface RetentionView extends StreamView {
   readonly firstSequence: number;
   /** The oldest message of a literal subject if it has more than `max`, otherwise 0. */
   firstAbove(subject: string, max: number): number;
+  /** Whether the ID with this hash is in the duplicate window. */
+  knowsId(hash: IdHash): boolean;
   isPresent(sequence: number): boolean;
   /** The subjects of messages that are not stored yet. */
   readonly proposedSubjects: Iterable<string>;

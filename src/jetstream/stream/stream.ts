@@ -408,6 +408,11 @@ export class Stream implements StreamCore {
     if (this.failure !== null) {
       return 0;
     }
+    const isPublish =
+      (entry.kind === "append" || entry.kind === "run") && onCommitted === undefined;
+    if (isPublish && this.#limits.onlyReplaces && this.committer.proposeReplacing(entry)) {
+      return 0;
+    }
     const removed = this.committer.propose(entry, onCommitted);
     this.#limits.enforceAfter(entry);
     return removed;
@@ -418,6 +423,7 @@ export class Stream implements StreamCore {
       config: this.#view.config,
       store: this.store,
       stored: this.#view,
+      hasAmpleRoom: (bytes) => this.budget.room() >= bytes + 2 * this.settings.maxPayload,
       apply: (entry) => this.#apply.apply(entry),
       follow: (entry) => this.#follow(entry),
       onSettled: () => this.#onDurable(),

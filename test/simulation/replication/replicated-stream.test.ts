@@ -47,6 +47,8 @@ class StreamState implements ReplicatedState {
           append: (entry: Uint8Array): number => this.group?.append(entry) ?? 0,
           hasLease: (): boolean => true,
           commitTogether: (first: number, last: number) => this.group?.commitTogether(first, last),
+          wantAppend: () => this.group?.wantFlush(),
+          takesChanges: true,
           refusal: null,
         };
         this.#committer = new LogCommitter(target, log, 0n);
@@ -65,6 +67,10 @@ class StreamState implements ReplicatedState {
       return true;
     }
     return entries.every((entry) => this.#replica.apply(entry.index, entry.bytes));
+  }
+
+  flush(mayWait: boolean): boolean {
+    return this.#committer?.appendChanges(mayWait) ?? false;
   }
 
   lead(): void {

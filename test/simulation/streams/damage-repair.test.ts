@@ -412,11 +412,15 @@ test("messages that a snapshot of the previous release omits are kept or fetched
 });
 
 test("a message with a valid checksum but different contents is replaced", async () => {
-  const { append } = FileStore.prototype;
+  const { appendRun } = FileStore.prototype;
   let appends = 0;
-  spyOn(FileStore.prototype, "append").mockImplementation(function (this: FileStore, message) {
-    const isWrong = message.sequence === 7 && ++appends === 2;
-    append.call(this, isWrong ? { ...message, bodyStart: message.bodyStart - 1 } : message);
+  spyOn(FileStore.prototype, "appendRun").mockImplementation(function (this: FileStore, run) {
+    const message = run.select(0);
+    if (message.sequence === 7 && ++appends === 2) {
+      this.append({ ...message, bodyStart: message.bodyStart - 1 });
+    } else {
+      appendRun.call(this, run);
+    }
   });
   const cluster = new StreamCluster(57);
   await cluster.play(async () => {

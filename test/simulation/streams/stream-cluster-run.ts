@@ -1,6 +1,7 @@
 // One simulated run of a whole cluster: a workload, a few faults drawn from the seed, and the checks of the workload afterwards.
 // A story says which workload and which faults belong together.
 
+import { BucketWorkload } from "./bucket-workload.ts";
 import { ChurnWorkload } from "./churn-workload.ts";
 import { ClusterFaults, type FaultName } from "./cluster-faults.ts";
 import { LogWorkload } from "./log-workload.ts";
@@ -12,6 +13,7 @@ import { Load, type Workload } from "./workload.ts";
 /** With two clusters, the first has a quorum of the servers. */
 const regions = ["east", "east", "east", "west", "west"];
 const crossingMillis = 40;
+const busyPauseMillis = 10;
 const relaxedSyncMillis = 120_000;
 const routine = /^(Error trying to connect|Plaintext passwords|JetStream API request)/;
 
@@ -34,6 +36,8 @@ export type Story =
   | "damage"
   | "wipes"
   | "queues"
+  | "buckets"
+  | "busy"
   | "churn"
   | "orders"
   | "regions"
@@ -64,6 +68,18 @@ const plots: Readonly<Record<Story, Plot>> = {
     faultCount: 2,
     layout: "three",
   },
+  buckets: {
+    workloads: [BucketWorkload],
+    faults: ["crash", "blackout", "partition", "stepdown", "interruptedCatchUp", "wipe"],
+    faultCount: 2,
+    layout: "three",
+  },
+  busy: {
+    workloads: [QueueWorkload, QueueWorkload, LogWorkload, BucketWorkload],
+    faults: ["crash", "blackout", "partition", "stepdown"],
+    faultCount: 2,
+    layout: "three",
+  },
   churn: {
     workloads: [ChurnWorkload],
     faults: ["metaStepdown", "metaStepdown", "stepdown", "crash", "partition"],
@@ -82,7 +98,16 @@ const plots: Readonly<Record<Story, Plot>> = {
 
 /** The story of a seed in a mixed run. Stories with more servers cost more, and come up less often. */
 export function storyOf(seed: number): Story {
-  const cheap: readonly Story[] = ["faults", "damage", "wipes", "queues", "damage", "churn"];
+  const cheap: readonly Story[] = [
+    "faults",
+    "damage",
+    "wipes",
+    "queues",
+    "damage",
+    "churn",
+    "buckets",
+    "busy",
+  ];
   const cycle: readonly Story[] = [...cheap, "orders", "regions", ...cheap, "orders", "leafnodes"];
   return cycle[seed % cycle.length] ?? "faults";
 }
@@ -107,6 +132,9 @@ export class ClusterRun {
       this.#cluster = new StreamCluster(seed, [0, 1, 2], jetStream);
     }
     this.#load = new Load(this.#cluster, this.#cluster.alive.length);
+    if (story === "busy") {
+      this.#load.maxPauseMillis = busyPauseMillis;
+    }
     this.#workload = new (this.#cluster.simulation.random.pick(workloads))(this.#load);
     this.#faults = new ClusterFaults(this.#load, this.#workload);
     this.#faults.note(`${story}: ${JSON.stringify({ ...this.#workload.config, ...jetStream })}`);

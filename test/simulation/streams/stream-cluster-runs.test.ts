@@ -1,6 +1,8 @@
 // Runs a few seeds of each story of stream-cluster-run.ts. MIDGE_SEEDS sets their number, and MIDGE_FIRST_SEED the first one.
 
-import { test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { ChangesWriter } from "../../../src/jetstream/replica/changes-writer.ts";
+import { Linger } from "../../../src/replication/linger.ts";
 import { ClusterRun } from "./stream-cluster-run.ts";
 
 const seeds = process.env["MIDGE_SEEDS"];
@@ -11,6 +13,7 @@ test.each([
   ["damaged files while a replica lags", "damage", 6],
   ["wiped disks", "wipes", 3],
   ["faults of a work queue's servers", "queues", 4],
+  ["faults of a bucket's servers", "buckets", 2],
   ["stream churn and meta leader changes", "churn", 2],
   ["membership changes", "orders", 2],
   ["faults between two clusters", "regions", 1],
@@ -31,3 +34,13 @@ test.each([
   },
   600_000,
 );
+
+test("acknowledged messages survive faults of a busy leader that batches and delays changes", async () => {
+  using taken = spyOn(ChangesWriter.prototype, "take");
+  using expired = spyOn(Linger.prototype, "expire");
+  for (let seed = firstSeed; seed < firstSeed + Number(seeds ?? 2); seed++) {
+    await new ClusterRun(seed, "busy").run();
+  }
+  expect(taken.mock.calls.length).toBeGreaterThan(100);
+  expect(expired.mock.results.some(({ value }) => value === true)).toBe(true);
+}, 600_000);

@@ -25,6 +25,8 @@ export class Load {
   /** The number of servers that clients connect to. */
   readonly size: number;
   isOver = false;
+  /** Limits the clients' pauses. Only a leader with steady traffic delays its commit indexes and its consumers' changes. */
+  maxPauseMillis: number = Number.POSITIVE_INFINITY;
   /** The power cuts that hit the only copy of the workload's stream. */
   readonly unreplicatedPowerCuts: { readonly millis: number; readonly lastSequence: number }[] = [];
   #busyUntil = 0;
@@ -54,7 +56,7 @@ export class Load {
   /** Pauses for up to `maxMillis`, then waits for a burst. Returns false when the load has ended. */
   async next(maxMillis: number): Promise<boolean> {
     const { random, time } = this.cluster.simulation;
-    await this.cluster.pause(1 + random.below(maxMillis));
+    await this.cluster.pause(1 + random.below(Math.min(maxMillis, this.maxPauseMillis)));
     while (!this.isOver && time.monotonicMillis() > this.#busyUntil) {
       await this.#wake.promise;
     }

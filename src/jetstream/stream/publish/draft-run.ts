@@ -53,6 +53,13 @@ export class DraftRun implements MessageRun {
     return this.#ids;
   }
 
+  /** The size of the whole run. */
+  get totals(): Pick<MessageRun, "count" | "hasHeaders" | "contentBytes"> {
+    const { total, hasHeaders } = this;
+    const contentBytes = this.#rows.contentBytes(this.#lastRow - total + 1, total);
+    return { count: total, hasHeaders, contentBytes };
+  }
+
   get subject(): string {
     return this.#message.subject;
   }

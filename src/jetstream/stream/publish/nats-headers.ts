@@ -114,6 +114,15 @@ export class NatsHeaders {
       : byteTextAt(this.#bytes, start, (this.#ends[header] ?? 0) - start);
   }
 
+  /** The offset of a header's value in the parsed buffer, or -1 if the header is absent. */
+  startOf(header: NatsHeader): number {
+    return this.#starts[header] ?? absent;
+  }
+
+  isParsedFrom(bytes: Uint8Array): boolean {
+    return bytes === this.#bytes;
+  }
+
   /** Returns a view of the value, or null if the header is absent. */
   value(header: NatsHeader): Uint8Array | null {
     const start = this.#starts[header] ?? absent;

@@ -36,12 +36,10 @@ export class PublishRuns {
   /** Stores the messages that follow `message`, which has just been published as `draft`. */
   take(draft: MessageDraft, message: PassingMessage): void {
     const { rows, row } = message;
-    const { committer, failure } = this.#deps.stream;
+    const { failure } = this.#deps.stream;
     const isStored = draft.sequence > 0 && !draft.isUnwanted && failure === null;
     const hasHeaders = rows.headerLength(row) > 0;
-    // The view has no hashes for IDs in flight, so a run with IDs requires that nothing is in flight.
-    const isKnown = committer.inFlight === null && draft.headers.hasOnly(natsHeader.messageId);
-    const isPlain = !hasHeaders || isKnown;
+    const isPlain = !hasHeaders || draft.headers.hasOnly(natsHeader.messageId);
     if (!isStored || !isPlain || !this.#hasPlainRules) {
       return;
     }
@@ -64,16 +62,16 @@ export class PublishRuns {
 
   /** Returns the number of leading rows whose message ID is new. */
   #takeIds(ids: RunIds, rows: PassingMessage["rows"], firstRow: number, max: number): number {
-    const view = this.#view;
+    const view = this.#deps.stream.committer.inFlight ?? this.#view;
     const id = this.#id;
     const end = firstRow + Math.min(max, RunIds.capacity);
-    const isAsked = view.windowMicros > 0;
+    const isAsked = this.#view.windowMicros > 0;
     ids.clear();
     let row = firstRow;
     for (; row < end; row++) {
       const length = rows.headerLength(row) - idStart - idEnd;
       id.ofBytes(rows.bytes, rows.headerStart(row) + idStart, length);
-      if (isAsked && (view.knowsId(id) || !ids.add(id))) {
+      if ((isAsked && view.knowsId(id)) || !ids.add(id)) {
         break;
       }
     }

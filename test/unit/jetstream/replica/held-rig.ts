@@ -10,13 +10,18 @@ import { StreamRig } from "../stream/stream-rig.ts";
 export class HeldRig extends StreamRig {
   readonly entries: Uint8Array[] = [];
   readonly committer: LogCommitter;
+  /** Whether changes that no reply waits for may stay out of the log at the end of a turn. */
+  mayWait = false;
   readonly log: { refusal: CommitRefusal | null; append(entry: Uint8Array): number };
 
-  constructor(config: Partial<StreamConfig> = {}) {
+  /** If `takesChanges` is false, each change gets its own entry, as in a group with a member of an earlier release. */
+  constructor(config: Partial<StreamConfig> = {}, takesChanges = true) {
     super(config);
     this.stream.stop();
     const log = {
       refusal: null,
+      takesChanges,
+      wantAppend: (): void => this.time.endOfTurn(() => this.committer.appendChanges(this.mayWait)),
       hasLease: (): boolean => true,
       commitTogether: (): void => {},
       append: (entry: Uint8Array): number => {
@@ -46,10 +51,12 @@ export class HeldRig extends StreamRig {
   /** Commits all entries proposed so far, and any that they cause. */
   commit(): void {
     for (let done = -1; done < this.entries.length; ) {
+      this.committer.appendChanges();
       done = this.entries.length;
       this.committer.committed(done);
       this.time.turn();
       this.committer.flush();
+      this.committer.appendChanges();
     }
   }
 }

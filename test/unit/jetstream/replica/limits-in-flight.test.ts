@@ -16,7 +16,7 @@ function limitsOf(seed: number, random: SimulatedRandom): Partial<StreamConfig> 
     allowRollup: true,
     maxMessages: has(0) ? 1 + random.below(30) : -1,
     maxBytes: has(1) ? 200 + random.below(2000) : -1,
-    maxMessagesPerSubject: has(2) ? 1 + random.below(4) : -1,
+    maxMessagesPerSubject: has(2) ? random.pick([1, 1, 2, 3, 4]) : -1,
     discard: has(3) ? "new" : "old",
     discardNewPerSubject: has(2) && has(3) && has(4),
   };
@@ -44,7 +44,7 @@ test.each(Array.from({ length: seeds }, (_, seed) => seed))(
   (seed) => {
     const random = new SimulatedRandom(seed + 1);
     const limits = limitsOf(seed, random);
-    const [local, held] = [new StreamRig(limits), new HeldRig(limits)];
+    const [local, held] = [new StreamRig(limits), new HeldRig(limits, seed % 5 > 0)];
     const [localAcks, heldAcks] = [local.listen("acks"), held.listen("acks")];
     const keys = 1 + random.below(12);
     /** The log position after each operation, and what the unreplicated stream held then. */
@@ -66,6 +66,7 @@ test.each(Array.from({ length: seeds }, (_, seed) => seed))(
         }
         rig.time.turn();
       }
+      held.committer.appendChanges();
       states.push([held.entries.length, local.sequences]);
       if (random.below(3) === 0) {
         const [index, sequences] = states.splice(0, 1 + random.below(states.length)).at(-1) ?? [];
@@ -122,7 +123,7 @@ test("a committed removal that the disk cannot read is applied again later, with
 });
 
 test("a per-subject limit evicts a stored message without decoding its subject", () => {
-  const rig = new HeldRig({ maxMessagesPerSubject: 1 });
+  const rig = new HeldRig({ maxMessagesPerSubject: 1 }, false);
   rig.send("s.a");
   rig.commit();
   const read = rig.store.read.bind(rig.store);

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { utf8Text } from "../../../../src/base/bytes.ts";
-import { readEntry } from "../../../../src/jetstream/replica/entry-reader.ts";
+import { type Change, ChangesReader } from "../../../../src/jetstream/replica/changes-reader.ts";
 import { endFollowing } from "../../../support/jetstream/replica-gate.ts";
 import { ConsumerRig } from "../consumer/consumer-rig.ts";
 import type { Answer, TogetherPublished } from "../stream/stream-rig.ts";
@@ -12,7 +12,9 @@ const bodies = (answers: readonly Answer[]): readonly string[] => answers.map(({
 
 test("the acknowledgement and all readers wait until the message is committed", () => {
   const rig = new HeldRig();
-  const answers = [rig.ask("s.a", "1"), rig.ask("s.b", "2")];
+  const answers = [rig.ask("s.a", "1")];
+  rig.time.turn();
+  answers.push(rig.ask("s.b", "2"));
   rig.time.turn();
   expect(answers.flatMap(bodies)).toEqual([]);
   expect(rig.sequences).toEqual([]);
@@ -77,7 +79,7 @@ test.each([
         headers: turn === 2 && at > 5 ? { "Nats-Msg-Id": `${at % 4}` } : {},
       }));
     const told = [true, false].map((isTogether) => {
-      const rig = new HeldRig(config);
+      const rig = new HeldRig(config, isTogether);
       const heard = rig.listen("inbox.>");
       for (let turn = 0; turn < 6; turn++) {
         const all = publishes(turn);
@@ -191,7 +193,13 @@ test("a work queue acknowledgement is logged before the removal that it causes",
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 1, no_wait: true });
   rig.ack(inbox.take()[0], "+ACK", inbox);
-  const [acknowledged, removed] = held.entries.slice(-2).map((entry) => readEntry(entry));
+  held.time.turn();
+  const reader = new ChangesReader().open(held.entries.at(-1) ?? new Uint8Array());
+  const changes: Change[] = [];
+  for (let change = reader.next(); change !== null; change = reader.next()) {
+    changes.push(change);
+  }
+  const [acknowledged, removed] = changes.slice(-2);
   expect(acknowledged).toMatchObject({ kind: "consumer", name: "C" });
   expect(removed).toMatchObject({ kind: "remove", sequence: 1, isAcknowledged: true });
   held.commit();

@@ -1,0 +1,125 @@
+// The changes of a turn share one log entry. These tests check what goes into it, and that damaged ones are handled.
+
+import { expect, spyOn, test } from "bun:test";
+import { ChangesReader, isChanges } from "../../../../src/jetstream/replica/changes-reader.ts";
+import { lastSequenceIn } from "../../../../src/jetstream/replica/log-coverage.ts";
+import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
+import { ConsumerRig } from "../consumer/consumer-rig.ts";
+import type { Headers, TogetherPublished } from "../stream/stream-rig.ts";
+import { HeldRig } from "./held-rig.ts";
+
+function puts(count: number, headersOf: (at: number) => Headers = () => ({})): TogetherPublished[] {
+  return Array.from({ length: count }, (_, at) => ({
+    subject: `s.${(at * 7) % 10}`,
+    body: `${at}`,
+    reply: "acks",
+    headers: headersOf(at),
+  }));
+}
+
+const mixedHeaders = (at: number): Headers =>
+  [{}, { "Nats-Msg-Id": `id${at}` }, { Trace: "t", "Nats-Msg-Id": `id${at}` }, { Trace: "t" }][
+    Math.floor(at / 5) % 4
+  ] ?? {};
+
+test.each([{}, { maxMessagesPerSubject: 1 }, { maxMessagesPerSubject: 3 }, { maxMessages: 25 }])(
+  "a turn's publishes with ids, headers and different subjects are one entry, with %j",
+  (limits) => {
+    const [shared, separate] = [new HeldRig(limits), new HeldRig(limits, false)];
+    for (const rig of [shared, separate]) {
+      rig.askTogether(puts(100, mixedHeaders));
+      rig.commit();
+    }
+    expect(shared.entries.map(isChanges)).toEqual([true]);
+    expect(separate.entries.some(isChanges)).toBe(false);
+    expect(shared.stored()).toEqual(separate.stored());
+    expect(lastSequenceIn(shared.entries.map((bytes) => ({ index: 1, bytes })))).toBe(100);
+    expect(["id7", "id12"].map((id) => shared.stream.view.sequenceOfMessageId(id))).toEqual([
+      8, 13,
+    ]);
+  },
+);
+
+test("a run of ids recognizes duplicates of messages that are not committed yet", () => {
+  const rig = new HeldRig();
+  const acks = rig.listen("acks");
+  rig.askTogether(puts(10, (at) => ({ "Nats-Msg-Id": `${at}` })));
+  rig.time.turn();
+  rig.askTogether(puts(10, (at) => ({ "Nats-Msg-Id": `${15 - at}` })));
+  rig.commit();
+  const sequences = acks.map(({ body }) => JSON.parse(new TextDecoder().decode(body)).seq);
+  expect(sequences.slice(10)).toEqual([11, 12, 13, 14, 15, 16, 10, 9, 8, 7]);
+});
+
+test("a put with a history of one looks nothing up before it is committed", () => {
+  const rig = new HeldRig({ maxMessagesPerSubject: 1 });
+  rig.askTogether(puts(10));
+  rig.commit();
+  const reads = [spyOn(rig.store, "read"), spyOn(rig.store, "subjectTotals")];
+  rig.askTogether(puts(10));
+  expect(reads.map(({ mock }) => mock.calls.length)).toEqual([0, 0]);
+  rig.commit();
+  expect(rig.sequences).toEqual([11, 12, 13, 14, 15, 16, 17, 18, 19, 20]);
+});
+
+test("a subject with a literal wildcard replaces only its own message", () => {
+  const rig = new HeldRig({ maxMessagesPerSubject: 1 });
+  for (const subject of ["s.a", "s.*", "s.*"]) {
+    rig.send(subject);
+  }
+  rig.commit();
+  expect(rig.sequences).toEqual([1, 3]);
+});
+
+test("a large turn is split into several entries", () => {
+  const rig = new HeldRig();
+  rig.askTogether(puts(8).map((put) => ({ ...put, body: "x".repeat(100_000) })));
+  rig.commit();
+  expect(rig.entries).toHaveLength(3);
+  expect(rig.sequences).toHaveLength(8);
+});
+
+test("an unconfirmed acknowledgement may wait for the next entry, but a confirmed one may not", () => {
+  const held = new HeldRig({ retention: "workqueue" });
+  const rig = new ConsumerRig({}, {}, held);
+  rig.start();
+  held.askTogether(puts(2));
+  held.commit();
+  const inbox = rig.inbox("in");
+  rig.pull(inbox, { batch: 2, no_wait: true });
+  const [first, second] = inbox.take();
+  held.commit();
+  held.mayWait = true;
+  const before = held.entries.length;
+  rig.ack(first, "+ACK");
+  held.time.turn();
+  expect(held.entries).toHaveLength(before);
+  rig.ack(second, "+ACK", inbox);
+  held.time.turn();
+  expect(held.entries).toHaveLength(before + 1);
+  held.commit();
+  expect(held.sequences).toEqual([]);
+});
+
+test("reading a damaged entry never throws and never points outside the entry", () => {
+  const rig = new HeldRig({ maxMessagesPerSubject: 2 });
+  rig.askTogether(puts(30, mixedHeaders));
+  rig.commit();
+  const [whole = new Uint8Array()] = rig.entries;
+  const random = new SimulatedRandom(1);
+  const reader = new ChangesReader();
+  let broken = 0;
+  let outside = 0;
+  for (let trial = 0; trial < 2000; trial++) {
+    const damaged = whole.with(random.below(whole.length), random.below(256));
+    const bytes = random.isOne(4) ? damaged.subarray(0, random.below(whole.length)) : damaged;
+    reader.open(bytes);
+    for (let change = reader.next(); change !== null; change = reader.next()) {
+      const last = change.kind === "logged" ? change.select(change.count - 1) : null;
+      outside += last !== null && last.bodyStart + last.bodyLength > bytes.length ? 1 : 0;
+    }
+    broken += reader.isBroken ? 1 : 0;
+  }
+  expect(outside).toBe(0);
+  expect(broken).toBeGreaterThan(200);
+});
