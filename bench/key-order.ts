@@ -18,14 +18,14 @@ const workers = 16;
 const keys = Number(process.env["KEYS"] ?? 10_000);
 const batch = Number(process.env["BATCH"] ?? 100);
 /** A run ends after this time even if messages are left. */
-const maxRunMillis = 10_000;
+const maxRunMillis = 30_000;
 const microsPerCpuTick = 10_000;
 
 const options = readArguments(process.argv.slice(2));
 if (typeof options === "string") {
   throw new Error(options);
 }
-const messages = options.isQuick ? 300_000 : 2_000_000;
+const messages = Number(process.env["N"] ?? (options.isQuick ? 300_000 : 2_000_000));
 const backlog = messages / 2;
 
 interface Shape {
@@ -137,7 +137,7 @@ async function measure(
 }
 
 const measured = new Map<string, readonly [rate: number, micros: number]>();
-for (const shape of shapes.filter(({ name }) => name.includes(options.only))) {
+for (const shape of shapes.filter(({ name }) => new RegExp(options.only).test(name))) {
   const reference = options.reference === null ? null : [options.reference];
   const command = shape.consumer === "partitions" ? reference : options.midge;
   if (command !== null) {
