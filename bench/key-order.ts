@@ -1,9 +1,10 @@
 // Measures ordering per key with 16 workers: against an unordered consumer, against 16 partitions with `max_ack_pending: 1` on
 // nats-server, and beside a stuck key with a backlog of a million messages.
 //
-//   bun bench/key-order.ts [--reference NATS_SERVER] [--server MIDGE] [--runs N] [--only TEXT] [--quick]
+//   bun bench/key-order.ts [--reference NATS_SERVER] [--server MIDGE] [--runs N] [--only PATTERN] [--quick]
 //
-// KEYS and BATCH in the environment replace the 10,000 keys and the pull batch of 100.
+// KEYS, BATCH and MESSAGES in the environment replace the 10,000 keys, the pull batch of 100 and the two million messages. The
+// backlog has half as many messages as the other keys.
 
 import { readFileSync } from "node:fs";
 import { SimulatedRandom } from "../test/simulation/host/simulated-random.ts";
@@ -18,14 +19,14 @@ const workers = 16;
 const keys = Number(process.env["KEYS"] ?? 10_000);
 const batch = Number(process.env["BATCH"] ?? 100);
 /** A run ends after this time even if messages are left. */
-const maxRunMillis = 30_000;
+const maxRunMillis = 15_000;
 const microsPerCpuTick = 10_000;
 
 const options = readArguments(process.argv.slice(2));
 if (typeof options === "string") {
   throw new Error(options);
 }
-const messages = Number(process.env["N"] ?? (options.isQuick ? 300_000 : 2_000_000));
+const messages = Number(process.env["MESSAGES"] ?? (options.isQuick ? 300_000 : 2_000_000));
 const backlog = messages / 2;
 
 interface Shape {

@@ -13,7 +13,7 @@ import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { filtersOf } from "./config/consumer-config-check.ts";
 import { checkConsumerUpdate } from "./config/consumer-update-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
-import { keyOrderOf } from "./config/key-order-config.ts";
+import { checkKeyOrder, keyOrderOf } from "./config/key-order-config.ts";
 import { ConsumerCore, type CoreOwner } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
 import { type ConsumerStatus, storedStatus } from "./consumer-status.ts";
@@ -123,6 +123,10 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#choosePosition();
     core.stateStore.started();
     this.#applySettings();
+    const unordered = checkKeyOrder(core.config);
+    if (unordered !== null) {
+      core.warn(`delivers without ordering per key: ${unordered.description}`);
+    }
     this.#order?.start();
     this.#order?.onConfigured();
     const { accountClient } = stream;

@@ -205,7 +205,7 @@ export class Cursor {
     return this.#lasts === null && this.order === null;
   }
 
-  /** Advances past `count` consecutive messages. Only for a sequential cursor. */
+  /** Advances past `count` consecutive messages. Not while the last message of each subject is being listed. */
   takeRange(first: number, count: number): void {
     this.#next = first + count;
     this.#basis -= count;

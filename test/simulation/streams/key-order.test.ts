@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { KeyOrderRun } from "./key-order-run.ts";
+import { StreamCluster } from "./stream-cluster.ts";
 
 const first = Number(process.env["KEY_ORDER_SEED"] ?? 1);
 const count = Number(process.env["KEY_ORDER_SEEDS"] ?? 3);
@@ -17,3 +18,24 @@ for (const setup of ["standalone", "replicated"]) {
     120_000,
   );
 }
+
+test("an ordered consumer is rejected while a server is not known to support it", async () => {
+  const cluster = new StreamCluster(1);
+  const metadata = { "midge.order.key": "subject" };
+  const config = { durable_name: "C", ack_policy: "explicit", metadata };
+  const ask = (subject: string, request: object, expected: string): Promise<string> =>
+    cluster.ask(0, `$JS.API.${subject}`, request, ({ body }) =>
+      body.includes(expected) ? body : null,
+    );
+  const create = (expected: string): Promise<string> =>
+    ask("CONSUMER.DURABLE.CREATE.S.C", { stream_name: "S", config }, expected);
+  await cluster.play(async () => {
+    await ask("STREAM.CREATE.S", { name: "S", num_replicas: 3 }, "created");
+    await Promise.all([0, 1, 2].map((at) => cluster.stop(at)));
+    cluster.start(0);
+    cluster.start(1);
+    expect(await create("10094")).toContain("upgrade, start or remove three");
+    cluster.start(2);
+    expect(await create("created")).toContain('"midge.order.status":"active"');
+  });
+}, 60_000);

@@ -69,9 +69,9 @@ export class RecorderPair implements LedgerRecorder {
     this.#second.moved();
   }
 
-  heldBack(sequence: number): void {
-    this.#first.heldBack(sequence);
-    this.#second.heldBack(sequence);
+  heldBack(first: number, count: number): void {
+    this.#first.heldBack(first, count);
+    this.#second.heldBack(first, count);
   }
 
   orderChanged(change: OrderChange, sequence: number): void {

@@ -4,8 +4,9 @@
 import { readableText } from "../../../base/byte-text.ts";
 import { millisPerSecond } from "../../../base/time-units.ts";
 import { RetryTimer } from "../../retry-timer.ts";
-import { type ReadResult, readMessage } from "../../store/message-reads.ts";
+import { isAwaited, type ReadResult, readMessage } from "../../store/message-reads.ts";
 import { MessageView } from "../../store/message-view.ts";
+import { attemptRead } from "../../store/unreadable.ts";
 import { ackPrefix } from "../ack/ack-subject.ts";
 import type { KeySource } from "../config/key-order-config.ts";
 import type { ConsumerCore, CoreOrder } from "../consumer-core.ts";
@@ -25,6 +26,8 @@ const measureInterval = 4096;
 const maxReadsPerTurn = 8192;
 /** The number of reads between checks of the turn's time budget. */
 const readsAtATime = 512;
+/** A key's backlog is checked for consecutive messages each time it has grown by this many. */
+const burstCheckInterval = 4096;
 const logIntervalMillis = 60_000;
 
 /** All consumers in the process share this view for messages that they read only for their keys. */
@@ -136,9 +139,33 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       ledger.holdBack(view.sequence);
       queues.append(key, view.sequence);
       owner.touch();
+      if (key.unlisted % burstCheckInterval === 1) {
+        this.#holdBackBurst(key, view);
+      }
     }
     owner.wantPump();
     return "later";
+  }
+
+  /** If the index shows that the messages on this subject are consecutive, holds back the rest of them without reading them. */
+  #holdBackBurst(key: Key, view: MessageView): void {
+    const { cursor, ledger, deps } = this.#core;
+    const { store, visibleSequence } = deps.stream;
+    if (!this.#messageKey.followsFromSubject || cursor.resume > 0 || key.unlistedFrom === 0) {
+      return;
+    }
+    const { subject } = view;
+    const totals = attemptRead(() => store.subjectTotals(subject));
+    if (totals === null || totals === "unavailable" || isAwaited(store, 0)) {
+      return;
+    }
+    const first = cursor.next;
+    const count = Math.min(totals.last, visibleSequence) + 1 - first;
+    if (count > 0 && totals.last - totals.first + 1 === totals.messages) {
+      cursor.takeRange(first, count);
+      ledger.holdBack(first, count);
+      this.#queues.appendUnlisted(key, first + count - 1, count);
+    }
   }
 
   take(sequence: number): void {

@@ -101,6 +101,12 @@ export class KeyQueues {
     }
   }
 
+  /** Like `append` for `count` consecutive messages up to `last`, for a key that already has unlisted ones. */
+  appendUnlisted(key: Key, last: number, count: number): void {
+    key.unlistedTo = last;
+    key.unlisted += count;
+  }
+
   /** Queues a message before all others of its busy key. */
   prepend(key: Key, sequence: number): void {
     this.#lists.unshift(key, sequence);

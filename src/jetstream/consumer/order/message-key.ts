@@ -32,6 +32,11 @@ export class MessageKey {
     this.#name = utf8Bytes(source.kind === "header" ? `${source.name}:` : "");
   }
 
+  /** Whether messages on the same subject have the same key. */
+  get followsFromSubject(): boolean {
+    return this.#source.kind !== "header";
+  }
+
   hashOf(view: MessageView): number {
     const source = this.#source;
     this.#low = this.#lowSeed;

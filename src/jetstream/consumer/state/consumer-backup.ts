@@ -26,7 +26,10 @@ export interface ConsumerBackup {
   readonly redelivered: ReadonlyMap<number, number>;
 }
 
-/** Messages above `lastSequence` were delivered after the backup began and are omitted. */
+/**
+ * Messages above `lastSequence` were delivered after the backup began and are omitted. With `maxListed`, the result is a sample for
+ * display and has no held-back messages.
+ */
 export function backupOf(
   ledger: ConsumerLedger,
   clock: StateClock,
@@ -50,8 +53,9 @@ export function backupOf(
       redelivered.set(sequence, pending.deliveries(index) - 1);
     }
   }
-  // Those above the last delivery are found again by the restored consumer.
-  const end = Math.min(ledger.deliveredStream, lastSequence);
+  // Held-back messages above the last delivery are found again by the restored consumer.
+  const isComplete = maxListed === Number.POSITIVE_INFINITY;
+  const end = isComplete ? Math.min(ledger.deliveredStream, lastSequence) : 0;
   ledger.order?.heldBack.eachRun((first, last) => {
     const consumerSequence = ledger.deliveredConsumer;
     for (let sequence = first; sequence <= Math.min(last, end); sequence++) {

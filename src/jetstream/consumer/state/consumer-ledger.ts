@@ -27,7 +27,7 @@ export interface LedgerRecorder {
   moved(): void;
   /** The highest delivered sequence has changed without being recorded. */
   jumped(): void;
-  heldBack(sequence: number): void;
+  heldBack(first: number, count: number): void;
   orderChanged(change: OrderChange, sequence: number): void;
 }
 
@@ -330,12 +330,17 @@ export class ConsumerLedger {
     return this.order;
   }
 
-  /** Passes over a message without delivering it, because its key is busy. */
-  holdBack(sequence: number): void {
+  /** Passes over consecutive messages without delivering them, because their key is busy. */
+  holdBack(first: number, count = 1): void {
     const order = this.orderByKey();
-    order.heldBack.add(sequence);
-    order.lastHeldBack = Math.max(order.lastHeldBack, sequence);
-    this.recorder?.heldBack(sequence);
+    const last = first + count - 1;
+    if (count === 1) {
+      order.heldBack.add(first);
+    } else {
+      order.heldBack.addRange(first, last);
+    }
+    order.lastHeldBack = Math.max(order.lastHeldBack, last);
+    this.recorder?.heldBack(first, count);
   }
 
   /** Drops a message that the stream has removed, and returns whether it was held back. Like a purge, this is not recorded. */

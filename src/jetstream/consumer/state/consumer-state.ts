@@ -37,8 +37,6 @@ const operation = {
 } as const;
 
 const orderChanges: readonly OrderChange[] = ["block", "unblock", "holdBackAgain", "skipHeldBack"];
-/** The most consecutive sequences in one `heldBack` operation. */
-const longestHeldBackRun = 65_536;
 
 const shortDelivery = 0x80;
 const longestShort = 0x7f;
@@ -225,13 +223,12 @@ export class ChangeWriter implements LedgerRecorder {
     this.#hasJumped = true;
   }
 
-  heldBack(sequence: number): void {
-    if (sequence !== this.#runFirst + this.#runLength || this.#runLength === longestHeldBackRun) {
+  heldBack(first: number, count: number): void {
+    if (this.#runLength === 0 || first !== this.#runFirst + this.#runLength) {
       this.#writeRun();
+      this.#runFirst = first;
     }
-    if (this.#runLength++ === 0) {
-      this.#runFirst = sequence;
-    }
+    this.#runLength += count;
   }
 
   orderChanged(change: OrderChange, sequence: number): void {
@@ -439,12 +436,13 @@ class Replay {
       return change !== undefined;
     }
     const count = reader.number();
-    if (count > longestHeldBackRun || !Number.isSafeInteger(sequence + count)) {
+    if (!Number.isSafeInteger(sequence + count)) {
       return false;
     }
     // A replica may have applied a purge that the leader had not seen yet.
-    for (let one = Math.max(sequence, ledger.deliveredStream + 1); one < sequence + count; one++) {
-      ledger.holdBack(one);
+    const first = Math.max(sequence, ledger.deliveredStream + 1);
+    if (first < sequence + count) {
+      ledger.holdBack(first, sequence + count - first);
     }
     return true;
   }

@@ -420,3 +420,46 @@ describe("dead letter loops", () => {
     expect(told(shop)).toBe(1);
   });
 });
+
+describe("with ordering per key", () => {
+  const ordered = { ...metadata, "midge.order.key": "subject" };
+  const bodiesOf = (all: readonly { readonly body: string }[]): readonly string[] =>
+    all.map(({ body }) => body);
+
+  test("a key stays busy until its dead letter is stored", () => {
+    const shop = new Shop({ metadata: ordered }, {}, { maxMessageSize: 1 });
+    shop.order("tea");
+    shop.order("salt");
+    shop.say(shop.fetch()[0], "+TERM");
+    expect(shop.fetch()).toEqual([]);
+    const dead = shop.rig.stream("DEAD").access.config;
+    shop.rig.stream("DEAD").stream?.update({ ...dead, maxMessageSize: -1 });
+    shop.wait();
+    expect([bodiesOf(shop.stored("DEAD")), bodiesOf(shop.fetch())]).toEqual([["tea"], ["salt"]]);
+  });
+
+  test("a blocked message gets its dead letter only when an operator terminates it", () => {
+    const blocking = { ...ordered, "midge.order.on_failure": "block" };
+    const shop = new Shop({ metadata: blocking, maxDeliver: 1 });
+    shop.order("tea");
+    shop.order("salt");
+    shop.say(shop.fetch()[0], "-NAK");
+    expect([shop.stored("DEAD"), shop.fetch()]).toEqual([[], []]);
+    shop.say({ reply: "$JS.ACK.ORDERS.C.0.1.0.0.0" }, "+TERM");
+    expect([bodiesOf(shop.stored("DEAD")), bodiesOf(shop.fetch())]).toEqual([["tea"], ["salt"]]);
+  });
+
+  test("blocked and held-back messages get dead letters when they expire", () => {
+    const blocking = { ...ordered, "midge.order.on_failure": "block" };
+    const shop = new Shop({ metadata: blocking, maxDeliver: 1 }, old);
+    shop.order("tea");
+    shop.order("salt");
+    shop.say(shop.fetch()[0], "-NAK");
+    for (let second = 0; second < 6; second++) {
+      shop.wait();
+    }
+    expect([bodiesOf(shop.stored("DEAD")), shop.stored("ORDERS")]).toEqual([["tea", "salt"], []]);
+    shop.order("rice");
+    expect(bodiesOf(shop.fetch())).toEqual(["rice"]);
+  });
+});

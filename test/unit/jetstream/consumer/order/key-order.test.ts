@@ -225,6 +225,22 @@ describe("held-back messages", () => {
     expect([new Set(done).size, workers.status.pending]).toEqual([3600, 1199]);
   }, 60_000);
 
+  test("a burst on one subject is passed over, and delivered in order after a restart", () => {
+    const rig = new ConsumerRig({ metadata: bySubject });
+    const burst = Array.from({ length: 1500 }, () => ({ subject: "s.a", body: "", reply: "" }));
+    rig.rig.askTogether([...burst, { subject: "s.b", body: "", reply: "" }]);
+    const inbox = rig.start().inbox("one");
+    rig.pull(inbox, { batch: 2 });
+    rig.time.advance(1);
+    const [first, second] = inbox.take();
+    expect([first?.stream, second?.stream, second?.pending]).toEqual([1, 1501, 1499]);
+    rig.crash();
+    rig.pull(inbox, { batch: 2 });
+    rig.ack(first);
+    rig.time.advance(1);
+    expect([inbox.brief(), rig.consumer.status().pending]).toEqual([[2], 1498]);
+  });
+
   test("a narrower filter drops them", () => {
     const workers = new Workers().publish("aabb");
     workers.take();
