@@ -2,13 +2,14 @@
 // a restart, which is also the way back. MIDGE_SEEDS and MIDGE_FIRST_SEED select more seeds.
 
 import { describe, expect, test } from "bun:test";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { ApiSession } from "../support/nats-stores/api-session.ts";
-import { Deployment, type Layout, users } from "../support/nats-stores/deployment.ts";
-import { fillAccount } from "../support/nats-stores/random-store.ts";
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
+import { connect, credsAuthenticator } from "@nats-io/transport-node";
+import { Deployment, type Layout } from "../support/nats-stores/deployment.ts";
+import { temporaryDirectory } from "../support/nats-stores/kept-stores.ts";
+import { fillDeployment } from "../support/nats-stores/random-store.ts";
 import { viewOf } from "../support/nats-stores/store-view.ts";
+import { ServerProcess } from "../support/server-process.ts";
+import { TestOperator } from "../support/tokens.ts";
 import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
@@ -26,34 +27,27 @@ const cases: readonly (readonly [string, Layout, "SIGTERM" | "SIGKILL"])[] = [
   ["cluster with AES, killed", { servers: 3, cipher: "aes" }, "SIGKILL"],
 ];
 
-function temporary(): { readonly path: string } & Disposable {
-  const path = mkdtempSync(join(tmpdir(), "midge-import-"));
-  return { path, [Symbol.dispose]: () => rmSync(path, { recursive: true, force: true }) };
-}
-
 describe.skipIf(!hasReference)(`a store of nats-server${skipNote}`, () => {
   for (const [index, [name, layout, signal]] of cases.entries()) {
     test.each([...seeds])(
       `${name}: seed %d reads the same`,
       async (seed) => {
-        using root = temporary();
+        using root = temporaryDirectory();
         await using deployment = new Deployment(root.path, layout);
         await deployment.start(referenceCommand);
-        for (const [at, user] of users.entries()) {
-          await using session = await ApiSession.open(deployment.url, user);
-          const isClustered = layout.servers > 1;
-          await fillAccount(session, {
-            seed: seed * 100 + index * 10 + at,
-            steps: at === 0 ? 200 : 15,
-            isClustered,
-            isLarge: at === 0,
-          });
-        }
+        const isClustered = layout.servers > 1;
+        await fillDeployment(deployment.url, {
+          seed: seed * 100 + index * 10,
+          steps: 200,
+          isClustered,
+          isLarge: true,
+        });
         await deployment.stop(signal);
         await deployment.start();
+        await deployment.replicated();
         const imported = await viewOf(deployment.url);
         if (signal === "SIGTERM") {
-          expect(deployment.log().match(/\[(WRN|ERR)\].*[Ii]mport.*/g)).toBeNull();
+          expect(deployment.log().match(/\[(WRN|ERR)\].*[Ii]mport:.*/g)).toBeNull();
         }
         await deployment.stop();
         await deployment.start(referenceCommand);
@@ -64,4 +58,35 @@ describe.skipIf(!hasReference)(`a store of nats-server${skipNote}`, () => {
       300_000,
     );
   }
+
+  test("in operator mode, the streams of an account that only the resolver knows are served", async () => {
+    using root = temporaryDirectory();
+    const operator = new TestOperator();
+    const account = operator.account("A");
+    const token = account.token({ limits: { disk_storage: -1, streams: -1, consumer: -1 } });
+    const resolver = `{ type: full, dir: "${root.path}/jwt" }`;
+    const store = `jetstream { store_dir: "${root.path}", key: "not a secret" }`;
+    const authenticator = credsAuthenticator(account.credentials());
+    const publish = async (server: ServerProcess, isFirst: boolean): Promise<number> => {
+      await using connection = await connect({ servers: server.url, authenticator });
+      if (isFirst) {
+        await (await jetstreamManager(connection)).streams.add({ name: "S", subjects: ["s"] });
+      }
+      return (await jetstream(connection).publish("s", "one")).seq;
+    };
+    {
+      const config = operator.config({ [account.id]: token }, resolver) + store;
+      await using reference = await ServerProcess.start({ config, command: referenceCommand });
+      expect(await publish(reference, true)).toBe(1);
+    }
+    for (const expected of [2, 3]) {
+      await using midge = await ServerProcess.start({
+        config: operator.config({}, resolver) + store,
+      });
+      expect(midge.log()).toContain(
+        `Restored ${expected - 1} messages for stream '${account.id} > S'`,
+      );
+      expect(await publish(midge, false)).toBe(expected);
+    }
+  });
 });

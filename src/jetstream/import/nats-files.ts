@@ -9,7 +9,7 @@ import { UnreadableFileError } from "./import-problem.ts";
 
 export const hashBytes = 8;
 /** A larger file is reported as damaged. Blocks have 8 MiB or one long message; an index needs about 40 bytes per subject. */
-const maxFileBytes = 2 * 1024 * 1024 * 1024 - 1;
+const maxFileBytes = 2 * 1024 * 1024 * 1024;
 /** A key file has a nonce, a sealed key of 32 bytes and a tag of 16. The length of the nonce identifies the cipher. */
 const sealedKeyBytes = 48;
 const chachaNonceBytes = 24;

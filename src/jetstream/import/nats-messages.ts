@@ -24,10 +24,10 @@ const keyName = /^(\d{1,10})\.key$/;
 const otherName = /^(?:index\.db|thw\.db|sched\.db|\d+\.(?:key|idx|fss|new))$|\.tmp$/;
 /** Exists if nats-server stopped in the middle of a purge. */
 const purgedDirectory = "__new_msgs__";
-/** "cmp" and the method S2. The original size follows as a varint, and then the first chunk of an S2 stream. */
+/** "cmp" and the method S2. A size follows as a varint, and then an S2 stream, which begins with its identifier. */
 const compressedMagic: Uint8Array = Uint8Array.of(0x63, 0x6d, 0x70, 1);
 const s2Identifier: Uint8Array = Uint8Array.of(0xff, 6, 0, 0);
-/** A compressed block that claims to be larger is reported as damaged. */
+/** A block that decompresses to more is reported as damaged. */
 const maxBlockBytes = 256 * 1024 * 1024;
 /** Leaves room for later messages below 2^53. */
 const maxSequence = 2 ** 53 - 2 ** 40;
@@ -200,20 +200,20 @@ export class NatsMessages {
       return bytes;
     }
     const reader = new FieldReader(bytes.subarray(compressedMagic.length), "its header");
-    const size = reader.number();
+    // Some releases store the compressed size here instead of the original one.
+    reader.number();
     const content = reader.rest();
-    const isS2 = equalBytes(content.subarray(0, s2Identifier.length), s2Identifier);
-    if (size > maxBlockBytes || (!isS2 && content.length > hashBytes)) {
-      throw reader.malformed();
+    if (
+      content.length > hashBytes &&
+      !equalBytes(content.subarray(0, s2Identifier.length), s2Identifier)
+    ) {
+      // The length of a plain record can spell the magic bytes.
+      return bytes;
     }
-    const plain = size > this.#plain.length ? new Uint8Array(size) : this.#plain;
-    this.#plain = plain;
     let length = 0;
     const add = (part: Uint8Array): void => {
-      if (length + part.length > size) {
-        throw reader.malformed();
-      }
-      plain.set(part, length);
+      this.#reserve(length + part.length);
+      this.#plain.set(part, length);
       length += part.length;
     };
     asUnreadable(() => {
@@ -222,7 +222,18 @@ export class NatsMessages {
       stream.end();
     });
     add(content.subarray(-hashBytes));
-    return plain.subarray(0, length);
+    return this.#plain.subarray(0, length);
+  }
+
+  #reserve(length: number): void {
+    if (length > maxBlockBytes) {
+      throw new UnreadableFileError(`it decompresses to more than ${maxBlockBytes} bytes`);
+    }
+    if (length > this.#plain.length) {
+      const grown = new Uint8Array(2 * length);
+      grown.set(this.#plain);
+      this.#plain = grown;
+    }
   }
 }
 

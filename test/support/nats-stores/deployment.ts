@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { HeldPorts } from "../held-ports.ts";
 import { ServerProcess } from "../server-process.ts";
 import { waitUntil } from "../wait-until.ts";
+import { ApiSession, type Json } from "./api-session.ts";
 
 export const users: readonly string[] = ["a", "b"];
 
@@ -17,13 +18,13 @@ export class Deployment implements AsyncDisposable {
   servers: ServerProcess[] = [];
   readonly #root: string;
   readonly #layout: Layout;
-  readonly #routePorts: readonly number[];
+  readonly routePorts: readonly number[];
 
   constructor(root: string, layout: Layout) {
     using held = new HeldPorts();
     this.#root = root;
     this.#layout = layout;
-    this.#routePorts = Array.from({ length: layout.servers }, () => held.take());
+    this.routePorts = Array.from({ length: layout.servers }, () => held.take());
   }
 
   get url(): string {
@@ -37,8 +38,8 @@ export class Deployment implements AsyncDisposable {
   configOf(index: number): string {
     const { cipher, servers } = this.#layout;
     const key = cipher === undefined ? "" : `, key: "not a secret", cipher: ${cipher}`;
-    const routes = this.#routePorts.map((port) => `"nats://127.0.0.1:${port}"`).join(", ");
-    const cluster = `cluster { name: c, listen: "127.0.0.1:${this.#routePorts[index]}", routes: [${routes}] }`;
+    const routes = this.routePorts.map((port) => `"nats://127.0.0.1:${port}"`).join(", ");
+    const cluster = `cluster { name: c, listen: "127.0.0.1:${this.routePorts[index]}", routes: [${routes}] }`;
     return `
       server_name: s${index}
       max_payload: 4MB
@@ -62,7 +63,7 @@ export class Deployment implements AsyncDisposable {
   }
 
   async start(command?: readonly string[]): Promise<void> {
-    await Promise.all(this.#routePorts.map((_, index) => this.startOne(index, command)));
+    await Promise.all(this.routePorts.map((_, index) => this.startOne(index, command)));
     await this.healthy();
   }
 
@@ -73,6 +74,21 @@ export class Deployment implements AsyncDisposable {
       await waitUntil("a healthy server", isHealthy, 60_000).catch((cause: unknown) => {
         throw new Error(server.log(), { cause });
       });
+    }
+  }
+
+  /** Waits until every stream has as many current replicas as its configuration asks for. */
+  async replicated(): Promise<void> {
+    for (const user of users) {
+      await using session = await ApiSession.open(this.url, user);
+      const isComplete = ({ config, cluster }: Json): boolean =>
+        (cluster?.replicas ?? []).filter(({ current }: Json) => current).length ===
+        config.num_replicas - 1;
+      const areComplete = async (): Promise<boolean> => {
+        const { streams, missing } = await session.require("STREAM.LIST");
+        return missing === undefined && streams.every(isComplete);
+      };
+      await waitUntil("all replicas", areComplete, 90_000);
     }
   }
 

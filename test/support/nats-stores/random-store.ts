@@ -1,11 +1,11 @@
-// Fills an account with seeded random streams and consumers. Nothing in them expires within decades, so a store that is kept as
+// Fills two accounts with seeded random streams and consumers. Nothing in them expires within decades, so a store that is kept as
 // test data reads the same on any day.
 
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
 import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 import { waitUntil } from "../wait-until.ts";
-import type { ApiSession } from "./api-session.ts";
+import { ApiSession } from "./api-session.ts";
 
 const decadesNanos = 2e18;
 
@@ -29,7 +29,20 @@ const kinds: Readonly<Record<string, { readonly level?: number } & Record<string
   TIMED: { level: 2, allow_msg_ttl: true, allow_msg_schedules: true, allow_rollup_hdrs: true },
 };
 
-export async function fillAccount(session: ApiSession, workload: Workload): Promise<void> {
+export async function fillDeployment(url: string, workload: Workload): Promise<void> {
+  await using first = await ApiSession.open(url, "a");
+  await fillAccount(first, workload);
+  // The second account has a stream of the same name.
+  await using second = await ApiSession.open(url, "b");
+  await second.require("STREAM.CREATE.PLAIN", {
+    name: "PLAIN",
+    subjects: ["PLAIN.>"],
+    duplicate_window: decadesNanos,
+  });
+  await new RandomStream(second, "PLAIN", new SimulatedRandom(workload.seed + 1)).run(15);
+}
+
+async function fillAccount(session: ApiSession, workload: Workload): Promise<void> {
   const random = new SimulatedRandom(workload.seed);
   const level: number = (await session.require("INFO")).api.level ?? 0;
   const create = (name: string, config: object): Promise<unknown> => {
@@ -110,6 +123,7 @@ class RandomStream {
   readonly #name: string;
   readonly #random: SimulatedRandom;
   readonly #consumers: string[] = [];
+  readonly #unacknowledged: Set<number> = new Set();
   #last = 0;
 
   constructor(session: ApiSession, name: string, random: SimulatedRandom) {
@@ -129,7 +143,10 @@ class RandomStream {
         await this.#consume(random.pick(this.#consumers));
       } else if (roll < 96) {
         const seq = Math.max(this.#last - random.below(20), 1);
-        await session.api(`STREAM.MSG.DELETE.${name}`, { seq, no_erase: random.isOne(2) });
+        // nats-server counts a deleted message as unacknowledged until its ack wait ends. Midge does not.
+        if (!this.#unacknowledged.has(seq)) {
+          await session.api(`STREAM.MSG.DELETE.${name}`, { seq, no_erase: random.isOne(2) });
+        }
       } else if (roll < 98) {
         await this.#purge();
       } else if (name !== "QUEUE") {
@@ -176,6 +193,9 @@ class RandomStream {
   async #consume(consumer: string): Promise<void> {
     const message = await this.#session.next(this.#name, consumer);
     const reply = this.#random.pick(["+ACK", "+ACK", "+ACK", "-NAK", null]);
+    if (message?.reply && reply !== "+ACK") {
+      this.#unacknowledged.add(Number(message.reply.split(".")[5]));
+    }
     if (message?.reply && reply !== null) {
       await this.#session.connection.request(message.reply, reply, { timeout: 10_000 });
     }

@@ -1,0 +1,184 @@
+// Tests the import of stores that real nats-servers wrote, through the program: what clients see afterwards, and every way in which
+// an import is refused or interrupted.
+
+import { expect, test } from "bun:test";
+import {
+  appendFileSync,
+  existsSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { ApiSession } from "../support/nats-stores/api-session.ts";
+import { Deployment } from "../support/nats-stores/deployment.ts";
+import {
+  type KeptStore,
+  keptStores,
+  readKeptStore,
+  temporaryDirectory,
+  unpack,
+} from "../support/nats-stores/kept-stores.ts";
+import { viewOf } from "../support/nats-stores/store-view.ts";
+import { runProgram, serverCommand } from "../support/server-process.ts";
+import { waitUntil } from "../support/wait-until.ts";
+
+const limitMillis = 60_000;
+
+interface Unpacked extends AsyncDisposable {
+  readonly root: string;
+  readonly kept: KeptStore;
+  readonly deployment: Deployment;
+  /** The store_dir of the first server. */
+  readonly store: string;
+}
+
+function unpacked(name: string): Unpacked {
+  const root = temporaryDirectory();
+  const kept = readKeptStore(name);
+  const deployment = new Deployment(root.path, keptStores[name] ?? { servers: 1 });
+  unpack(kept, root.path);
+  const dispose = async (): Promise<void> => {
+    await deployment[Symbol.asyncDispose]();
+    root[Symbol.dispose]();
+  };
+  return {
+    root: root.path,
+    kept,
+    deployment,
+    store: deployment.storeOf(0),
+    [Symbol.asyncDispose]: dispose,
+  };
+}
+
+function expectOriginalUnchanged({ root, kept }: Unpacked): void {
+  const paths = [...new Bun.Glob("s?/jetstream/**").scanSync({ cwd: root, dot: true })];
+  const now = Object.fromEntries(
+    paths.map((path) => [path, readFileSync(join(root, path), "latin1")]),
+  );
+  expect(now).toEqual(kept.files);
+}
+
+test.each(["2.12-aes", "2.10-chacha-killed"])(
+  "the store of %s reads as it does through nats-server",
+  async (name) => {
+    await using old = unpacked(name);
+    await old.deployment.start();
+    expect(await viewOf(old.deployment.url)).toEqual(old.kept.view);
+    expectOriginalUnchanged(old);
+  },
+);
+
+test("an import that is killed starts over, and a changed original stops a later start", async () => {
+  await using old = unpacked("2.15");
+  const { deployment, store } = old;
+  const killed = Bun.spawn([...serverCommand(), "import", store], {
+    stdio: ["ignore", "pipe", "ignore"],
+  });
+  for await (const output of killed.stdout) {
+    if (Buffer.from(output).includes("stream '")) {
+      killed.kill("SIGKILL");
+    }
+  }
+  await killed.exited;
+  await deployment.start();
+  expect(await viewOf(deployment.url)).toEqual(old.kept.view);
+  await deployment.stop("SIGKILL");
+  expectOriginalUnchanged(old);
+  expect(existsSync(join(store, "midge-data.tmp"))).toBeFalse();
+
+  appendFileSync(join(store, "jetstream/A/streams/ORIGIN/msgs/1.blk"), "more");
+  await expect(deployment.startOne(0)).rejects.toThrow(
+    "has changed since it was imported (A/streams/ORIGIN)",
+  );
+  renameSync(join(store, "jetstream"), join(store, "old"));
+  await deployment.start();
+  await using session = await ApiSession.open(deployment.url, "a");
+  // One message was published after the import.
+  expect((await session.require("STREAM.INFO.ORIGIN")).state.messages).toBe(6);
+});
+
+test("a cluster waits for all its servers, and restores the replica counts", async () => {
+  await using old = unpacked("2.15-cluster");
+  const { deployment } = old;
+  // This replica is behind the others.
+  rmSync(join(old.store, "jetstream/A/streams/KV_settings/msgs"), { recursive: true });
+  const first = await deployment.startOne(0);
+  await deployment.startOne(1);
+  await waitUntil(
+    "the log line",
+    () => first.log().includes("is waiting for all 3 servers"),
+    limitMillis,
+  );
+  expect((await first.page("/healthz"))["status"]).not.toBe("ok");
+  await deployment.startOne(2);
+  await deployment.healthy();
+  await deployment.replicated();
+  expect(await viewOf(deployment.url)).toEqual(old.kept.view);
+  expect(first.log()).toContain("stream 'A > KV_settings': its replicas differ");
+}, 180_000);
+
+test("a cluster is not imported while a nats-server with JetStream is running", async () => {
+  await using old = unpacked("2.15-cluster");
+  const open = (socket: Bun.Socket): void =>
+    void socket.write('INFO {"server_id":"N","jetstream":true}\r\n');
+  using _peer = Bun.listen({
+    hostname: "127.0.0.1",
+    port: old.deployment.routePorts[1] ?? 0,
+    socket: { open, data: () => undefined },
+  });
+  await expect(old.deployment.startOne(0)).rejects.toThrow(
+    "cannot be swapped one server at a time",
+  );
+  expect([...new Bun.Glob("*").scanSync({ cwd: old.store, onlyFiles: false })]).toEqual([
+    "jetstream",
+  ]);
+});
+
+test("damage is named and prevents the import, unless the operator accepts it", async () => {
+  await using old = unpacked("2.15");
+  const { store, root } = old;
+  const sound = await runProgram(["import", "--check", store], root, limitMillis);
+  expect(sound.stdout).toContain(
+    "stream 'A > ORIGIN': 5 messages, 230 B, sequences 1 to 5, 0 consumers",
+  );
+  expect(sound.stdout).toContain("0 errors, 0 warnings");
+  expect(sound.code).toBe(0);
+  expectOriginalUnchanged(old);
+
+  const block = join(store, "jetstream/A/streams/ORIGIN/msgs/1.blk");
+  writeFileSync(block, readFileSync(block, "latin1").replace("copied 3", "copied X"), "latin1");
+  const named = "stream 'A > ORIGIN': block 1 is damaged at offset 138";
+  await expect(old.deployment.startOne(0)).rejects.toThrow(named);
+  expect([...new Bun.Glob("*").scanSync({ cwd: store, onlyFiles: false })]).toEqual(["jetstream"]);
+
+  const { stdout, code } = await runProgram(["import", "--skip-damaged", store], root, limitMillis);
+  expect(stdout).toContain(named);
+  expect(code).toBe(0);
+  await old.deployment.start();
+  await using session = await ApiSession.open(old.deployment.url, "a");
+  expect((await session.require("STREAM.INFO.ORIGIN")).state).toMatchObject({
+    messages: 3,
+    last_seq: 5,
+  });
+});
+
+test("an encrypted store needs its key", async () => {
+  await using old = unpacked("2.12-aes");
+  const without = await runProgram(["import", "--check", old.store], old.root, limitMillis);
+  expect(without.stdout).toContain(
+    "error: stream 'A > PLAIN': it is encrypted, and no encryption key",
+  );
+  expect(without.code).toBe(1);
+  writeFileSync(
+    join(old.root, "rotated.conf"),
+    'jetstream { key: "new", prev_key: "not a secret" }',
+  );
+  const rotated = await runProgram(
+    ["import", "--check", old.store, "-c", "rotated.conf"],
+    old.root,
+    limitMillis,
+  );
+  expect(rotated.stdout).toContain("0 errors, 0 warnings");
+});
