@@ -2,50 +2,69 @@
 
 import { type JSX, render } from "preact";
 import { useEffect, useRef } from "preact/hooks";
+import type { ClusterStatus, Varz } from "./api/responses.ts";
+import { type Polled, usePolled } from "./api/use-polled.ts";
+import { HealthBadge } from "./overview/health.tsx";
 import { Accounts } from "./pages/accounts.tsx";
 import { Connections } from "./pages/connections.tsx";
+import { Consumer } from "./pages/consumer.tsx";
+import { Live } from "./pages/live.tsx";
+import { Mqtt } from "./pages/mqtt.tsx";
 import { Overview } from "./pages/overview.tsx";
 import { Stream } from "./pages/stream.tsx";
 import { Streams } from "./pages/streams.tsx";
-import type { Varz } from "./parts/pages.ts";
-import { usePolled } from "./parts/polled.ts";
-import { linkTo, type Place, usePlace } from "./parts/route.ts";
-import { Name, Problem, serverName } from "./parts/shown.tsx";
 import { Login } from "./session/login.tsx";
 import { logOut, useSession } from "./session/session.ts";
+import { ErrorText, Name, serverName } from "./ui/format.tsx";
+import { linkTo, type Route, useRoute } from "./ui/route.ts";
 
 const pages: readonly (readonly [string, string])[] = [
   ["", "Overview"],
   ["connections", "Connections"],
   ["accounts", "Accounts"],
   ["streams", "Streams"],
+  ["live", "Live"],
+  ["mqtt", "MQTT"],
 ];
+const statusMillis = 1000;
 
-function Content({ place, varz }: { readonly place: Place; readonly varz: Varz }): JSX.Element {
-  switch (place.page) {
+function Content({
+  route,
+  varz,
+  status,
+}: {
+  readonly route: Route;
+  readonly varz: Varz;
+  readonly status: Polled<ClusterStatus>;
+}): JSX.Element {
+  switch (route.page) {
     case "connections":
-      return <Connections place={place} clients={varz.connections} />;
+      return <Connections route={route} clients={varz.connections} />;
     case "accounts":
-      return <Accounts place={place} />;
+      return <Accounts route={route} />;
     case "streams":
-      return <Streams place={place} />;
+      return <Streams route={route} />;
     case "stream":
-      return <Stream key={place.names.join("/")} place={place} />;
+      return route.names.length > 2 ? <Consumer route={route} /> : <Stream route={route} />;
+    case "live":
+      return <Live />;
+    case "mqtt":
+      return <Mqtt />;
     case "login":
       return <Login isOpen={varz.auth_required !== true} />;
     default:
-      return <Overview varz={varz} />;
+      return <Overview varz={varz} status={status} />;
   }
 }
 
-function Who(): JSX.Element {
+function CurrentUser(): JSX.Element {
   const session = useSession();
   return session === null ? (
-    <a class="who" href="#/login">
+    <a class="user" href="#/login">
       Log in
     </a>
   ) : (
-    <span class="who">
+    <span class="user">
       <Name
         text={session.user === "" ? session.account : `${session.user} in ${session.account}`}
       />
@@ -57,16 +76,17 @@ function Who(): JSX.Element {
 }
 
 function App(): JSX.Element {
-  const place = usePlace();
+  const route = useRoute();
   const { value: varz, error } = usePolled<Varz>("varz", 2000);
+  const status = usePolled<ClusterStatus>("dashboard/cluster", statusMillis, statusMillis);
   const main = useRef<HTMLElement>(null);
-  const shown = [place.page, ...place.names].join("/");
+  const path = [route.page, ...route.names].join("/");
   const name = serverName(varz?.server_name ?? "");
   useEffect(() => {
     document.title = name === "" ? "Midge" : `${name} – Midge`;
   }, [name]);
-  useEffect(() => window.scrollTo(0, 0), [shown]);
-  const current = place.page === "stream" ? "streams" : place.page;
+  useEffect(() => window.scrollTo(0, 0), [path]);
+  const current = route.page === "stream" ? "streams" : route.page;
   return (
     <>
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
@@ -74,10 +94,12 @@ function App(): JSX.Element {
       </button>
       <header>
         <h1>
-          <a href="#/">
-            <Name text={name || "Midge"} />
-          </a>
-          <small>{varz === null ? "" : `${varz.version}, up ${varz.uptime}`}</small>
+          <a href="#/">Midge {status.value?.version}</a>
+          {varz === null ? null : (
+            <small>
+              NATS protocol {varz.version}, server <Name text={name} />
+            </small>
+          )}
         </h1>
         <nav aria-label="Pages">
           {pages.map(([page, title]) => (
@@ -90,14 +112,15 @@ function App(): JSX.Element {
             </a>
           ))}
         </nav>
-        <Who />
+        <HealthBadge {...status} />
+        <CurrentUser />
       </header>
       <main ref={main} tabIndex={-1}>
-        <Problem text={error === "" ? "" : `The server is not responding: ${error}`} />
+        <ErrorText text={error === "" ? "" : `The server is not responding: ${error}`} />
         {varz === null ? (
           <p class="quiet">Connecting to the server…</p>
         ) : (
-          <Content place={place} varz={varz} />
+          <Content key={path} route={route} varz={varz} status={status} />
         )}
       </main>
     </>

@@ -2,14 +2,14 @@
 
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { Connection, Connz } from "../parts/pages.ts";
-import { usePolled } from "../parts/polled.ts";
-import { type Place, settle } from "../parts/route.ts";
-import { pathOf } from "../parts/server.ts";
-import { ago, bytes, count, duration, Name, Panel, Problem } from "../parts/shown.tsx";
-import { type Column, Pager, Table } from "../parts/table.tsx";
-import { Act } from "../session/act.tsx";
+import { pathOf } from "../api/http.ts";
+import type { Connection, Connz } from "../api/responses.ts";
+import { usePolled } from "../api/use-polled.ts";
 import { request, useSession } from "../session/session.ts";
+import { ActionButton } from "../ui/action-button.tsx";
+import { ago, bytes, count, duration, ErrorText, Name, Panel } from "../ui/format.tsx";
+import { type Route, setQuery } from "../ui/route.ts";
+import { type Column, Pager, Table } from "../ui/table.tsx";
 
 const limit = 50;
 /** With more clients than this, sorting is expensive for the server, so the page polls less often. */
@@ -23,65 +23,65 @@ function columnsOf(
     {
       title: "Client",
       sort: "cid",
-      show: (one) => (
+      render: (one) => (
         <button type="button" class="link" onClick={() => onOpen(one.cid)}>
           {one.cid} <Name text={one.name ?? ""} />
         </button>
       ),
     },
-    { title: "Account", show: (one) => <Name text={one.account ?? "$G"} /> },
-    { title: "User", isExtra: true, show: (one) => <Name text={one.authorized_user ?? ""} /> },
+    { title: "Account", render: (one) => <Name text={one.account ?? "$G"} /> },
+    { title: "User", isOptional: true, render: (one) => <Name text={one.authorized_user ?? ""} /> },
     {
       title: "Address",
-      isExtra: true,
+      isOptional: true,
       isNumber: true,
-      show: (one) => (one.ip === "" ? "inside" : `${one.ip}:${one.port}`),
+      render: (one) => (one.ip === "" ? "inside" : `${one.ip}:${one.port}`),
     },
     isClosed
-      ? { title: "Close reason", sort: "reason", show: (one) => one.reason ?? "" }
+      ? { title: "Close reason", sort: "reason", render: (one) => one.reason ?? "" }
       : {
           title: "Pending",
           sort: "pending",
           isNumber: true,
-          show: (one) => bytes(one.pending_bytes),
+          render: (one) => bytes(one.pending_bytes),
         },
-    { title: "Round trip", sort: "rtt", isNumber: true, show: (one) => duration(one.rtt) },
-    { title: "In", sort: "msgs_from", isNumber: true, show: (one) => count(one.in_msgs) },
-    { title: "Out", sort: "msgs_to", isNumber: true, show: (one) => count(one.out_msgs) },
+    { title: "Round trip", sort: "rtt", isNumber: true, render: (one) => duration(one.rtt) },
+    { title: "In", sort: "msgs_from", isNumber: true, render: (one) => count(one.in_msgs) },
+    { title: "Out", sort: "msgs_to", isNumber: true, render: (one) => count(one.out_msgs) },
     {
       title: "Bytes out",
       sort: "bytes_to",
       isNumber: true,
-      isExtra: true,
-      show: (one) => bytes(one.out_bytes),
+      isOptional: true,
+      render: (one) => bytes(one.out_bytes),
     },
-    { title: "Subs", sort: "subs", isNumber: true, show: (one) => count(one.subscriptions) },
+    { title: "Subs", sort: "subs", isNumber: true, render: (one) => count(one.subscriptions) },
     isClosed
-      ? { title: "Closed", sort: "stop", isNumber: true, show: (one) => ago(one.stop) }
-      : { title: "Idle", sort: "last", isNumber: true, show: (one) => one.idle },
+      ? { title: "Closed", sort: "stop", isNumber: true, render: (one) => ago(one.stop) }
+      : { title: "Idle", sort: "last", isNumber: true, render: (one) => one.idle },
     {
       title: "Client library",
-      isExtra: true,
-      show: (one) => <Name text={[one.lang, one.version].filter(Boolean).join(" ")} />,
+      isOptional: true,
+      render: (one) => <Name text={[one.lang, one.version].filter(Boolean).join(" ")} />,
     },
   ];
 }
 
 export function Connections({
-  place,
+  route,
   clients,
 }: {
-  readonly place: Place;
+  readonly route: Route;
   readonly clients: number;
 }): JSX.Element {
   const [opened, setOpened] = useState({ cid: 0, state: "" });
-  const text = (name: string, otherwise = ""): string => place.query.get(name) ?? otherwise;
+  const text = (name: string, otherwise = ""): string => route.query.get(name) ?? otherwise;
   const state = text("state", "open");
   const isClosed = state === "closed";
   const sort = text("sort", isClosed ? "stop" : "pending");
   const offset = Number(text("offset", "0")) || 0;
-  const wanted = { acc: text("acc"), user: text("user"), filter_subject: text("subject") };
-  const path = pathOf("connz", { auth: 1, state, sort, offset, limit, ...wanted });
+  const filters = { acc: text("acc"), user: text("user"), filter_subject: text("subject") };
+  const path = pathOf("connz", { auth: 1, state, sort, offset, limit, ...filters });
   const { value, error } = usePolled<Connz>(path, clients > manyClients ? 15_000 : 3000);
   const filter = (name: string, label: string): JSX.Element => (
     <label>
@@ -89,19 +89,24 @@ export function Connections({
       <input
         type="search"
         value={text(name)}
-        onChange={(event) => settle(place, { [name]: event.currentTarget.value.trim(), offset: 0 })}
+        onChange={(event) =>
+          setQuery(route, { [name]: event.currentTarget.value.trim(), offset: 0 })
+        }
       />
     </label>
   );
   return (
-    <Panel title="Connections" note={value === null ? "" : `${count(value.total)} ${state}`}>
+    <Panel
+      title="Connections"
+      note={value === null ? "" : `${count(value.total)} ${state} on this server`}
+    >
       <div class="filters">
         <label>
           State
           <select
             value={state}
             onChange={(event) =>
-              settle(place, { state: event.currentTarget.value, sort: "", offset: 0 })
+              setQuery(route, { state: event.currentTarget.value, sort: "", offset: 0 })
             }
           >
             <option value="open">open</option>
@@ -110,9 +115,9 @@ export function Connections({
         </label>
         {filter("acc", "Account")}
         {filter("user", "User")}
-        {wanted.acc === "" ? null : filter("subject", "Subscribed to")}
+        {filters.acc === "" ? null : filter("subject", "Subscribed to")}
       </div>
-      <Problem text={error} />
+      <ErrorText text={error} />
       {opened.cid === 0 || opened.state !== state ? null : (
         <Detail key={opened.cid} {...opened} onClose={() => setOpened({ cid: 0, state })} />
       )}
@@ -122,14 +127,14 @@ export function Connections({
         rows={value?.connections ?? []}
         keyOf={({ cid }) => cid}
         sort={sort}
-        onSort={(next) => settle(place, { sort: next, offset: 0 })}
+        onSort={(next) => setQuery(route, { sort: next, offset: 0 })}
         empty={value === null ? "Loading…" : "No matching clients."}
       />
       <Pager
         offset={offset}
         limit={limit}
         total={value?.total ?? 0}
-        onMove={(next) => settle(place, { offset: next })}
+        onMove={(next) => setQuery(route, { offset: next })}
       />
     </Panel>
   );
@@ -174,10 +179,10 @@ function Detail({ cid, state, onClose }: DetailProps): JSX.Element {
             {one.stalls ? `, stalled publishers ${count(one.stalls)} times` : ""}
           </p>
           {session?.isSystem === true && state === "open" ? (
-            <Act
+            <ActionButton
               title="Disconnect"
-              what="Closes this client's connection. Most clients reconnect automatically."
-              act={() =>
+              description="Closes this client's connection. Most clients reconnect automatically."
+              run={() =>
                 request(`$SYS.REQ.SERVER.${value?.server_id}.KICK`, JSON.stringify({ cid }))
               }
             />
@@ -185,9 +190,9 @@ function Detail({ cid, state, onClose }: DetailProps): JSX.Element {
           <Table
             label="Subscriptions"
             columns={[
-              { title: "Subject", show: ({ subject }) => <Name text={subject} /> },
-              { title: "Queue group", show: ({ qgroup }) => <Name text={qgroup ?? ""} /> },
-              { title: "Messages", isNumber: true, show: ({ msgs }) => count(msgs) },
+              { title: "Subject", render: ({ subject }) => <Name text={subject} /> },
+              { title: "Queue group", render: ({ qgroup }) => <Name text={qgroup ?? ""} /> },
+              { title: "Messages", isNumber: true, render: ({ msgs }) => count(msgs) },
             ]}
             rows={subscriptions.slice(0, 200)}
             keyOf={({ sid }) => sid}

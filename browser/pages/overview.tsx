@@ -1,23 +1,23 @@
-// Renders the Overview page: key metrics, links to other servers, health, and graphs of the last hour.
+// Renders the Overview page: the health and the servers of the cluster, then this server's metrics and graphs.
 
 import type { JSX } from "preact";
-import { Health } from "../parts/health.tsx";
-import { Hour } from "../parts/hour.tsx";
-import type { Varz } from "../parts/pages.ts";
-import { Picture } from "../parts/picture.tsx";
-import { linkTo } from "../parts/route.ts";
-import { bytes, count, Panel, rate } from "../parts/shown.tsx";
-import { Servers } from "../session/servers.tsx";
-import { useSession } from "../session/session.ts";
+import type { ClusterStatus, Varz } from "../api/responses.ts";
+import type { Polled } from "../api/use-polled.ts";
+import { Health } from "../overview/health.tsx";
+import { HistoryGraphs } from "../overview/history-graphs.tsx";
+import { Servers } from "../overview/servers.tsx";
+import { Topology } from "../overview/topology.tsx";
+import { bytes, count, Panel, rate } from "../ui/format.tsx";
+import { linkTo } from "../ui/route.ts";
 
-interface FigureProps {
+interface MetricProps {
   readonly name: string;
   readonly value: string;
   readonly more?: string;
   readonly href?: string;
 }
 
-function Figure({ name, value, more = "", href }: FigureProps): JSX.Element {
+function Metric({ name, value, more = "", href }: MetricProps): JSX.Element {
   const content = (
     <>
       <span>{name}</span>
@@ -26,50 +26,58 @@ function Figure({ name, value, more = "", href }: FigureProps): JSX.Element {
     </>
   );
   return href === undefined ? (
-    <div class="figure">{content}</div>
+    <div class="metric">{content}</div>
   ) : (
-    <a class="figure" href={href}>
+    <a class="metric" href={href}>
       {content}
     </a>
   );
 }
 
-export function Overview({ varz }: { readonly varz: Varz }): JSX.Element {
+export function Overview({
+  varz,
+  status,
+}: {
+  readonly varz: Varz;
+  readonly status: Polled<ClusterStatus>;
+}): JSX.Element {
   const { config, stats } = varz.jetstream;
-  const session = useSession();
   const stored = (stats?.storage ?? 0) + (stats?.memory ?? 0);
-  const room = (config?.max_storage ?? 0) + (config?.max_memory ?? 0);
+  const capacity = (config?.max_storage ?? 0) + (config?.max_memory ?? 0);
   return (
     <>
-      <div class="figures">
-        <Figure
+      <div class="pair">
+        <Health {...status} />
+        <div class="column">
+          {status.value === null || status.error !== "" ? null : <Servers status={status.value} />}
+          <Topology name={varz.server_name} servers={status.value?.servers ?? []} />
+        </div>
+      </div>
+      <h2 class="section">This server</h2>
+      <div class="metrics">
+        <Metric
           name="Connections"
           value={count(varz.connections)}
           more={`${count(varz.total_connections)} since startup`}
           href={linkTo("connections")}
         />
-        <Figure name="Subscriptions" value={count(varz.subscriptions)} />
-        <Figure name="Messages in" value={count(varz.in_msgs)} more={bytes(varz.in_bytes)} />
-        <Figure name="Messages out" value={count(varz.out_msgs)} more={bytes(varz.out_bytes)} />
+        <Metric name="Subscriptions" value={count(varz.subscriptions)} />
+        <Metric name="Messages in" value={count(varz.in_msgs)} more={bytes(varz.in_bytes)} />
+        <Metric name="Messages out" value={count(varz.out_msgs)} more={bytes(varz.out_bytes)} />
         {config === undefined ? (
-          <Figure name="Streams" value="off" more="start with -js" />
+          <Metric name="Streams" value="off" more="start with -js" />
         ) : (
-          <Figure
+          <Metric
             name="Stored"
             value={bytes(stored)}
-            more={`of ${bytes(room)}`}
+            more={`of ${bytes(capacity)}`}
             href={linkTo("streams")}
           />
         )}
-        <Figure name="Memory" value={bytes(varz.mem)} more={`${rate(varz.cpu)} % CPU`} />
+        <Metric name="Memory" value={bytes(varz.mem)} more={`${rate(varz.cpu)} % CPU`} />
       </div>
-      <div class="pair">
-        <Picture name={varz.server_name} cluster={varz.cluster.name ?? ""} />
-        <Health varz={varz} />
-      </div>
-      {session?.isSystem === true ? <Servers /> : null}
       <Panel title="Last hour">
-        <Hour />
+        <HistoryGraphs />
       </Panel>
     </>
   );

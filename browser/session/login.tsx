@@ -2,14 +2,15 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { leaveLogin } from "../parts/route.ts";
-import { Panel, Problem } from "../parts/shown.tsx";
-import { signedLogin } from "./key.ts";
-import { logIn, wordsOf } from "./session.ts";
+import { errorMessage } from "../api/http.ts";
+import { ErrorText, Panel } from "../ui/format.tsx";
+import { leaveLogin } from "../ui/route.ts";
+import { signedLogin } from "./nkey-login.ts";
+import { logIn } from "./session.ts";
 
-type Way = "user" | "token" | "key" | "none";
+type Method = "user" | "token" | "key" | "none";
 
-const ways: readonly (readonly [Way, string])[] = [
+const methods: readonly (readonly [Method, string])[] = [
   ["user", "User and password"],
   ["token", "Token"],
   ["key", "Key or credentials file"],
@@ -18,11 +19,11 @@ const ways: readonly (readonly [Way, string])[] = [
 
 type Fields = Readonly<Record<string, string>>;
 
-function fieldsOf(way: Way, form: FormData, nonce: string): Fields {
+function fieldsOf(method: Method, form: FormData, nonce: string): Fields {
   const text = (name: string): string => String(form.get(name) ?? "").trim();
   const inbox = text("inbox");
   const more = inbox === "" ? {} : { inbox };
-  switch (way) {
+  switch (method) {
     case "user":
       return { ...more, user: text("user"), pass: String(form.get("password") ?? "") };
     case "token":
@@ -39,7 +40,7 @@ function fieldsOf(way: Way, form: FormData, nonce: string): Fields {
   }
 }
 
-const isInClear: boolean =
+const isPlaintext: boolean =
   location.protocol === "http:" && !/^(127\.|localhost$|\[::1\])/.test(location.hostname);
 
 function KeyField(): JSX.Element {
@@ -68,8 +69,8 @@ function KeyField(): JSX.Element {
   );
 }
 
-function WayFields({ way }: { readonly way: Way }): JSX.Element | null {
-  switch (way) {
+function MethodFields({ method }: { readonly method: Method }): JSX.Element | null {
+  switch (method) {
     case "user":
       return (
         <>
@@ -98,18 +99,18 @@ function WayFields({ way }: { readonly way: Way }): JSX.Element | null {
 }
 
 export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
-  const [way, setWay] = useState<Way>(isOpen ? "none" : "user");
-  const [problem, setProblem] = useState("");
+  const [method, setMethod] = useState<Method>(isOpen ? "none" : "user");
+  const [error, setError] = useState("");
   const [isBusy, setBusy] = useState(false);
   const submit = async (form: FormData): Promise<void> => {
     setBusy(true);
-    setProblem("");
+    setError("");
     try {
-      const user = way === "user" ? String(form.get("user")) : "";
-      await logIn(user, (nonce) => fieldsOf(way, form, nonce));
+      const user = method === "user" ? String(form.get("user")) : "";
+      await logIn(user, (nonce) => fieldsOf(method, form, nonce));
       leaveLogin();
     } catch (failure) {
-      setProblem(wordsOf(failure));
+      setError(errorMessage(failure));
     }
     setBusy(false);
   };
@@ -117,7 +118,7 @@ export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
     <Panel title="Log in">
       <p>
         Log in as an account's user to browse its streams, with the permissions that user has as a
-        client. Log in as a system account user to see all servers and to disconnect clients.
+        client. Log in as a system account user to disconnect clients and to move the meta leader.
       </p>
       <form
         class="login"
@@ -128,15 +129,18 @@ export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
       >
         <label>
           Method
-          <select value={way} onChange={(event) => setWay(event.currentTarget.value as Way)}>
-            {ways.map(([name, title]) => (
+          <select
+            value={method}
+            onChange={(event) => setMethod(event.currentTarget.value as Method)}
+          >
+            {methods.map(([name, title]) => (
               <option key={name} value={name}>
                 {title}
               </option>
             ))}
           </select>
         </label>
-        <WayFields way={way} />
+        <MethodFields method={method} />
         <details>
           <summary>More</summary>
           <label>
@@ -144,13 +148,13 @@ export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
             <input name="inbox" placeholder="_INBOX" />
           </label>
         </details>
-        {isInClear && (way === "user" || way === "token") ? (
-          <p class="trouble">
+        {isPlaintext && (method === "user" || method === "token") ? (
+          <p class="error">
             This page was loaded without TLS, so your credentials can be read on the network. Use
             HTTPS.
           </p>
         ) : null}
-        <Problem text={problem} />
+        <ErrorText text={error} />
         <button type="submit" class="main" disabled={isBusy}>
           Log in
         </button>

@@ -2,7 +2,7 @@
 // page sends it, so other sites cannot use it.
 
 import { useEffect, useState } from "preact/hooks";
-import { post, Refusal } from "../parts/server.ts";
+import { errorMessage, HttpError, post } from "../api/http.ts";
 
 export interface Session {
   readonly session: string;
@@ -13,14 +13,14 @@ export interface Session {
 
 const storageName = "midge-session";
 const changed: EventTarget = new EventTarget();
-let current: Session | null = kept();
+let current: Session | null = storedSession();
 
-function kept(): Session | null {
+function storedSession(): Session | null {
   const text = sessionStorage.getItem(storageName);
   return text === null ? null : (JSON.parse(text) as Session);
 }
 
-function become(next: Session | null): void {
+function storeSession(next: Session | null): void {
   current = next;
   if (next === null) {
     sessionStorage.removeItem(storageName);
@@ -49,12 +49,12 @@ export async function logIn(user: string, fieldsFor: (nonce: string) => Fields):
     login,
     ...fieldsFor(nonce),
   });
-  become({ ...session, user });
+  storeSession({ ...session, user });
 }
 
 export async function logOut(): Promise<void> {
   const session = current?.session ?? "";
-  become(null);
+  storeSession(null);
   await post("dashboard/logout", {}, session);
 }
 
@@ -63,20 +63,24 @@ export async function asUser<T>(name: string, body: object): Promise<T> {
   try {
     return await post<T>(`dashboard/${name}`, body, current?.session ?? "");
   } catch (failure) {
-    if (failure instanceof Refusal && failure.status === 401) {
-      become(null);
+    if (failure instanceof HttpError && failure.status === 401) {
+      storeSession(null);
     }
-    throw plain(failure);
+    throw reworded(failure);
   }
 }
 
 /** Rewords the protocol's permissions violation for display. */
-function plain(failure: unknown): unknown {
-  const subject = /^Permissions Violation for Publish to "(.*)"$/s.exec(wordsOf(failure))?.[1];
-  return subject === undefined ? failure : new Error(`This user may not publish to ${subject}.`);
+function reworded(failure: unknown): unknown {
+  const [, verb, subject] =
+    /Permissions Violation for (Publish|Subscription) to "(.*)"$/s.exec(errorMessage(failure)) ??
+    [];
+  return verb === undefined
+    ? failure
+    : new Error(`This user may not ${verb === "Publish" ? "publish" : "subscribe"} to ${subject}.`);
 }
 
-export interface Answer {
+export interface Reply {
   readonly status: number;
   readonly headers: readonly (readonly [string, string])[];
   /** In base64. */
@@ -84,47 +88,69 @@ export interface Answer {
 }
 
 export function textOf(data: string): string {
-  return new TextDecoder().decode(bytesOf(data));
+  return new TextDecoder().decode(fromBase64(data));
 }
 
-export function bytesOf(data: string): Uint8Array {
+export function fromBase64(data: string): Uint8Array {
   return Uint8Array.from(atob(data), (character) => character.charCodeAt(0));
 }
 
-export function dataOf(text: string): string {
+export function toBase64(data: Uint8Array | string): string {
   let characters = "";
-  for (const byte of new TextEncoder().encode(text)) {
+  for (const byte of typeof data === "string" ? new TextEncoder().encode(data) : data) {
     characters += String.fromCharCode(byte);
   }
   return btoa(characters);
 }
 
-interface RequestOptions {
-  readonly headers?: Readonly<Record<string, string>>;
+/** Parses headers that are written one per line. Throws if a line has no name. */
+export function headersOf(text: string): Readonly<Record<string, string>> {
+  const lines = text.split("\n").filter((line) => line.trim() !== "");
+  return Object.fromEntries(
+    lines.map((line) => {
+      const colon = line.indexOf(":");
+      if (colon < 1) {
+        throw new Error("Write each header as Name: value.");
+      }
+      return [line.slice(0, colon).trim(), line.slice(colon + 1).trim()];
+    }),
+  );
 }
 
-/** Sends a NATS request and parses the response as JSON. Rejects if the response contains an error. */
-export async function request<T>(
+interface SendOptions {
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly reply?: boolean;
+}
+
+/** Publishes a message. With the option `reply`, it is a request, and the result is its reply. */
+export async function send(
   subject: string,
-  text = "",
-  options: RequestOptions = {},
-): Promise<T> {
-  const body = { subject, data: dataOf(text), ...options };
-  const { answers } = await asUser<{ answers: readonly Answer[] }>("request", body);
-  const answer = JSON.parse(textOf(answers[0]?.data ?? "")) as T & {
-    readonly error?: { readonly description: string };
-  };
-  if (answer.error !== undefined) {
-    throw new Error(answer.error.description);
+  data: Uint8Array | string,
+  options: SendOptions = {},
+): Promise<Reply | undefined> {
+  const body = { subject, data: toBase64(data), reply: false, ...options };
+  return (await asUser<{ answers: readonly Reply[] }>("request", body)).answers[0];
+}
+
+/** Sends a request whose reply is JSON, and returns that text. Rejects if the reply contains an error. */
+export async function requestText(
+  subject: string,
+  data: Uint8Array | string = "",
+  options: SendOptions = {},
+): Promise<string> {
+  const text = textOf((await send(subject, data, { ...options, reply: true }))?.data ?? "");
+  const { error } = JSON.parse(text) as { readonly error?: { readonly description: string } };
+  if (error !== undefined) {
+    throw new Error(error.description);
   }
-  return answer;
+  return text;
+}
+
+export async function request<T>(...args: Parameters<typeof requestText>): Promise<T> {
+  return JSON.parse(await requestText(...args)) as T;
 }
 
 /** Like `request`, for the JetStream API. */
-export function api<T>(what: string, body?: object): Promise<T> {
-  return request<T>(`$JS.API.${what}`, body === undefined ? "" : JSON.stringify(body));
-}
-
-export function wordsOf(failure: unknown): string {
-  return failure instanceof Error ? failure.message : String(failure);
+export function api<T>(operation: string, body?: object): Promise<T> {
+  return request<T>(`$JS.API.${operation}`, body === undefined ? "" : JSON.stringify(body));
 }

@@ -17,6 +17,7 @@ import { product } from "../protocol/version.ts";
 import { Server } from "../server/server.ts";
 import { parseArguments, type Request } from "./arguments.ts";
 import { configCommand } from "./config-command.ts";
+import { deadLettersCommand } from "./dead-letters-command.ts";
 import { doctorCommand } from "./doctor-command.ts";
 import { importCommand } from "./import-command.ts";
 import { handleSignals, type ProcessTable, sendSignal } from "./signals.ts";
@@ -193,6 +194,8 @@ async function main(): Promise<number> {
         return explain(args);
       case "import":
         return await importCommand(args, host, ports, print);
+      case "dead-letters":
+        return await deadLettersCommand(args, host, { program, print, fail });
       case "doctor":
         return await doctorCommand(args, host, ports, (text) => {
           print(text.replaceAll("PROGRAM", program));

@@ -11,8 +11,8 @@ import type { ClusterQueries } from "./cluster/cluster-queries.ts";
 import { History } from "./history.ts";
 import { jsonResponse } from "./json-response.ts";
 import { DashboardPage, prefersHtml } from "./page.ts";
-import type { ClientDeps } from "./session/session-client.ts";
 import { type LoginPolicy, SessionPages } from "./session/session-pages.ts";
+import type { SessionsDeps } from "./session/sessions.ts";
 
 const usualRows = 50;
 
@@ -20,7 +20,7 @@ export interface DashboardDeps {
   readonly view: ServerView;
   readonly host: Host;
   readonly queries: ClusterQueries;
-  readonly accept: ClientDeps["accept"];
+  readonly accept: SessionsDeps["accept"];
   /** Whether http_auth is enabled, in which case every request has already been authenticated. */
   readonly isGuarded: () => boolean;
   /** The prefix of every path: "" or "/some/where". */

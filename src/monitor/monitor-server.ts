@@ -6,6 +6,7 @@ import { isGradual, jsonPieces } from "../base/gradual-json.ts";
 import type { HistogramView } from "../base/histogram.ts";
 import type { HttpRequestHead, HttpResponse } from "../ports/http.ts";
 import type { Log } from "../ports/log.ts";
+import type { LocalDiagnosis } from "./diagnosis/local-diagnosis.ts";
 import { metricsOptions } from "./metrics/scrape.ts";
 import { namesIf } from "./page-source.ts";
 import { accountz } from "./pages/accountz.ts";
@@ -57,6 +58,8 @@ interface Route {
 export class MonitorServer {
   /** Event loop delays in milliseconds; null if they are not measured. */
   loopDelays: HistogramView | null = null;
+  /** Null omits the findings from /metrics. */
+  diagnosis: LocalDiagnosis | null = null;
   readonly #view: ServerView;
   readonly #log: Log;
   /** The prefix of every path: "" or "/some/where". */
@@ -146,6 +149,7 @@ export class MonitorServer {
           ? metricsPage(view, options.value, {
               requests: this.requestCounts(),
               loopDelays: this.loopDelays,
+              diagnosis: this.diagnosis,
               accept: request.header("accept"),
             })
           : text(badRequest, options.refusal);

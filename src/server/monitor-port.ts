@@ -78,6 +78,7 @@ export class MonitorPort implements Service {
     }
     this.#loopDelay = new LoopDelay(host.clock, host.timers);
     this.pages.loopDelays = this.#loopDelay.delays;
+    this.pages.diagnosis = diagnosis;
     const { basePath } = this.pages;
     this.#dashboard = new Dashboard({
       view: this.#view,

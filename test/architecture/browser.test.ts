@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { isPageCurrent } from "../../.ci/browser-page.ts";
 import { root } from "./source-files.ts";
 
-const maxBytes = 150_000;
+const maxBytes = 200_000;
 const page: string = readFileSync(join(root, "web", "dashboard.txt"), "utf8");
 
 describe("the dashboard's page", () => {

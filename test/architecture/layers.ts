@@ -50,6 +50,11 @@ export const layers: readonly Layer[] = [
     holds: "the protocol outside the hot path: CONNECT, INFO, errors, headers",
   },
   {
+    name: "client",
+    mayImport: ["base", "ports", "protocol"],
+    holds: "a small NATS client for dashboard sessions and commands",
+  },
+  {
     name: "storage",
     mayImport: ["base", "ports", "wasm"],
     holds: "append-only, checksummed segment files",
@@ -181,6 +186,7 @@ export const layers: readonly Layer[] = [
       "ports",
       "subjects",
       "protocol",
+      "client",
       "broker",
       "jetstream",
       "system",
@@ -228,7 +234,18 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "cli",
-    mayImport: ["base", "ports", "protocol", "config", "monitor", "server", "doctor", "host"],
+    mayImport: [
+      "base",
+      "ports",
+      "protocol",
+      "client",
+      "config",
+      "auth",
+      "monitor",
+      "server",
+      "doctor",
+      "host",
+    ],
     holds: "arguments, signals and exit codes",
   },
   {

@@ -1,66 +1,155 @@
 // Checks every dashboard button that changes state. It must ask for confirmation, be refused for a read-only user, and take
 // effect for an authorized user.
 
-import { type JetStreamManager, jetstream, jetstreamManager } from "@nats-io/jetstream";
-import { type KV, Kvm } from "@nats-io/kv";
-import { connect, headers } from "@nats-io/transport-node";
-import type { Page } from "playwright-core";
-import { createServer } from "../../src/index.ts";
-import { ServerMesh } from "../support/server-mesh.ts";
+import { Kvm } from "@nats-io/kv";
+import type { Locator, Page } from "playwright-core";
 import { waitUntil } from "../support/wait-until.ts";
 import {
-  ask,
   type BrowserChecks,
   confirm,
-  demand,
+  ensure,
   focusOf,
   goTo,
-  logIn,
+  openDialog,
 } from "./browser-checks.ts";
+import { retried, type TestCluster, waitMillis } from "./test-cluster.ts";
 
-const accounts = `
-  accounts {
-    APP {
-      jetstream: enabled
-      users: [
-        { user: app, password: secret }
-        { user: reader, password: secret, permissions: {
-          publish: ["$JS.API.STREAM.MSG.GET.*", "$JS.API.STREAM.INFO.*"], subscribe: "_INBOX.>" } }
-      ]
-    }
-    SYS { users: [ { user: admin, password: secret } ] }
-  }
-  system_account: SYS
-`;
-
-interface Stored {
-  readonly manager: JetStreamManager;
-  readonly bucket: KV;
-}
-
-interface Action {
+export interface Action {
   /** The label of the action's button. */
   readonly title: string;
-  readonly stream: string;
-  /** Text that identifies the row containing the button. */
-  readonly line?: string;
+  /** The page that has the button, without the leading "#/". */
+  readonly path: string;
   readonly fields?: Readonly<Record<string, string>>;
-  isDone(stored: Stored): Promise<boolean>;
+  /** Makes the button visible. */
+  prepare?(page: Page): Promise<void>;
+  isDone(cluster: TestCluster): Promise<boolean>;
 }
 
-const isGone = (asked: Promise<unknown>): Promise<boolean> =>
-  asked.then(
+export interface Pages {
+  readonly reader: Page;
+  readonly user: Page;
+}
+
+export function isMissing(request: Promise<unknown>): Promise<boolean> {
+  return request.then(
     (found) => found === null,
     () => true,
   );
+}
 
-const isPaused = async ({ manager }: Stored): Promise<boolean> =>
-  (await manager.consumers.info("ORDERS", "billing")).paused === true;
+export function expand(text: string): (page: Page) => Promise<void> {
+  return (page) => page.locator(".messages summary", { hasText: text }).first().click();
+}
 
-const actions: readonly Action[] = [
+async function isPaused({ manager }: TestCluster): Promise<boolean> {
+  return (await manager.consumers.info("ORDERS", "billing")).paused === true;
+}
+
+function hasConfig(stream: string, expected: object, consumer = ""): Action["isDone"] {
+  return async ({ manager }) => {
+    const info =
+      consumer === "" ? manager.streams.info(stream) : manager.consumers.info(stream, consumer);
+    return Bun.deepMatch(expected, (await info.catch(() => null))?.config ?? {});
+  };
+}
+
+const orders = "stream/APP/ORDERS";
+const billing = `${orders}/billing`;
+const settings = "stream/APP/KV_settings";
+
+const configActions: readonly Action[] = [
+  {
+    title: "Create stream",
+    path: "streams",
+    fields: {
+      name: "NEW",
+      subjects: "new.a new.b.>",
+      max_age: "1h30m",
+      num_replicas: "2",
+      storage: "memory",
+    },
+    isDone: hasConfig("NEW", {
+      subjects: ["new.a", "new.b.>"],
+      max_age: 5400e9,
+      num_replicas: 2,
+      storage: "memory",
+    }),
+  },
+  {
+    title: "Edit stream",
+    path: "stream/APP/NEW",
+    fields: { max_msgs: "7" },
+    isDone: hasConfig("NEW", { max_msgs: 7, max_age: 5400e9, num_replicas: 2, storage: "memory" }),
+  },
+  {
+    title: "Create consumer",
+    path: "stream/APP/NEW",
+    fields: {
+      durable_name: "one",
+      filter_subjects: "new.a",
+      ack_wait: "5s",
+      "midge.dead_letter.subject": "dead.new",
+    },
+    isDone: hasConfig(
+      "NEW",
+      {
+        filter_subject: "new.a",
+        ack_wait: 5e9,
+        metadata: { "midge.dead_letter.subject": "dead.new" },
+      },
+      "one",
+    ),
+  },
+  {
+    title: "Edit consumer",
+    path: "stream/APP/NEW/one",
+    fields: { filter_subjects: "new.a new.b.c", max_deliver: "4" },
+    isDone: hasConfig(
+      "NEW",
+      {
+        filter_subjects: ["new.a", "new.b.c"],
+        max_deliver: 4,
+        ack_wait: 5e9,
+        metadata: { "midge.dead_letter.subject": "dead.new" },
+      },
+      "one",
+    ),
+  },
+  {
+    title: "Create bucket",
+    path: "streams",
+    fields: { name: "flags", max_msgs_per_subject: "5" },
+    isDone: async ({ connection }) => {
+      const bucket = await new Kvm(connection).open("flags");
+      return (
+        (await bucket.status().catch(() => null))?.history === 5 && (await bucket.put("a", "b")) > 0
+      );
+    },
+  },
+  {
+    title: "Edit bucket",
+    path: "stream/APP/KV_flags",
+    fields: { max_age: "1m" },
+    isDone: hasConfig("KV_flags", { max_age: 60e9, max_msgs_per_subject: 5, allow_direct: true }),
+  },
+  {
+    title: "Create object store",
+    path: "streams",
+    fields: { name: "files", num_replicas: "2" },
+    isDone: hasConfig("OBJ_files", { subjects: ["$O.files.C.>", "$O.files.M.>"] }),
+  },
+  {
+    title: "Edit object store",
+    path: "stream/APP/OBJ_files",
+    fields: { description: "reports" },
+    isDone: hasConfig("OBJ_files", { description: "reports", allow_rollup_hdrs: true }),
+  },
+];
+
+const dataActions: readonly Action[] = [
   {
     title: "Publish a message",
-    stream: "ORDERS",
+    path: orders,
     fields: { subject: "orders.test", text: "größer", headers: "Note: a: b\nOther: c" },
     isDone: async ({ manager }) => {
       const found = await manager.streams.getMessage("ORDERS", { last_by_subj: "orders.test" });
@@ -69,29 +158,20 @@ const actions: readonly Action[] = [
   },
   {
     title: "Delete message",
-    stream: "ORDERS",
-    line: "orders.wrong",
-    isDone: ({ manager }) => isGone(manager.streams.getMessage("ORDERS", { seq: 2 })),
+    path: orders,
+    prepare: expand("orders.wrong"),
+    isDone: ({ manager }) => isMissing(manager.streams.getMessage("ORDERS", { seq: 2 })),
   },
+  { title: "Pause", path: billing, fields: { minutes: "5" }, isDone: isPaused },
+  { title: "Resume", path: billing, isDone: async (cluster) => !(await isPaused(cluster)) },
   {
-    title: "Pause",
-    stream: "ORDERS",
-    fields: { minutes: "5" },
-    isDone: isPaused,
-  },
-  {
-    title: "Resume",
-    stream: "ORDERS",
-    isDone: async (stored) => !(await isPaused(stored)),
-  },
-  {
-    title: "Delete",
-    stream: "ORDERS",
-    isDone: ({ manager }) => isGone(manager.consumers.info("ORDERS", "billing")),
+    title: "Delete consumer",
+    path: billing,
+    isDone: ({ manager }) => isMissing(manager.consumers.info("ORDERS", "billing")),
   },
   {
     title: "Purge",
-    stream: "ORDERS",
+    path: orders,
     fields: { filter: "orders.old" },
     isDone: async ({ manager }) => {
       const { state } = await manager.streams.info("ORDERS", { subjects_filter: ">" });
@@ -100,137 +180,125 @@ const actions: readonly Action[] = [
   },
   {
     title: "Put a key",
-    stream: "KV_settings",
+    path: settings,
     fields: { key: "size", value: "large" },
-    isDone: async ({ bucket }) => (await bucket.get("size"))?.string() === "large",
+    isDone: async ({ connection }) =>
+      (await (await new Kvm(connection).open("settings")).get("size"))?.string() === "large",
   },
   {
     title: "Delete key",
-    stream: "KV_settings",
-    line: "color",
-    isDone: async ({ bucket }) => (await bucket.get("color"))?.operation === "DEL",
+    path: settings,
+    prepare: expand("color"),
+    isDone: async ({ connection }) =>
+      (await (await new Kvm(connection).open("settings")).get("color"))?.operation === "DEL",
   },
   {
     title: "Delete stream",
-    stream: "ORDERS",
-    isDone: ({ manager }) => isGone(manager.streams.info("ORDERS")),
+    path: "stream/APP/NEW",
+    isDone: ({ manager }) => isMissing(manager.streams.info("NEW")),
   },
 ];
 
-async function fill(url: string): Promise<Stored> {
-  const connection = await connect({ servers: url, user: "app", pass: "secret" });
-  const manager = await jetstreamManager(connection);
-  await manager.streams.add({ name: "ORDERS", subjects: ["orders.>"] });
-  await manager.consumers.add("ORDERS", { durable_name: "billing", ack_policy: "explicit" });
-  for (const subject of ["orders.old", "orders.wrong", "orders.new"]) {
-    await jetstream(connection).publish(subject, subject, { headers: headers() });
-  }
-  const bucket = await new Kvm(connection).create("settings", { history: 3 });
-  await bucket.put("color", "red");
-  return { manager, bucket };
+async function begin(page: Page, { title, path, prepare, fields }: Action): Promise<Locator> {
+  await goTo(page, `#/${path}`);
+  await prepare?.(page);
+  return await openDialog(page, title, fields);
 }
 
-async function question(
-  page: Page,
-  { title, stream, line, fields }: Action,
-): ReturnType<typeof ask> {
-  await goTo(page, `#/stream/APP/${stream}`);
-  if (line !== undefined) {
-    const item = page.locator(".messages li", { hasText: line }).first();
-    const isOpen = await item.locator("details").getAttribute("open");
-    if (isOpen === null) {
-      await item.locator("summary").click();
-    }
-  }
-  return await ask(page, title, fields);
+export async function checkAction(
+  checks: BrowserChecks,
+  cluster: TestCluster,
+  { reader, user }: Pages,
+  action: Action,
+): Promise<void> {
+  const { title } = action;
+  await checks.check(`"${title}" needs confirmation and permission, and takes effect`, async () => {
+    const refused = await begin(reader, action);
+    await confirm(refused, title);
+    await refused
+      .getByRole("alert")
+      .getByText(/may not publish to|Permissions Violation/)
+      .waitFor();
+    await checks.screenshot(reader, `refused-${title.replaceAll(" ", "-")}`);
+    await refused.getByRole("button", { name: "Cancel" }).click();
+    ensure((await focusOf(reader)) === `${title}…`, "the button lost the focus");
+    const dialog = await begin(user, action);
+    ensure(!(await action.isDone(cluster)), "it took effect before it was confirmed");
+    await confirm(dialog, title);
+    await dialog.waitFor({ state: "detached" });
+    await waitUntil("its effect", () => action.isDone(cluster));
+  });
 }
 
-async function checkActionsOfOne(checks: BrowserChecks): Promise<void> {
-  const config = `http: "127.0.0.1:-1"\n${accounts}`;
-  await using server = await createServer({ config, jetStream: true });
-  const stored = await fill(server.url);
-  const reader = await checks.open(server.monitorUrl, 1280, true);
-  const user = await checks.open(server.monitorUrl);
-  await logIn(reader, "user", { user: "reader", password: "secret" });
-  await logIn(user, "user", { user: "app", password: "secret" });
-  for (const action of actions) {
-    const { title } = action;
-    await checks.check(`"${title}" asks, is refused to who may not, and works`, async () => {
-      const refused = await question(reader, action);
-      await confirm(refused, title);
-      await refused.getByRole("alert").getByText("This user may not publish to").waitFor();
-      await checks.look(reader, `refused-${title.replaceAll(" ", "-")}`);
-      await refused.getByRole("button", { name: "Cancel" }).click();
-      demand((await focusOf(reader)) === `${title}…`, "the button lost the focus");
-      const asked = await question(user, action);
-      demand(!(await action.isDone(stored)), "it is done before it was confirmed");
-      await confirm(asked, title);
-      await asked.waitFor({ state: "detached" });
-      demand(await action.isDone(stored), "it was not done");
-    });
-  }
-  await reader.close();
-  await user.close();
-}
+/** The server's error, or the form's own, must appear at the field and move the focus there. */
+const invalidInputs: readonly (readonly [
+  title: string,
+  path: string,
+  field: string,
+  value: string,
+  error: string,
+])[] = [
+  ["Create stream", "streams", "subjects", "orders.x", "subjects overlap"],
+  ["Create stream", "streams", "num_replicas", "9", "maximum replicas"],
+  ["Create stream", "streams", "max_age", "1ms", "max age needs"],
+  ["Create stream", "streams", "max_age", "soon", "Enter a duration"],
+  ["Create stream", "streams", "name", "ORDERS", "already in use"],
+  ["Create stream", "streams", "name", "a.b", "cannot contain"],
+  ["Create bucket", "streams", "max_msgs_per_subject", "65", "between 1 and 64"],
+  ["Edit stream", orders, "storage", "memory", "storage type"],
+  ["Create consumer", orders, "filter_subjects", "orders.a orders.*", "cannot overlap"],
+  ["Create consumer", orders, "midge.dead_letter.subject", "nowhere", "not covered"],
+];
 
-interface Move {
-  readonly title: string;
-  readonly user: string;
-  readonly place: string;
-  leader(): Promise<string | undefined>;
-}
-
-async function move(page: Page, { title, user, place, leader }: Move): Promise<void> {
-  // There is no leader during the transfer.
-  const found = (): Promise<string> => leader().then(String, () => "undefined");
-  await logIn(page, "user", { user, password: "secret" });
-  await goTo(page, place);
-  const asked = await ask(page, title);
-  const before = await waitUntil("a leader", found);
-  await confirm(asked, title);
-  await asked.waitFor({ state: "detached" });
-  await waitUntil("another leader", async () => !["undefined", before].includes(await found()));
-  await page.getByRole("button", { name: "Log out" }).click();
-}
-
-async function checkLeaders(checks: BrowserChecks): Promise<void> {
-  const member = { config: `${accounts}\njetstream { store_dir: "streams" }` };
-  await using mesh = await ServerMesh.start([member, member, member]);
-  const connection = await connect({ port: mesh.at(0).port, user: "app", pass: "secret" });
-  // A request sent during a leader change gets no reply, so retry it.
-  const manager = await waitUntil("streams", () =>
-    jetstreamManager(connection, { timeout: 1000 }).catch(() => null),
-  );
-  await waitUntil("a stream with three replicas", () =>
-    manager.streams.add({ name: "ORDERS", num_replicas: 3 }).catch(() => null),
-  );
-  const page = await checks.open(`http://127.0.0.1:${mesh.at(0).monitoringPort}`);
-  for (const wanted of [
-    {
-      title: "Move the leader",
-      user: "app",
-      place: "#/stream/APP/ORDERS",
-      leader: async () => (await manager.streams.info("ORDERS")).cluster?.leader,
-    },
-    {
-      title: "Move the meta leader",
-      user: "admin",
-      place: "#/",
-      leader: async () => {
-        const { meta_cluster: meta } = await mesh.at(0).page("/jsz");
-        return (meta as { readonly leader?: string }).leader;
+async function checkValidation(checks: BrowserChecks, page: Page): Promise<void> {
+  for (const [title, path, field, value, error] of invalidInputs) {
+    await checks.check(
+      `"${title}" shows the error for ${field} = ${value} at the field`,
+      async () => {
+        const name = { "Create consumer": { durable_name: "x" }, "Edit stream": {} }[title] ?? {
+          name: "X",
+        };
+        await goTo(page, `#/${path}`);
+        const dialog = await openDialog(page, title, { ...name, [field]: value });
+        await confirm(dialog, title);
+        const input = page.locator(`[name="${field}"][aria-invalid=true]:focus`);
+        await dialog.locator(".field", { has: input }).getByText(error).waitFor();
+        await checks.screenshot(page, `invalid-${field}`);
+        await page.keyboard.press("Escape");
       },
-    },
-  ]) {
-    await checks.check(`"${wanted.title}" gives a cluster another leader`, () =>
-      move(page, wanted),
     );
   }
-  await page.close();
-  await connection.close();
 }
 
-export async function checkActions(checks: BrowserChecks): Promise<void> {
-  await checkActionsOfOne(checks);
-  await checkLeaders(checks);
+export async function checkLeaderMove(
+  page: Page,
+  title: string,
+  leader: () => Promise<string | undefined>,
+): Promise<void> {
+  const dialog = await openDialog(page, title);
+  const before = await retried("a leader", leader);
+  await confirm(dialog, title);
+  await dialog.waitFor({ state: "detached" });
+  await waitUntil(
+    "another leader",
+    async () => ![undefined, before].includes(await leader().catch(() => undefined)),
+    waitMillis,
+  );
+}
+
+export async function checkActions(
+  checks: BrowserChecks,
+  cluster: TestCluster,
+  pages: Pages,
+): Promise<void> {
+  await checkValidation(checks, pages.user);
+  for (const action of [...configActions, ...dataActions]) {
+    await checkAction(checks, cluster, pages, action);
+  }
+  await checks.check('"Move the leader" gives a stream another leader', async () => {
+    await goTo(pages.user, `#/${orders}`);
+    const leader = async (): Promise<string | undefined> =>
+      (await cluster.manager.streams.info("ORDERS")).cluster?.leader;
+    await checkLeaderMove(pages.user, "Move the leader", leader);
+  });
 }

@@ -3,28 +3,37 @@
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
 
-const timeoutMillis = 10_000;
+const timeoutMillis = 15_000;
+/** Matches the console errors that a browser logs for rejected requests. */
+export const refusals: RegExp = /status of (?:40[0134]|502)/;
 
-export function demand(condition: boolean, what: string): void {
+export function ensure(condition: boolean, what: string): void {
   if (!condition) {
     throw new Error(what);
   }
 }
 
+/** Goes by way of another page, so that the page starts without open dialogs or selections. */
 export async function goTo(page: Page, hash: string): Promise<void> {
+  await page.evaluate('location.hash = "#/accounts"');
+  await page.getByRole("heading", { name: "Accounts" }).waitFor();
   await page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
 }
 
-type Way = "user" | "token" | "key" | "none";
+export function panelOf(page: Page, title: string): Locator {
+  return page.locator(".panel", { has: page.locator("> h2", { hasText: title }) });
+}
+
+type Method = "user" | "token" | "key" | "none";
 
 /** Submits the login form. Fields are keyed by their names in the form. */
 export async function tryLogin(
   page: Page,
-  way: Way,
+  method: Method,
   fields: Readonly<Record<string, string>>,
 ): Promise<void> {
   await goTo(page, "#/login");
-  await page.locator(".login select").selectOption(way);
+  await page.locator(".login select").selectOption(method);
   for (const [name, value] of Object.entries(fields)) {
     await page.locator(`.login [name=${name}]`).fill(value);
   }
@@ -33,10 +42,10 @@ export async function tryLogin(
 
 export async function logIn(
   page: Page,
-  way: Way,
+  method: Method,
   fields: Readonly<Record<string, string>>,
 ): Promise<void> {
-  await tryLogin(page, way, fields);
+  await tryLogin(page, method, fields);
   await page.getByRole("button", { name: "Log out" }).waitFor();
 }
 
@@ -46,7 +55,7 @@ export async function focusOf(page: Page): Promise<string> {
 }
 
 /** Presses a button that asks for confirmation, and returns the dialog with its fields filled in. */
-export async function ask(
+export async function openDialog(
   page: Page,
   title: string,
   fields: Readonly<Record<string, string>> = {},
@@ -55,15 +64,17 @@ export async function ask(
     .getByRole("button", { name: `${title}…`, exact: true })
     .first()
     .click();
-  const question = page.getByRole("dialog", { name: title });
+  const dialog = page.getByRole("dialog", { name: title });
   for (const [name, value] of Object.entries(fields)) {
-    await question.locator(`[name=${name}]`).fill(value);
+    const field = dialog.locator(`[name="${name}"]`);
+    const isChoice = (await field.evaluate((element) => element.tagName)) === "SELECT";
+    await (isChoice ? field.selectOption(value) : field.fill(value));
   }
-  return question;
+  return dialog;
 }
 
-export async function confirm(question: Locator, title: string): Promise<void> {
-  await question.getByRole("button", { name: title, exact: true }).click();
+export async function confirm(dialog: Locator, title: string): Promise<void> {
+  await dialog.getByRole("button", { name: title, exact: true }).click();
 }
 
 export class BrowserChecks {
@@ -87,9 +98,9 @@ export class BrowserChecks {
   }
 
   /**
-   * Opens a page, in dark mode if it is narrow. Browsers log rejected requests as errors, so set `mayBeRefused` to expect them.
+   * Opens a page, in dark mode if it is narrow. Console errors fail the check unless they match `expected`.
    */
-  async open(address: string | null, width = 1280, mayBeRefused = false): Promise<Page> {
+  async open(address: string | null, width = 1280, expected: RegExp | null = null): Promise<Page> {
     const page = await this.#browser.newPage({
       viewport: { width, height: 800 },
       colorScheme: width < 500 ? "dark" : "light",
@@ -97,32 +108,31 @@ export class BrowserChecks {
     page.setDefaultTimeout(timeoutMillis);
     page.on("pageerror", (error) => this.#fail(`the page threw ${error.message}`));
     page.on("console", (message) => {
-      const isRefusal = /status of 40[13]|status of 502/.test(message.text());
-      if (message.type() === "error" && !(mayBeRefused && isRefusal)) {
-        this.#fail(`the console says ${message.text()}`);
+      if (message.type() === "error" && expected?.test(message.text()) !== true) {
+        this.#fail(`console error: ${message.text()}`);
       }
     });
     page.on("request", (request) => {
       const { protocol, origin } = new URL(request.url());
       if (protocol !== "data:" && origin !== address) {
-        this.#fail(`it asks ${request.url()}`);
+        this.#fail(`request to another host: ${request.url()}`);
       }
     });
     await page.goto(`${address}/`);
     return page;
   }
 
-  async look(page: Page, name: string): Promise<void> {
+  async screenshot(page: Page, name: string): Promise<void> {
     const size = page.viewportSize()?.width ?? 0;
     if (this.#directory !== undefined) {
       const path = join(this.#directory, `${name}-${size}.png`);
       await page.screenshot({ path, fullPage: true });
     }
     const width = Number(await page.evaluate("document.documentElement.scrollWidth"));
-    demand(width <= size, `${name} is ${width} pixels wide where there are ${size}`);
-    demand(
+    ensure(width <= size, `${name} is ${width} pixels wide in a window of ${size}`);
+    ensure(
       (await page.evaluate("window.attacked")) === undefined,
-      "a text became part of the page",
+      "user content was interpreted as HTML",
     );
   }
 

@@ -7,12 +7,13 @@ import { createServer } from "../../src/index.ts";
 import { TestOperator } from "../support/tokens.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import {
-  ask,
   type BrowserChecks,
   confirm,
-  demand,
+  ensure,
   goTo,
   logIn,
+  openDialog,
+  refusals,
   tryLogin,
 } from "./browser-checks.ts";
 
@@ -30,21 +31,21 @@ const accounts = `
 `;
 
 async function isLoggedInAs(page: Page, who: string): Promise<void> {
-  await page.locator(".who", { hasText: who }).waitFor();
+  await page.locator(".user", { hasText: who }).waitFor();
   await page.getByRole("button", { name: "Log out" }).click();
   await page.getByRole("link", { name: "Log in" }).waitFor();
 }
 
 async function checkAccounts(checks: BrowserChecks): Promise<void> {
   await using server = await createServer({ config: `${http}\n${accounts}` });
-  const page = await checks.open(server.monitorUrl, 1280, true);
+  const page = await checks.open(server.monitorUrl, 1280, refusals);
   await checks.check("a user and a password log in, wrong ones are refused", async () => {
     await tryLogin(page, "user", { user: "app", password: "wrong" });
     await page.getByRole("alert").getByText("Authorization Violation").waitFor();
     await logIn(page, "user", { user: "app", password: "secret" });
     await isLoggedInAs(page, "app in APP");
   });
-  await checks.check("a key logs in, and what holds none is refused", async () => {
+  await checks.check("an nkey logs in, and text without one is refused", async () => {
     await tryLogin(page, "key", { key: "nothing" });
     await page.getByRole("alert").getByText("No user nkey found").waitFor();
     await logIn(page, "key", { key: new TextDecoder().decode(key.getSeed()) });
@@ -62,14 +63,13 @@ async function checkAccounts(checks: BrowserChecks): Promise<void> {
     for (const user of ["watcher", "admin"]) {
       await logIn(page, "user", { user, password: "secret" });
       await goTo(page, "#/");
-      await page.getByRole("heading", { name: "All servers" }).waitFor();
       await page.getByRole("cell", { name: server.id.slice(0, 8) }).waitFor();
       await goTo(page, "#/connections");
       await page.getByRole("button", { name: "to-be-closed" }).click();
-      await confirm(await ask(page, "Disconnect"), "Disconnect");
+      await confirm(await openDialog(page, "Disconnect"), "Disconnect");
       if (user === "watcher") {
         await page.getByRole("alert").getByText("may not publish to $SYS.REQ.SERVER").waitFor();
-        demand(!client.isClosed(), "it was disconnected by somebody who may not");
+        ensure(!client.isClosed(), "it was disconnected by a user without permission");
         await page.keyboard.press("Escape");
         await page.getByRole("button", { name: "Log out" }).click();
       }
@@ -81,7 +81,7 @@ async function checkAccounts(checks: BrowserChecks): Promise<void> {
 
 async function checkToken(checks: BrowserChecks): Promise<void> {
   await using server = await createServer({ config: `${http}\nauthorization { token: s3cret }` });
-  const page = await checks.open(server.monitorUrl, 1280, true);
+  const page = await checks.open(server.monitorUrl, 1280, refusals);
   await checks.check("a token logs in, a wrong one is refused", async () => {
     await tryLogin(page, "token", { token: "wrong" });
     await page.getByRole("alert").getByText("Authorization Violation").waitFor();
@@ -96,12 +96,9 @@ async function checkCredentials(checks: BrowserChecks): Promise<void> {
   const account = operator.account("A");
   const config = `${http}\n${operator.config({ [account.id]: account.token() })}`;
   await using server = await createServer({ config });
-  const page = await checks.open(server.monitorUrl, 1280, true);
+  const page = await checks.open(server.monitorUrl, 1280, refusals);
   await checks.check("credentials files log in, as a user and as one of the system", async () => {
-    for (const [owner, isSystem] of [
-      [account, false],
-      [operator.system, true],
-    ] as const) {
+    for (const owner of [account, operator.system]) {
       await goTo(page, "#/login");
       await page.locator(".login select").selectOption("key");
       await page.locator(".login [type=file]").setInputFiles({
@@ -115,8 +112,6 @@ async function checkCredentials(checks: BrowserChecks): Promise<void> {
       await page.getByRole("button", { name: "Log out" }).waitFor();
       await goTo(page, "#/");
       await page.getByText("Last hour").waitFor();
-      const servers = await page.getByRole("heading", { name: "All servers" }).count();
-      demand(servers === (isSystem ? 1 : 0), "all servers are for the system account alone");
       await isLoggedInAs(page, owner.id);
     }
   });

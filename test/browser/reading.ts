@@ -5,7 +5,7 @@ import { Kvm } from "@nats-io/kv";
 import { connect, headers } from "@nats-io/transport-node";
 import type { Page } from "playwright-core";
 import { createServer } from "../../src/index.ts";
-import { type BrowserChecks, demand, focusOf, goTo, logIn } from "./browser-checks.ts";
+import { type BrowserChecks, ensure, focusOf, goTo, logIn } from "./browser-checks.ts";
 
 const attack = "<img src=x onerror=\"window.attacked='yes'\">";
 const config = `
@@ -18,12 +18,12 @@ async function fill(url: string): Promise<void> {
   const manager = await jetstreamManager(connection);
   await manager.streams.add({ name: "ORDERS", subjects: ["orders.>"], description: attack });
   await manager.consumers.add("ORDERS", { durable_name: "billing", ack_policy: "explicit" });
-  const told = headers();
-  told.set("Note", attack);
+  const noted = headers();
+  noted.set("Note", attack);
   for (let order = 1; order <= 30; order++) {
     const payload = JSON.stringify({ order, note: attack });
     await jetstream(connection).publish(`orders.${attack.replaceAll(" ", "_")}`, payload, {
-      headers: told,
+      headers: noted,
     });
   }
   const bucket = await new Kvm(connection).create("settings", { history: 3 });
@@ -33,29 +33,29 @@ async function fill(url: string): Promise<void> {
 
 async function reading(checks: BrowserChecks, page: Page): Promise<void> {
   await page.getByText("No problems found.").waitFor();
-  await checks.look(page, "overview");
+  await checks.screenshot(page, "overview");
   await goTo(page, "#/connections");
   await page.getByText(attack).first().waitFor();
-  await checks.look(page, "connections");
+  await checks.screenshot(page, "connections");
   const client = page.getByRole("button", { name: attack }).first();
   await client.press("Enter");
   await page.getByRole("heading", { name: attack }).waitFor();
-  demand((await focusOf(page)) === "×", "keys do not go to what was opened");
+  ensure((await focusOf(page)) === "×", "the focus did not move to the details");
   await page.keyboard.press("Enter");
-  demand((await focusOf(page)).includes(attack), "keys do not go back to where they were");
+  ensure((await focusOf(page)).includes(attack), "the focus did not return");
   await page.getByRole("link", { name: "Streams" }).click();
   await page.getByRole("link", { name: "ORDERS" }).click();
-  await page.getByText("billing").waitFor();
+  await page.getByRole("link", { name: "billing" }).waitFor();
   const shown = (await page.locator("main").textContent()) ?? "";
-  demand(!shown.includes('"order"'), "a message is shown to somebody who is not logged in");
-  await checks.look(page, "stream");
+  ensure(!shown.includes('"order"'), "a message is shown without a login");
+  await checks.screenshot(page, "stream");
 }
 
 async function stored(checks: BrowserChecks, page: Page): Promise<void> {
   await goTo(page, "#/stream/APP/ORDERS");
   await page.locator(".messages summary").first().click();
   await page.getByText('"order": 30').waitFor();
-  await checks.look(page, "messages");
+  await checks.screenshot(page, "messages");
   await page.getByRole("button", { name: "Older" }).click();
   await page.getByText("orders.").nth(5).waitFor();
   await page.locator(".messages summary b", { hasText: /^10$/ }).waitFor();
@@ -63,7 +63,7 @@ async function stored(checks: BrowserChecks, page: Page): Promise<void> {
   const keys = page.locator(".panel", { has: page.getByRole("heading", { name: "Keys" }) });
   await keys.locator("summary", { hasText: "color" }).click();
   await keys.locator("pre", { hasText: "red" }).waitFor();
-  await checks.look(page, "bucket");
+  await checks.screenshot(page, "bucket");
 }
 
 export async function checkReading(checks: BrowserChecks): Promise<void> {
@@ -71,8 +71,8 @@ export async function checkReading(checks: BrowserChecks): Promise<void> {
   await fill(server.url);
   for (const width of [1280, 390]) {
     const page = await checks.open(server.monitorUrl, width);
-    await checks.check(`anybody reads figures, ${width} pixels wide`, () => reading(checks, page));
-    await checks.check(`a password opens what is stored, ${width} pixels wide`, async () => {
+    await checks.check(`metrics need no login, ${width} pixels wide`, () => reading(checks, page));
+    await checks.check(`messages are shown after a login, ${width} pixels wide`, async () => {
       await logIn(page, "user", { user: "app", password: "secret" });
       await stored(checks, page);
     });

@@ -14,6 +14,7 @@ import type { ClusterRoster } from "../../monitor/diagnosis/cluster-roster.ts";
 import type { LocalDiagnosis } from "../../monitor/diagnosis/local-diagnosis.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
 import type { Host } from "../../ports/host.ts";
+import { AssetHistory } from "./asset-history.ts";
 import { serverReport } from "./server-report.ts";
 import { type IndexEntry, streamDetail, streamIndex, streamRows } from "./stream-reports.ts";
 
@@ -46,6 +47,7 @@ export class ClusterQueries implements Disposable {
   readonly roster: ClusterRoster;
   readonly #deps: ClusterQueriesDeps;
   readonly #work: TurnWork;
+  readonly #history: AssetHistory;
   readonly #subscription: Disposable | undefined;
   #report: Promise<string> | null = null;
   #reportExpiryMillis = 0;
@@ -57,6 +59,7 @@ export class ClusterQueries implements Disposable {
     this.#deps = deps;
     this.roster = diagnosis.roster;
     this.#work = new TurnWork(host.clock, (run) => host.timers.endOfTurn(run));
+    this.#history = new AssetHistory(view, host, this.#work);
     const isClustered = view.options().cluster !== null || view.options().jetStream.isEnabled;
     this.#subscription = isClustered
       ? client?.subscribe(this.#subjectOf(view.identity().name), {
@@ -81,6 +84,7 @@ export class ClusterQueries implements Disposable {
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
+    this.#history[Symbol.dispose]();
     this.#subscription?.[Symbol.dispose]();
     this.#deps.client?.[Symbol.dispose]();
   }
@@ -126,7 +130,7 @@ export class ClusterQueries implements Disposable {
     if (query.string("kind", "") !== "report") {
       return this.#running >= maxRunningQueries
         ? Promise.resolve(errorBody(noReport.busy))
-        : this.#overTurns(streamReport(view, query));
+        : this.#overTurns(streamReport(view, this.#history, query));
     }
     if (this.#report === null || host.clock.monotonicMillis() >= this.#reportExpiryMillis) {
       this.#reportExpiryMillis = Number.POSITIVE_INFINITY;
@@ -152,7 +156,7 @@ export class ClusterQueries implements Disposable {
   }
 }
 
-function* streamReport(view: ServerView, query: Fields): Gradual<object> {
+function* streamReport(view: ServerView, history: AssetHistory, query: Fields): Gradual<object> {
   const jetStream = view.jetStream();
   const text = (name: string): string => query.string(name, "");
   const number = (name: string): number => Math.max(0, query.integer(name, 0));
@@ -173,7 +177,7 @@ function* streamReport(view: ServerView, query: Fields): Gradual<object> {
     case "rows":
       return yield* streamRows(jetStream, entriesIn(query));
     case "stream":
-      return yield* streamDetail(jetStream, {
+      return yield* streamDetail(jetStream, history, {
         account,
         stream: text("stream"),
         consumer: text("consumer"),

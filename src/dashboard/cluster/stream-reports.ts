@@ -10,11 +10,10 @@ import { consumerInfoJson } from "../../jetstream/api/consumer-info.ts";
 import { streamInfoJson, timeOf } from "../../jetstream/api/stream-info.ts";
 import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
 import type { JetStreamView } from "../../monitor/server-view.ts";
+import { type AssetHistory, consumerTotals } from "./asset-history.ts";
 
 export const maxRows = 200;
 const maxListedUnacknowledged = 100;
-/** For a stream with more consumers than this, the list omits their progress, which would take too long to compute. */
-const maxSummedConsumers = 50;
 const scanBatchSize = 100;
 
 export interface IndexQuery {
@@ -140,7 +139,6 @@ function assignedRow({ account, name, config, servers }: AssignedStream): object
     subjects: config.subjects,
     storage: config.storage,
     replicas: config.replicas,
-    cluster: {},
   };
 }
 
@@ -164,26 +162,16 @@ function localRow(jetStream: JetStreamView, stream: ApiStream): object {
     bytes: state.bytes,
     last: state.lastSequence === 0 ? null : timeOf(state.lastTimeMicros, state.lastRestNanos),
     consumers: consumerCount,
-    ...(consumerCount > maxSummedConsumers ? {} : consumerTotals(stream)),
+    ...consumerTotals(stream),
   };
 }
 
-/** Over all consumers of the stream: the largest pending count, and the totals of unacknowledged and redelivered messages. */
-function consumerTotals(stream: ApiStream): object {
-  let pending = 0;
-  let unacknowledged = 0;
-  let redelivered = 0;
-  for (const consumer of stream.consumers()) {
-    const status = consumer.status();
-    pending = Math.max(pending, status.pending);
-    unacknowledged += status.ackPending;
-    redelivered += status.redelivered;
-  }
-  return { pending, unacknowledged, redelivered };
-}
-
 /** Returns an empty object if the stream is unknown. */
-export function* streamDetail(jetStream: JetStreamView, query: StreamQuery): Gradual<object> {
+export function* streamDetail(
+  jetStream: JetStreamView,
+  history: AssetHistory,
+  query: StreamQuery,
+): Gradual<object> {
   const { local: stream, assigned } = find(jetStream, query.account, query.stream);
   if (stream === null) {
     return assigned === undefined
@@ -193,14 +181,16 @@ export function* streamDetail(jetStream: JetStreamView, query: StreamQuery): Gra
   const { context } = jetStream;
   const isList = query.consumer === "";
   const consumers: object[] = [];
+  const selected = selectedConsumers(stream, query);
   const detail = {
     rank: rankOf(jetStream, stream),
     account: query.account,
     offline: stream.offlineReason,
     ...streamInfoJson(context, stream, { form: "info" }),
     consumers,
+    history: history.of(stream, isList ? null : (selected[0] ?? null)),
   };
-  for (const consumer of selectedConsumers(stream, query)) {
+  for (const consumer of selected) {
     consumers.push({
       offline: consumer.offlineReason,
       ...consumerInfoJson(context, stream, consumer, isList),

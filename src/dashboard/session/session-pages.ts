@@ -1,16 +1,19 @@
-// Serves the dashboard endpoints for user sessions: login, logout, requests on the user's behalf, and stored messages. All of
-// them require POST.
+// Serves the dashboard endpoints for user sessions: login, logout, requests on the user's behalf, stored and live
+// messages, and dead letters. All of them require POST.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../../base/decode.ts";
+import { type ClientConnection, protocolWord } from "../../client/client-connection.ts";
+import { DeadLetterStream } from "../../client/dead-letter-stream.ts";
+import { StoredMessages } from "../../client/stored-messages.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { HttpRequest, HttpResponse } from "../../ports/http.ts";
+import { headerBlock } from "../../protocol/headers.ts";
 import { violation } from "../../protocol/violation.ts";
 import { jsonResponse } from "../json-response.ts";
 import { crossSiteRefusal, openRefusal } from "./allowed-requests.ts";
-import type { SessionClient } from "./session-client.ts";
+import { LiveSubscriptions } from "./live-subscriptions.ts";
 import { Sessions, type SessionsDeps, tooManyLogins } from "./sessions.ts";
-import { StoredMessages } from "./stored-messages.ts";
 
 const maxBodyBytes: number = 2 * 1024 * 1024;
 /** Shorter than the monitoring port's idle timeout. */
@@ -23,8 +26,6 @@ const tooLarge = 413;
 const tooManyRequests = 429;
 const badGateway = 502;
 
-/** A subject or subject token must have no whitespace or control characters, so that it stays one protocol argument. */
-const word = /^[^\s\p{Cc}]+$/u;
 const usualPrefix = "$JS.API";
 const usualInbox = "_INBOX";
 
@@ -46,11 +47,12 @@ export interface LoginPolicy {
 }
 
 type Answer = (fields: Fields, request: HttpRequest) => Promise<HttpResponse>;
-type InSession = (fields: Fields, client: SessionClient) => Promise<HttpResponse>;
+type InSession = (fields: Fields, client: ClientConnection) => Promise<HttpResponse>;
 
 export class SessionPages implements Disposable {
   readonly #deps: SessionPagesDeps;
   readonly #sessions: Sessions;
+  readonly #live: WeakMap<ClientConnection, LiveSubscriptions> = new WeakMap();
   readonly #answers: ReadonlyMap<string, Answer>;
 
   constructor(deps: SessionPagesDeps) {
@@ -60,6 +62,8 @@ export class SessionPages implements Disposable {
       ["login", (fields, request) => this.#login(fields, request)],
       ["logout", (_, request) => this.#logout(request)],
       ["request", this.#inSession((fields, client) => this.#request(fields, client))],
+      ["watch", this.#inSession(async (fields, client) => this.#watch(fields, client))],
+      ["dead-letter", this.#inSession((fields, client) => this.#deadLetter(fields, client))],
       ["messages", this.#inSession((fields, client) => this.#messages(fields, client))],
     ]);
   }
@@ -107,7 +111,7 @@ export class SessionPages implements Disposable {
     const inboxPrefix = fields.string("inbox", "") || usualInbox;
     const policy = this.#deps.loginPolicy();
     const error = fields.problem ?? policyError(policy);
-    if (error !== null || !word.test(inboxPrefix)) {
+    if (error !== null || !protocolWord.test(inboxPrefix)) {
       return refusal(forbidden, error ?? "invalid inbox prefix");
     }
     // Only the authenticator knows whether these credentials include a secret, so `requiresSecret` leaves that check to it.
@@ -133,22 +137,32 @@ export class SessionPages implements Disposable {
     return jsonResponse({});
   }
 
-  async #request(fields: Fields, client: SessionClient): Promise<HttpResponse> {
+  async #request(fields: Fields, client: ClientConnection): Promise<HttpResponse> {
     const subject = fields.string("subject", "");
     const isForAll = fields.boolean("all", false);
-    const headers = fields.stringEntries("headers");
+    const wantsReply = fields.boolean("reply", true);
+    const entries = fields.stringEntries("headers");
     const payload = bytesOf(fields.string("data", ""));
-    if (fields.problem !== null || payload === null || !word.test(subject)) {
+    if (fields.problem !== null || payload === null || !protocolWord.test(subject)) {
       return refusal(
         badRequest,
         fields.problem ?? "a request requires a subject and base64-encoded data",
       );
     }
-    if (!headers.every(([name]) => word.test(name) && !name.includes(":"))) {
+    if (!entries.every(([name]) => protocolWord.test(name) && !name.includes(":"))) {
       return refusal(badRequest, "invalid header name");
     }
+    const message = {
+      subject,
+      payload,
+      ...(entries.length > 0 ? { headers: headerBlock(entries) } : {}),
+    };
+    if (!wantsReply) {
+      const error = await client.publish(message);
+      return error === null ? jsonResponse({ answers: [] }) : refusal(badGateway, error);
+    }
     const timeoutMillis = isForAll ? gatherMillis : requestMillis;
-    const outcome = await client.request({ subject, payload, headers, timeoutMillis, isForAll });
+    const outcome = await client.request({ ...message, timeoutMillis, isForAll });
     return outcome.ok
       ? jsonResponse({
           answers: outcome.value.map((answer) => ({
@@ -160,7 +174,31 @@ export class SessionPages implements Disposable {
       : refusal(badGateway, outcome.refusal);
   }
 
-  async #messages(fields: Fields, client: SessionClient): Promise<HttpResponse> {
+  /** Returns the messages received since the previous call with this id. An empty subject ends the subscription. */
+  #watch(fields: Fields, client: ClientConnection): HttpResponse {
+    const live =
+      this.#live.get(client) ??
+      client.resources.use(new LiveSubscriptions(client, this.#deps.timers));
+    this.#live.set(client, live);
+    const batch = live.poll(fields.integer("id", 0), fields.string("subject", ""));
+    return batch.ok ? jsonResponse(batch.value) : refusal(badRequest, batch.refusal);
+  }
+
+  async #deadLetter(fields: Fields, client: ClientConnection): Promise<HttpResponse> {
+    const [stream, action] = [fields.string("stream", ""), fields.string("action", "")];
+    const sequence = fields.integer("seq", 0);
+    if (
+      !protocolWord.test(stream) ||
+      sequence < 1 ||
+      (action !== "resend" && action !== "discard")
+    ) {
+      return refusal(badRequest, "the request requires a stream, a sequence and an action");
+    }
+    const error = await new DeadLetterStream(client, this.#deps.clock, stream)[action](sequence);
+    return error === null ? jsonResponse({}) : refusal(badGateway, error);
+  }
+
+  async #messages(fields: Fields, client: ClientConnection): Promise<HttpResponse> {
     const wanted = {
       stream: fields.string("stream", ""),
       prefix: fields.string("prefix", usualPrefix),
@@ -172,7 +210,11 @@ export class SessionPages implements Disposable {
       count: fields.integer("count", 1),
       isWhole: fields.boolean("whole", false),
     };
-    if (fields.problem !== null || !word.test(wanted.stream) || !word.test(wanted.prefix)) {
+    if (
+      fields.problem !== null ||
+      !protocolWord.test(wanted.stream) ||
+      !protocolWord.test(wanted.prefix)
+    ) {
       return refusal(badRequest, fields.problem ?? "invalid stream name or API prefix");
     }
     const found = await new StoredMessages(client, this.#deps.clock, wanted).read();

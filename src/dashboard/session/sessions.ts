@@ -4,8 +4,9 @@
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { JsonObject } from "../../base/decode.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { ClientConnection, type ClientDeps, type Joined } from "../../client/client-connection.ts";
 import type { Crypto } from "../../ports/crypto.ts";
-import { type ClientDeps, type Joined, SessionClient } from "./session-client.ts";
+import type { Pipe, Socket, SocketHandlers } from "../../ports/network.ts";
 
 const maxSessions = 64;
 /** Limits on logins that were started but have not sent credentials yet: in total, and per address. */
@@ -20,7 +21,7 @@ const failureMillis = 60_000;
 export const tooManyLogins = "too many login attempts: try again in a minute";
 
 interface Held {
-  readonly client: SessionClient;
+  readonly client: ClientConnection;
   readonly address: string;
   /** Closes the client when the login or session times out. */
   readonly timer: Disposable;
@@ -47,6 +48,9 @@ export interface LoggedIn extends Joined {
 }
 
 export interface SessionsDeps extends ClientDeps {
+  /** Opens a client session. It is refused anonymous logins while `requiresSecret` returns true. */
+  readonly accept: (socket: Socket, requiresSecret: () => boolean) => SocketHandlers;
+  readonly openPipe: (pipe: Pipe) => Socket;
   readonly crypto: Pick<Crypto, "sha256">;
 }
 
@@ -57,7 +61,9 @@ export class Sessions implements Disposable {
   readonly #begun: Map<string, Held> = new Map();
   readonly #failures: Map<string, number> = new Map();
   /** The addresses of the logins whose credentials are being checked. Each counts as a failure until it succeeds. */
-  readonly #checking: Map<SessionClient, string> = new Map();
+  readonly #checking: Map<ClientConnection, string> = new Map();
+  /** The clients that may log in without a secret. */
+  readonly #anonymous: WeakSet<ClientConnection> = new WeakSet();
   #forgetting: Disposable | null = null;
 
   constructor(deps: SessionsDeps) {
@@ -72,7 +78,7 @@ export class Sessions implements Disposable {
       return refused(tooManyLogins);
     }
     const login = this.#newSecret();
-    const client = new SessionClient(this.#deps, address, () => this.#forget(client));
+    const client = this.#connect(address);
     this.#keep(this.#begun, login, { client, address }, begunMillis);
     return accepted({ login, nonce: await client.nonce() });
   }
@@ -93,7 +99,13 @@ export class Sessions implements Disposable {
       return refused(tooManyLogins);
     }
     this.#checking.set(client, address);
-    const joined = await client.join(fields, inboxPrefix, requiresSecret);
+    if (!requiresSecret) {
+      this.#anonymous.add(client);
+    }
+    const joined = await client.join(
+      { ...fields, name: "dashboard", lang: "browser" },
+      inboxPrefix,
+    );
     this.#checking.delete(client);
     if (!joined.ok) {
       this.#noteFailure(address);
@@ -106,7 +118,7 @@ export class Sessions implements Disposable {
   }
 
   /** Returns null if the session does not exist or has ended. Otherwise restarts its idle timeout. */
-  find(session: string): SessionClient | null {
+  find(session: string): ClientConnection | null {
     const held = this.#take(this.#sessions, session);
     if (held === null || held.client.isClosed) {
       return null;
@@ -124,6 +136,27 @@ export class Sessions implements Disposable {
       client.close();
     }
     this.#forgetting?.[Symbol.dispose]();
+  }
+
+  #connect(address: string): ClientConnection {
+    const { openPipe, accept } = this.#deps;
+    let client: ClientConnection | null = null;
+    const requiresSecret = (): boolean => client === null || !this.#anonymous.has(client);
+    client = new ClientConnection(
+      this.#deps,
+      (handlers) => {
+        const socket = openPipe({
+          accept: (serverEnd) => accept(serverEnd, requiresSecret),
+          dial: () => ({ ...handlers, drain: () => undefined }),
+          address,
+          // The client limits its pending requests and the messages of each subscription, so the pipe needs no separate limit.
+          capacity: Number.POSITIVE_INFINITY,
+        });
+        return { send: (bytes) => socket.write(bytes, 0, bytes.length), end: () => socket.end() };
+      },
+      () => client && this.#forget(client),
+    );
+    return client;
   }
 
   #keep(
@@ -145,7 +178,7 @@ export class Sessions implements Disposable {
   }
 
   /** Removes a closed client, whichever side closed it. */
-  #forget(client: SessionClient): void {
+  #forget(client: ClientConnection): void {
     for (const among of [this.#begun, this.#sessions]) {
       for (const [key, held] of among) {
         if (held.client === client) {

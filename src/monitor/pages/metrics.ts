@@ -2,7 +2,9 @@
 
 import type { HistogramView } from "../../base/histogram.ts";
 import type { HttpResponse } from "../../ports/http.ts";
+import type { LocalDiagnosis } from "../diagnosis/local-diagnosis.ts";
 import { connectionMetrics } from "../metrics/connection-metrics.ts";
+import { diagnosisMetrics } from "../metrics/diagnosis-metrics.ts";
 import { Exposition, inSeconds, labelled } from "../metrics/exposition.ts";
 import { jetStreamMetrics } from "../metrics/jetstream-metrics.ts";
 import { mqttMetrics } from "../metrics/mqtt-metrics.ts";
@@ -15,27 +17,27 @@ import type { RequestCounts } from "./varz.ts";
 export interface MetricsRequest {
   readonly requests: RequestCounts;
   readonly loopDelays: HistogramView | null;
+  readonly diagnosis: LocalDiagnosis | null;
   readonly accept: string;
 }
 
 export function metricsPage(
   view: ServerView,
   options: MetricsOptions,
-  { requests, loopDelays, accept }: MetricsRequest,
+  request: MetricsRequest,
 ): HttpResponse {
-  const exposition = new Exposition(accept);
+  const exposition = new Exposition(request.accept);
   const scrape = new Scrape(view, options, exposition);
   return {
     status: 200,
     contentType: exposition.contentType,
-    body: everything(scrape, requests, loopDelays),
+    body: everything(scrape, request),
   };
 }
 
 function* everything(
   scrape: Scrape,
-  requests: RequestCounts,
-  loopDelays: HistogramView | null,
+  { requests, loopDelays, diagnosis }: MetricsRequest,
 ): Generator<string> {
   const { exposition, leftOut, serverLabel } = scrape;
   yield* serverMetrics(scrape, requests);
@@ -50,6 +52,7 @@ function* everything(
   yield* connectionMetrics(scrape);
   yield* jetStreamMetrics(scrape);
   yield* mqttMetrics(scrape);
+  yield* diagnosis === null ? [] : diagnosisMetrics(scrape, diagnosis);
   yield* exposition.table(
     [
       {

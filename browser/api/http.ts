@@ -1,0 +1,61 @@
+// Sends HTTP requests to the server that served this page. Paths are those of the monitoring port, without a leading slash.
+
+const root: string = document.documentElement.dataset["root"] ?? "./";
+/** A server that is frozen or cut off does not close its connections. */
+const timeoutMillis = 5000;
+
+export class HttpError extends Error {
+  readonly status: number;
+
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/** Builds a path with a query string. Empty values are omitted. */
+export function pathOf(path: string, query: Readonly<Record<string, string | number>>): string {
+  const given = Object.entries(query).filter(([, value]) => value !== "");
+  const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
+  return text === "" ? path : `${path}?${text}`;
+}
+
+export function errorMessage(failure: unknown): string {
+  return failure instanceof Error ? failure.message : String(failure);
+}
+
+export async function read<T>(path: string): Promise<T> {
+  const response = await fetch(root + path, {
+    headers: { accept: "application/json" },
+    signal: AbortSignal.timeout(timeoutMillis),
+  });
+  const text = await response.text();
+  if (response.ok) {
+    return JSON.parse(text) as T;
+  }
+  throw new HttpError(response.status, errorOf(text));
+}
+
+export async function post<T>(path: string, body: object, session = ""): Promise<T> {
+  const response = await fetch(root + path, {
+    method: "POST",
+    headers: {
+      "content-type": "application/json",
+      ...(session === "" ? {} : { "midge-session": session }),
+    },
+    body: JSON.stringify(body),
+  });
+  const text = await response.text();
+  if (!response.ok) {
+    throw new HttpError(response.status, errorOf(text));
+  }
+  return JSON.parse(text) as T;
+}
+
+function errorOf(text: string): string {
+  try {
+    return String((JSON.parse(text) as { readonly error?: unknown }).error ?? text);
+  } catch {
+    return text.trim();
+  }
+}

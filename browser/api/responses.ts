@@ -1,0 +1,255 @@
+// Declares the types of the monitoring endpoints' responses, limited to the fields that the dashboard uses.
+
+export interface Varz {
+  readonly server_id: string;
+  readonly server_name: string;
+  readonly version: string;
+  readonly host: string;
+  readonly port: number;
+  readonly auth_required?: boolean;
+  readonly tls_required?: boolean;
+  readonly tls_cert_not_after?: string;
+  readonly max_connections: number;
+  readonly start: string;
+  readonly now: string;
+  readonly uptime: string;
+  readonly mem: number;
+  readonly cores: number;
+  readonly cpu: number;
+  readonly connections: number;
+  readonly total_connections: number;
+  readonly subscriptions: number;
+  readonly in_msgs: number;
+  readonly out_msgs: number;
+  readonly in_bytes: number;
+  readonly out_bytes: number;
+  readonly slow_consumers: number;
+  readonly stalled_clients?: number;
+  readonly cluster: { readonly name?: string };
+  readonly jetstream: {
+    readonly config?: { readonly max_memory: number; readonly max_storage: number };
+    readonly stats?: { readonly memory: number; readonly storage: number };
+  };
+}
+
+/** The fields common to all kinds of connection. */
+export interface Traffic {
+  readonly ip: string;
+  readonly port: number;
+  readonly rtt?: string;
+  readonly uptime?: string;
+  readonly in_msgs: number;
+  readonly out_msgs: number;
+  readonly in_bytes: number;
+  readonly out_bytes: number;
+  readonly subscriptions: number;
+}
+
+export interface Connection extends Traffic {
+  readonly cid: number;
+  readonly name?: string;
+  readonly lang?: string;
+  readonly version?: string;
+  readonly type?: string;
+  readonly account?: string;
+  readonly authorized_user?: string;
+  readonly pending_bytes: number;
+  readonly stalls?: number;
+  readonly idle: string;
+  readonly start: string;
+  readonly reason?: string;
+  readonly stop?: string;
+  readonly tls_version?: string;
+  readonly subscriptions_list_detail?: readonly Subscription[];
+}
+
+export interface Subscription {
+  readonly subject: string;
+  readonly qgroup?: string;
+  readonly sid: string;
+  readonly msgs: number;
+  readonly max?: number;
+}
+
+export interface Connz {
+  readonly server_id: string;
+  readonly total: number;
+  readonly num_connections: number;
+  readonly connections: readonly Connection[] | null;
+}
+
+export interface Routez {
+  readonly routes: readonly (Traffic & {
+    readonly rid: number;
+    readonly remote_id: string;
+    readonly remote_name?: string;
+    readonly pending_size: number;
+  })[];
+}
+
+export interface Leafz {
+  readonly leafs: readonly (Traffic & {
+    readonly id?: number;
+    readonly name: string;
+    readonly account: string;
+    readonly is_spoke: boolean;
+  })[];
+}
+
+export interface Gatewayz {
+  readonly name?: string;
+  readonly outbound_gateways?: Readonly<Record<string, { readonly connection: Connection }>>;
+  readonly inbound_gateways?: Readonly<
+    Record<string, readonly { readonly connection: Connection }[]>
+  >;
+}
+
+export interface Finding {
+  readonly check: string;
+  readonly severity: "error" | "warning" | "note";
+  readonly subject: string;
+  readonly problem: string;
+  readonly advice: string;
+  readonly asset?: readonly string[];
+}
+
+export interface ServerStats {
+  readonly version: string;
+  readonly start: number;
+  readonly is_meta_leader: boolean;
+  readonly connections: number;
+  readonly in_msgs: number;
+  readonly out_msgs: number;
+  readonly mem: number;
+  readonly cpu: number;
+  readonly stored?: number;
+}
+
+export interface ServerRow {
+  readonly name: string;
+  readonly cluster: string;
+  readonly state: "up" | "unreachable" | "down";
+  readonly last_seen: number;
+  readonly stats?: ServerStats;
+}
+
+export interface ClusterStatus {
+  readonly version: string;
+  readonly protocol_version: string;
+  readonly servers: readonly ServerRow[];
+  readonly findings: readonly Finding[];
+}
+
+export interface Accounts {
+  readonly total: number;
+  readonly accounts: readonly {
+    readonly acc: string;
+    readonly name?: string;
+    readonly conns: number;
+    readonly leafnodes: number;
+    readonly total_conns: number;
+    readonly num_subscriptions: number;
+    readonly sent: { readonly msgs: number; readonly bytes: number };
+    readonly received: { readonly msgs: number; readonly bytes: number };
+    readonly slow_consumers: number;
+  }[];
+}
+
+export interface Cluster {
+  readonly leader?: string;
+  readonly replicas?: readonly {
+    readonly name: string;
+    readonly current: boolean;
+    readonly offline?: boolean;
+    readonly lag?: number;
+    readonly active: number;
+  }[];
+}
+
+/** The statistics are missing if no replica of the stream has sent a report. */
+export interface StreamRow {
+  readonly account: string;
+  readonly name: string;
+  readonly offline: string;
+  readonly subjects: readonly string[];
+  readonly storage: string;
+  readonly replicas: number;
+  readonly cluster?: Cluster;
+  readonly messages?: number;
+  readonly bytes?: number;
+  readonly last?: string | null;
+  readonly consumers?: number;
+  readonly pending?: number;
+  readonly unacknowledged?: number;
+  readonly redelivered?: number;
+}
+
+export interface Streams {
+  readonly total: number;
+  readonly streams: readonly StreamRow[];
+}
+
+export interface ConsumerInfo {
+  readonly name: string;
+  readonly offline: string;
+  readonly created: string;
+  readonly config: Readonly<Record<string, unknown>>;
+  readonly delivered: { readonly stream_seq: number; readonly last_active?: string };
+  readonly ack_floor: { readonly stream_seq: number };
+  readonly num_ack_pending: number;
+  readonly num_redelivered: number;
+  readonly num_waiting: number;
+  readonly num_pending: number;
+  readonly push_bound?: boolean;
+  readonly unacknowledged?: readonly {
+    readonly seq: number;
+    readonly deliveries: number;
+    readonly time: number;
+  }[];
+  readonly paused?: boolean;
+  readonly cluster?: Cluster;
+}
+
+export interface StreamInfo {
+  readonly account: string;
+  readonly offline: string;
+  readonly created: string;
+  readonly config: Readonly<Record<string, unknown>> & {
+    readonly name: string;
+    readonly subjects?: readonly string[];
+    readonly num_replicas: number;
+    readonly storage: string;
+    readonly retention: string;
+    readonly description?: string;
+  };
+  readonly history?: History;
+  /** Missing if no replica of the stream has sent a report. */
+  readonly state?: {
+    readonly messages: number;
+    readonly bytes: number;
+    readonly first_seq: number;
+    readonly first_ts: string;
+    readonly last_seq: number;
+    readonly last_ts: string;
+    readonly num_subjects?: number;
+    readonly num_deleted?: number;
+    readonly consumer_count: number;
+    readonly lost?: { readonly msgs: number };
+  };
+  readonly cluster?: Cluster;
+  readonly mirror?: Source;
+  readonly sources?: readonly Source[];
+  readonly consumers: readonly ConsumerInfo[];
+}
+
+export interface Source {
+  readonly name: string;
+  readonly lag: number;
+  readonly active: number;
+  readonly error?: { readonly description: string };
+}
+
+export interface History {
+  readonly measures: readonly string[];
+  readonly samples: readonly (readonly number[])[];
+}

@@ -1,0 +1,70 @@
+// Provides a hook that polls a monitoring endpoint while the browser tab is visible.
+
+import { useEffect, useState } from "preact/hooks";
+import { errorMessage, read } from "./http.ts";
+
+export interface Polled<T> {
+  /** Null until the first response. */
+  readonly value: T | null;
+  /** The error of the last request, or "" if it succeeded. */
+  readonly error: string;
+}
+
+/** A null path disables polling. The delay starts after each response and grows with its latency, to spare a busy server. */
+export function usePolled<T>(
+  path: string | null,
+  intervalMillis: number,
+  maxDelayMillis: number = intervalMillis * 3,
+): Polled<T> {
+  const [state, setState] = useState<Polled<T> & { readonly of: string | null }>({
+    value: null,
+    error: "",
+    of: null,
+  });
+  useEffect(() => {
+    if (path === null) {
+      return undefined;
+    }
+    let isActive = true;
+    let timer = 0;
+    const load = async (): Promise<void> => {
+      const start = performance.now();
+      if (!document.hidden) {
+        const next = await responseOf<T>(path);
+        if (isActive) {
+          setState((old) => ({ value: next.value ?? old.value, error: next.error, of: path }));
+        }
+      }
+      const took = performance.now() - start;
+      if (isActive) {
+        window.clearTimeout(timer);
+        timer = window.setTimeout(
+          () => void load(),
+          Math.min(Math.max(intervalMillis, took * 10), maxDelayMillis),
+        );
+      }
+    };
+    const onShown = (): void => {
+      if (!document.hidden) {
+        window.clearTimeout(timer);
+        void load();
+      }
+    };
+    document.addEventListener("visibilitychange", onShown);
+    void load();
+    return () => {
+      isActive = false;
+      window.clearTimeout(timer);
+      document.removeEventListener("visibilitychange", onShown);
+    };
+  }, [path, intervalMillis]);
+  return state;
+}
+
+async function responseOf<T>(path: string): Promise<Polled<T>> {
+  try {
+    return { value: await read<T>(path), error: "" };
+  } catch (failure) {
+    return { value: null, error: errorMessage(failure) };
+  }
+}

@@ -1,0 +1,148 @@
+// Converts between a stream or consumer configuration and the text of its form fields, and assigns server errors to fields.
+
+import { errorMessage } from "../api/http.ts";
+import { FieldError } from "../ui/action-button.tsx";
+
+export type Config = Record<string, unknown>;
+
+export interface ConfigField {
+  /** The key in the configuration, or in its metadata if it begins with "midge.". */
+  readonly key: string;
+  readonly label: string;
+  /** A list of strings is a choice between them. */
+  readonly kind: "name" | "text" | "list" | "number" | "duration" | readonly string[];
+  readonly hint?: string;
+  /** Matches the server's errors about this field. */
+  readonly errors: RegExp;
+}
+
+/** The name of the form field with the JSON of all settings that have no field of their own. */
+export const otherField = "other";
+
+const units: Readonly<Record<string, bigint>> = {
+  d: 86_400_000_000_000n,
+  h: 3_600_000_000_000n,
+  m: 60_000_000_000n,
+  s: 1_000_000_000n,
+  ms: 1_000_000n,
+  ns: 1n,
+};
+
+interface ExactJson {
+  rawJSON?(text: string): unknown;
+}
+
+/** Parses JSON, and keeps the 64-bit integers that a JavaScript number would round. */
+export function parseExact(text: string): unknown {
+  return JSON.parse(text, (_key, value: unknown, context?: { readonly source?: string }) =>
+    Number.isInteger(value) && !Number.isSafeInteger(value) && context?.source !== undefined
+      ? ((JSON as ExactJson).rawJSON?.(context.source) ?? value)
+      : value,
+  );
+}
+
+function isMetadata({ key }: ConfigField): boolean {
+  return key.startsWith("midge.");
+}
+
+/** Limits that are not set are shown as empty. */
+export function fieldText(field: ConfigField, config: Config): string {
+  const value = isMetadata(field)
+    ? (config["metadata"] as Config | undefined)?.[field.key]
+    : config[field.key];
+  if (value === undefined || value === 0 || (value === -1 && field.key !== "max_ack_pending")) {
+    return "";
+  }
+  if (field.kind === "duration") {
+    const nanos = BigInt(JSON.stringify(value));
+    const [unit = "ns", size = 1n] =
+      Object.entries(units).find(([, one]) => nanos % one === 0n) ?? [];
+    return `${nanos / size}${unit}`;
+  }
+  if (field.kind === "number") {
+    return JSON.stringify(value);
+  }
+  return Array.isArray(value) ? value.join(" ") : String(value);
+}
+
+export function otherSettings(fields: readonly ConfigField[], config: Config): string {
+  const without = (object: unknown): Config =>
+    Object.fromEntries(
+      Object.entries(object ?? {}).filter(([key]) => !fields.some((field) => field.key === key)),
+    );
+  return JSON.stringify(
+    { ...without(config), metadata: config["metadata"] && without(config["metadata"]) },
+    null,
+    2,
+  );
+}
+
+function durationOf(key: string, text: string): unknown {
+  const parts = [...text.matchAll(/(\d+)(ms|ns|[dhms])/g)];
+  if (parts.map(([part]) => part).join("") !== text.replaceAll(" ", "")) {
+    throw new FieldError(key, "Enter a duration such as 30s, 1h30m or 7d.");
+  }
+  const nanos = parts.reduce(
+    (sum, [, number = "", unit = ""]) => sum + BigInt(number) * (units[unit] ?? 0n),
+    0n,
+  );
+  return parseExact(String(nanos));
+}
+
+function parseField({ key, kind }: ConfigField, text: string): unknown {
+  if (kind === "number" && !/^-?\d+$/.test(text)) {
+    throw new FieldError(key, "Enter a whole number.");
+  }
+  // A name becomes a token of the request's subject, so the server would never see an invalid one.
+  if (kind === "name" && /[\s.*>]/.test(text)) {
+    throw new FieldError(key, "A name cannot contain spaces, '.', '*' or '>'.");
+  }
+  switch (kind) {
+    case "number":
+      return parseExact(String(BigInt(text)));
+    case "duration":
+      return durationOf(key, text);
+    case "list":
+      return text.split(/\s+/);
+    default:
+      return text;
+  }
+}
+
+/** Returns the error if the JSON is invalid. */
+function otherSettingsIn(form: FormData): Config | string {
+  try {
+    return { ...(parseExact(String(form.get(otherField) ?? "")) as Config) };
+  } catch (failure) {
+    return errorMessage(failure);
+  }
+}
+
+/** Throws FieldError if a field's text is invalid. Empty fields are omitted, so that the server's defaults apply. */
+export function configOf(fields: readonly ConfigField[], form: FormData): Config {
+  const config = otherSettingsIn(form);
+  if (typeof config === "string") {
+    throw new FieldError(otherField, config);
+  }
+  for (const field of fields) {
+    const text = String(form.get(field.key) ?? "").trim();
+    if (text !== "" && isMetadata(field)) {
+      config["metadata"] = { ...(config["metadata"] as Config), [field.key]: text };
+    } else if (text !== "") {
+      config[field.key] = parseField(field, text);
+    }
+  }
+  return config;
+}
+
+/** Returns a FieldError for the field that the error mentions first, or the failure itself if it mentions none. */
+export function atField(fields: readonly ConfigField[], failure: unknown): unknown {
+  const text = errorMessage(failure);
+  const [first] = fields
+    .map(({ key, errors }) => ({ key, at: text.toLowerCase().search(errors) }))
+    .filter(({ at }) => at >= 0)
+    .sort((one, other) => one.at - other.at);
+  return first === undefined || text.startsWith("This user may not")
+    ? failure
+    : new FieldError(first.key, text);
+}

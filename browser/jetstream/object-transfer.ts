@@ -1,0 +1,147 @@
+// Uploads, downloads and deletes objects in the format of the NATS client libraries: chunk messages, then one metadata message.
+
+import { sha256 } from "@noble/hashes/sha2.js";
+import { messagesOf } from "../api/stored-messages.ts";
+import { api, request, toBase64 } from "../session/session.ts";
+
+const chunkBytes: number = 128 * 1024;
+const chunksPerRequest = 16;
+const revokeMillis = 60_000;
+
+export interface ObjectInfo {
+  readonly name: string;
+  readonly nuid: string;
+  readonly description?: string;
+  readonly size?: number;
+  readonly chunks?: number;
+  readonly digest?: string;
+  readonly deleted?: boolean;
+  readonly options?: { readonly link?: { readonly bucket: string; readonly name?: string } };
+}
+
+function base64Url(data: Uint8Array | string): string {
+  return toBase64(data).replaceAll("+", "-").replaceAll("/", "_");
+}
+
+export function objectInfoOf(bytes: Uint8Array): ObjectInfo {
+  return JSON.parse(new TextDecoder().decode(bytes)) as ObjectInfo;
+}
+
+export class ObjectStore {
+  readonly #stream: string;
+  readonly #bucket: string;
+
+  constructor(stream: string) {
+    this.#stream = stream;
+    this.#bucket = stream.slice("OBJ_".length);
+  }
+
+  get metadataSubjects(): string {
+    return `$O.${this.#bucket}.M.>`;
+  }
+
+  /** Replaces an object of the same name. If the upload fails or is cancelled, that object is kept. */
+  async upload(
+    file: File,
+    name: string,
+    signal: AbortSignal,
+    onProgress: (bytes: number) => void,
+  ): Promise<void> {
+    const [previous] = await messagesOf(this.#stream, { last: [this.#metadataSubject(name)] });
+    const nuid = Array.from(crypto.getRandomValues(new Uint8Array(11)), (byte) =>
+      byte.toString(16).padStart(2, "0"),
+    ).join("");
+    const hash = sha256.create();
+    try {
+      for (let start = 0; start < file.size; start += chunkBytes) {
+        const chunk = new Uint8Array(await file.slice(start, start + chunkBytes).arrayBuffer());
+        hash.update(chunk);
+        await request(this.#chunkSubject(nuid), chunk);
+        signal.throwIfAborted();
+        onProgress(start + chunk.length);
+      }
+    } catch (failure) {
+      await this.#purgeChunks(nuid).catch(() => undefined);
+      throw failure;
+    }
+    // The chunks are kept if this request fails, because the server may have stored the metadata without replying.
+    await this.#putMetadata({
+      name,
+      nuid,
+      size: file.size,
+      chunks: Math.ceil(file.size / chunkBytes),
+      digest: `SHA-256=${base64Url(hash.digest())}`,
+    });
+    if (previous !== undefined) {
+      await this.#purgeChunks(objectInfoOf(previous.bytes).nuid);
+    }
+  }
+
+  /** Saves the object as a file. Rejects if its digest does not match. */
+  async download(object: ObjectInfo, onProgress: (bytes: number) => void): Promise<void> {
+    const subject = this.#chunkSubject(object.nuid);
+    const hash = sha256.create();
+    const parts: Blob[] = [];
+    let received = 0;
+    for (let from = 1; parts.length < (object.chunks ?? 0); ) {
+      const chunks = await messagesOf(this.#stream, {
+        subject,
+        from,
+        count: chunksPerRequest,
+        whole: true,
+      });
+      if (chunks.length === 0) {
+        throw new Error("Some of the object's chunks are missing. It may have been replaced.");
+      }
+      for (const { bytes, seq } of chunks) {
+        hash.update(bytes);
+        parts.push(new Blob([bytes.slice()]));
+        received += bytes.length;
+        from = seq + 1;
+      }
+      onProgress(received);
+    }
+    const digest = base64Url(hash.digest()).replaceAll("=", "");
+    if (object.digest && !object.digest.includes(digest)) {
+      throw new Error("The object's content does not match its digest.");
+    }
+    const link = document.createElement("a");
+    link.href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
+    link.download = object.name;
+    link.click();
+    window.setTimeout(() => URL.revokeObjectURL(link.href), revokeMillis);
+  }
+
+  async remove({ name, nuid }: ObjectInfo): Promise<void> {
+    await this.#putMetadata({ name, nuid, deleted: true, size: 0, chunks: 0 });
+    await this.#purgeChunks(nuid);
+  }
+
+  #chunkSubject(nuid: string): string {
+    // The nuid comes from a stored message. A wildcard in it would select the chunks of other objects.
+    if (!/^[^\s.*>]+$/.test(nuid ?? "")) {
+      throw new Error("The object's metadata is invalid.");
+    }
+    return `$O.${this.#bucket}.C.${nuid}`;
+  }
+
+  #metadataSubject(name: string): string {
+    return `$O.${this.#bucket}.M.${base64Url(name)}`;
+  }
+
+  #putMetadata(object: ObjectInfo): Promise<unknown> {
+    const body = {
+      ...object,
+      bucket: this.#bucket,
+      mtime: new Date(),
+      options: { max_chunk_size: chunkBytes },
+    };
+    return request(this.#metadataSubject(object.name), JSON.stringify(body), {
+      headers: { "Nats-Rollup": "sub" },
+    });
+  }
+
+  #purgeChunks(nuid: string): Promise<unknown> {
+    return api(`STREAM.PURGE.${this.#stream}`, { filter: this.#chunkSubject(nuid) });
+  }
+}

@@ -1,0 +1,142 @@
+// Lists the objects of an object store, newest first, with buttons to upload, download and delete them.
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { errorMessage } from "../api/http.ts";
+import { messagesOf } from "../api/stored-messages.ts";
+import { useFetched } from "../api/use-fetched.ts";
+import { ActionButton } from "../ui/action-button.tsx";
+import { ago, bytes, ErrorText, Name, Panel, share } from "../ui/format.tsx";
+import { CursorPager, Table, useCursor } from "../ui/table.tsx";
+import { type ObjectInfo, ObjectStore, objectInfoOf } from "./object-transfer.ts";
+
+const pageSize = 50;
+
+type Row = ObjectInfo & { readonly time: string; readonly seq: number };
+
+function UploadButton({ store }: { readonly store: ObjectStore }): JSX.Element {
+  const [progress, setProgress] = useState("");
+  const upload = (form: FormData, signal: AbortSignal): Promise<void> => {
+    const file = form.get("file") as File;
+    const name = String(form.get("name")).trim() || file.name;
+    return store
+      .upload(file, name, signal, (sent) => setProgress(share(sent, file.size)))
+      .finally(() => setProgress(""));
+  };
+  return (
+    <ActionButton
+      title="Upload"
+      description="Stores a file as an object. It replaces any object of the same name."
+      run={upload}
+    >
+      <label>
+        File
+        <input name="file" type="file" required />
+      </label>
+      <label>
+        Name
+        <input name="name" placeholder="the file's name" />
+      </label>
+      <p role="status">{progress}</p>
+    </ActionButton>
+  );
+}
+
+function ObjectActions({
+  store,
+  object,
+}: {
+  readonly store: ObjectStore;
+  readonly object: ObjectInfo;
+}): JSX.Element {
+  const [progress, setProgress] = useState("");
+  const [error, setError] = useState("");
+  const link = object.options?.link;
+  const download = (): void => {
+    setError("");
+    setProgress("0 %");
+    store
+      .download(object, (received) => setProgress(share(received, object.size || 1)))
+      .catch((failure: unknown) => setError(errorMessage(failure)))
+      .finally(() => setProgress(""));
+  };
+  return (
+    <div class="buttons">
+      {link === undefined ? (
+        <button type="button" disabled={progress !== ""} onClick={download}>
+          {progress || "Download"}
+        </button>
+      ) : (
+        <Name text={`link to ${link.bucket} ${link.name ?? ""}`} />
+      )}
+      <ActionButton
+        title="Delete object"
+        isDestructive
+        description={`Permanently deletes the object ${object.name}.`}
+        run={() => store.remove(object)}
+      />
+      <ErrorText text={error} />
+    </div>
+  );
+}
+
+export function Objects({
+  stream,
+  lastSequence,
+}: {
+  readonly stream: string;
+  readonly lastSequence: number;
+}): JSX.Element {
+  const store = new ObjectStore(stream);
+  const cursor = useCursor();
+  const before = cursor.position ?? lastSequence + 1;
+  const { value, error } = useFetched(
+    `${stream} ${before} ${lastSequence}`,
+    async (): Promise<readonly Row[]> => {
+      const messages = await messagesOf(stream, {
+        subject: store.metadataSubjects,
+        before,
+        count: pageSize,
+      });
+      return messages.map((message) => ({
+        ...objectInfoOf(message.bytes),
+        time: message.time,
+        seq: message.seq,
+      }));
+    },
+  );
+  return (
+    <Panel title="Objects">
+      <div class="filters">
+        <UploadButton store={store} />
+      </div>
+      <ErrorText text={error} />
+      <Table<Row>
+        label="Objects"
+        rows={(value ?? []).filter(({ deleted = false }) => !deleted)}
+        keyOf={({ seq }) => seq}
+        empty={value === null ? "Loading…" : "No objects."}
+        columns={[
+          { title: "Name", render: ({ name }) => <Name text={String(name)} /> },
+          { title: "Size", isNumber: true, render: ({ size = 0 }) => bytes(size) },
+          { title: "Modified", isNumber: true, isOptional: true, render: ({ time }) => ago(time) },
+          {
+            title: "Digest",
+            isOptional: true,
+            render: ({ digest = "" }) => <Name text={String(digest)} />,
+          },
+          {
+            title: "Description",
+            isOptional: true,
+            render: ({ description = "" }) => <Name text={String(description)} />,
+          },
+          { title: "Actions", render: (object) => <ObjectActions store={store} object={object} /> },
+        ]}
+      />
+      <CursorPager
+        cursor={cursor}
+        next={value?.length === pageSize ? (value.at(-1)?.seq ?? null) : null}
+      />
+    </Panel>
+  );
+}

@@ -1,0 +1,190 @@
+// Defines the forms that create and edit streams, key-value buckets and object stores.
+
+import type { JSX } from "preact";
+import { api, requestText } from "../session/session.ts";
+import { linkTo } from "../ui/route.ts";
+import { type Config, type ConfigField, parseExact } from "./config-fields.ts";
+import { ConfigButton } from "./config-form.tsx";
+
+const unlimited = "unlimited";
+const maxKeyHistory = 64;
+const nameField: ConfigField = {
+  key: "name",
+  label: "Name",
+  kind: "name",
+  errors: /stream name|bucket name/,
+};
+const sharedFields: readonly ConfigField[] = [
+  { key: "description", label: "Description", kind: "text", errors: /description/ },
+  {
+    key: "storage",
+    label: "Storage",
+    kind: ["file", "memory"],
+    errors: /storage type|memory resources/,
+  },
+  {
+    key: "num_replicas",
+    label: "Replicas",
+    kind: "number",
+    hint: "1",
+    errors: /replica|suitable peers/,
+  },
+  {
+    key: "max_age",
+    label: "Maximum age",
+    kind: "duration",
+    hint: "unlimited, or 7d",
+    errors: /max age/,
+  },
+  {
+    key: "max_bytes",
+    label: "Maximum bytes",
+    kind: "number",
+    hint: unlimited,
+    errors: /max.bytes|storage resources/,
+  },
+];
+const messageSize = {
+  key: "max_msg_size",
+  kind: "number",
+  hint: unlimited,
+  errors: /max.(?:message|msg).size/,
+} as const;
+const perSubject = {
+  key: "max_msgs_per_subject",
+  kind: "number",
+  errors: /msgs.per.subject|history/,
+} as const;
+
+interface StreamKind {
+  readonly noun: string;
+  /** The prefix of the stream's name. */
+  readonly prefix: string;
+  readonly fields: readonly ConfigField[];
+  /** The settings that a new stream of this kind starts with. */
+  readonly defaults: Config;
+  subjectsOf?(name: string): readonly string[];
+}
+
+const bucketDefaults = { discard: "new", allow_rollup_hdrs: true, allow_direct: true };
+const plainStream: StreamKind = {
+  noun: "stream",
+  prefix: "",
+  defaults: {},
+  fields: [
+    {
+      key: "subjects",
+      label: "Subjects",
+      kind: "list",
+      hint: "orders.> returns.*",
+      errors: /subject/,
+    },
+    {
+      key: "retention",
+      label: "Retention",
+      kind: ["limits", "interest", "workqueue"],
+      errors: /retention/,
+    },
+    ...sharedFields,
+    {
+      key: "max_msgs",
+      label: "Maximum messages",
+      kind: "number",
+      hint: unlimited,
+      errors: /max_msgs\b/,
+    },
+    { ...perSubject, label: "Maximum messages per subject", hint: unlimited },
+    { ...messageSize, label: "Maximum message size" },
+    { key: "discard", label: "Discard at a limit", kind: ["old", "new"], errors: /discard/ },
+    {
+      key: "duplicate_window",
+      label: "Duplicate window",
+      kind: "duration",
+      hint: "2m",
+      errors: /duplicates? window/,
+    },
+  ],
+};
+const bucketKinds: readonly StreamKind[] = [
+  {
+    noun: "bucket",
+    prefix: "KV_",
+    defaults: { ...bucketDefaults, deny_delete: true, max_msgs_per_subject: 1 },
+    fields: [
+      { ...perSubject, label: "History per key" },
+      ...sharedFields,
+      { ...messageSize, label: "Maximum value size" },
+    ],
+    subjectsOf: (name) => [`$KV.${name}.>`],
+  },
+  {
+    noun: "object store",
+    prefix: "OBJ_",
+    defaults: bucketDefaults,
+    fields: sharedFields,
+    subjectsOf: (name) => [`$O.${name}.C.>`, `$O.${name}.M.>`],
+  },
+];
+
+/** Enforces the rule of the client libraries, because to the server a bucket is an ordinary stream. */
+function checkHistory({ prefix }: StreamKind, config: Config): void {
+  const history = Number(config[perSubject.key]);
+  if (prefix === "KV_" && !(history >= 1 && history <= maxKeyHistory)) {
+    throw new Error(`The history must be between 1 and ${maxKeyHistory}.`);
+  }
+}
+
+async function create(kind: StreamKind, account: string, config: Config): Promise<void> {
+  const given = String(config["name"]);
+  const name = kind.prefix + given;
+  if (kind !== plainStream && !/^[\w-]+$/.test(given)) {
+    throw new Error("A bucket name may contain only letters, digits, '-' and '_'.");
+  }
+  checkHistory(kind, config);
+  await api(`STREAM.CREATE.${name}`, { subjects: kind.subjectsOf?.(given), ...config, name });
+  location.hash = linkTo("stream", account, name);
+}
+
+export function CreateButtons({ account }: { readonly account: string }): JSX.Element {
+  return (
+    <>
+      {[plainStream, ...bucketKinds].map((kind) => (
+        <ConfigButton
+          key={kind.noun}
+          title={`Create ${kind.noun}`}
+          description={`Creates the ${kind.noun} in the account ${account}.`}
+          fields={[nameField, ...kind.fields]}
+          load={async () => kind.defaults}
+          save={(config) => create(kind, account, config)}
+        />
+      ))}
+    </>
+  );
+}
+
+/** Requests a stream's or consumer's configuration as the logged-in user. */
+export async function currentConfig(operation: string): Promise<Config> {
+  const text = await requestText(`$JS.API.${operation}`);
+  return (parseExact(text) as { readonly config: Config }).config;
+}
+
+export function EditStreamButton({ name }: { readonly name: string }): JSX.Element {
+  const kind = bucketKinds.find(({ prefix }) => name.startsWith(prefix)) ?? plainStream;
+  const load = async (): Promise<Config> => {
+    const config = await currentConfig(`STREAM.INFO.${name}`);
+    // A bucket's duplicate window follows from its maximum age.
+    return kind === plainStream ? config : { ...config, duplicate_window: undefined };
+  };
+  return (
+    <ConfigButton
+      title={`Edit ${kind.noun}`}
+      description="Lowering a limit permanently deletes the messages beyond it."
+      fields={kind.fields}
+      load={load}
+      save={async (config) => {
+        checkHistory(kind, config);
+        await api(`STREAM.UPDATE.${name}`, config);
+      }}
+    />
+  );
+}

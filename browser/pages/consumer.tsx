@@ -1,0 +1,222 @@
+// Renders the page of one consumer: its configuration, its progress, and the messages that it has not finished with.
+
+import type { JSX } from "preact";
+import { pathOf } from "../api/http.ts";
+import type { ConsumerInfo, StreamInfo } from "../api/responses.ts";
+import { messagesOf } from "../api/stored-messages.ts";
+import { useFetched } from "../api/use-fetched.ts";
+import { usePolled } from "../api/use-polled.ts";
+import { AssetGraphs } from "../jetstream/asset-graphs.tsx";
+import { BlockedKeys } from "../jetstream/blocked-keys.tsx";
+import { ConsumerActions, filtersOf } from "../jetstream/consumer-actions.tsx";
+import { DeadLetters } from "../jetstream/dead-letters.tsx";
+import { Message } from "../jetstream/messages.tsx";
+import { Leader, Replicas } from "../jetstream/replicas.tsx";
+import { api, useSession } from "../session/session.ts";
+import {
+  ago,
+  ConfigJson,
+  count,
+  Details,
+  ErrorText,
+  LoginHint,
+  Name,
+  Panel,
+  visible,
+} from "../ui/format.tsx";
+import { Expandable, MessageView } from "../ui/message-view.tsx";
+import { linkTo, type Route } from "../ui/route.ts";
+
+const pendingListed = 10;
+/** Each filter needs its own requests, and a session may have only so many in progress. */
+const maxFilters = 16;
+
+interface ConsumerProps {
+  readonly account: string;
+  readonly stream: string;
+  readonly consumer: ConsumerInfo;
+}
+
+function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
+  const { config, delivered, cluster } = consumer;
+  const limit = Number(config["max_ack_pending"] ?? 0);
+  const push = consumer.push_bound === true ? "a subscriber is bound" : "no subscriber";
+  return (
+    <Details
+      rows={{
+        Stream: (
+          <a href={linkTo("stream", account, stream)}>
+            <Name text={stream} />
+          </a>
+        ),
+        Filter: <Name text={filtersOf(config).join(", ") || "all subjects"} />,
+        Clients:
+          config["deliver_subject"] === undefined
+            ? `${count(consumer.num_waiting)} waiting pulls`
+            : push,
+        Pending: `${count(consumer.num_pending)}${consumer.paused === true ? ", paused" : ""}`,
+        Unacknowledged: `${count(consumer.num_ack_pending)}${limit > 0 ? ` of at most ${count(limit)}` : ""}`,
+        Redelivered: count(consumer.num_redelivered),
+        Delivered: `up to ${delivered.stream_seq}${delivered.last_active ? `, last ${ago(delivered.last_active)}` : ""}`,
+        Acknowledged: `up to ${consumer.ack_floor.stream_seq}`,
+        Leader: cluster === undefined ? "this server" : <Leader cluster={cluster} />,
+        Replicas: <Replicas cluster={cluster} />,
+      }}
+    />
+  );
+}
+
+function StoredBody({
+  stream,
+  seq,
+}: {
+  readonly stream: string;
+  readonly seq: number;
+}): JSX.Element {
+  const { value, error } = useFetched(`${stream} ${seq}`, () => messagesOf(stream, { from: seq }));
+  const [message] = value ?? [];
+  return message?.seq === seq ? (
+    <>
+      <Name text={message.subject} />
+      <MessageView {...message} />
+    </>
+  ) : (
+    <ErrorText text={value === null ? error : "The stream no longer has this message."} />
+  );
+}
+
+function Unacknowledged({ account, stream, consumer }: ConsumerProps): JSX.Element {
+  const { unacknowledged = [], num_ack_pending: total } = consumer;
+  const isOwn = useSession()?.account === account;
+  const note =
+    unacknowledged.length < total
+      ? `the oldest ${unacknowledged.length} of ${count(total)}`
+      : count(total);
+  return (
+    <Panel title="Unacknowledged messages" note={note}>
+      {total === 0 ? <p class="quiet">Every delivered message has been acknowledged.</p> : null}
+      <ol class="messages">
+        {unacknowledged.map(({ seq, deliveries, time }) => (
+          <li key={seq}>
+            <Expandable
+              summary={
+                <>
+                  <b>{seq}</b>{" "}
+                  {deliveries > 1 ? (
+                    <em class="bad">redelivered, {deliveries} deliveries</em>
+                  ) : (
+                    "delivered once"
+                  )}
+                  <small>{ago(time)}</small>
+                </>
+              }
+            >
+              {isOwn ? <StoredBody stream={stream} seq={seq} /> : <LoginHint account={account} />}
+            </Expandable>
+          </li>
+        ))}
+      </ol>
+    </Panel>
+  );
+}
+
+function Pending({ stream, consumer }: ConsumerProps): JSX.Element {
+  const from = consumer.delivered.stream_seq + 1;
+  const filters = filtersOf(consumer.config);
+  const wanted = Math.min(pendingListed, consumer.num_pending);
+  const { value, error, reload } = useFetched(`${from} ${wanted} ${filters}`, async () => {
+    const subjects = filters.length === 0 ? [""] : filters;
+    if (subjects.length > maxFilters) {
+      throw new Error(
+        `Messages are not listed for a consumer with more than ${maxFilters} filters.`,
+      );
+    }
+    const pages =
+      wanted === 0
+        ? []
+        : subjects.map((subject) => messagesOf(stream, { subject, from, count: wanted }));
+    return (await Promise.all(pages))
+      .flat()
+      .sort((one, other) => one.seq - other.seq)
+      .slice(0, wanted);
+  });
+  return (
+    <Panel
+      title="Pending messages"
+      note={`the next ${value?.length ?? 0} of ${count(consumer.num_pending)}`}
+    >
+      <ErrorText text={error} />
+      <ol class="messages">
+        {(value ?? []).map((message) => (
+          <Message
+            key={message.seq}
+            message={message}
+            stream={stream}
+            isEditable={false}
+            onDeleted={reload}
+          />
+        ))}
+      </ol>
+    </Panel>
+  );
+}
+
+/** Finds the stream that stores the dead letter subject. */
+function ConsumerDeadLetters({ subject }: { readonly subject: string }): JSX.Element {
+  const { value, error } = useFetched(
+    subject,
+    async () => {
+      const { streams } = await api<{ streams: readonly string[] | null }>("STREAM.NAMES", {
+        subject,
+      });
+      const [stream] = streams ?? [];
+      if (stream === undefined) {
+        throw new Error(`No stream stores the dead letter subject ${subject}.`);
+      }
+      const { state } = await api<{ state: { last_seq: number } }>(`STREAM.INFO.${stream}`);
+      return { stream, lastSequence: state.last_seq };
+    },
+    5000,
+  );
+  return value === null ? <ErrorText text={error} /> : <DeadLetters {...value} subject={subject} />;
+}
+
+export function Consumer({ route }: { readonly route: Route }): JSX.Element {
+  const [account = "", stream = "", name = ""] = route.names;
+  const { value, error } = usePolled<StreamInfo>(
+    pathOf("dashboard/stream", { account, name: stream, consumer: name }),
+    2000,
+  );
+  const isOwn = useSession()?.account === account;
+  const [consumer] = value?.consumers ?? [];
+  const title = `Consumer ${visible(name)}`;
+  if (value === null || consumer === undefined) {
+    return (
+      <Panel title={title} note={visible(account)}>
+        <ErrorText text={error || (value === null ? "" : value.offline || "consumer not found")} />
+      </Panel>
+    );
+  }
+  const props = { account, stream, consumer };
+  const metadata = (consumer.config["metadata"] ?? {}) as Readonly<Record<string, string>>;
+  const deadLetterSubject = metadata["midge.dead_letter.subject"];
+  return (
+    <>
+      <Panel title={title} note={visible(account)}>
+        <ErrorText
+          text={error || consumer.offline || (metadata["midge.dead_letter.problem"] ?? "")}
+        />
+        <Summary {...props} />
+        <ConfigJson config={consumer.config} />
+        {isOwn ? <ConsumerActions {...props} /> : <LoginHint account={account} />}
+      </Panel>
+      {value.history === undefined ? null : <AssetGraphs history={value.history} />}
+      <BlockedKeys metadata={metadata} isEditable={isOwn} />
+      <Unacknowledged {...props} />
+      {isOwn ? <Pending {...props} /> : null}
+      {isOwn && deadLetterSubject !== undefined ? (
+        <ConsumerDeadLetters subject={deadLetterSubject} />
+      ) : null}
+    </>
+  );
+}

@@ -1,0 +1,165 @@
+// Renders the Live page, on which the logged-in user watches a subject, publishes messages and sends requests.
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { errorMessage } from "../api/http.ts";
+import { type LiveMessage, maxKeptMessages, useSubscription } from "../api/use-subscription.ts";
+import { fromBase64, headersOf, type Reply, send, useSession } from "../session/session.ts";
+import { bytes, count, ErrorText, LoginHint, Name, Panel } from "../ui/format.tsx";
+import { Expandable, MessageView } from "../ui/message-view.tsx";
+import { preview } from "../ui/payload.tsx";
+
+function LiveItem({ message }: { readonly message: LiveMessage }): JSX.Element {
+  const { number, subject, reply, time, size } = message;
+  const summary = (
+    <>
+      <b>{number}</b> <Name text={subject} />
+      <small>
+        {new Date(time).toLocaleTimeString("en-GB")}, {bytes(size)}
+      </small>
+      <span class="preview">{preview(message.bytes)}</span>
+    </>
+  );
+  return (
+    <li>
+      <Expandable summary={summary}>
+        {reply === "" ? null : <Name text={`Reply subject: ${reply}`} />}
+        <MessageView {...message} />
+        {size > message.bytes.length ? (
+          <p class="quiet">Only the first {bytes(message.bytes.length)} are shown.</p>
+        ) : null}
+      </Expandable>
+    </li>
+  );
+}
+
+function Watch(): JSX.Element {
+  const [request, setRequest] = useState<{ readonly subject: string } | null>(null);
+  const [frozen, setFrozen] = useState<readonly LiveMessage[] | null>(null);
+  const { messages, isStarted, hasGaps, error } = useSubscription(request);
+  const received = messages[0]?.number ?? 0;
+  const isSubscribed = request !== null && isStarted && error === "";
+  const state =
+    frozen === null ? "subscribed" : `paused, ${count(received - (frozen[0]?.number ?? 0))} new`;
+  const kept = received > maxKeptMessages ? `, showing the newest ${maxKeptMessages}` : "";
+  return (
+    <Panel
+      title="Subscribe"
+      note={isSubscribed ? `${state}, ${count(received)} received${kept}` : ""}
+    >
+      <form
+        class="filters"
+        onSubmit={(event) => {
+          event.preventDefault();
+          setFrozen(null);
+          setRequest({ subject: String(new FormData(event.currentTarget).get("subject")).trim() });
+        }}
+      >
+        <label>
+          Subject
+          <input name="subject" required pattern=".*\S.*" placeholder="orders.>" />
+        </label>
+        <button type="submit" class="main">
+          Subscribe
+        </button>
+        <button
+          type="button"
+          disabled={!isSubscribed}
+          onClick={() => setFrozen(frozen === null ? messages : null)}
+        >
+          {frozen === null ? "Pause" : "Resume"}
+        </button>
+        <button type="button" disabled={!isSubscribed} onClick={() => setRequest(null)}>
+          Unsubscribe
+        </button>
+      </form>
+      <ErrorText text={error} />
+      {hasGaps ? (
+        <p class="warning">
+          Messages may have been skipped, because they arrived too fast or this tab was hidden.
+        </p>
+      ) : null}
+      <ol class="messages feed">
+        {(frozen ?? messages).map((message) => (
+          <LiveItem key={message.number} message={message} />
+        ))}
+      </ol>
+    </Panel>
+  );
+}
+
+function Send(): JSX.Element {
+  const [outcome, setOutcome] = useState<{
+    readonly status?: string;
+    readonly error?: string;
+    readonly reply?: Reply | undefined;
+  }>({});
+  const submit = async (form: FormData, wantsReply: boolean): Promise<void> => {
+    setOutcome({ status: "Sending…" });
+    const start = performance.now();
+    try {
+      const headers = headersOf(String(form.get("headers")));
+      const reply = await send(String(form.get("subject")).trim(), String(form.get("text")), {
+        headers,
+        reply: wantsReply,
+      });
+      setOutcome({
+        reply,
+        status: wantsReply ? `Reply after ${count(performance.now() - start)} ms` : "Published.",
+      });
+    } catch (failure) {
+      setOutcome({ error: errorMessage(failure) });
+    }
+  };
+  const { status = "", error = "", reply } = outcome;
+  return (
+    <Panel title="Send">
+      <form
+        class="stacked"
+        onSubmit={(event) => {
+          event.preventDefault();
+          void submit(new FormData(event.currentTarget), event.submitter?.id !== "publish");
+        }}
+      >
+        <label>
+          Subject
+          <input name="subject" required />
+        </label>
+        <label>
+          Payload
+          <textarea name="text" rows={4} />
+        </label>
+        <label>
+          Headers, one per line
+          <textarea name="headers" rows={2} placeholder="Name: value" />
+        </label>
+        <div class="buttons">
+          <button type="submit" class="main">
+            Request
+          </button>
+          <button type="submit" id="publish">
+            Publish
+          </button>
+        </div>
+      </form>
+      <ErrorText text={error} />
+      <p role="status">{reply?.status ? `${status}, status ${reply.status}` : status}</p>
+      {reply === undefined ? null : (
+        <MessageView headers={reply.headers} bytes={fromBase64(reply.data)} />
+      )}
+    </Panel>
+  );
+}
+
+export function Live(): JSX.Element {
+  return useSession() === null ? (
+    <Panel title="Live messages">
+      <LoginHint />
+    </Panel>
+  ) : (
+    <div class="pair">
+      <Send />
+      <Watch />
+    </div>
+  );
+}

@@ -1,0 +1,188 @@
+// Renders the MQTT page, which lists the persistent sessions and the retained messages of the logged-in user's account.
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { headerOf, messagesOf } from "../api/stored-messages.ts";
+import { useFetched } from "../api/use-fetched.ts";
+import { api, request, useSession } from "../session/session.ts";
+import { ActionButton } from "../ui/action-button.tsx";
+import { ago, bytes, count, dateTime, ErrorText, LoginHint, Name, Panel } from "../ui/format.tsx";
+import { Expandable } from "../ui/message-view.tsx";
+import { Payload, preview } from "../ui/payload.tsx";
+import { type Column, CursorPager, Pager, Table, useCursor } from "../ui/table.tsx";
+
+const limit = 50;
+const intervalMillis = 5000;
+const retainedStream = "$MQTT_rmsgs";
+
+interface MqttSession {
+  readonly client_id: string;
+  readonly connected: boolean;
+  readonly server?: string;
+  readonly disconnected_at?: string;
+  readonly expires_at?: string;
+  readonly subscriptions: readonly { readonly filter: string; readonly qos: number }[];
+  readonly queued_messages: number;
+  readonly dropped_messages: number;
+}
+
+const columns: readonly Column<MqttSession>[] = [
+  { title: "Client ID", render: (one) => <Name text={one.client_id} /> },
+  {
+    title: "State",
+    render: (one) => (
+      <Name
+        text={
+          one.connected
+            ? `connected to ${one.server}`
+            : `disconnected ${one.disconnected_at ? ago(one.disconnected_at) : ""}`
+        }
+      />
+    ),
+  },
+  {
+    title: "Subscriptions",
+    isOptional: true,
+    render: (one) => (
+      <Name
+        text={one.subscriptions.map(({ filter, qos }) => `${filter} (QoS ${qos})`).join(", ")}
+      />
+    ),
+  },
+  { title: "Queued", isNumber: true, render: (one) => count(one.queued_messages) },
+  {
+    title: "Dropped",
+    isNumber: true,
+    isOptional: true,
+    render: (one) => count(one.dropped_messages),
+  },
+  {
+    title: "Expires",
+    isNumber: true,
+    isOptional: true,
+    render: (one) => (one.expires_at ? dateTime(one.expires_at) : "–"),
+  },
+];
+
+function Sessions(): JSX.Element {
+  const [query, setQuery] = useState({ prefix: "", offset: 0 });
+  const body = JSON.stringify({ ...query, limit });
+  const { value, error, reload } = useFetched(
+    body,
+    () =>
+      request<{ total: number; sessions: readonly MqttSession[] }>("$MQTT.API.SESSION.LIST", body),
+    intervalMillis,
+  );
+  const actions: Column<MqttSession> = {
+    title: "Actions",
+    render: ({ client_id: id }) => (
+      <div class="buttons">
+        <ActionButton
+          title="Delete session"
+          isDestructive
+          description={`Permanently deletes the session of ${id}, with its subscriptions and queued messages.`}
+          run={() => request("$MQTT.API.SESSION.DELETE", JSON.stringify({ client_id: id }))}
+          onDone={reload}
+        />
+      </div>
+    ),
+  };
+  return (
+    <Panel title="Persistent sessions" note={value === null ? "" : count(value.total)}>
+      <div class="filters">
+        <label>
+          Client ID begins with
+          <input
+            type="search"
+            value={query.prefix}
+            onInput={(event) => setQuery({ prefix: event.currentTarget.value, offset: 0 })}
+          />
+        </label>
+      </div>
+      <ErrorText text={error.startsWith("no responders") ? "" : error} />
+      <Table
+        label="Sessions"
+        rows={value?.sessions ?? []}
+        keyOf={(one) => one.client_id}
+        columns={[...columns, actions]}
+        empty={
+          error.startsWith("no responders") ? "This account does not use MQTT." : "No sessions."
+        }
+      />
+      <Pager
+        offset={query.offset}
+        limit={limit}
+        total={value?.total ?? 0}
+        onMove={(offset) => setQuery({ ...query, offset })}
+      />
+    </Panel>
+  );
+}
+
+function Retained(): JSX.Element {
+  const cursor = useCursor();
+  const from = cursor.position ?? 1;
+  const { value, error, reload } = useFetched(
+    `${from}`,
+    () => messagesOf(retainedStream, { from, count: limit }),
+    intervalMillis,
+  );
+  // Flags that begin with "-" mark a deleted message.
+  const retained = (value ?? []).filter(
+    (message) => !headerOf(message, "Nmqtt-RFlags").startsWith("-"),
+  );
+  return (
+    <Panel title="Retained messages">
+      <ErrorText text={/^(?:stream not found|no responders)/.test(error) ? "" : error} />
+      {retained.length === 0 ? <p class="quiet">No retained messages.</p> : null}
+      <ol class="messages">
+        {retained.map((message) => {
+          const topic = headerOf(message, "Nmqtt-RTopic");
+          const qos = (Number.parseInt(headerOf(message, "Nmqtt-RFlags"), 16) >> 1) & 3;
+          const summary = (
+            <>
+              <b>
+                <Name text={topic} />
+              </b>
+              <small>
+                QoS {qos}, {dateTime(message.time)}, {bytes(message.size)}
+              </small>
+              <span class="preview">{preview(message.bytes)}</span>
+            </>
+          );
+          return (
+            <li key={message.seq}>
+              <Expandable summary={summary}>
+                <Payload bytes={message.bytes} />
+                <ActionButton
+                  title="Delete retained message"
+                  isDestructive
+                  description={`New subscribers of ${topic} will no longer receive this message.`}
+                  run={() => api(`STREAM.MSG.DELETE.${retainedStream}`, { seq: message.seq })}
+                  onDone={reload}
+                />
+              </Expandable>
+            </li>
+          );
+        })}
+      </ol>
+      <CursorPager
+        cursor={cursor}
+        next={value?.length === limit ? (value.at(-1)?.seq ?? 0) + 1 : null}
+      />
+    </Panel>
+  );
+}
+
+export function Mqtt(): JSX.Element {
+  return useSession() === null ? (
+    <Panel title="MQTT">
+      <LoginHint />
+    </Panel>
+  ) : (
+    <>
+      <Sessions />
+      <Retained />
+    </>
+  );
+}

@@ -1,0 +1,148 @@
+// Formats numbers, times and user-supplied text for display.
+
+import type { ComponentChildren, JSX } from "preact";
+
+const whole: Intl.NumberFormat = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const short: Intl.NumberFormat = new Intl.NumberFormat("en", {
+  notation: "compact",
+  maximumFractionDigits: 1,
+});
+const units: readonly string[] = ["B", "kB", "MB", "GB", "TB", "PB"];
+
+export function count(value: number): string {
+  return Math.abs(value) < 100_000 ? whole.format(value) : short.format(value);
+}
+
+export function plural(value: number, word: string): string {
+  return `${count(value)} ${word}${value === 1 ? "" : "s"}`;
+}
+
+export function rate(value: number): string {
+  return value > 0 && value < 10 ? value.toFixed(1) : count(value);
+}
+
+export function bytes(value: number): string {
+  const power = value < 1 ? 0 : Math.min(units.length - 1, Math.floor(Math.log10(value) / 3));
+  const scaled = value / 1000 ** power;
+  return `${power === 0 || scaled >= 100 ? Math.round(scaled) : scaled.toFixed(1)} ${units[power]}`;
+}
+
+export function share(part: number, all: number): string {
+  return `${Math.round((part / all) * 100)} %`;
+}
+
+const steps: readonly (readonly [string, number])[] = [
+  ["d", 86_400],
+  ["h", 3600],
+  ["min", 60],
+];
+
+export function ago(time: string | number | null | undefined): string {
+  const millis = typeof time === "string" ? Date.parse(time) : time;
+  if (millis === null || millis === undefined || !(millis > 0)) {
+    return "never";
+  }
+  const seconds = Math.max(0, (Date.now() - millis) / 1000);
+  const step = steps.find(([, size]) => seconds >= size * 2);
+  return step === undefined
+    ? `${Math.round(seconds)} s ago`
+    : `${Math.round(seconds / step[1])} ${step[0]} ago`;
+}
+
+/** Truncates a duration in Go's format to one decimal place. */
+export function duration(text: string | undefined): string {
+  return (text ?? "").replace(/(\.\d)\d+/, "$1");
+}
+
+const control = /(?![\t\n])\p{Cc}/gu;
+
+/** Replaces control characters with visible symbols. Line feeds and tabs are kept. */
+export function visible(text: string): string {
+  return text.replace(control, (character) => {
+    const code = character.charCodeAt(0);
+    const hasPicture = code < 0x20;
+    return hasPicture
+      ? String.fromCharCode(0x2400 + code)
+      : `\\x${code.toString(16).padStart(2, "0")}`;
+  });
+}
+
+const serverId = /^N[A-Z2-7]{55}$/;
+
+/** A server without a name uses its id as the name, which is shortened here. */
+export function serverName(name: string): string {
+  return serverId.test(name) ? `${name.slice(0, 8)}…` : name;
+}
+
+/** Shows user-supplied text, isolated so that it cannot change the order or direction of the surrounding text. */
+export function Name({ text }: { readonly text: string }): JSX.Element {
+  const shown = visible(text);
+  // The title has the full text, because the element is truncated where space is short.
+  return <bdi title={shown}>{shown}</bdi>;
+}
+
+interface PanelProps {
+  readonly title: string;
+  readonly note?: string;
+  readonly children: ComponentChildren;
+}
+
+export function Panel({ title, note = "", children }: PanelProps): JSX.Element {
+  return (
+    <section class="panel">
+      <h2>
+        {title}
+        {note === "" ? null : <small>{note}</small>}
+      </h2>
+      {children}
+    </section>
+  );
+}
+
+export function ErrorText({ text }: { readonly text: string }): JSX.Element | null {
+  return text === "" ? null : (
+    <p class="error" role="alert">
+      {visible(text)}
+    </p>
+  );
+}
+
+export function dateTime(time: string | number): string {
+  return new Date(time).toLocaleString("en-GB");
+}
+
+export function Details({
+  rows,
+}: {
+  readonly rows: Readonly<Record<string, ComponentChildren>>;
+}): JSX.Element {
+  return (
+    <dl class="details">
+      {Object.entries(rows).map(([name, value]) => (
+        <div key={name}>
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+export function ConfigJson({ config }: { readonly config: object }): JSX.Element {
+  return (
+    <details>
+      <summary>Configuration</summary>
+      <pre>{visible(JSON.stringify(config, null, 2))}</pre>
+    </details>
+  );
+}
+
+export function LoginHint({ account }: { readonly account?: string }): JSX.Element {
+  return (
+    <p>
+      <a href="#/login">Log in</a>
+      {account === undefined ? null : <Name text={` as a user of the account ${account}`} />} to see
+      messages and to make changes.
+    </p>
+  );
+}

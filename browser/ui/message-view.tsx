@@ -1,0 +1,46 @@
+// Renders a message's headers and payload, and a list item that shows its content only while it is expanded.
+
+import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
+import { Name } from "./format.tsx";
+import { Payload } from "./payload.tsx";
+
+interface MessageViewProps {
+  readonly headers: readonly (readonly [string, string])[];
+  readonly bytes: Uint8Array;
+}
+
+export function MessageView({ headers, bytes }: MessageViewProps): JSX.Element {
+  return (
+    <>
+      {headers.length === 0 ? null : (
+        <dl class="headers">
+          {headers.map(([name, text], index) => (
+            <div key={`${index} ${name}`}>
+              <dt>
+                <Name text={name} />
+              </dt>
+              <dd>
+                <Name text={text} />
+              </dd>
+            </div>
+          ))}
+        </dl>
+      )}
+      <Payload bytes={bytes} />
+    </>
+  );
+}
+
+export function Expandable(props: {
+  readonly summary: ComponentChildren;
+  readonly children: ComponentChildren;
+}): JSX.Element {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <details onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>{props.summary}</summary>
+      {isOpen ? props.children : null}
+    </details>
+  );
+}

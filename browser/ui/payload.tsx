@@ -1,0 +1,105 @@
+// Renders a stored payload as JSON, text or a hex dump. The content is always inserted as text, never as HTML.
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { visible } from "./format.tsx";
+
+export type Format = "json" | "text" | "bytes";
+
+const formats: readonly Format[] = ["json", "text", "bytes"];
+const bytesPerRow = 16;
+const maxRows = 512;
+const previewBytes = 200;
+
+/** Returns null if the bytes are not valid UTF-8. */
+function textIn(bytes: Uint8Array): string | null {
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return null;
+  }
+}
+
+/** Returns indented JSON, or null if the text is not JSON. Numbers stay as written, because JavaScript would round long ones. */
+function jsonIn(text: string | null): string | null {
+  if (text === null || !/^\s*[[{"]/.test(text)) {
+    return null;
+  }
+  try {
+    JSON.parse(text);
+  } catch {
+    return null;
+  }
+  return indented(text);
+}
+
+const jsonParts = /"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g;
+
+function indented(json: string): string {
+  let shown = "";
+  let depth = 0;
+  let before = "";
+  for (const [part] of json.matchAll(jsonParts)) {
+    const isEnd = part === "}" || part === "]";
+    depth -= isEnd ? 1 : 0;
+    const isEmpty = isEnd && (before === "{" || before === "[");
+    const isOnNewLine = isEnd ? !isEmpty : before === "{" || before === "[" || before === ",";
+    shown += (isOnNewLine ? `\n${"  ".repeat(depth)}` : "") + (part === ":" ? ": " : part);
+    depth += part === "{" || part === "[" ? 1 : 0;
+    before = part;
+  }
+  return shown;
+}
+
+function hexDump(bytes: Uint8Array): string {
+  const rows: string[] = [];
+  for (let start = 0; start < bytes.length && rows.length < maxRows; start += bytesPerRow) {
+    const row = [...bytes.subarray(start, start + bytesPerRow)];
+    const codes = row.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
+    const letters = row.map((byte) =>
+      byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : "·",
+    );
+    const offset = start.toString(16).padStart(6, "0");
+    rows.push(`${offset}  ${codes.padEnd(bytesPerRow * 3 - 1)}  ${letters.join("")}`);
+  }
+  return rows.join("\n");
+}
+
+/** Returns the start of the payload on one line, or "bytes" if it does not look like text. */
+export function preview(bytes: Uint8Array): string {
+  const start = bytes.subarray(0, previewBytes);
+  const text = new TextDecoder().decode(start);
+  const strange = text.match(/(?!\s)[\p{Cc}\ufffd]/gu)?.length ?? 0;
+  return strange > text.length / 10 ? "bytes" : visible(text.replace(/\s+/g, " "));
+}
+
+export function Payload({ bytes }: { readonly bytes: Uint8Array }): JSX.Element {
+  const text = textIn(bytes);
+  const json = jsonIn(text);
+  const natural: Format = json === null ? (text === null ? "bytes" : "text") : "json";
+  const [chosen, setChosen] = useState<Format | null>(null);
+  const format = chosen ?? natural;
+  const shown = {
+    json: json ?? "The payload is not valid JSON.",
+    text: text ?? "The payload is not valid text.",
+    bytes: "",
+  };
+  return (
+    <div>
+      <fieldset class="formats">
+        <legend>Shown as</legend>
+        {formats.map((one) => (
+          <button
+            key={one}
+            type="button"
+            aria-pressed={one === format}
+            onClick={() => setChosen(one)}
+          >
+            {one}
+          </button>
+        ))}
+      </fieldset>
+      <pre dir="auto">{format === "bytes" ? hexDump(bytes) : visible(shown[format])}</pre>
+    </div>
+  );
+}

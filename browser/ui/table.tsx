@@ -1,0 +1,144 @@
+// Renders tables that the server sorts, and the controls for paging through them.
+
+import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
+
+export interface Column<Row> {
+  readonly title: string;
+  /** The server's sort key for this column. "" means that it is not sortable. */
+  readonly sort?: string;
+  /** Numeric columns are right-aligned. */
+  readonly isNumber?: boolean;
+  /** The column is hidden on narrow screens. */
+  readonly isOptional?: boolean;
+  render(row: Row): ComponentChildren;
+}
+
+interface TableProps<Row> {
+  readonly label: string;
+  readonly columns: readonly Column<Row>[];
+  readonly rows: readonly Row[];
+  readonly sort?: string;
+  keyOf(row: Row): string | number;
+  onSort?(sort: string): void;
+  readonly empty?: string;
+}
+
+export function Table<Row>(props: TableProps<Row>): JSX.Element {
+  const { columns, rows, sort = "", keyOf, onSort, label, empty = "No entries." } = props;
+  const classOf = ({ isNumber = false, isOptional = false }: Column<Row>): string =>
+    `${isNumber ? "number " : ""}${isOptional ? "optional" : ""}`;
+  if (rows.length === 0) {
+    return <p class="quiet">{empty}</p>;
+  }
+  return (
+    <section class="scroll" aria-label={label}>
+      <table>
+        <thead>
+          <tr>
+            {columns.map((column) => {
+              const word = column.sort ?? "";
+              const isSorted = word !== "" && word === sort;
+              return (
+                <th
+                  key={column.title}
+                  class={classOf(column)}
+                  scope="col"
+                  {...(isSorted ? { "aria-sort": "descending" as const } : {})}
+                >
+                  {word === "" || onSort === undefined ? (
+                    column.title
+                  ) : (
+                    <button type="button" class="sort" onClick={() => onSort(word)}>
+                      {column.title}
+                      {isSorted ? " ▾" : ""}
+                    </button>
+                  )}
+                </th>
+              );
+            })}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row) => (
+            <tr key={keyOf(row)}>
+              {columns.map((column) => (
+                <td key={column.title} class={classOf(column)}>
+                  {column.render(row)}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </section>
+  );
+}
+
+interface PagerProps {
+  readonly offset: number;
+  readonly limit: number;
+  readonly total: number;
+  onMove(offset: number): void;
+}
+
+export function Pager({ offset, limit, total, onMove }: PagerProps): JSX.Element | null {
+  if (total <= limit && offset === 0) {
+    return null;
+  }
+  const last = Math.min(total, offset + limit);
+  return (
+    <nav class="pager" aria-label="Pages">
+      <button
+        type="button"
+        disabled={offset === 0}
+        onClick={() => onMove(Math.max(0, offset - limit))}
+      >
+        ← Back
+      </button>
+      <span>
+        {Math.min(offset + 1, total)}–{last} of {total}
+      </span>
+      <button type="button" disabled={last >= total} onClick={() => onMove(offset + limit)}>
+        Next →
+      </button>
+    </nav>
+  );
+}
+
+/** The position in a list that is paged by stream sequence, whose length is not known. */
+export interface Cursor {
+  /** Undefined on the first page. */
+  readonly position: number | undefined;
+  forward(position: number): void;
+  back(): void;
+}
+
+export function useCursor(): Cursor {
+  const [positions, setPositions] = useState<readonly number[]>([]);
+  return {
+    position: positions.at(-1),
+    forward: (position) => setPositions([...positions, position]),
+    back: () => setPositions(positions.slice(0, -1)),
+  };
+}
+
+/** `next` is the position of the next page, or null on the last page. */
+export function CursorPager({
+  cursor,
+  next,
+}: {
+  readonly cursor: Cursor;
+  readonly next: number | null;
+}): JSX.Element | null {
+  return cursor.position === undefined && next === null ? null : (
+    <nav class="pager" aria-label="Pages">
+      <button type="button" disabled={cursor.position === undefined} onClick={cursor.back}>
+        ← Back
+      </button>
+      <button type="button" disabled={next === null} onClick={() => cursor.forward(next ?? 0)}>
+        Next →
+      </button>
+    </nav>
+  );
+}

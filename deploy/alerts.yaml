@@ -1,0 +1,86 @@
+# Prometheus alert rules for Midge. They use the results of the checks that `midge doctor` and the dashboard show, so either of
+# those names the affected streams and consumers. Test changes with `bun test/compare/promtool.ts`.
+groups:
+  - name: midge
+    rules:
+      # Covers a standalone server, and a cluster whose servers are all down. Adapt the job name to your scrape configuration.
+      - alert: MidgeScrapeFailing
+        expr: up{job="midge"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }}: the monitoring port does not respond"
+          description: Restart the server, or restore its network.
+
+      - alert: MidgeServerDown
+        expr: min by (job, peer) (midge_peer_up) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.peer }}: the server is down"
+          description: Restart it or restore its network. If it is permanently lost, replace or remove it.
+
+      - alert: MidgeMissingLink
+        expr: sum by (job, server_id) (midge_diagnostics{check="missing_link"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.server_id }}: a route or gateway to a running server is missing"
+          description: Messages to that peer are lost. Check the firewall and the peer's advertised address.
+
+      - alert: MidgeStreamWithoutQuorum
+        expr: sum by (job, server_id) (midge_diagnostics{check="stream_no_quorum"}) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.server_id }}: streams have no quorum or no leader"
+          description: They cannot accept messages. Start the servers of their replicas.
+
+      - alert: MidgeReplicaDamaged
+        expr: sum by (job, server_id) (midge_diagnostics{check="replica_damaged"}) > 0
+        for: 0s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.server_id }}: replicas are damaged or cannot be written"
+          description: Check the disk. The server log names the files.
+
+      - alert: MidgeReplicaBehind
+        expr: sum by (job, server_id) (midge_diagnostics{check=~"replica_lagging|replica_down"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server_id }}: replicas are lagging or unreachable"
+          description: Do not stop another server until they have caught up. Check their disk and network.
+
+      - alert: MidgeConsumerStuck
+        expr: sum by (job, server_id) (midge_diagnostics{check=~"consumer_stalled|consumer_idle|consumer_offline|keys_blocked|key_stuck|key_order_limit"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server_id }}: consumers make no progress"
+          description: Make sure that their clients are running and acknowledge messages.
+
+      - alert: MidgeCertificateExpiring
+        expr: sum by (job, server_id) (midge_diagnostics{check="certificate"}) > 0
+        for: 0s
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server_id }}: a certificate has expired, or expires within 14 days"
+          description: Replace the file with a renewed certificate. The server loads it within a minute.
+
+      - alert: MidgeUnhealthy
+        expr: sum by (job, server_id) (midge_diagnostics{check="health"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.server_id }}: the health check fails, for example without a meta leader"
+          description: Check /healthz?details=1 and the server log.
+
+      # Covers every other check, except two that are common on healthy servers.
+      - alert: MidgeOtherFinding
+        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|keys_blocked|key_stuck|key_order_limit|certificate|health|slow_consumers|consumer_redelivering"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server_id }}: the check {{ $labels.check }} has findings"
+          description: Run midge doctor with the server's monitoring URL, or open its dashboard.

@@ -1,0 +1,361 @@
+// Implements a small NATS client for the dashboard's sessions and for commands. It connects like any other client, so
+// authentication, permissions, limits and accounts apply to it exactly as to the user's other connections.
+
+import { utf8Bytes } from "../base/bytes.ts";
+import { type JsonObject, parseJsonObject } from "../base/decode.ts";
+import { accepted, type Result, refused } from "../base/result.ts";
+import type { SocketHandlers } from "../ports/network.ts";
+import type { Random } from "../ports/random.ts";
+import type { Timers } from "../ports/timers.ts";
+import { headerEntries, statusOf } from "../protocol/headers.ts";
+import { type ServerLine, WireReader } from "./wire-reader.ts";
+
+/** Size limit of one reply. */
+const maxReplyBytes: number = 16 * 1024 * 1024;
+const maxPending = 32;
+/** Leaves space for the rest of the line within the default max_control_line. */
+export const maxSubjectLength = 3900;
+const maxReplies = 1000;
+/** One PONG follows CONNECT, and one follows the inbox subscription. */
+const pongsToJoin = 2;
+const tokenBytes = 12;
+const noResponders = 503;
+/** This also happens during a stream leader change, so a retry may reach the new leader. */
+export const timeoutError = "the request timed out";
+
+const closedError = "the server closed the connection";
+const inboxSid = "1";
+const noHeaders: Uint8Array = new Uint8Array(0);
+/** A subject or name must have no whitespace or control characters, so that it stays one protocol argument. */
+export const protocolWord: RegExp = /^[^\s\p{Cc}]+$/u;
+
+export interface ClientDeps {
+  readonly timers: Timers;
+  readonly random: Random;
+}
+
+export interface Transport {
+  /** Accepts all the bytes. */
+  send(bytes: Uint8Array): void;
+  end(): void;
+}
+
+export type OpenTransport = (handlers: Pick<SocketHandlers, "data" | "close">) => Transport;
+
+export type ReceivedMessage = Extract<ServerLine, { readonly kind: "message" }>;
+
+export interface SubscriptionHandlers {
+  onMessage(message: ReceivedMessage): void;
+  /** The user may not subscribe to the subject, or has too many subscriptions. */
+  onError(text: string): void;
+}
+
+export interface Answer {
+  /** The status code in the header block; 0 if there is none. */
+  readonly status: number;
+  readonly headers: readonly (readonly [string, string])[];
+  readonly payload: Uint8Array;
+}
+
+export interface Publication {
+  readonly subject: string;
+  readonly payload: Uint8Array;
+  /** A complete header block. */
+  readonly headers?: Uint8Array;
+}
+
+export interface Request extends Publication {
+  readonly timeoutMillis: number;
+  /** Collect all replies that arrive before the timeout, not only the first. */
+  readonly isForAll?: boolean;
+}
+
+export interface Joined {
+  readonly account: string;
+  readonly isSystem: boolean;
+}
+
+type Outcome = Result<readonly Answer[], string>;
+
+interface Pending {
+  readonly subject: string;
+  readonly answers: Answer[];
+  readonly isForAll: boolean;
+  finish(outcome: Outcome): void;
+}
+
+export class ClientConnection {
+  /** Undefined until INFO is received. */
+  #info: JsonObject | undefined;
+  readonly #deps: ClientDeps;
+  readonly #transport: Transport;
+  /** By sid. */
+  readonly #subscriptions: Map<string, SubscriptionHandlers & { readonly subject: string }> =
+    new Map();
+  /** The publishes that wait for a PONG, oldest first. */
+  readonly #flushes: {
+    readonly subject: string;
+    error: string | null;
+    resolve(error: string | null): void;
+  }[] = [];
+  readonly #reader: WireReader = new WireReader(maxReplyBytes);
+  readonly #pending: Map<string, Pending> = new Map();
+  readonly #greeted: PromiseWithResolvers<void> = Promise.withResolvers();
+  readonly #onClosed: () => void;
+  /** Disposed of when the connection closes. */
+  readonly resources: DisposableStack = new DisposableStack();
+  #joining: ((refusal: string | null) => void) | null = null;
+  #inbox = "";
+  #lastError = "";
+  #isClosed = false;
+  #next = 0;
+  #pongs = 0;
+
+  constructor(deps: ClientDeps, open: OpenTransport, onClosed: () => void) {
+    this.#deps = deps;
+    this.#onClosed = onClosed;
+    this.#transport = open({ data: (chunk) => this.#read(chunk), close: () => this.#closed() });
+  }
+
+  /** The nonce that an nkey signs to log in; "" if the server sent none. */
+  async nonce(): Promise<string> {
+    await this.#greeted.promise;
+    return String(this.#info?.["nonce"] ?? "");
+  }
+
+  /** `credentials` are CONNECT fields, including the name of the client. The refusal is the server's error message. */
+  async join(credentials: JsonObject, inboxPrefix: string): Promise<Result<Joined, string>> {
+    await this.#greeted.promise;
+    const token = this.#deps.random.bytes(tokenBytes).toHex();
+    this.#inbox = `${inboxPrefix}.${token}.`;
+    const connect = {
+      ...credentials,
+      verbose: false,
+      pedantic: false,
+      echo: true,
+      headers: true,
+      no_responders: true,
+      protocol: 1,
+      version: "",
+    };
+    const { promise, resolve } = Promise.withResolvers<string | null>();
+    this.#joining = resolve;
+    // The server reports the user's account in a second INFO after the first PONG, so wait for a second PONG.
+    this.#send(
+      `CONNECT ${JSON.stringify(connect)}\r\nPING\r\nSUB ${this.#inbox}* ${inboxSid}\r\nPING\r\n`,
+    );
+    const refusal = this.#isClosed ? closedError : await promise;
+    return refusal === null
+      ? accepted({
+          account: String(this.#info?.["remote_account"] ?? ""),
+          isSystem: this.#info?.["acc_is_sys"] === true,
+        })
+      : refused(refusal);
+  }
+
+  /** Requests run concurrently: one that is waiting for its reply does not block others. */
+  request(wanted: Request): Promise<Outcome> {
+    const error = this.#errorFor(wanted);
+    if (error !== null) {
+      return Promise.resolve(refused(error));
+    }
+    const { promise, resolve } = Promise.withResolvers<Outcome>();
+    this.#next += 1;
+    const reply = `${this.#inbox}${this.#next}`;
+    const { timeoutMillis, isForAll = false } = wanted;
+    const answers: Answer[] = [];
+    const timer = this.#deps.timers.after(timeoutMillis, () => {
+      const isAnswered = answers.length > 0;
+      pending.finish(isAnswered ? accepted(answers) : refused(timeoutError));
+    });
+    const pending: Pending = {
+      subject: wanted.subject,
+      answers,
+      isForAll,
+      finish: (outcome) => {
+        timer[Symbol.dispose]();
+        this.#pending.delete(reply);
+        resolve(outcome);
+      },
+    };
+    this.#pending.set(reply, pending);
+    this.#publish(wanted, reply);
+    return promise;
+  }
+
+  /** Resolves with null when the server has accepted the message, and otherwise with the error. */
+  publish(message: Publication): Promise<string | null> {
+    const error = this.#errorFor(message);
+    if (error !== null) {
+      return Promise.resolve(error);
+    }
+    const { promise, resolve } = Promise.withResolvers<string | null>();
+    this.#flushes.push({ subject: message.subject, error: null, resolve });
+    this.#publish(message, "");
+    this.#send("PING\r\n");
+    return promise;
+  }
+
+  /** The subject must be valid. Disposing unsubscribes, and drops the messages that are still in transit. */
+  subscribe(subject: string, handlers: SubscriptionHandlers): Disposable {
+    this.#next += 1;
+    const sid = `s${this.#next}`;
+    this.#subscriptions.set(sid, { ...handlers, subject });
+    this.#send(`SUB ${subject} ${sid}\r\n`);
+    return {
+      [Symbol.dispose]: (): void => {
+        if (this.#subscriptions.delete(sid) && !this.#isClosed) {
+          this.#send(`UNSUB ${sid}\r\n`);
+        }
+      },
+    };
+  }
+
+  /** The size is checked here because the server would close the connection. */
+  #errorFor({ subject, payload, headers = noHeaders }: Publication): string | null {
+    const maxPayload = Number(this.#info?.["max_payload"]);
+    if (this.#isClosed) {
+      return closedError;
+    }
+    if (!protocolWord.test(subject) || subject.length > maxSubjectLength) {
+      return "invalid subject";
+    }
+    if (payload.length + headers.length > maxPayload) {
+      return `the message is larger than max_payload (${maxPayload} bytes)`;
+    }
+    return this.#pending.size + this.#flushes.length >= maxPending
+      ? "too many concurrent requests"
+      : null;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  close(): void {
+    this.#transport.end();
+  }
+
+  #publish({ subject, payload, headers = noHeaders }: Publication, reply: string): void {
+    const subjects = reply === "" ? subject : `${subject} ${reply}`;
+    if (headers.length === 0) {
+      this.#send(`PUB ${subjects} ${payload.length}\r\n`);
+    } else {
+      this.#send(`HPUB ${subjects} ${headers.length} ${headers.length + payload.length}\r\n`);
+      this.#transport.send(headers);
+    }
+    if (payload.length > 0) {
+      this.#transport.send(payload);
+    }
+    this.#send("\r\n");
+  }
+
+  #send(text: string): void {
+    this.#transport.send(utf8Bytes(text));
+  }
+
+  // --- input from the server
+
+  #read(chunk: Uint8Array): void {
+    const lines = this.#reader.read(chunk);
+    if (lines === null) {
+      this.#lastError = "the response is too large";
+      this.close();
+    }
+    for (const line of lines ?? []) {
+      this.#onLine(line);
+    }
+  }
+
+  #onLine(line: ServerLine): void {
+    switch (line.kind) {
+      case "info": {
+        const info = parseJsonObject(line.json);
+        this.#info = info.ok ? { ...this.#info, ...info.value } : this.#info;
+        this.#greeted.resolve();
+        break;
+      }
+      case "ping":
+        this.#send("PONG\r\n");
+        break;
+      case "pong":
+        this.#pongs += 1;
+        if (this.#pongs === pongsToJoin) {
+          this.#joined(this.#lastError === "" ? null : this.#lastError);
+        } else {
+          const flush = this.#flushes.shift();
+          flush?.resolve(flush.error);
+        }
+        break;
+      case "error":
+        this.#lastError = line.text;
+        this.#fail(line.text);
+        break;
+      case "message":
+        if (line.sid === inboxSid) {
+          this.#answer(line.subject, line.header, line.payload);
+        } else {
+          this.#subscriptions.get(line.sid)?.onMessage(line);
+        }
+        break;
+      default:
+        break;
+    }
+  }
+
+  #joined(refusal: string | null): void {
+    this.#joining?.(refusal);
+    this.#joining = null;
+  }
+
+  /** A permissions error names only the subject, so it is attributed to the latest request on that subject. */
+  #fail(text: string): void {
+    const subject = /^Permissions Violation for Publish to "(.*)"$/s.exec(text)?.[1];
+    const [flush] = this.#flushes;
+    if (flush !== undefined && flush.subject === subject) {
+      flush.error = text;
+    } else {
+      [...this.#pending.values()].findLast((one) => one.subject === subject)?.finish(refused(text));
+    }
+    const subscriptions = [...this.#subscriptions.values()];
+    const denied = /^Permissions Violation for Subscription to "(.*)"$/s.exec(text)?.[1];
+    const failed = /^maximum subscriptions exceeded/i.test(text)
+      ? subscriptions.slice(-1)
+      : subscriptions.filter((one) => one.subject === denied);
+    for (const { onError } of failed) {
+      onError(text);
+    }
+  }
+
+  #answer(reply: string, header: Uint8Array, payload: Uint8Array): void {
+    const pending = this.#pending.get(reply);
+    if (pending === undefined) {
+      return;
+    }
+    const status = header.length === 0 ? 0 : statusOf(header).code;
+    if (status === noResponders && payload.length === 0) {
+      pending.finish(refused("no responders for this subject"));
+      return;
+    }
+    const headers = header.length === 0 ? [] : headerEntries(header);
+    pending.answers.push({ status, headers, payload });
+    if (!pending.isForAll || pending.answers.length >= maxReplies) {
+      pending.finish(accepted(pending.answers));
+    }
+  }
+
+  #closed(): void {
+    this.#isClosed = true;
+    this.#greeted.resolve();
+    const reason = this.#lastError || closedError;
+    this.#joined(reason);
+    for (const pending of [...this.#pending.values()]) {
+      pending.finish(refused(reason));
+    }
+    for (const { resolve } of this.#flushes.splice(0)) {
+      resolve(reason);
+    }
+    this.resources.dispose();
+    this.#onClosed();
+  }
+}

@@ -1,0 +1,23 @@
+// Finds and starts Chromium. The environment variable CHROMIUM names another executable.
+
+import { type Browser, chromium } from "playwright-core";
+
+/** Says so and returns null if this machine has no browser. */
+export async function launchBrowser(): Promise<Browser | null> {
+  const executablePath = [
+    process.env["CHROMIUM"] ?? "",
+    "chromium",
+    "chromium-browser",
+    "google-chrome",
+  ]
+    .map((name) => (name === "" ? null : Bun.which(name)))
+    .find((path) => path !== null);
+  if (executablePath === undefined) {
+    process.stdout.write(
+      "browser: nothing tested: no Chromium here (Debian: apt-get install chromium)\n",
+    );
+    return null;
+  }
+  const args = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
+  return await chromium.launch({ executablePath, args });
+}

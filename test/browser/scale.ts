@@ -1,0 +1,136 @@
+// Measures the dashboard of a large cluster: `bun test/browser/scale.ts [streams] [connections]`. It prints how long each page takes
+// to load, and the longest round trip of a client of each server meanwhile. It exits with 1 if a page takes more than a second or a
+// client waits more than 50 ms. Run it on an idle machine.
+
+import { connect, type NatsConnection } from "@nats-io/transport-node";
+import type { Page } from "playwright-core";
+import { launchBrowser } from "./launch-browser.ts";
+import { retried, startCluster, type TestCluster } from "./test-cluster.ts";
+
+const streams: number = Number(process.argv[2] ?? 10_000);
+const connections: number = Number(process.argv[3] ?? 10_000);
+const maxLoadMillis = 1000;
+const maxWaitMillis = 50;
+/** Each page stays open for this long, so that its polling is measured too. */
+const dwellMillis = 3000;
+const concurrency = 50;
+const login = { user: "app", pass: "secret" };
+
+async function inParallel(count: number, work: (index: number) => Promise<unknown>): Promise<void> {
+  let next = 0;
+  const worker = async (): Promise<void> => {
+    while (next < count) {
+      await work(next++);
+    }
+  };
+  await Promise.all(Array.from({ length: concurrency }, worker));
+}
+
+async function fill(cluster: TestCluster): Promise<void> {
+  const { manager, mesh } = cluster;
+  await inParallel(streams, async (index) => {
+    const name = `S${index}`;
+    const isReplicated = index % 10 === 0;
+    await retried(name, () => manager.streams.add({ name, num_replicas: isReplicated ? 3 : 1 }));
+    if (isReplicated) {
+      await retried(name, () =>
+        manager.consumers.add(name, { durable_name: "c", ack_policy: "explicit" }),
+      );
+    }
+  });
+  await inParallel(connections, (index) => {
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    Bun.connect({
+      hostname: "127.0.0.1",
+      port: mesh.at(0).port,
+      socket: {
+        open: (socket) =>
+          void socket.write(
+            `CONNECT ${JSON.stringify({ ...login, verbose: false })}\r\nSUB c.${index} 1\r\nPING\r\n`,
+          ),
+        data: (socket, data) => {
+          if (data.includes("PING")) {
+            socket.write("PONG\r\n");
+          }
+          if (data.includes("PONG")) {
+            resolve();
+          }
+        },
+      },
+    }).catch(reject);
+    return promise;
+  });
+}
+
+/** Returns the work's result, and the longest round trip of any of the clients while it ran. */
+async function withProbes<T>(
+  clients: readonly NatsConnection[],
+  work: () => Promise<T>,
+): Promise<readonly [T, number]> {
+  let longest = 0;
+  let isRunning = true;
+  const probes = clients.map(async (client) => {
+    while (isRunning) {
+      const start = performance.now();
+      await client.flush();
+      longest = Math.max(longest, performance.now() - start);
+      await Bun.sleep(2);
+    }
+  });
+  const result = await work().finally(() => {
+    isRunning = false;
+  });
+  await Promise.all(probes);
+  return [result, longest];
+}
+
+/** Returns the time from the start of the navigation until the text appears, measured inside the browser. */
+async function load(page: Page, url: string, text: string): Promise<number> {
+  await page.goto("about:blank");
+  await page.goto(url, { waitUntil: "commit" });
+  const shown = `document.querySelector("main")?.textContent.includes(${JSON.stringify(text)}) && performance.now()`;
+  const millis = Number(
+    await (await page.waitForFunction(shown, null, { polling: 10 })).jsonValue(),
+  );
+  await Bun.sleep(dwellMillis);
+  return millis;
+}
+
+async function measure({ mesh, url }: TestCluster, page: Page): Promise<boolean> {
+  const clients = await Promise.all(mesh.servers.map(({ port }) => connect({ port, ...login })));
+  const [, baseline] = await withProbes(clients, () => Bun.sleep(dwellMillis));
+  process.stdout.write(`without a dashboard: longest client wait ${baseline.toFixed(0)} ms\n`);
+  let isWithinLimits = true;
+  for (const [path, text] of [
+    ["", "servers checked"],
+    ["streams", "S1000"],
+    ["streams?sort=consumers", "S1000"],
+    [`streams?sort=bytes&offset=${streams - 50}`, "S99"],
+    ["stream/APP/S0", "Rate and lag"],
+    ["stream/APP/S0/c", "Rate and lag"],
+    ["connections", "127.0.0.1"],
+    ["accounts", "APP"],
+  ] as const) {
+    const [millis, wait] = await withProbes(clients, () => load(page, `${url}/#/${path}`, text));
+    process.stdout.write(
+      `#/${path}: loaded in ${millis.toFixed(0)} ms, longest client wait ${wait.toFixed(0)} ms\n`,
+    );
+    isWithinLimits &&= millis <= maxLoadMillis && wait <= maxWaitMillis;
+  }
+  return isWithinLimits;
+}
+
+async function main(): Promise<boolean> {
+  await using browser = await launchBrowser();
+  if (browser === null) {
+    return true;
+  }
+  await using cluster = await startCluster();
+  await fill(cluster);
+  process.stdout.write(
+    `3 servers, ${streams} streams, ${connections} connections to the viewed server\n`,
+  );
+  return await measure(cluster, await browser.newPage());
+}
+
+process.exit((await main()) ? 0 : 1);

@@ -1,0 +1,113 @@
+// Builds a promtool rule test for deploy/alerts.yaml. Its input is what real servers export, first while they are healthy and then
+// after a failure, so that the test notices if a metric or label is renamed.
+
+import { resolve } from "node:path";
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
+import { connect } from "@nats-io/transport-node";
+import { ServerMesh } from "../support/server-mesh.ts";
+import { waitUntil } from "../support/wait-until.ts";
+
+export const rulesFile: string = resolve(import.meta.dir, "../../deploy/alerts.yaml");
+const waitMillis = 30_000;
+
+type Samples = ReadonlyMap<string, number>;
+
+async function scrape(mesh: ServerMesh): Promise<Samples> {
+  const response = await fetch(`http://127.0.0.1:${mesh.at(0).monitoringPort}/metrics`);
+  const lines = (await response.text()).matchAll(/^(midge_(?:diagnostics|peer_up)\{.*\}) (\d+)$/gm);
+  return new Map(Array.from(lines, ([, series = "", value]) => [series, Number(value)]));
+}
+
+function hasFinding(samples: Samples, check: string): boolean {
+  return [...samples].some(([series, value]) => series.includes(`check="${check}`) && value > 0);
+}
+
+/** Returns the samples of a healthy cluster, and those with a killed server and a stalled consumer. */
+async function realSamples(): Promise<readonly [Samples, Samples]> {
+  await using mesh = await ServerMesh.start(
+    [0, 1, 2].map((at) => ({ config: `server_tags: [t${at}], jetstream { store_dir: streams }` })),
+  );
+  const connection = await connect({ port: mesh.at(0).port });
+  const manager = await jetstreamManager(connection, { timeout: 1000, checkAPI: false });
+  for (const name of ["t0", "t2"]) {
+    const config = { name, placement: { cluster: "mesh", tags: [name] } };
+    await waitUntil(name, () => manager.streams.add(config).catch(() => null), waitMillis);
+  }
+  const until = (what: string, holds: (samples: Samples) => boolean): Promise<Samples> =>
+    waitUntil(what, () => scrape(mesh).then((samples) => holds(samples) && samples), waitMillis);
+  const healthy = await until("a healthy cluster", (samples) => !hasFinding(samples, ""));
+  await manager.consumers.add("t0", {
+    durable_name: "c",
+    ack_policy: "explicit",
+    max_ack_pending: 1,
+  });
+  await jetstream(connection).publish("t0");
+  await (await jetstream(connection).consumers.get("t0", "c")).next();
+  await connection.close();
+  mesh.at(2).signal("SIGKILL");
+  const isSettled = (samples: Samples): boolean =>
+    hasFinding(samples, "stream_no_quorum") && !hasFinding(samples, "health");
+  return [healthy, await until("the failure", isSettled)];
+}
+
+/** Each sample keeps its value for this many minutes, after which exactly these alerts must be firing. */
+function testCase(
+  name: string,
+  samples: Samples,
+  minutes: number,
+  alerts: readonly string[],
+): object {
+  const values = (value: number): string =>
+    `${`${value} `.repeat(minutes)}${"0 ".repeat(20 - minutes)}`.trim();
+  return {
+    name,
+    interval: "1m",
+    input_series: Array.from(samples, ([series, value]) => ({ series, values: values(value) })),
+    promql_expr_test: [
+      {
+        expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+        eval_time: `${minutes - 1}m`,
+        exp_samples: alerts.map((alert) => ({ labels: `{alertname="${alert}"}`, value: 1 })),
+      },
+    ],
+  };
+}
+
+/** Returns the test file as JSON, which is valid YAML. */
+export async function alertRuleTest(): Promise<string> {
+  const [healthy, failed] = await realSamples();
+  const withFinding = (check: string): Samples =>
+    new Map(
+      Array.from(healthy, ([series, value]) => [
+        series,
+        series.includes(`check="${check}"`) ? 1 : value,
+      ]),
+    );
+  const alertOfCheck = {
+    missing_link: "MidgeMissingLink",
+    replica_damaged: "MidgeReplicaDamaged",
+    replica_lagging: "MidgeReplicaBehind",
+    replica_down: "MidgeReplicaBehind",
+    consumer_idle: "MidgeConsumerStuck",
+    consumer_offline: "MidgeConsumerStuck",
+    keys_blocked: "MidgeConsumerStuck",
+    certificate: "MidgeCertificateExpiring",
+    health: "MidgeUnhealthy",
+    storage_limit: "MidgeOtherFinding",
+  };
+  const tests = [
+    testCase("healthy", healthy, 15, []),
+    testCase("failed", failed, 15, [
+      "MidgeConsumerStuck",
+      "MidgeServerDown",
+      "MidgeStreamWithoutQuorum",
+    ]),
+    testCase("failed for one scrape", failed, 1, []),
+    testCase("not scraped", new Map([['up{job="midge"}', 0]]), 15, ["MidgeScrapeFailing"]),
+    testCase("redeliveries", withFinding("consumer_redelivering"), 15, []),
+    ...Object.entries(alertOfCheck).map(([check, alert]) =>
+      testCase(check, withFinding(check), 15, [alert]),
+    ),
+  ];
+  return JSON.stringify({ rule_files: [rulesFile], evaluation_interval: "1m", tests }, null, 1);
+}

@@ -1,0 +1,86 @@
+import { describe, expect, test } from "bun:test";
+import fc from "fast-check";
+import { utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
+import { accepted } from "../../../src/base/result.ts";
+import type { Request } from "../../../src/client/client-connection.ts";
+import { StoredMessages } from "../../../src/client/stored-messages.ts";
+
+const plain = {
+  stream: "S",
+  prefix: "$JS.API",
+  subject: "",
+  from: 0,
+  since: "",
+  before: 0,
+  lastOf: [],
+  count: 5,
+  isWhole: false,
+};
+
+/** A fake JetStream API for a stream with these sequences. */
+function apiOf(sequences: readonly number[], data = ""): { reads: number; request: typeof answer } {
+  const api = { reads: 0, request: answer };
+  function answer({ payload }: Request): Promise<ReturnType<typeof accepted<readonly object[]>>> {
+    api.reads += 1;
+    const { seq: from } = JSON.parse(utf8Text(payload)) as { seq: number };
+    const seq = sequences.find((one) => one >= from);
+    const body =
+      seq === undefined
+        ? { error: { err_code: 10_037, description: "no message found" } }
+        : { message: { seq, subject: "a", time: "", data } };
+    return Promise.resolve(accepted([{ payload: utf8Bytes(JSON.stringify(body)) }]));
+  }
+  return api;
+}
+
+type Client = ConstructorParameters<typeof StoredMessages>[0];
+
+async function read(api: object, wanted: Partial<typeof plain>): Promise<readonly number[]> {
+  const clock = { monotonicMillis: () => 0 };
+  const found = await new StoredMessages(api as Client, clock, { ...plain, ...wanted }).read();
+  return found.ok ? found.value.map(({ seq }) => seq) : [];
+}
+
+describe("stored messages", () => {
+  test("are the latest ones below a sequence, skipping removed messages", async () => {
+    await fc.assert(
+      fc.asyncProperty(
+        fc.uniqueArray(fc.integer({ min: 1, max: 300 }), { maxLength: 60 }),
+        fc.integer({ min: 1, max: 310 }),
+        async (some, before) => {
+          const sequences = some.toSorted((one, other) => one - other);
+          const latest = sequences.filter((seq) => seq < before).slice(-5);
+          expect(await read(apiOf(sequences), { before })).toEqual(latest.toReversed());
+        },
+      ),
+      { seed: 22, numRuns: 200 },
+    );
+  });
+
+  test("cost one request each when they are close together, and few across a wide gap", async () => {
+    const dense = Array.from({ length: 100_000 }, (_, index) => index + 1);
+    const near = apiOf(dense);
+    expect(await read(near, { before: 100_001 })).toEqual([
+      100_000, 99_999, 99_998, 99_997, 99_996,
+    ]);
+    expect(near.reads).toBe(5);
+    const far = apiOf(dense);
+    expect(await read(far, { before: 5_000_000 })).toEqual([
+      100_000, 99_999, 99_998, 99_997, 99_996,
+    ]);
+    expect(far.reads).toBeLessThan(60);
+  });
+
+  test("are truncated when long, and report their full length", async () => {
+    const clock = { monotonicMillis: () => 0 };
+    const data = "AAAA".repeat(100_000);
+    const wanted = { ...plain, from: 1, count: 1 };
+    const messages = async (isWhole: boolean): Promise<unknown> => {
+      const api = apiOf([1], data) as object as Client;
+      const found = await new StoredMessages(api, clock, { ...wanted, isWhole }).read();
+      return found.ok ? found.value[0] : null;
+    };
+    expect(await messages(false)).toMatchObject({ size: 300_000, isTruncated: true });
+    expect(await messages(true)).toMatchObject({ size: 300_000, isTruncated: false, data });
+  });
+});

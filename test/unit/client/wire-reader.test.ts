@@ -1,0 +1,45 @@
+import { describe, expect, test } from "bun:test";
+import { utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
+import { WireReader } from "../../../src/client/wire-reader.ts";
+
+const said: Uint8Array = utf8Bytes(
+  [
+    'INFO {"a":"b c"} \r\n',
+    "PING\r\n+OK\r\nPONG\r\n",
+    "MSG in.1 1 5\r\nh\r\nlo\r\n",
+    "MSG in.2 1 re.ply 0\r\n\r\n",
+    "HMSG in.3 1 12 15\r\nNATS/1.0\r\n\r\nabc\r\n",
+    "-ERR 'No 'quote' here'\r\n",
+  ].join(""),
+);
+
+function read(reader: WireReader, chunk: Uint8Array): unknown[] {
+  return (reader.read(chunk) ?? []).map((line) =>
+    line.kind === "message"
+      ? [line.subject, utf8Text(line.header), utf8Text(line.payload)]
+      : Object.values(line).join(" "),
+  );
+}
+
+describe("the server's output", () => {
+  test.each([1, 2, 3, 7, 20, 1000])("is read from chunks of %d bytes", (length) => {
+    const reader = new WireReader(100);
+    const lines: unknown[] = [];
+    for (let start = 0; start < said.length; start += length) {
+      lines.push(...read(reader, said.slice(start, start + length)));
+    }
+    expect(lines).toEqual([
+      'info {"a":"b c"}',
+      "ping",
+      "pong",
+      ["in.1", "", "h\r\nlo"],
+      ["in.2", "", ""],
+      ["in.3", "NATS/1.0\r\n\r\n", "abc"],
+      "error No 'quote' here",
+    ]);
+  });
+
+  test("is rejected when it is too long, before all of it has arrived", () => {
+    expect(new WireReader(100).read(utf8Bytes("MSG a 1 101\r\n"))).toBeNull();
+  });
+});
