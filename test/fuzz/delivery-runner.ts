@@ -1,6 +1,7 @@
 // Runs a sequence on one fabric and records everything observable, with names instead of numbers, so that two implementations can
 // be compared line by line. Its handling of an operation depends only on the operation's contents.
 
+import { runBatch } from "./delivery-batches.ts";
 import {
   type AccountIndex,
   type Fabric,
@@ -151,6 +152,9 @@ export class DeliveryRunner {
         break;
       case "removeInside":
         this.#rows.remove(step.receiver);
+        break;
+      case "batch":
+        this.#transcript.note(runBatch(this.#fabric, this.#transcript.account(step.account), step));
         break;
       case "publish":
         this.#publish(step);

@@ -1,5 +1,6 @@
 // Defines and generates fuzz steps for a fabric. They are plain data, so a sequence can be replayed, shrunk and printed.
 
+import { type BatchStep, batchStep } from "./delivery-batches.ts";
 import type { InternalSource, PermissionsSpec, SlotOptions } from "../../src/wasm/fabric.ts";
 import type { Dice } from "./delivery-dice.ts";
 import { type LinkStep, linkStep } from "./delivery-links.ts";
@@ -47,6 +48,7 @@ export type Step =
       readonly source?: InternalSource;
     }
   | LinkStep
+  | BatchStep
   | { readonly kind: "watch"; readonly account: number; readonly isWatched: boolean }
   | { readonly kind: "removeInside"; readonly receiver: number }
   | {
@@ -193,6 +195,7 @@ const makers: readonly (readonly [weight: number, make: Maker])[] = [
     }),
   ],
   [6, publishStep],
+  [4, (dice) => batchStep(dice, account(dice))],
   [
     1,
     (dice) => ({

@@ -1,5 +1,6 @@
 // Runs the message store contract tests against the file store on a real disk.
 
+import { recordsContract } from "./records-contract.ts";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -79,6 +80,7 @@ function opener(
 }
 
 messageStoreContract("files", opener(0, true));
+recordsContract("files", opener(0, true));
 countContract("files", opener(0, true));
 messageStoreContract("files, walked at the start", opener(0, false));
 messageStoreContract("files synced now and then", opener(60_000, true));

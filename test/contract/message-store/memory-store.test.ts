@@ -1,5 +1,6 @@
 // Runs the message store contract tests against the memory store, with both file and memory size accounting.
 
+import { recordsContract } from "./records-contract.ts";
 import { describe, expect, test } from "bun:test";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
@@ -22,6 +23,7 @@ function opened(cost: "file" | "memory", firstSequence: number): OpenedStore {
 }
 
 messageStoreContract("memory", (first) => Promise.resolve(opened("memory", first)));
+recordsContract("memory", (first) => Promise.resolve(opened("memory", first)));
 countContract("memory", (first) => Promise.resolve(opened("memory", first)));
 messageStoreContract("memory that counts as files", (first) =>
   Promise.resolve(opened("file", first)),
