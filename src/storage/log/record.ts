@@ -1,4 +1,4 @@
-// Defines the binary format of a log record, independently of segments and files.
+// Defines the binary format of a log record, independently of segments and files. assembly/consumer/stored-record.ts also reads it.
 //
 //    0        4    5    6         8          16           24              32             36            38        40
 //    +--------+----+----+---------+----------+------------+---------------+--------------+-------------+---------+------+
