@@ -55,9 +55,10 @@ export class Consumer implements StreamListener, CoreOwner {
   readonly #push: PushReceiver | null;
   readonly #receiver: Receiver;
   readonly #redeliveryTimer: RedeliveryTimer;
-  readonly #beginTimer: OneShotTimer;
-  readonly #inactivityTimer: OneShotTimer;
-  readonly #pauseTimer: OneShotTimer;
+  // Most consumers never need these timers, or only at first, so they are created on demand.
+  #beginTimer: OneShotTimer | null = null;
+  #inactivityTimer: OneShotTimer | null = null;
+  #pauseTimer: OneShotTimer | null = null;
   readonly #order: KeyOrder | null;
   readonly #turn: () => void;
   #filter: SubjectFilter;
@@ -87,9 +88,6 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#receiver = receiver;
     this.#delivery = new Delivery(core, receiver);
     this.#redeliveryTimer = new RedeliveryTimer(core);
-    this.#beginTimer = new OneShotTimer(deps);
-    this.#inactivityTimer = new OneShotTimer(deps);
-    this.#pauseTimer = new OneShotTimer(deps);
     this.#recovered = core.stateStore.recover((problem) =>
       deps.log.warn(`JetStream consumer ${core.where}: ${problem}`),
     );
@@ -146,6 +144,7 @@ export class Consumer implements StreamListener, CoreOwner {
       if (this.#delivery.isPaused) {
         core.advisories.paused(true, core.config.pauseUntilNanos);
       }
+      this.#beginTimer ??= new OneShotTimer(this.#deps);
       this.#beginTimer.after(beginAtLatestMillis, () => this.begin());
     } else {
       this.begin();
@@ -165,7 +164,8 @@ export class Consumer implements StreamListener, CoreOwner {
 
   /** Starts delivery. Called once the create request has been answered. */
   begin(): void {
-    this.#beginTimer.stop();
+    this.#beginTimer?.stop();
+    this.#beginTimer = null;
     if (this.#isRunning && !this.#hasBegun) {
       this.#hasBegun = true;
       this.#delivery.start();
@@ -202,15 +202,15 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#isRunning = false;
     const core = this.#core;
     core.hasEnded = true;
-    this.#beginTimer.stop();
+    this.#beginTimer?.stop();
     this.#delivery.stop();
     this.#pull?.stop();
     this.#push?.stop();
     this.#redeliveryTimer.stop();
     this.deadLetters?.stop();
     this.#order?.stop();
-    this.#inactivityTimer.stop();
-    this.#pauseTimer.stop();
+    this.#inactivityTimer?.stop();
+    this.#pauseTimer?.stop();
     for (const owned of this.#owned.splice(0)) {
       owned[Symbol.dispose]();
     }
@@ -476,8 +476,9 @@ export class Consumer implements StreamListener, CoreOwner {
       const isInUse = idleSince === Number.POSITIVE_INFINITY;
       return isInUse ? threshold : idleSince + threshold - this.#core.now;
     };
-    this.#inactivityTimer.stop();
+    this.#inactivityTimer?.stop();
     if (inactiveThresholdNanos > 0n) {
+      this.#inactivityTimer ??= new OneShotTimer(this.#deps);
       this.#inactivityTimer.countDown(threshold, millisLeft, () => events.onInactive());
     }
   }
@@ -492,8 +493,9 @@ export class Consumer implements StreamListener, CoreOwner {
     };
     const millis = millisLeft();
     this.#delivery.isPaused = millis > 0;
-    this.#pauseTimer.stop();
+    this.#pauseTimer?.stop();
     if (millis > 0) {
+      this.#pauseTimer ??= new OneShotTimer(this.#deps);
       this.#pauseTimer.countDown(millis, millisLeft, () => {
         this.#delivery.isPaused = false;
         this.#core.advisories.paused(false, until);

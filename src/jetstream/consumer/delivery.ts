@@ -49,17 +49,15 @@ export class Delivery {
   #isPumping = false;
   /** True while a subscriber's connection has too much buffered output. */
   #isStalled = false;
-  readonly #pacingTimer: OneShotTimer;
+  #pacingTimer: OneShotTimer | null = null;
   /** Retries delivery after a disk read has failed. */
-  readonly #retry: RetryTimer;
+  #retry: RetryTimer | null = null;
   /** True while the consumer is paused. */
   isPaused = false;
 
   constructor(core: ConsumerCore, receiver: Receiver) {
     this.#core = core;
     this.#receiver = receiver;
-    this.#pacingTimer = new OneShotTimer(core.deps);
-    this.#retry = new RetryTimer(core.deps.timers);
   }
 
   start(): void {
@@ -68,30 +66,30 @@ export class Delivery {
 
   stop(): void {
     this.#isRunning = false;
-    this.#pacingTimer.stop();
-    this.#retry[Symbol.dispose]();
+    this.#pacingTimer?.stop();
+    this.#retry?.[Symbol.dispose]();
     this.#setAwake(false);
   }
 
   /** Delivers as many messages as possible in this turn. */
   pump(): void {
-    const isBlocked = this.isPaused || this.#isStalled || this.#retry.isWaiting;
+    const isBlocked = this.isPaused || this.#isStalled || this.#retry?.isWaiting === true;
     if (!this.#isRunning || this.#isPumping || isBlocked) {
       return;
     }
     if (this.#core.deps.stream.committer?.hasLease(this.#core.now) === false) {
       // A new leader may have delivered these messages, and confirmed their acknowledgements.
-      this.#retry.again(() => this.pump());
+      this.#pumpAgain();
       return;
     }
     this.#isPumping = true;
-    this.#pacingTimer.stop();
+    this.#pacingTimer?.stop();
     const ended = this.#run();
     this.#isPumping = false;
     if (ended === outcome.cannotBeRead) {
       this.#waitUntilReadable();
     } else {
-      this.#retry.succeeded();
+      this.#retry?.succeeded();
     }
     if (ended === outcome.nothingLeft || ended === outcome.tooManyUnacknowledged) {
       this.#receiver.ranDry(ended === outcome.nothingLeft, this.#core.now);
@@ -101,10 +99,15 @@ export class Delivery {
     this.#setAwake(waitsForMessages && this.#receiver.isReady);
   }
 
-  #waitUntilReadable(): void {
+  #pumpAgain(): void {
+    this.#retry ??= new RetryTimer(this.#core.deps.timers);
     this.#retry.again(() => this.pump());
+  }
+
+  #waitUntilReadable(): void {
+    this.#pumpAgain();
     this.#onRepaired ??= (): void => {
-      this.#retry[Symbol.dispose]();
+      this.#retry?.[Symbol.dispose]();
       this.pump();
     };
     this.#core.deps.stream.store.integrity?.whenRepaired(this.#onRepaired);
@@ -261,6 +264,7 @@ export class Delivery {
   }
 
   #pumpAfter(millis: number): void {
+    this.#pacingTimer ??= new OneShotTimer(this.#core.deps);
     this.#pacingTimer.after(Math.ceil(millis), () => this.pump());
   }
 }
