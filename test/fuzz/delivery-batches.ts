@@ -39,7 +39,12 @@ export interface BatchStep {
   readonly targets: readonly (readonly [subject: string, allowance: number])[];
   readonly numbers: Pick<
     DeliveryBatch,
-    "firstSequence" | "sequenceCount" | "consumerSequence" | "pending" | "maxMessages" | "extraBytes"
+    | "firstSequence"
+    | "sequenceCount"
+    | "consumerSequence"
+    | "pending"
+    | "maxMessages"
+    | "extraBytes"
   >;
 }
 

@@ -1,7 +1,6 @@
 // Runs a sequence on one fabric and records everything observable, with names instead of numbers, so that two implementations can
 // be compared line by line. Its handling of an operation depends only on the operation's contents.
 
-import { runBatch } from "./delivery-batches.ts";
 import {
   type AccountIndex,
   type Fabric,
@@ -18,6 +17,7 @@ import {
 } from "../../src/wasm/fabric.ts";
 import { bytes, opText, text } from "../contract/fabric/fabric-stage.ts";
 import { isSubscribable } from "../reference/plain-subject.ts";
+import { runBatch } from "./delivery-batches.ts";
 import { hashOf } from "./delivery-dice.ts";
 import { takenMapped, takenTraced } from "./delivery-handed-up.ts";
 import { DeliveryLinks } from "./delivery-links.ts";

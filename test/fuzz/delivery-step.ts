@@ -1,7 +1,7 @@
 // Defines and generates fuzz steps for a fabric. They are plain data, so a sequence can be replayed, shrunk and printed.
 
-import { type BatchStep, batchStep } from "./delivery-batches.ts";
 import type { InternalSource, PermissionsSpec, SlotOptions } from "../../src/wasm/fabric.ts";
+import { type BatchStep, batchStep } from "./delivery-batches.ts";
 import type { Dice } from "./delivery-dice.ts";
 import { type LinkStep, linkStep } from "./delivery-links.ts";
 import { accountCount } from "./delivery-options.ts";

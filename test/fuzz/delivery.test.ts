@@ -34,7 +34,12 @@ const events: readonly RegExp[] = [
   ...[/ early/, / invalidSubject/, / tooManySubscriptions/, / ignored/, / stalled by/],
   ...[/ got .*503/s, / got .*HMSG /s, / got .*\+OK/s, / got .*Invalid Publish/s, / got .*shown/s],
   ...[/^row /, /forwarded to [1-9]/, /answer reached [1-9]/, /publish reached [1-9]/],
-  ...[/batch sent [4-6]/, /batch sent \d: \d+,\d,\d/, /get reached [1-9]/, /^link\d got .*JS.ACK.S.C/s],
+  ...[
+    /batch sent [4-6]/,
+    /batch sent \d: \d+,\d,\d/,
+    /get reached [1-9]/,
+    /^link\d got .*JS.ACK.S.C/s,
+  ],
   ...[
     /mapped reached [1-9]/,
     /mapped reached -1/,

@@ -82,7 +82,9 @@ describeFabrics("batches", (implementation) => {
         };
         here.fabric.deliverBatch(here.account, batchOf(store, filter));
         here.routeRows();
-        expect(shown).toEqual(subjects.filter((one) => filter.matchesAt(bytes(one), 0, one.length)));
+        expect(shown).toEqual(
+          subjects.filter((one) => filter.matchesAt(bytes(one), 0, one.length)),
+        );
       }
     }
   });
@@ -180,7 +182,9 @@ describeFabrics("batches", (implementation) => {
     const numbers = new AckNumbers();
     const { rows } = here.fabric;
     const token = (): string =>
-      dice.many(1, dice.pick([2, 3, 18]), () => "01234567890123456789/:\xb1"[dice.below(23)]).join("");
+      dice
+        .many(1, dice.pick([2, 3, 18]), () => "01234567890123456789/:\xb1"[dice.below(23)])
+        .join("");
     let accepted = 0;
     for (let round = 0; round < 3000; round++) {
       const subject = prefix + dice.many(2, 5, token).join(".");

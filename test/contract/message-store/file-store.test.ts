@@ -1,7 +1,6 @@
 // Runs the message store contract tests against the file store on a real disk.
 
-import { recordsContract } from "./records-contract.ts";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BunClock, BunTimers } from "../../../src/host/bun-clock.ts";
@@ -13,6 +12,7 @@ import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import { countContract } from "./count-contract.ts";
 import { messageStoreContract, type OpenedStore } from "./message-store-contract.ts";
+import { damagedRecordsContract, recordsContract } from "./records-contract.ts";
 
 const checksumModule = new WebAssembly.Module(
   readFileSync(join(import.meta.dir, "../../../wasm/checksum.wasm")),
@@ -34,6 +34,7 @@ function openStores(directory: string, syncIntervalMillis: number): Stores {
   });
 }
 
+let lastDirectory = "";
 const place = { account: "A", stream: "S" };
 
 function opener(
@@ -42,6 +43,7 @@ function opener(
 ): (firstSequence: number) => Promise<OpenedStore> {
   return (firstSequence) => {
     const directory = mkdtempSync(join(tmpdir(), "midge-store-"));
+    lastDirectory = directory;
     let stores = openStores(directory, syncIntervalMillis);
     const open = (): OpenedStore["store"] =>
       stores.openMessages(place, {
@@ -81,6 +83,13 @@ function opener(
 
 messageStoreContract("files", opener(0, true));
 recordsContract("files", opener(0, true));
+damagedRecordsContract(opener(0, true), () => {
+  const directory = join(lastDirectory, "jetstream/A/streams/S/messages");
+  for (const name of readdirSync(directory).filter((one) => one.endsWith(".log"))) {
+    const content = readFileSync(join(directory, name), "latin1");
+    writeFileSync(join(directory, name), content.replace("<1000>", "<7777>"), "latin1");
+  }
+});
 countContract("files", opener(0, true));
 messageStoreContract("files, walked at the start", opener(0, false));
 messageStoreContract("files synced now and then", opener(60_000, true));

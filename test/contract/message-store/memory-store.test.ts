@@ -1,12 +1,12 @@
 // Runs the message store contract tests against the memory store, with both file and memory size accounting.
 
-import { recordsContract } from "./records-contract.ts";
 import { describe, expect, test } from "bun:test";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { countContract } from "./count-contract.ts";
 import { messageStoreContract, newMessage, type OpenedStore } from "./message-store-contract.ts";
+import { recordsContract } from "./records-contract.ts";
 
 function opened(cost: "file" | "memory", firstSequence: number): OpenedStore {
   const store = new MemoryStore({ cost, firstSequence, onWritten: () => undefined });

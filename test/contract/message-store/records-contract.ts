@@ -5,7 +5,7 @@ import { DeliveryBatch, maxAllowanceBytes } from "../../../src/base/delivery-bat
 import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
-import { wasmImplementationsFound } from "../fabric/fabric-implementations.ts";
+import { plainImplementation, wasmImplementationsFound } from "../fabric/fabric-implementations.ts";
 import { bytes, Stage, text } from "../fabric/fabric-stage.ts";
 import { Dice, newMessage, type OpenStore } from "./message-store-contract.ts";
 
@@ -73,23 +73,52 @@ function framesOfBatches(store: MessageStore, here: Stage, dice: Dice): [string,
   return [frames, largest];
 }
 
+/** `damage` changes the text "<1000>" in the store's files. */
+export function damagedRecordsContract(open: OpenStore, damage: () => void): void {
+  test("batches skip a damaged record, and the store reports its message as lost", async () => {
+    const opened = await open(1);
+    const here = new Stage(plainImplementation.create(1));
+    const dice = new Dice(4);
+    for (let sequence = 1; sequence <= 2000; sequence++) {
+      opened.store.append(
+        newMessage({
+          sequence,
+          bodyBytes: bytes(`<${sequence}>`),
+          bodyLength: `<${sequence}>`.length,
+        }),
+      );
+    }
+    await opened.commit();
+    const store = (await opened.reopen?.()) ?? opened.store;
+    damage();
+    const [frames] = framesOfBatches(store, here, dice);
+    expect(store.lost?.sequences).toEqual([1000]);
+    expect(frames.match(/<\d+>/g)).toHaveLength(1999);
+    expect(frames === framesOfReads(store)).toBe(true);
+    await opened.dispose();
+  });
+}
+
 export function recordsContract(name: string, open: OpenStore): void {
   describe(`records of a store (${name})`, () => {
-    test.each([...wasmImplementationsFound])("give the same frames in $name", async ({ create }) => {
-      const opened = await open(1);
-      const here = new Stage(create(1));
-      const dice = new Dice(3);
-      let { store } = opened;
-      // After a restart the old blocks are not cached. The newest ones are not written yet.
-      for (let round = 0; round < 2; round++) {
-        fill(store, dice, 2500);
-        const [frames, largest] = framesOfBatches(store, here, dice);
-        expect(frames === framesOfReads(store)).toBe(true);
-        expect(largest).toBeGreaterThan(200);
-        await opened.commit();
-        store = (await opened.reopen?.()) ?? store;
-      }
-      await opened.dispose();
-    });
+    test.each([...wasmImplementationsFound])(
+      "give the same frames in $name",
+      async ({ create }) => {
+        const opened = await open(1);
+        const here = new Stage(create(1));
+        const dice = new Dice(3);
+        let { store } = opened;
+        // After a restart the old blocks are not cached. The newest ones are not written yet.
+        for (let round = 0; round < 2; round++) {
+          fill(store, dice, 2500);
+          const [frames, largest] = framesOfBatches(store, here, dice);
+          expect(frames === framesOfReads(store)).toBe(true);
+          expect(largest).toBeGreaterThan(200);
+          await opened.commit();
+          store = (await opened.reopen?.()) ?? store;
+        }
+        await opened.dispose();
+      },
+    );
   });
 }

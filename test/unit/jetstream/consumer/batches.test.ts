@@ -123,7 +123,8 @@ class Scenario {
   }
 }
 
-test.each([...setups])("batches change nothing that can be observed: %s", (...setup) => {
+test.each([...setups])("batches change nothing that can be observed: %s", (name, config, stream) => {
+  const setup: Setup = [name, config, stream];
   let batched = 0;
   for (let seed = 1; seed <= 2; seed++) {
     const together = new Scenario(setup, seed, true).run(50);
