@@ -7,7 +7,6 @@ import {
   SequenceRanges,
 } from "../../src/base/delivery-batch.ts";
 import { OutgoingMessage } from "../../src/base/outgoing-message.ts";
-import { matches } from "../../src/subjects/overlap.ts";
 import { bytesOf, textOf } from "./plain-bytes.ts";
 
 interface PlainRecord {
@@ -64,12 +63,25 @@ function* memoryRecords(bytes: Uint8Array, view: DataView, first: number): Itera
   }
 }
 
+/** As in a store's filter, `*` needs a token that is not empty, and `>` needs at least one more byte. */
+function matches(pattern: string, subject: string): boolean {
+  const wanted = pattern.split(".");
+  const tokens = subject.split(".");
+  const hasTail = wanted.at(-1) === ">";
+  const fixed = hasTail ? wanted.slice(0, -1) : wanted;
+  const rest = tokens.slice(fixed.length);
+  return (
+    (hasTail ? rest.join(".") !== "" : rest.length === 0) &&
+    fixed.every((token, at) => (token === "*" ? (tokens[at] ?? "") !== "" : token === tokens[at]))
+  );
+}
+
 /** The batch's records with consecutive sequences that match its filter. */
 function* wantedRecords(batch: DeliveryBatch): Iterable<PlainRecord> {
   const bytes = batch.bytes.slice(batch.start, batch.end);
   const view = new DataView(bytes.buffer);
   const { firstSequence, sequenceCount } = batch;
-  const patterns = batch.filter.length === 0 ? [">"] : textOf(batch.filter).split(" ");
+  const patterns = textOf(batch.filter).split(" ");
   const records =
     batch.layout === recordLayout.file
       ? fileRecords(bytes, view)
@@ -79,7 +91,10 @@ function* wantedRecords(batch: DeliveryBatch): Iterable<PlainRecord> {
     if (record.sequence !== expected++ || record.sequence >= firstSequence + sequenceCount) {
       return;
     }
-    if (patterns.some((pattern) => matches(pattern, textOf(record.subject)))) {
+    if (
+      batch.filter.length === 0 ||
+      patterns.some((pattern) => matches(pattern, textOf(record.subject)))
+    ) {
       yield record;
     }
   }

@@ -70,7 +70,8 @@ describeFabrics("batches", (implementation) => {
     const here = stage();
     here.fabric.subscribeInternal(here.account, "to", "", 1);
     const subjects = ["a", "a.b", "a.bc", "ab", "a.b.c", "*", "a.*", "a.>", "a*.b", ">a", "\xe9.b"];
-    const store = storeOf(subjects);
+    const malformed = ["a.", "a..c", ".b", "a.b."];
+    const store = storeOf([...subjects, ...malformed]);
     const patterns = [...subjects, "*.b", "*.*", "a.*.c", "*.>", "a.b.>", "a.b.c.d", "b"];
     for (const [index, pattern] of patterns.entries()) {
       for (const list of [[pattern], [patterns[(index * 7) % patterns.length] ?? "", pattern]]) {
@@ -83,7 +84,7 @@ describeFabrics("batches", (implementation) => {
         here.fabric.deliverBatch(here.account, batchOf(store, filter));
         here.routeRows();
         expect(shown).toEqual(
-          subjects.filter((one) => filter.matchesAt(bytes(one), 0, one.length)),
+          [...subjects, ...malformed].filter((one) => filter.matchesAt(bytes(one), 0, one.length)),
         );
       }
     }

@@ -123,16 +123,19 @@ class Scenario {
   }
 }
 
-test.each([...setups])("batches change nothing that can be observed: %s", (name, config, stream) => {
-  const setup: Setup = [name, config, stream];
-  let batched = 0;
-  for (let seed = 1; seed <= 2; seed++) {
-    const together = new Scenario(setup, seed, true).run(50);
-    const alone = new Scenario(setup, seed, false).run(50);
-    for (const [step, expected] of alone.record.entries()) {
-      expect(together.record[step]).toEqual(expected);
+test.each([...setups])(
+  "batches change nothing that can be observed: %s",
+  (name, config, stream) => {
+    const setup: Setup = [name, config, stream];
+    let batched = 0;
+    for (let seed = 1; seed <= 2; seed++) {
+      const together = new Scenario(setup, seed, true).run(50);
+      const alone = new Scenario(setup, seed, false).run(50);
+      for (const [step, expected] of alone.record.entries()) {
+        expect(together.record[step]).toEqual(expected);
+      }
+      batched += together.batched;
     }
-    batched += together.batched;
-  }
-  expect(batched).toBeGreaterThan(100);
-});
+    expect(batched).toBeGreaterThan(100);
+  },
+);
