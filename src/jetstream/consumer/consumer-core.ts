@@ -109,10 +109,6 @@ export class ConsumerCore {
     this.deps.turns.addLater(action);
   }
 
-  writeAfter(millis: number, action: () => void): void {
-    this.deps.timers.after(millis, () => this.deps.turns.add(action));
-  }
-
   /** Monotonic time in milliseconds. */
   get now(): number {
     return this.deps.clock.monotonicMillis();

@@ -16,8 +16,6 @@ export interface StoredConsumer extends SnapshotDeps {
   onJournalFailed(reason: string): void;
   /** Runs the action at the end of a turn, after a short delay. */
   writeLater(action: () => void): void;
-  /** Runs the action at the end of a turn, after this delay. */
-  writeAfter(millis: number, action: () => void): void;
 }
 
 export interface ConsumerStore {
@@ -57,7 +55,7 @@ export const noConsumerStore: ConsumerStore = {
 
 /** Loads a snapshot into the ledger, as `ConsumerStore.recover` does. */
 export function recoverSnapshot(
-  consumer: Pick<StoredConsumer, "ledger" | "now" | "wallMillis">,
+  consumer: Omit<StoredConsumer, "logged">,
   snapshot: Uint8Array,
   report: (problem: string) => void,
 ): number | null {

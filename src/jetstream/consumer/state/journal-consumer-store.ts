@@ -12,7 +12,7 @@ const turnChangeBytes = 64 * 1024;
 /** For this long after a write, further changes are delayed so that they can be batched. */
 const restMillis = 100;
 
-type JournalledConsumer = Omit<StoredConsumer, "logged" | "writeAfter">;
+type JournalledConsumer = Omit<StoredConsumer, "logged">;
 
 interface Waiting {
   readonly ticket: number;
