@@ -69,12 +69,12 @@ await using servers = new ThreeServers(options.midge);
 servers.startAll();
 await servers.areHealthy();
 const ports = servers.urls.map((url) => Number(url.split(":")[1]));
-const client = await JetStreamClient.open(ports[0] ?? 0);
+const admin = await JetStreamClient.open(ports[0] ?? 0);
 const leaders = {
-  O: await create(client, "O", {}),
-  L: await create(client, "L", { "midge.reads": "linearizable" }),
+  O: await create(admin, "O", {}),
+  L: await create(admin, "L", { "midge.reads": "linearizable" }),
 };
-client.close();
+admin.close();
 // A follower starts to serve gets within a second of catching up.
 await Bun.sleep(2000);
 for (const [offset, role] of ["leader", "follower"].entries()) {
