@@ -52,6 +52,7 @@ import {
   takeColdBlock,
 } from "./memory/blocks";
 import { CLOSE_BATCH_SIZE, MAX_CONTROL_LINE, rowsBase } from "./memory/layout";
+import { translate } from "./mqtt/read-publishes";
 import { cursor, op } from "./protocol/op";
 import { Account, freeAccount, newAccount, totals } from "./subject/account";
 import { removeSubscription } from "./subject/interest";
@@ -118,6 +119,7 @@ export {
   startAdvertising,
 } from "./delivery/links";
 export { nameBeyond } from "./delivery/renamed-accounts";
+export { mqttFrameBytes, mqttTarget } from "./mqtt/read-publishes";
 export { setReportsRetained } from "./protocol/trace-headers";
 export { advertiseMore } from "./subject/initial-interest";
 export {
@@ -369,6 +371,10 @@ export function ingest(index: u32, length: u32, nowMillis: f64): i32 {
   return ingestBytes(slotAt(index), length, nowMillis);
 }
 
+export function translateMqtt(index: u32, length: u32, version: u32): u32 {
+  return translate(slotAt(index), length, version);
+}
+
 export function resume(index: u32): i32 {
   return resumeSlot(slotAt(index), cursor.nowMillis);
 }
@@ -387,6 +393,10 @@ export function stalledBy(): u32 {
 }
 
 // --- bytes out
+
+export function setMqttVersion(index: u32, version: u32): void {
+  slotAt(index).mqttVersion = version;
+}
 
 export function write(index: u32, start: usize, length: u32): bool {
   const slot = slotAt(index);

@@ -109,6 +109,12 @@ export class Slot {
   importGroup: QueueName | null;
   /** The receiver number in the rows of subscriptions with SUB_HANDED. */
   receiver: u32;
+  /** The MQTT version in which those subscriptions get common messages without a row (mqtt/write-publish.ts), or 0. */
+  mqttVersion: u32;
+  /** The `rowRound` in which the last such row was added. */
+  handedRound: u64;
+  /** The number of the last message that was written as a packet, outside queue groups. */
+  lastPacket: u64;
 }
 
 if (offsetof<Slot>() > SLOT_BYTES) {

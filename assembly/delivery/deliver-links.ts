@@ -524,6 +524,7 @@ export function deliverWithLinks(match: Match): u32 {
   if (message.replyLength > 0 && match.links != 0) {
     advertisePending();
   }
+  message.number++;
   clearCollector();
   source.chosenCount = 0;
   let receivers: u32 = 0;

@@ -5,6 +5,7 @@ import { append, appendBorrowed, hasRoom, noteAppended } from "../connection/out
 import { FLAG_ECHO, FLAG_HEADERS, FLAG_OPEN, FLAG_STUCK, Slot } from "../connection/slot";
 import { copyBytes } from "../memory/copy";
 import { COMPOSE_BYTES } from "../memory/layout";
+import { isDuplicate, takesPacket, writePacket } from "../mqtt/write-publish";
 import { noteSpent, primaryOf, removeSpent } from "../subject/interest";
 import { clearCollector, collector, matchGroups, matchItems, releaseMatch } from "../subject/match";
 import { contains, hides, PatternSet, rememberReply } from "../subject/permission";
@@ -23,7 +24,7 @@ import {
   sidBytes,
 } from "../subject/subscription";
 import { appliesImports, deliverWithLinks, isNamed } from "./deliver-links";
-import { addRow, rowAt, rowCount } from "./handoff";
+import { addRow, rowAt, rowCount, rowRound } from "./handoff";
 import {
   composeStripped,
   message,
@@ -140,10 +141,22 @@ function handOver(subscription: Subscription, slot: Slot, shown: usize, shownLen
   }
   const row = rowAt(rowCount() - 1);
   row.receiver = slot.receiver;
+  slot.handedRound = rowRound();
   if (shown != 0) {
     memory.copy(kept, shown, shownLength);
     row.shown = <u32>kept;
     row.shownLength = <u32>shownLength;
+  }
+  countDelivery(subscription, slot, message.payloadLength - message.headerLength);
+  return true;
+}
+
+function deliverToMqtt(subscription: Subscription, slot: Slot): bool {
+  if (!takesPacket(slot)) {
+    return handOver(subscription, slot, 0, 0);
+  }
+  if (!hasRoom(slot) || !(isDuplicate(subscription, slot) || writePacket(slot))) {
+    return false;
   }
   countDelivery(subscription, slot, message.payloadLength - message.headerLength);
   return true;
@@ -234,7 +247,7 @@ function deliverSlowly(subscription: Subscription): bool {
     return false;
   }
   if (subscription.flags & SUB_HANDED) {
-    return handOver(subscription, slot, 0, 0);
+    return deliverToMqtt(subscription, slot);
   }
   if (message.headerLength > 0 && !(slot.flags & FLAG_HEADERS)) {
     if (!message.hasStripped) {
@@ -344,6 +357,7 @@ export function deliver(record: usize): u32 {
   const items = matchItems(match);
   const plain = match.plain;
   isShared = plain + match.groups > 1;
+  message.number++;
   clearCollector();
   let receivers: u32 = 0;
   for (let index: u32 = 0; index < plain; index++) {

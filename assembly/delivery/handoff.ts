@@ -31,6 +31,12 @@ if (offsetof<Row>() != ROW_BYTES) {
 }
 
 let rows: u32 = 0;
+let round: u64 = 1;
+
+/** Returns a number that changes whenever the rows are cleared. It is never 0. */
+export function rowRound(): u64 {
+  return round;
+}
 
 export function rowCount(): u32 {
   return rows;
@@ -42,6 +48,7 @@ export function rowAt(index: u32): Row {
 
 export function forgetRows(): void {
   rows = 0;
+  round++;
 }
 
 /** Adds a row for the current message. Returns false if the table is full; its capacity is far above what one turn produces. */

@@ -10,6 +10,8 @@ import { Account } from "../subject/account";
 
 @unmanaged
 export class Message {
+  /** Counts the deliveries, so that the receivers of one message can share work. */
+  number: u64;
   /** The slot that the message came from, or null. */
   origin: Slot | null;
   account: Account;

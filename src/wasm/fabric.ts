@@ -10,6 +10,7 @@ import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import type { Links } from "./links.ts";
+import type { MqttPackets } from "./mqtt-packets.ts";
 import type { OutboxMemory } from "./outbox-memory.ts";
 
 /** A connection inside the fabric. 0 is never allocated: it means "from inside the server". */
@@ -518,4 +519,5 @@ export interface Fabric {
   readonly outboxMemory: OutboxMemory;
   /** Slots that are links to other servers. */
   readonly links: Links;
+  readonly mqtt: MqttPackets;
 }

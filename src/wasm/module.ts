@@ -13,6 +13,10 @@ export interface FabricExports {
   openAccount(index: number): number;
   closeAccount(account: number): void;
   setMapped(account: number, set: number): void;
+  mqttTarget(): number;
+  translateMqtt(slot: number, length: number, version: number): number;
+  mqttFrameBytes(): number;
+  setMqttVersion(slot: number, version: number): void;
   setReportsRetained(isOn: number): void;
   setReceiver(slot: number, subscription: number, receiver: number): void;
   setTracesParents(account: number, isOn: number): void;

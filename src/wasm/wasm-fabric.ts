@@ -37,6 +37,7 @@ import { Ingress } from "./ingress.ts";
 import { InternalMessages } from "./internal-messages.ts";
 import type { Links } from "./links.ts";
 import { type FabricExports, instantiate, unsigned, viewsOf } from "./module.ts";
+import type { MqttPackets } from "./mqtt-packets.ts";
 import type { OutboxMemory } from "./outbox-memory.ts";
 import { optionFlags } from "./slot-flags.ts";
 import { Stage } from "./staged-text.ts";
@@ -44,6 +45,7 @@ import { SubscriptionReader } from "./subscription-reader.ts";
 import { WasmAnswerTable } from "./wasm-answers.ts";
 import { WasmBatches } from "./wasm-batches.ts";
 import { WasmLinks } from "./wasm-links.ts";
+import { WasmMqttPackets } from "./wasm-mqtt-packets.ts";
 import { WasmOutboxMemory } from "./wasm-outbox-memory.ts";
 
 /** A larger payload would not fit in the module's address space along with everything else. */
@@ -67,6 +69,7 @@ export class WasmFabric implements Fabric {
   readonly rows: HandoffRows;
   readonly outboxMemory: OutboxMemory;
   readonly links: Links;
+  readonly mqtt: MqttPackets;
 
   /**
    * `memoryBytes` limits all of the fabric's memory, including interest and outboxes. Throws FabricFull if it cannot be reserved.
@@ -93,6 +96,7 @@ export class WasmFabric implements Fabric {
     this.rows = new WasmRows(exports, bytes, words);
     this.#batches = new WasmBatches(exports, stage, words, this.rows.acknowledged);
     this.outboxMemory = new WasmOutboxMemory(exports, all);
+    this.mqtt = new WasmMqttPackets(exports, bytes);
     this.links = new WasmLinks(exports, bytes, stage, this.#reader, (one) => this.#account(one));
   }
 

@@ -10,6 +10,7 @@ import {
   returnsToHub,
   type Source,
 } from "./plain-links.ts";
+import { packetFor } from "./plain-mqtt.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";
 
@@ -32,6 +33,7 @@ export function deliver(state: PlainState, given: Message, source: Source = from
     const wrap = state.gatewayReplies.wrapFor(message.account, message.reply);
     message = message.isWrapped === true ? message : { ...message, wrap };
   }
+  state.servedSlots.clear();
   const matched = state.interest.match(message.account, message.subject);
   const isAcross = from.kind !== 0 || matched.some(({ link }) => link !== undefined);
   const delivered = isAcross
@@ -144,7 +146,16 @@ function handOver(
   message: Message,
   primary: PlainSubscription,
 ): void {
-  state.rows.add({ ...message, receiver: primary.handedTo ?? 0, subscription: primary.ref });
+  const packet = packetFor(state, slot, message);
+  if (packet === null) {
+    state.rows.add({ ...message, receiver: primary.handedTo ?? 0, subscription: primary.ref });
+    state.handedSlots.add(slot.index);
+  } else if (primary.queue !== "") {
+    state.write(slot, packet);
+  } else if (!state.servedSlots.has(slot.index)) {
+    state.write(slot, packet);
+    state.servedSlots.add(slot.index);
+  }
   slot.counters.countOut(message.body.length);
   state.account(slot.options.account).counters.countOut(message.body.length);
   state.totals.countOut(message.body.length);

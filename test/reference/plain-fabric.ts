@@ -46,6 +46,7 @@ import {
   pageOf,
 } from "./plain-interest.ts";
 import { changedFromHub, PlainLinks, type Source } from "./plain-links.ts";
+import { PlainMqttPackets } from "./plain-mqtt.ts";
 import { PlainPermissions } from "./plain-permissions.ts";
 import { type Message, PlainAccount, PlainSlot, PlainState } from "./plain-state.ts";
 import { storedReplyOf } from "./plain-stored-reply.ts";
@@ -57,6 +58,7 @@ export class PlainFabric implements Fabric {
   readonly #state: PlainState;
   readonly #ingress: PlainIngress;
   readonly links: PlainLinks;
+  readonly mqtt: PlainMqttPackets;
   /** The slot whose input window is unfinished. No other slot may ingest until it is done or held. */
   #active: SlotIndex = noSlot;
   readonly #held = new Set<SlotIndex>();
@@ -72,6 +74,7 @@ export class PlainFabric implements Fabric {
   constructor(seed: number) {
     this.#state = new PlainState(seed);
     this.links = new PlainLinks(this.#state, (message, from) => this.#deliverFrom(message, from));
+    this.mqtt = new PlainMqttPackets(this.#state, this);
     this.#ingress = new PlainIngress(this.#state, this.links);
   }
 
@@ -455,6 +458,7 @@ export class PlainFabric implements Fabric {
 
   clearRows(): void {
     this.#state.rows.clear();
+    this.#state.handedSlots.clear();
   }
 
   // --- bytes out

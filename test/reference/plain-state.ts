@@ -88,6 +88,7 @@ export class PlainSlot {
   awaitsFirstPing: boolean;
   isPongAwaited = false;
   isStuck = false;
+  mqttVersion: 0 | 4 | 5 = 0;
   /** Null for a client. */
   link: LinkOptions | null = null;
   /** The round-trip time of a gateway, in microseconds. */
@@ -122,6 +123,10 @@ export class PlainRandom {
 
 export class PlainState {
   reportsRetained = false;
+  /** The slots for which a row waits. */
+  readonly handedSlots: Set<SlotIndex> = new Set();
+  /** The slots that have the current message as an MQTT packet, outside queue groups. */
+  readonly servedSlots: Set<SlotIndex> = new Set();
   readonly accounts: Map<AccountIndex, PlainAccount> = new Map();
   readonly slots: Map<SlotIndex, PlainSlot> = new Map();
   readonly permissions: Map<PermissionsRef, PlainPermissions> = new Map();

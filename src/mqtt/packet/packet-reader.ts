@@ -2,6 +2,7 @@
 // PacketError. Strings are returned as byte text.
 
 import { byteTextAt, byteTextBytes } from "../../base/byte-text.ts";
+import { freeChunk } from "../../broker/connection/chunk-memory.ts";
 import { malformed, PacketError, reasonCode } from "./codes.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -28,13 +29,19 @@ export class PacketReader {
   #at = 0;
   /** The end of the current packet, where the next one begins. */
   #packetEnd = 0;
+  #packetStart = 0;
   #inputEnd = 0;
+  #mayFree = false;
 
-  /** Adds input. The chunk is kept, not copied, unless an incomplete packet precedes it. */
-  add(chunk: Uint8Array): void {
+  /**
+   * Adds input. The chunk is kept, not copied, unless an incomplete packet precedes it. If `mayFree` is set, its memory is freed
+   * as soon as it has been read.
+   */
+  add(chunk: Uint8Array, mayFree = false): void {
     const kept = this.#inputEnd - this.#packetEnd;
     if (kept === 0) {
       this.#bytes = chunk;
+      this.#mayFree = mayFree;
       this.#packetEnd = 0;
       this.#inputEnd = chunk.length;
       return;
@@ -44,11 +51,44 @@ export class PacketReader {
       const grown = new Uint8Array(2 * kept + chunk.length);
       grown.set(this.#bytes.subarray(this.#packetEnd, this.#inputEnd));
       this.#bytes = grown;
+      this.#mayFree = true;
       this.#packetEnd = 0;
       this.#inputEnd = kept;
     }
     this.#bytes.set(chunk, this.#inputEnd);
     this.#inputEnd += chunk.length;
+    if (mayFree) {
+      freeChunk(chunk);
+    }
+  }
+
+  /** Drops the packets that have been read, so that a few bytes of the next one do not keep a large buffer. */
+  #dropRead(): false {
+    const bytes = this.#bytes;
+    if (this.#packetEnd > 0) {
+      const isEmpty = this.#packetEnd === this.#inputEnd;
+      this.#bytes = isEmpty
+        ? noBytes
+        : new Uint8Array(bytes.subarray(this.#packetEnd, this.#inputEnd));
+      this.#packetEnd = 0;
+      this.#inputEnd = this.#bytes.length;
+      if (this.#mayFree) {
+        freeChunk(bytes);
+      }
+    }
+    return false;
+  }
+
+  /** Returns a view of the current packet and of up to `maxFollowingBytes` after it. */
+  run(maxFollowingBytes: number): Uint8Array {
+    const end = Math.min(this.#inputEnd, this.#packetEnd + maxFollowingBytes);
+    const isAll = this.#packetStart === 0 && end === this.#bytes.length;
+    return isAll ? this.#bytes : this.#bytes.subarray(this.#packetStart, end);
+  }
+
+  /** Makes the next packet the one that begins this many bytes after the start of the current one. */
+  skip(length: number): void {
+    this.#packetEnd = this.#packetStart + length;
   }
 
   /** Returns the first byte of the next packet, or null if it has not arrived. */
@@ -60,8 +100,7 @@ export class PacketReader {
   next(maxPacketBytes: number): boolean {
     const start = this.#packetEnd;
     if (start === this.#inputEnd) {
-      this.add(noBytes);
-      return false;
+      return this.#dropRead();
     }
     this.first = this.#bytes[start] ?? 0;
     this.#at = start + 1;
@@ -73,8 +112,9 @@ export class PacketReader {
       );
     }
     if (length < 0 || this.#at + length > this.#inputEnd) {
-      return false;
+      return this.#dropRead();
     }
+    this.#packetStart = start;
     this.#packetEnd = this.#at + length;
     return true;
   }

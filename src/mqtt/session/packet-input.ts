@@ -5,11 +5,22 @@ import { containedError } from "../../base/input-guard.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { Decoder } from "../../broker/connection/decoder.ts";
 import { type Fabric, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
-import { PacketError, type ReasonCode, reasonCode } from "../packet/codes.ts";
+import {
+  PacketError,
+  packetType,
+  type ReasonCode,
+  reasonCode,
+  type Version,
+} from "../packet/codes.ts";
 import { PacketReader } from "../packet/packet-reader.ts";
 import type { Outgoing } from "./publisher.ts";
 
+const plainPublish: number = packetType.publish << 4;
+/** The most input that is offered to the fabric's fast path at once. Larger packets gain nothing from it. */
+const runBytes = 128 * 1024;
+
 export interface PacketHandler {
+  readonly version: Version;
   readonly connection: Connection;
   readonly maxPacketBytes: number;
   /** No packet may be read now. The handler calls the connection's `goOn` later. */
@@ -29,7 +40,10 @@ export class PacketInput implements Decoder {
   readonly #handler: PacketHandler;
   readonly #fabric: Fabric;
   readonly #reader: PacketReader = new PacketReader();
-  #outgoing: Outgoing | null = null;
+  /** The message in the fabric, or "run" for those of the fast path, which need nothing more. */
+  #outgoing: Outgoing | "run" | null = null;
+  /** The input after the next packet that is offered with it. It follows the length of the last run, because it is copied. */
+  #lookaheadBytes: number = runBytes;
   #nowMillis = 0;
 
   constructor(handler: PacketHandler, fabric: Fabric) {
@@ -39,7 +53,7 @@ export class PacketInput implements Decoder {
 
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome {
     this.#nowMillis = nowMillis;
-    this.#reader.add(chunk);
+    this.#reader.add(chunk, this.#handler.connection.kind === "tcp");
     return this.#readPackets(slot);
   }
 
@@ -64,6 +78,10 @@ export class PacketInput implements Decoder {
       const isComplete = this.#next();
       if (!isComplete) {
         return outcome.done;
+      }
+      const result = this.#publishRun(slot);
+      if (result !== null) {
+        return result;
       }
       outgoing = handler.onPacket(this.#reader);
     } catch (error) {
@@ -90,12 +108,32 @@ export class PacketInput implements Decoder {
     return this.#reader.next(this.#handler.maxPacketBytes);
   }
 
-  #afterFabric(outgoing: Outgoing, result: Outcome): Outcome {
+  /** Publishes the current packet and those after it, as far as they are common ones with QoS 0. Returns null if it is not. */
+  #publishRun(slot: SlotIndex): Outcome | null {
+    const reader = this.#reader;
+    const { mqtt } = this.#fabric;
+    if (reader.first !== plainPublish || reader.remaining > runBytes) {
+      return null;
+    }
+    const packets = reader.run(this.#lookaheadBytes);
+    const result = mqtt.ingest(slot, this.#handler.version, packets, this.#nowMillis);
+    this.#lookaheadBytes = Math.min(4 * mqtt.taken, runBytes);
+    if (mqtt.taken === 0) {
+      return null;
+    }
+    reader.skip(mqtt.taken);
+    this.#outgoing = "run";
+    return this.#afterFabric("run", result);
+  }
+
+  #afterFabric(outgoing: Outgoing | "run", result: Outcome): Outcome {
     if (result !== outcome.done) {
       return result;
     }
     this.#outgoing = null;
-    this.#handler.onPublished(outgoing, this.subject);
+    if (outgoing !== "run") {
+      this.#handler.onPublished(outgoing, this.subject);
+    }
     return outcome.rows;
   }
 }

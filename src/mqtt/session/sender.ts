@@ -25,6 +25,7 @@ import {
 import { acknowledgement } from "../packet/server-packets.ts";
 import type { Collector } from "../store/session-store.ts";
 import type { Device } from "./device.ts";
+import { leaveFastPath } from "./fast-path.ts";
 import { OpenRequests } from "./open-requests.ts";
 
 const defaultMaxAckPending = 1024;
@@ -72,6 +73,7 @@ export class Sender implements Collector {
 
   get requests(): OpenRequests {
     this.#requests ??= new OpenRequests(this.#device.session.deps.clock);
+    leaveFastPath(this.#device);
     return this.#requests;
   }
 

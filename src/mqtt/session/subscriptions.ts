@@ -13,6 +13,7 @@ import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/su
 import { internalPrefix, isHiddenFrom, patternsOf } from "../message/topics.ts";
 import { type ReasonCode, reasonCode } from "../packet/codes.ts";
 import type { Device } from "./device.ts";
+import { enterFastPath, leaveFastPath } from "./fast-path.ts";
 
 /** The most filters of one client, unless max_subscriptions is lower. */
 export const maxClientFilters = 100_000;
@@ -38,6 +39,7 @@ export class Subscriptions {
   constructor(device: Device, subscriber: Subscriber) {
     this.#device = device;
     this.#receiver = device.session.deps.broker.router.register(subscriber);
+    enterFastPath(device);
   }
 
   /** Called after the slot has been closed. */
@@ -54,6 +56,9 @@ export class Subscriptions {
     const { permissionSet, admission, account } = this.#device.session;
     const { filter, subject, queue } = subscription;
     const known = this.#byFilter.get(filter);
+    if (subscription.id !== 0) {
+      leaveFastPath(this.#device);
+    }
     if (known !== undefined) {
       known.subscription = subscription;
       return null;
