@@ -206,8 +206,25 @@ export class ApiRouter {
     if (this.#dispatch === null || scope === "each") {
       this.execute(request, { isCurrent: () => true, finish, onAbandoned: () => undefined });
     } else {
-      this.#dispatch.send(request, (result) => this.#conclude(request, route, result, finish));
+      this.#forward(this.#dispatch, request, route, finish);
     }
+  }
+
+  #forward(
+    dispatch: RequestDispatch,
+    request: ApiRequest,
+    route: Route,
+    finish: (result: ExecutionResult) => void,
+  ): void {
+    const refusal = route.earlyRefusal?.(this.#context, request.operation.text) ?? null;
+    if (refusal === null) {
+      dispatch.send(request, (result) => this.#conclude(request, route, result, finish));
+      return;
+    }
+    const operation = { ...request.operation, isRelayed: true };
+    this.#withAccount(request.account, (account) =>
+      new ApiCall(this.#context, account, route, operation, finish).refuse(refusal),
+    );
   }
 
   /** Exactly one server accepts a request: the client's own if it can, otherwise one member of the queue group. */

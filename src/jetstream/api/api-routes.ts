@@ -1,8 +1,9 @@
 // Maps API subjects to their handlers, and to the checks that precede each handler, in one table.
 
-import { apiErrors } from "../api-error.ts";
+import { type ApiError, apiErrors } from "../api-error.ts";
 import { accountInfo, purgeAccount } from "./account.ts";
 import type { ApiCall, ReplyForm, Serve } from "./api-call.ts";
+import type { ApiContext } from "./api-context.ts";
 import {
   cancelMove,
   cancelMoveOf,
@@ -16,7 +17,7 @@ import {
   stepDownMeta,
   stepDownStream,
 } from "./cluster.ts";
-import { createConsumer, createDurable } from "./consumer-create.ts";
+import { createConsumer, createDurable, refusalForOlderServers } from "./consumer-create.ts";
 import {
   consumerInfo,
   consumerList,
@@ -43,6 +44,8 @@ export interface Route extends ReplyForm {
   readonly isSystem?: boolean | "too";
   /** The default is "stream". */
   readonly scope?: ApiScope;
+  /** In a cluster, runs on the server that accepts the request, because the one that executes it may be of an older release. */
+  readonly earlyRefusal?: (context: ApiContext, text: string) => ApiError | null;
 }
 
 /** Replies with an error and returns false if the request must not reach its handler. */
@@ -76,6 +79,7 @@ const metaInfo: RouteOptions = { isInfo: true, scope: "meta" };
 const consumerPage: RouteOptions = { isInfo: true, always: { ...noPage, consumers: [] } };
 /** The handler makes its own checks, because another error takes precedence over them. */
 const unchecked: RouteOptions = { checks: [] };
+const newConsumer: RouteOptions = { ...unchecked, earlyRefusal: refusalForOlderServers };
 const admin: RouteOptions = { ...unchecked, scope: "meta" };
 const systemAdmin: RouteOptions = { ...admin, isSystem: true };
 const anyAdmin: RouteOptions = { ...admin, isSystem: "too" };
@@ -110,8 +114,8 @@ export const routes: readonly Route[] = [
   route("STREAM.PEER.EVACUATE.*", "stream_evacuate_peer", removePeer, admin),
   route("STREAM.CANCEL_MOVE.*", "stream_cancel_move", cancelMove, admin),
   route("STREAM.LEADER.STEPDOWN.*", "stream_leader_stepdown", stepDownStream, unchecked),
-  route("CONSUMER.CREATE.>", "consumer_create", createConsumer, unchecked),
-  route("CONSUMER.DURABLE.CREATE.*.*", "consumer_create", createDurable, unchecked),
+  route("CONSUMER.CREATE.>", "consumer_create", createConsumer, newConsumer),
+  route("CONSUMER.DURABLE.CREATE.*.*", "consumer_create", createDurable, newConsumer),
   route("CONSUMER.NAMES.*", "consumer_names", consumerNames, consumerPage),
   route("CONSUMER.LIST.*", "consumer_list", consumerList, consumerPage),
   route("CONSUMER.INFO.*.*", "consumer_info", consumerInfo, {

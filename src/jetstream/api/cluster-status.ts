@@ -79,6 +79,8 @@ export interface ClusterStatus {
    * that it last reported. Null while a running server has not reported its level yet, which takes less than a second.
    */
   serversBelow(level: number): readonly string[] | null;
+  /** The names of the JetStream servers that last reported a lower protocol level. */
+  serversKnownBelow(level: number): readonly string[];
   /** The replicas on this server that are not up to date. */
   lagging(): readonly LaggingReplica[];
 }

@@ -1,5 +1,6 @@
 // Handles requests to create or update a consumer, on all three subject forms that clients use.
 
+import { guaranteesLevel } from "../../replication/frame.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
@@ -9,13 +10,13 @@ import {
   decodeConsumerRequest,
 } from "../consumer/config/consumer-config-json.ts";
 import { checkDeadLetters, deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
-import { keyOrderOf } from "../consumer/config/key-order-config.ts";
+import { keyOrderOf, orderKey } from "../consumer/config/key-order-config.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { identityHeader, lastSequenceHeader } from "../stream/source/stream-identity.ts";
 import type { ApiCall } from "./api-call.ts";
-import type { ApiStream } from "./api-context.ts";
+import type { ApiContext, ApiStream } from "./api-context.ts";
 import { consumerInfoJson } from "./consumer-info.ts";
-import { isSupportedEverywhere } from "./server-support.ts";
+import { isSupportedEverywhere, unsupportedBy } from "./server-support.ts";
 import { identityOf } from "./stream-info.ts";
 import { pathSeparators } from "./streams.ts";
 
@@ -100,11 +101,24 @@ function create(call: ApiCall, named: SubjectParts): void {
   });
 }
 
+/**
+ * Rejects an ordered consumer before the request can reach a stream leader that would ignore the setting. Servers of unknown level
+ * are left to the leader, which knows whether the consumer exists already.
+ */
+export function refusalForOlderServers(context: ApiContext, text: string): ApiError | null {
+  const status = text.includes(orderKey) ? context.cluster?.status : undefined;
+  const older = status?.serversKnownBelow(guaranteesLevel) ?? [];
+  const request = older.length === 0 ? null : decodeConsumerRequest(text, context.settings);
+  return request?.ok && request.value.config.metadata?.[orderKey] !== undefined
+    ? apiErrors.consumerInvalidPolicy(unsupportedBy(orderKey, older))
+    : null;
+}
+
 /** Ends the request and returns false if the consumer orders by key and some server of the cluster could not keep that order. */
 function isServedEverywhere(call: ApiCall, config: ConsumerConfig): boolean {
   return (
     !keyOrderOf(withConsumerLevel(config)) ||
-    isSupportedEverywhere(call, "midge.order.key", apiErrors.consumerInvalidPolicy)
+    isSupportedEverywhere(call, orderKey, apiErrors.consumerInvalidPolicy)
   );
 }
 

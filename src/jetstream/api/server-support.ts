@@ -6,6 +6,10 @@ import { readModeOf, readsKey } from "../stream/config/read-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { ApiCall } from "./api-call.ts";
 
+export function unsupportedBy(key: string, older: readonly string[]): string {
+  return `${key} is not supported by all JetStream servers; upgrade, start or remove ${older.join(", ")}`;
+}
+
 /** Ends the request and returns false unless all JetStream servers support the metadata key. */
 export function isSupportedEverywhere(
   call: ApiCall,
@@ -17,8 +21,7 @@ export function isSupportedEverywhere(
   if (older === null) {
     call.decline();
   } else if (older.length > 0) {
-    const remedy = `upgrade, start or remove ${older.join(", ")}`;
-    call.refuse(errorOf(`${key} is not supported by all JetStream servers; ${remedy}`));
+    call.refuse(errorOf(unsupportedBy(key, older)));
   }
   return older?.length === 0;
 }

@@ -338,6 +338,12 @@ export class ClusterView implements ClusterStatus {
     return [...names].sort();
   }
 
+  serversKnownBelow(level: number): readonly string[] {
+    const { meta, replicator } = this.#deps;
+    const older = meta.group?.peers.filter((id) => (replicator.levelOf(id) ?? level) < level) ?? [];
+    return [...new Set(older.map((id) => this.nameOf(id)))].sort();
+  }
+
   // --- health
 
   members(): readonly ClusterMember[] {

@@ -4,6 +4,7 @@
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import { goJson, omitEmpty } from "../../../base/go-json.ts";
+import { SequenceSet } from "../../../base/sequence-set.ts";
 import { bigNanosPerMilli, millisPerSecond } from "../../../base/time-units.ts";
 import type { ConsumerConfig } from "../../consumer/config/consumer-config.ts";
 import {
@@ -16,6 +17,8 @@ import {
   bits64,
   decodeText,
   type Kind,
+  maybe,
+  plainText,
   sequence,
   shape,
   timeNanos,
@@ -25,13 +28,49 @@ import { fromZigzag, readVarint } from "./wide-varint.ts";
 
 const stateMagic = 22;
 const stateHeadBytes = 2;
+/** The most held-back messages that a backup lists as pending for nats-server. */
+const maxHeldBackAsPending = 10_000;
 
 export interface ConsumerRecord {
   readonly config: ConsumerConfig;
   readonly state: ConsumerBackup;
 }
 
+/**
+ * nats-server's format has no held-back messages. A consumer that has any gets an additional `midge_state` with the exact state,
+ * which nats-server ignores.
+ */
 export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Array {
+  const record = { config: consumerConfigJson(config), state: stateJson(withoutHeldBack(state)) };
+  const { heldBack } = state;
+  if (heldBack === undefined || heldBack.size === 0) {
+    return utf8Bytes(goJson(record));
+  }
+  const exact = { midge_state: stateJson(state), midge_held_back: heldBack.dump().toBase64() };
+  return utf8Bytes(goJson({ ...record, ...exact }));
+}
+
+/** Lists the held-back messages as pending. If there are too many, delivery restarts at the ack floor instead. */
+function withoutHeldBack(state: ConsumerBackup): ConsumerBackup {
+  const { heldBack, deliveredStream, deliveredConsumer, floorStream, floorConsumer } = state;
+  if (heldBack === undefined) {
+    return state;
+  }
+  if (heldBack.countBetween(0, deliveredStream) > maxHeldBackAsPending) {
+    const delivered = { deliveredStream: floorStream, deliveredConsumer: floorConsumer };
+    return { ...state, ...delivered, pending: [], redelivered: new Map() };
+  }
+  const pending = [...state.pending];
+  heldBack.eachRun((first, last) => {
+    for (let at = first; at <= Math.min(last, deliveredStream); at++) {
+      pending.push({ sequence: at, consumerSequence: deliveredConsumer, timeMillis: 0 });
+    }
+    return last < deliveredStream;
+  });
+  return { ...state, pending };
+}
+
+function stateJson(state: ConsumerBackup): object {
   const pending = state.pending.map(({ sequence: at, consumerSequence, timeMillis }) => [
     String(at),
     {
@@ -39,17 +78,12 @@ export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Arra
       Timestamp: exactInteger(BigInt(timeMillis) * bigNanosPerMilli),
     },
   ]);
-  return utf8Bytes(
-    goJson({
-      config: consumerConfigJson(config),
-      state: {
-        delivered: pairJson(state.deliveredConsumer, state.deliveredStream),
-        ack_floor: pairJson(state.floorConsumer, state.floorStream),
-        pending: omitEmpty(Object.fromEntries(pending)),
-        redelivered: omitEmpty(Object.fromEntries(state.redelivered)),
-      },
-    }),
-  );
+  return {
+    delivered: pairJson(state.deliveredConsumer, state.deliveredStream),
+    ack_floor: pairJson(state.floorConsumer, state.floorStream),
+    pending: omitEmpty(Object.fromEntries(pending)),
+    redelivered: omitEmpty(Object.fromEntries(state.redelivered)),
+  };
 }
 
 function pairJson(consumer: number, stream: number): object {
@@ -78,14 +112,17 @@ function bySequence<T>(kind: Kind<T>): Kind<readonly (readonly [number, T])[]> {
 }
 
 const pairKind = shape("server.SequencePair", { consumer_seq: sequence, stream_seq: sequence });
+const stateKind = shape("server.ConsumerState", {
+  delivered: pairKind,
+  ack_floor: pairKind,
+  pending: bySequence(shape("server.Pending", { sequence, timestamp: bits64 })),
+  redelivered: bySequence(sequence),
+});
 const recordKind = shape("server.SnapshotConsumerState", {
   config: consumerConfigKind,
-  state: shape("server.ConsumerState", {
-    delivered: pairKind,
-    ack_floor: pairKind,
-    pending: bySequence(shape("server.Pending", { sequence, timestamp: bits64 })),
-    redelivered: bySequence(sequence),
-  }),
+  state: stateKind,
+  midge_state: maybe(stateKind),
+  midge_held_back: plainText,
 });
 
 /** Throws BackupError. */
@@ -101,7 +138,8 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
       throw new BackupError(`consumer "${name}" is missing ${part}`);
     }
   }
-  const { config, state } = decoded.value;
+  const { config, midge_state: exact, midge_held_back: heldBack } = decoded.value;
+  const state = exact ?? decoded.value.state;
   return {
     config,
     state: {
@@ -115,8 +153,22 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
         timeMillis: Number(pending.timestamp / bigNanosPerMilli),
       })),
       redelivered: new Map(state.redelivered),
+      ...(exact === null ? {} : { heldBack: readHeldBack(name, heldBack) }),
     },
   };
+}
+
+function readHeldBack(name: string, base64: string): SequenceSet {
+  let heldBack: SequenceSet | null = null;
+  try {
+    heldBack = SequenceSet.load(Uint8Array.fromBase64(base64));
+  } catch {
+    // The text is not base64.
+  }
+  if (heldBack === null) {
+    throw new BackupError(`failed to decode consumer "${name}" state: invalid held-back messages`);
+  }
+  return heldBack;
 }
 
 const metaKind = shape("server.FileConsumerInfo", { created: timeNanos });

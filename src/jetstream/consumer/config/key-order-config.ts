@@ -4,7 +4,7 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 
 const prefix = "midge.order.";
-const keyKey = "midge.order.key";
+export const orderKey = "midge.order.key";
 const onFailureKey = "midge.order.on_failure";
 
 /** The highest subject token that a key may name. */
@@ -45,20 +45,20 @@ export function checkKeyOrderUpdate(old: ConsumerConfig, next: ConsumerConfig): 
   const sourceOf = (config: ConsumerConfig): string => JSON.stringify(keyOrderOf(config)?.source);
   return sourceOf(old) === sourceOf(next)
     ? null
-    : apiErrors.consumerCreate(`${keyKey} can not be updated`);
+    : apiErrors.consumerCreate(`${orderKey} can not be updated`);
 }
 
 /** Returns the settings, null if there are none, or the reason why they are invalid. */
 function readKeyOrder(config: ConsumerConfig): KeyOrderConfig | string | null {
   const metadata = config.metadata ?? {};
   const names = Object.keys(metadata).filter((name) => name.startsWith(prefix));
-  const unknown = names.find((name) => name !== keyKey && name !== onFailureKey);
+  const unknown = names.find((name) => name !== orderKey && name !== onFailureKey);
   if (unknown !== undefined) {
-    return `unknown metadata key ${JSON.stringify(unknown)}: the order settings are ${keyKey} and ${onFailureKey}`;
+    return `unknown metadata key ${JSON.stringify(unknown)}: the order settings are ${orderKey} and ${onFailureKey}`;
   }
-  const { [keyKey]: key, [onFailureKey]: onFailure = "continue" } = metadata;
+  const { [orderKey]: key, [onFailureKey]: onFailure = "continue" } = metadata;
   if (key === undefined) {
-    return names.length === 0 ? null : `${onFailureKey} requires ${keyKey}`;
+    return names.length === 0 ? null : `${onFailureKey} requires ${orderKey}`;
   }
   const source = sourceIn(key);
   if (typeof source === "string") {
@@ -68,10 +68,10 @@ function readKeyOrder(config: ConsumerConfig): KeyOrderConfig | string | null {
     return `${onFailureKey} must be continue or block`;
   }
   if (config.direct || config.sourcing) {
-    return `${keyKey} can not be used for a mirror or source, which needs messages in stream order`;
+    return `${orderKey} can not be used for a mirror or source, which needs messages in stream order`;
   }
   if (config.ackPolicy !== "explicit") {
-    return `${keyKey} requires ack policy explicit, because each message must be acknowledged before the next one of its key is delivered`;
+    return `${orderKey} requires ack policy explicit, because each message must be acknowledged before the next one of its key is delivered`;
   }
   return { source, blocksOnFailure: onFailure === "block" };
 }
@@ -84,10 +84,10 @@ function sourceIn(key: string): KeySource | string {
     const name = key.slice("header:".length);
     return headerName.test(name)
       ? { kind: "header", name }
-      : `${keyKey} must name a header without spaces or colons, as in header:Customer-Id`;
+      : `${orderKey} must name a header without spaces or colons, as in header:Customer-Id`;
   }
   if (!key.startsWith("tokens:")) {
-    return `${keyKey} must be subject, tokens:<positions> or header:<name>`;
+    return `${orderKey} must be subject, tokens:<positions> or header:<name>`;
   }
   const listed = key.slice("tokens:".length).split(",");
   const positions = listed.map((text) => (tokenNumber.test(text) ? Number(text) : 0));
@@ -96,5 +96,5 @@ function sourceIn(key: string): KeySource | string {
     new Set(positions).size === positions.length;
   return isValid
     ? { kind: "tokens", positions: positions.sort((one, other) => one - other) }
-    : `${keyKey} must list distinct token positions from 1 to ${maxKeyToken}, as in tokens:2,3`;
+    : `${orderKey} must list distinct token positions from 1 to ${maxKeyToken}, as in tokens:2,3`;
 }

@@ -1,12 +1,10 @@
 // Converts a consumer's ledger to the state stored in a backup, and that state to a journal snapshot. The archive format is
 // handled elsewhere.
 
+import type { SequenceSet } from "../../../base/sequence-set.ts";
 import type { KeyOrderConfig } from "../config/key-order-config.ts";
 import { ConsumerLedger } from "./consumer-ledger.ts";
 import { type StateClock, snapshotOf } from "./consumer-state.ts";
-
-/** nats-server's format has no held-back messages. They are written as pending ones with this delivery time. */
-const heldBackMillis = 0;
 
 export interface BackedUpPending {
   /** The stream sequence. */
@@ -24,12 +22,11 @@ export interface ConsumerBackup {
   readonly pending: readonly BackedUpPending[];
   /** The number of redeliveries by stream sequence. */
   readonly redelivered: ReadonlyMap<number, number>;
+  /** For a consumer with ordering per key. Members above `deliveredStream` are ignored, because the consumer finds them again. */
+  readonly heldBack?: SequenceSet;
 }
 
-/**
- * Messages above `lastSequence` were delivered after the backup began and are omitted. With `maxListed`, the result is a sample for
- * display and has no held-back messages.
- */
+/** Messages above `lastSequence` were delivered after the backup began and are omitted. The result is valid in this turn. */
 export function backupOf(
   ledger: ConsumerLedger,
   clock: StateClock,
@@ -53,16 +50,6 @@ export function backupOf(
       redelivered.set(sequence, pending.deliveries(index) - 1);
     }
   }
-  // Held-back messages above the last delivery are found again by the restored consumer.
-  const isComplete = maxListed === Number.POSITIVE_INFINITY;
-  const end = isComplete ? Math.min(ledger.deliveredStream, lastSequence) : 0;
-  ledger.order?.heldBack.eachRun((first, last) => {
-    const consumerSequence = ledger.deliveredConsumer;
-    for (let sequence = first; sequence <= Math.min(last, end); sequence++) {
-      waiting.push({ sequence, consumerSequence, timeMillis: heldBackMillis });
-    }
-    return last < end;
-  });
   for (const [sequence, deliveries] of exceeded) {
     if (redelivered.size >= maxListed) {
       break;
@@ -78,6 +65,7 @@ export function backupOf(
     floorStream: Math.min(ledger.floorStream, lastSequence),
     pending: waiting,
     redelivered,
+    ...(ledger.order === null ? {} : { heldBack: ledger.order.heldBack }),
   };
 }
 
@@ -98,13 +86,8 @@ export function snapshotOfBackup(
     .sort((one, other) => one.sequence - other.sequence);
   const known = new Set<number>();
   for (const { sequence, consumerSequence, timeMillis } of waiting) {
-    if (known.has(sequence)) {
-      continue;
-    }
-    known.add(sequence);
-    if (keyOrder !== null && timeMillis === heldBackMillis) {
-      ledger.holdBack(sequence);
-    } else {
+    if (!known.has(sequence)) {
+      known.add(sequence);
       const deliveries = 1 + (backup.redelivered.get(sequence) ?? 0);
       ledger.pending.add(sequence, consumerSequence, timeMillis, deliveries);
     }
@@ -116,6 +99,19 @@ export function snapshotOfBackup(
       if (keyOrder?.blocksOnFailure && sequence > backup.floorStream) {
         ledger.orderByKey().blocked.add(sequence);
       }
+    }
+  }
+  if (keyOrder !== null) {
+    backup.heldBack?.eachRun((first, last) => {
+      const count = Math.min(last, backup.deliveredStream) + 1 - first;
+      if (count > 0) {
+        ledger.holdBack(first, count);
+      }
+      return count > 0;
+    }, 1);
+    // A held-back message that is also pending would become pending twice.
+    for (const sequence of [...known, ...ledger.exceeded.keys()]) {
+      ledger.order?.heldBack.remove(sequence);
     }
   }
   return snapshotOf(ledger, { now: wallMillis, wallMillis }, 0);

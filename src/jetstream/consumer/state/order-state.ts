@@ -36,7 +36,15 @@ export class OrderState {
 
   /** Forgets the messages above `last`. */
   cutTo(last: number): void {
-    this.heldBack.removeRange(last + 1, Number.MAX_SAFE_INTEGER);
+    // The kept part is copied, because a restored set may have any number of members above the stream's end.
+    const kept: (readonly [number, number])[] = [];
+    this.heldBack.eachRun(
+      (first, end) => first <= last && kept.push([first, Math.min(end, last)]) > 0,
+    );
+    this.heldBack.clear();
+    for (const [first, end] of kept) {
+      this.heldBack.addRange(first, end);
+    }
     this.blocked.removeRange(last + 1, Number.MAX_SAFE_INTEGER);
     this.lastHeldBack = Math.min(this.lastHeldBack, last);
   }

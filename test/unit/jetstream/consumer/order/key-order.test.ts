@@ -1,6 +1,12 @@
 // Tests ordering per key on one consumer: which messages are delivered, what frees a key, and what the status reports.
 
 import { describe, expect, test } from "bun:test";
+import { utf8Bytes, utf8Text } from "../../../../../src/base/bytes.ts";
+import { SequenceSet } from "../../../../../src/base/sequence-set.ts";
+import {
+  consumerRecordJson,
+  readConsumerRecord,
+} from "../../../../../src/jetstream/api/backup/consumer-record.ts";
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { keyOrderOf } from "../../../../../src/jetstream/consumer/config/key-order-config.ts";
 import {
@@ -257,24 +263,35 @@ describe("held-back messages", () => {
   });
 
   test.each([
-    ["this server", 0],
-    ["a server that does not order by key", 1],
-  ])("a backup lists them as pending, and is restored in order from %s", (_, addedMillis) => {
+    ["this server", (text: string): string => text],
+    ["nats-server", (text: string): string => text.replaceAll("midge_", "unknown_")],
+  ])("a backup is restored in order, in the form that %s reads", (_, asRead) => {
     const workers = new Workers().publish("aaab");
     const { rig } = workers;
     workers.take();
-    const backup = rig.consumer.backup(4);
-    expect(backup.pending.map(({ sequence }) => sequence).sort()).toEqual([1, 2, 3, 4]);
-    const pending = backup.pending.map((one) => ({
-      ...one,
-      timeMillis: one.timeMillis + addedMillis,
-    }));
-    const keyOrder = keyOrderOf(rig.consumer.config);
-    rig.takeOver(snapshotOfBackup({ ...backup, pending }, rig.time.wallMillis(), keyOrder));
+    const { config } = rig.consumer;
+    const text = utf8Text(consumerRecordJson({ config, state: rig.consumer.backup(4) }));
+    const { state } = readConsumerRecord("C", utf8Bytes(asRead(text)));
+    rig.takeOver(snapshotOfBackup(state, rig.time.wallMillis(), keyOrderOf(config)));
     workers.pull();
     expect(workers.take()).toEqual([]);
     expect(workers.status).toMatchObject({ pending: 2, ackPending: 2 });
     expect([workers.reply(1), workers.reply(2)]).toEqual([[2], [3]]);
+  });
+
+  test("a backup of a long backlog stays small, and restarts nats-server at the ack floor", () => {
+    const { consumer } = new Workers().rig;
+    const heldBack = new SequenceSet();
+    heldBack.addRange(6, 1_000_000);
+    const position = { deliveredStream: 1_000_001, floorStream: 4 };
+    const state = { ...consumer.backup(0), ...position, heldBack };
+    const bytes = consumerRecordJson({ config: consumer.config, state });
+    expect(bytes.length).toBeLessThan(2000);
+    expect(JSON.parse(utf8Text(bytes)).state.delivered.stream_seq).toBe(4);
+    const read = readConsumerRecord("C", bytes).state;
+    expect([read.deliveredStream, read.heldBack?.size]).toEqual([1_000_001, 999_995]);
+    const damaged = utf8Text(bytes).replace('"midge_held_back":"', '"midge_held_back":"!');
+    expect(() => readConsumerRecord("C", utf8Bytes(damaged))).toThrow("invalid held-back");
   });
 
   test("a read error after a restart delays delivery without breaking the order", () => {
