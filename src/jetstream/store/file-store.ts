@@ -71,6 +71,7 @@ export class FileStore implements MessageStore {
         directory,
         sealer,
         isRelaxed,
+        isReplayable: context.isReplayable,
         list,
         firstSequence,
         nextSequence,

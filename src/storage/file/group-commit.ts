@@ -26,6 +26,9 @@ export const syncMillisBounds: readonly number[] = [
   ...[0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 10_000],
 ];
 
+/** The longest delay of a write that was scheduled with `markLater`. */
+export const maxWriteDelayMillis = 25;
+
 export class GroupCommit {
   readonly syncTimes: Histogram = new Histogram(syncMillisBounds);
   /** Null if every file is synced separately. */
@@ -42,6 +45,8 @@ export class GroupCommit {
   readonly #unsynced: Set<Committed> = new Set();
   readonly #intervalMillis: number;
   #timer: Disposable | null = null;
+  readonly #delayed: Set<Committed> = new Set();
+  #delayTimer: Disposable | null = null;
   #syncs = 0;
 
   /** `intervalMillis` is how long data that was acknowledged without a sync may stay unsynced. The redo log is used when `minSharers` logs and journals need a sync at the same time. */
@@ -67,6 +72,18 @@ export class GroupCommit {
     if (this.#dirty.push(committed) === 1) {
       this.#wake();
     }
+  }
+
+  /** Like `mark`, but up to `maxWriteDelayMillis` later. For changes that are already durable elsewhere. */
+  markLater(committed: Committed): void {
+    this.#delayed.add(committed);
+    this.#delayTimer ??= this.#timers.after(maxWriteDelayMillis, () => {
+      this.#delayTimer = null;
+      for (const delayed of this.#delayed) {
+        this.mark(delayed);
+      }
+      this.#delayed.clear();
+    });
   }
 
   /** Flushes a large batch before the turn ends, so that its sync runs while more data arrives. */
@@ -109,6 +126,7 @@ export class GroupCommit {
   forget(committed: Committed): void {
     this.#unsynced.delete(committed);
     this.#sharers.delete(committed);
+    this.#delayed.delete(committed);
     const at = this.#dirty.indexOf(committed);
     if (at >= 0) {
       this.#dirty.splice(at, 1);
@@ -147,6 +165,8 @@ export class GroupCommit {
   }
 
   close(): void {
+    this.#delayTimer?.[Symbol.dispose]();
+    this.#delayTimer = null;
     this.#timer?.[Symbol.dispose]();
     this.#timer = null;
   }

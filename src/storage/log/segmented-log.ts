@@ -4,7 +4,7 @@
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf, type ServerError } from "../../base/server-error.ts";
 import type { Sealer } from "../crypto/sealing.ts";
-import type { Committed } from "../file/group-commit.ts";
+import { type Committed, maxWriteDelayMillis } from "../file/group-commit.ts";
 import { maxSharedWriteBytes, type RedoBatch } from "../redo/redo.ts";
 import { Segment, segmentName } from "../segment/segment.ts";
 import { beginning, writeEnding } from "../segment/segment-ends.ts";
@@ -44,12 +44,17 @@ export interface LogOwner {
   onFailed(reason: string): void;
 }
 
+/** A delayed batch of this size is written at the end of the turn. */
+const maxDelayedBytes = 256 * 1024;
+
 export interface SegmentedLogContext extends LogEnd {
   readonly deps: LogDeps;
   readonly directory: string;
   readonly sealer: Sealer | null;
   /** In a relaxed log, a change counts as durable once it is written, and is synced later. */
   readonly isRelaxed: boolean;
+  /** A Raft log holds the same changes, so a busy log collects those of several turns in one write. */
+  readonly isReplayable?: boolean;
   /** The existing segments; writing continues in the last one. The list is empty for a new log. */
   readonly list: SegmentList;
   readonly firstSequence: number;
@@ -60,6 +65,10 @@ export class SegmentedLog implements Committed, CompactedLog {
   readonly sealer: Sealer | null;
   readonly #deps: LogDeps;
   readonly #isRelaxed: boolean;
+  readonly #isReplayable: boolean;
+  #batchMillis = Number.NEGATIVE_INFINITY;
+  /** True while the pending batch waits for `GroupCommit.markLater`. */
+  #isDelayed = false;
   readonly #owner: LogOwner;
   readonly list: SegmentList;
   readonly #writer: LogWriter;
@@ -101,6 +110,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     this.directory = directory;
     this.sealer = sealer;
     this.#isRelaxed = context.isRelaxed;
+    this.#isReplayable = context.isReplayable === true;
     this.#owner = owner;
     this.list = list;
     this.firstSequence = context.firstSequence;
@@ -218,6 +228,10 @@ export class SegmentedLog implements Committed, CompactedLog {
     active.live++;
     active.liveBytes += length;
     this.liveBytes += length;
+    if (this.#isDelayed && this.#writer.pendingBytes >= maxDelayedBytes) {
+      this.#isDelayed = false;
+      this.#deps.group.mark(this);
+    }
     if (this.#writer.madeLong(length) && !this.#isRelaxed) {
       this.#deps.group.soon(this);
     }
@@ -440,7 +454,20 @@ export class SegmentedLog implements Committed, CompactedLog {
       // Earlier segments may be deleted, so each segment records the next sequence and the last timestamp itself.
       this.#writer.skip(this.#writer.nextSequence);
     }
-    this.#deps.group.mark(this);
+    this.#scheduleWrite();
+  }
+
+  #scheduleWrite(): void {
+    const { group, clock } = this.#deps;
+    const nowMillis = this.#isReplayable ? clock.monotonicMillis() : 0;
+    this.#isDelayed =
+      this.#isReplayable && !this.#isActiveNew && nowMillis - this.#batchMillis < 2 * maxWriteDelayMillis;
+    this.#batchMillis = nowMillis;
+    if (this.#isDelayed) {
+      group.markLater(this);
+    } else {
+      group.mark(this);
+    }
   }
 
   #isFull(): boolean {
