@@ -81,6 +81,7 @@ export class ReplicaGroup {
   /** The state includes all entries up to this index. */
   #stateIndex: number;
   #idleTicks = 0;
+  #appliedAtTrim = 0;
   #peersOf: Members | null = null;
   #peers: readonly MemberId[] = [];
   readonly #readers: Map<number, (isGood: boolean) => void> = new Map();
@@ -505,15 +506,26 @@ export class ReplicaGroup {
     if (index > log.marker.index) {
       this.withNode((node) => node.compact(index));
     }
+    this.#appliedAtTrim = applied;
     return this.needsTrimming;
   }
 
+  /** A reachable follower may lag by the entries that were applied since the previous `trim`, however large they are. */
   #indexBeforeRetained(share: number): number {
     const { log } = this;
-    const index = log.indexBefore(share);
+    const shared = log.indexBefore(share);
     const isNeeded = (id: MemberId): boolean =>
-      this.isLeading ? this.matchOf(id) < index : this.#owner.currentLevelOf(id) === null;
-    return this.peers.some(isNeeded) ? log.indexBefore(maxRetainedBytes) : index;
+      this.isLeading ? this.matchOf(id) < shared : this.#owner.currentLevelOf(id) === null;
+    const index = this.peers.some(isNeeded) ? log.indexBefore(maxRetainedBytes) : shared;
+    return Math.min(index, Math.max(this.#lowestMatch, this.#appliedAtTrim));
+  }
+
+  /** The lowest match index among the reachable followers. Infinity if there is none or this replica is not the leader. */
+  get #lowestMatch(): number {
+    const reachable = this.isLeading
+      ? this.peers.filter((id) => this.#owner.currentLevelOf(id) !== null)
+      : [];
+    return Math.min(...reachable.map((id) => this.matchOf(id)));
   }
 
   /** True while a `purge` is unfinished. */
@@ -575,15 +587,14 @@ export class ReplicaGroup {
     return !this.#node.isLeading || this.peers.every((id) => this.matchOf(id) === lastIndex);
   }
 
-  /** Keeps the entries that a reachable follower still needs, which the periodic `trim` does only within `maxRetainedBytes`. */
+  /** Compacts a large log between two calls of `trim`, but keeps all entries that a reachable follower still needs. */
   #shorten(): void {
     const { log, state } = this;
-    const needed = this.isLeading
-      ? this.peers
-          .filter((id) => this.#owner.currentLevelOf(id) !== null)
-          .map((id) => this.matchOf(id))
-      : [];
-    const index = Math.min(state.durableIndex, log.indexBefore(maxRetainedBytes), ...needed);
+    const index = Math.min(
+      state.durableIndex,
+      log.indexBefore(maxRetainedBytes),
+      this.#lowestMatch,
+    );
     if (index > log.marker.index) {
       this.withNode((node) => node.compact(index));
     }

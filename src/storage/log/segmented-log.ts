@@ -461,7 +461,9 @@ export class SegmentedLog implements Committed, CompactedLog {
     const { group, clock } = this.#deps;
     const nowMillis = this.#isReplayable ? clock.monotonicMillis() : 0;
     this.#isDelayed =
-      this.#isReplayable && !this.#isActiveNew && nowMillis - this.#batchMillis < 2 * maxWriteDelayMillis;
+      this.#isReplayable &&
+      !this.#isActiveNew &&
+      nowMillis - this.#batchMillis < 2 * maxWriteDelayMillis;
     this.#batchMillis = nowMillis;
     if (this.#isDelayed) {
       group.markLater(this);

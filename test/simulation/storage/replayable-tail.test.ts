@@ -61,3 +61,25 @@ test("after a power failure a replica's store ends before the first missing mess
   }
   expect(cut).toBeGreaterThan(seeds / 2);
 });
+
+test("a busy replica's store writes several turns together, unless they are large or a sync is wanted", () => {
+  const random = new SimulatedRandom(1);
+  const time = new SimulatedTime();
+  const disk = new SimulatedDisk({ random, timers: time });
+  disk.makeDirectory("/data");
+  const stores = openStores(disk, time, random, {});
+  const options = { storage: "file", compression: "none", firstSequence: 1 } as const;
+  const store = stores.openMessages(place, { ...options, isAsync: true, isReplayable: true });
+  const isWrittenAfter = (action: () => void): boolean => {
+    action();
+    stores.commitTurn();
+    return store.durable === store.written;
+  };
+  expect(isWrittenAfter(() => append(store, 100))).toBe(true);
+  expect(isWrittenAfter(() => append(store, 100))).toBe(false);
+  expect(isWrittenAfter(() => append(store, 100))).toBe(false);
+  expect(isWrittenAfter(() => time.advance(25))).toBe(true);
+  expect(isWrittenAfter(() => append(store, 300_000))).toBe(true);
+  expect(isWrittenAfter(() => append(store, 100))).toBe(false);
+  expect(isWrittenAfter(() => store.whenSynced(() => undefined))).toBe(true);
+});
