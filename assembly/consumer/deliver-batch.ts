@@ -28,6 +28,8 @@ export function targetsAddress(): usize {
   return targets;
 }
 
+/** A batch ends when it has reached this many receivers in total, so that a wide fan-out cannot hold the event loop. */
+const MAX_BATCH_FRAMES: u32 = 4096;
 /** Five numbers of at most 20 digits, and their dots. */
 const NUMBERS_BYTES: usize = 5 * 21;
 /** "1.": the delivery count of a first delivery. */
@@ -80,6 +82,7 @@ export function deliverBatch(
   let reply = stageReply(prefix, prefixLength);
   let sent: u32 = 0;
   let turn: u32 = 0;
+  let frames: u32 = 0;
   clearRanges();
   while (sent < maxMessages && sequence < sequenceEnd && reply != 0) {
     record = readMessage(layout, record, end, sequence);
@@ -121,7 +124,8 @@ export function deliverBatch(
     addSequence(sequence++);
     sent++;
     turn = turn + 1 == targetCount ? 0 : turn + 1;
-    if (cursor.internalStall != 0) {
+    frames += receivers;
+    if (cursor.internalStall != 0 || frames >= MAX_BATCH_FRAMES) {
       break;
     }
     if (rowCount() != rows) {

@@ -462,7 +462,8 @@ export interface Fabric {
   deliver(account: AccountIndex, message: OutgoingMessage): number;
   /**
    * Like `deliver` for each message of the batch, and returns how many were sent. It stops before a message that has no receiver,
-   * exceeds its target's allowance or does not have the next sequence, and after any message once `takeStall` has a result.
+   * exceeds its target's allowance or does not have the next sequence, and after any message once `takeStall` has a result or the
+   * messages have had 4,096 receivers in total.
    */
   deliverBatch(account: AccountIndex, batch: DeliveryBatch): number;
   /**

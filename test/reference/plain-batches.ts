@@ -9,6 +9,8 @@ import {
 import { OutgoingMessage } from "../../src/base/outgoing-message.ts";
 import { bytesOf, textOf } from "./plain-bytes.ts";
 
+const maxBatchFrames = 4096;
+
 interface PlainRecord {
   readonly sequence: number;
   readonly nanos: bigint;
@@ -122,6 +124,7 @@ export function deliverBatchPlainly(
   isStalled: () => boolean,
 ): number {
   const sent: number[] = [];
+  let frames = 0;
   batch.usedBytes.fill(0);
   for (const record of wantedRecords(batch)) {
     const { sequence, nanos, subject, headers, body } = record;
@@ -131,16 +134,16 @@ export function deliverBatchPlainly(
     const reply = textOf(batch.ackPrefix) + numbers.join(".");
     const size = subject.length + reply.length + headers.length + body.length + batch.extraBytes;
     const used = (batch.usedBytes[target] ?? 0) + size;
-    if (
-      sent.length === batch.maxMessages ||
-      used >= (batch.allowances[target] ?? 0) ||
-      deliver(outgoingOf(record, batch.targets[target] ?? bytesOf(""), reply)) === 0
-    ) {
+    const fits = sent.length < batch.maxMessages && used < (batch.allowances[target] ?? 0);
+    const to = batch.targets[target] ?? bytesOf("");
+    const receivers = fits ? deliver(outgoingOf(record, to, reply)) : 0;
+    if (receivers === 0) {
       break;
     }
     batch.usedBytes[target] = used;
     sent.push(sequence);
-    if (isStalled()) {
+    frames += receivers;
+    if (isStalled() || frames >= maxBatchFrames) {
       break;
     }
   }

@@ -99,6 +99,13 @@ describeFabrics("batches", (implementation) => {
     expect(here.fabric.takeStall()).toBe(client.slot);
   });
 
+  test("a batch to many subscribers ends early, so that the caller can check its time budget", () => {
+    const here = stage();
+    here.client().send(Array.from({ length: 1000 }, (_, sid) => `SUB to ${sid}\r\n`).join(""));
+    const store = storeOf(new Array<string>(100).fill("a"));
+    expect(here.fabric.deliverBatch(here.account, batchOf(store))).toBe(5);
+  });
+
   test("a batch ends when the subscription has reached its maximum, and sends nothing that is denied", () => {
     const here = stage();
     const store = storeOf(["a", "a", "a", "a"]);
