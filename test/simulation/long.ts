@@ -7,6 +7,7 @@
 
 import { runCluster } from "./cluster/cluster-run.ts";
 import { MetaRun } from "./meta/meta-run.ts";
+import { MqttRun } from "./mqtt/mqtt-run.ts";
 import { RaftRun } from "./raft/raft-run.ts";
 import { ReplicatedRun } from "./replication/replicated-run.ts";
 import { ClusterRun } from "./streams/stream-cluster-run.ts";
@@ -32,6 +33,7 @@ const kinds: readonly Kind[] = [
   { name: "replication", share: 8, make: (seed) => new ReplicatedRun(seed) },
   { name: "meta", share: 3, make: (seed) => new MetaRun(seed) },
   { name: "streams", share: 15, make: streamsRun },
+  { name: "mqtt", share: 3, make: (seed) => new MqttRun(seed) },
   { name: "topology", share: 3, make: (seed) => new TopologyRun(seed) },
   { name: "cluster", share: 1, make: (seed) => ({ history: [], play: () => runCluster(seed) }) },
 ];

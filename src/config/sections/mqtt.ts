@@ -44,8 +44,9 @@ const readers: BlockKeys<MqttOptions> = {
       "consumer replicas setting ignored in this server version",
     );
   },
-  consumer_memory_storage: (_reading, node) => {
+  consumer_memory_storage: (_reading, node, diagnostics) => {
     booleanOf(node);
+    diagnostics.noEffect(node, "MQTT sessions use no consumers");
   },
   reject_qos2_publish: field("rejectsQos2Publish", booleanOf),
   downgrade_qos2_subscribe: field("downgradesQos2Subscribe", booleanOf),

@@ -1,0 +1,168 @@
+// Runs devices with persistent sessions against a cluster whose servers crash, lose power and are partitioned. Every message that
+// was acknowledged must reach every subscriber: in order, and with QoS 2 exactly once.
+
+import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
+import { ip } from "../cluster/configured-servers.ts";
+import { ack, hello, MqttWorld, Wire } from "./mqtt-world.ts";
+
+const faultsPerRun = 5;
+const stepMillis = 150;
+const window = 4;
+/** A device gives up on a connection that has not answered for this long. */
+const patienceMillis = 4000;
+
+/** Publishes numbered messages on its own topic, and subscribes to those of all devices. */
+class RunDevice {
+  readonly name: string;
+  readonly qos: number;
+  readonly problems: string[] = [];
+  /** For each publisher, the highest number received. */
+  readonly received: Map<string, number> = new Map();
+  published = 0;
+  isSubscribed = false;
+  readonly #world: MqttWorld;
+  /** The packets to send again after a reconnect, by packet identifier. */
+  readonly #unfinished: Map<number, string> = new Map();
+  readonly #unreleased: Set<number> = new Set();
+  #wire: Wire | null = null;
+  #isAccepted = false;
+  #heardMillis = 0;
+
+  constructor(world: MqttWorld, name: string, qos: number) {
+    this.#world = world;
+    this.name = name;
+    this.qos = qos;
+  }
+
+  get isIdle(): boolean {
+    return this.#isAccepted && this.#unfinished.size === 0;
+  }
+
+  step(mayPublish: boolean): void {
+    const { random, time } = this.#world.servers.simulation;
+    const wire = this.#wire;
+    if (wire === null || wire.isClosed || time.monotonicMillis() - this.#heardMillis > patienceMillis || (mayPublish && random.isOne(40))) {
+      this.#reconnect(random.below(3), random.isOne(2));
+    } else if (this.#isAccepted && mayPublish && this.#unfinished.size < window) {
+      this.published += 1;
+      const sent = publishPacket(`run/${this.name}`, String(this.published), { qos: this.qos, id: this.published });
+      this.#unfinished.set(this.published, sent);
+      wire.send(sent);
+    } else if (this.#isAccepted) {
+      wire.send("\xc0\0");
+    }
+  }
+
+  /** Unless `closes`, the old connection is left for the server to take over. */
+  #reconnect(server: number, closes: boolean): void {
+    if (closes) {
+      this.#wire?.drop();
+    }
+    const wire = new Wire(this.#world.outside, server);
+    this.#wire = wire;
+    this.#isAccepted = false;
+    this.#heardMillis = this.#world.outside.clock.monotonicMillis();
+    wire.onPacket = (received) => this.#wire === wire && this.#onPacket(wire, received);
+    wire.send(hello(this.name, { expiry: 1 }));
+  }
+
+  #onPacket(wire: Wire, received: string): void {
+    const id = received.charCodeAt(2) * 256 + received.charCodeAt(3);
+    const type = received.charCodeAt(0) >> 4;
+    this.#heardMillis = this.#world.outside.clock.monotonicMillis();
+    if (type === 2 && received[3] === "\0") {
+      this.#isAccepted = true;
+      if (this.isSubscribed && received[2] === "\0") {
+        this.problems.push(`${this.name} lost its session`);
+      }
+      wire.send([...this.#unfinished.values(), this.isSubscribed ? "" : subscribePacket("run/+", 2)].join(""));
+    } else if (type === 3) {
+      this.#onMessage(wire, received);
+    } else if (type === 4 || type === 7) {
+      this.#unfinished.delete(id);
+    } else if (type === 5) {
+      this.#unfinished.set(id, ack(0x62, id));
+      wire.send(ack(0x62, id));
+    } else if (type === 6) {
+      this.#unreleased.delete(id);
+      wire.send(ack(0x70, id));
+    }
+    this.isSubscribed ||= type === 9;
+  }
+
+  #onMessage(wire: Wire, received: string): void {
+    const qos = (received.charCodeAt(0) >> 1) & 3;
+    const [from, number] = [received.slice(8, 9), Number(received.slice(11))];
+    const id = received.charCodeAt(9) * 256 + received.charCodeAt(10);
+    const last = this.received.get(from) ?? 0;
+    wire.send(ack(qos === 1 ? 0x40 : 0x50, id));
+    if (qos === 2 && this.#unreleased.has(id)) {
+      return;
+    }
+    if (qos === 2) {
+      this.#unreleased.add(id);
+    }
+    if (number > last + 1 || (qos === 2 && number <= last)) {
+      this.problems.push(`${this.name} received ${number} from ${from} after ${last}`);
+    }
+    this.received.set(from, Math.max(last, number));
+  }
+}
+
+export class MqttRun {
+  readonly history: string[] = [];
+  readonly #seed: number;
+
+  constructor(seed: number) {
+    this.#seed = seed;
+  }
+
+  async play(): Promise<void> {
+    const world = await MqttWorld.start("a cluster", "", "", this.#seed);
+    const devices = ["a", "b", "c", "d"].map((name, at) => new RunDevice(world, name, 1 + (at % 2)));
+    const advance = async (millis: number, mayPublish: boolean, isDone = (): boolean => false): Promise<void> => {
+      for (let left = millis; left > 0 && !isDone(); left -= stepMillis) {
+        for (const device of devices) {
+          device.step(mayPublish);
+        }
+        await world.run(stepMillis);
+      }
+    };
+    await advance(20_000, false, () => devices.every(({ isSubscribed }) => isSubscribed));
+    for (let count = 0; count < faultsPerRun; count++) {
+      const { random } = world.servers.simulation;
+      await advance(500 + random.below(2000), true);
+      const repair = this.#fault(world);
+      await advance(random.below(random.isOne(4) ? 16_000 : 3000), true);
+      repair();
+    }
+    const missing = (): string[] =>
+      devices.flatMap((to) => devices.filter((from) => (to.received.get(from.name) ?? 0) !== from.published || !from.isIdle).map((from) => `${to.name} has ${to.received.get(from.name)} of ${from.published} from ${from.name}`));
+    await advance(60_000, false, () => missing().length === 0);
+    const problems = [...devices.flatMap((device) => device.problems), ...missing()];
+    if (problems.length > 0 || devices.some(({ published }) => published === 0)) {
+      throw new Error(problems.join("\n") || "a device published nothing");
+    }
+  }
+
+  /** Causes a fault, and returns the action that ends it. */
+  #fault({ servers }: MqttWorld): () => void {
+    const { random, network, time } = servers.simulation;
+    const at = random.below(3);
+    const kind = random.pick(["kill", "losePower", "blackout", "partition"] as const);
+    const others = [0, 1, 2].filter((other) => other !== at);
+    const stopped = kind === "blackout" ? [at, ...others] : [at];
+    this.history.push(`${Math.round(time.monotonicMillis())} ${kind} ${at}`);
+    const each = (list: readonly number[], action: (one: number) => unknown): void => {
+      for (const one of list) {
+        action(one);
+      }
+    };
+    if (kind === "partition") {
+      each(others, (other) => network.cut(ip(at), ip(other)));
+      return () => each(others, (other) => network.heal(ip(at), ip(other)));
+    }
+    each(stopped, (one) => (kind === "kill" ? servers.kill(one) : servers.losePower(one)));
+    return () => each(stopped, (one) => servers.start(one));
+  }
+}

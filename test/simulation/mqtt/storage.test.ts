@@ -1,0 +1,123 @@
+// Tests what happens to sessions and retained messages when servers stop, and when their streams are compacted, full or deleted.
+
+import { expect, test } from "bun:test";
+import { publishPacket as publish, subscribePacket as subscribe } from "../../support/raw-mqtt.ts";
+import { ack, MqttWorld } from "./mqtt-world.ts";
+
+const kept = { expiry: 1 };
+const disconnect = "\xe0\0";
+const message = (id: number, payload = "m"): string => publish("a", payload, { qos: 1, id });
+
+test("after a power cut, sessions get messages from NATS before any device connects, and wills are published", async () => {
+  const world = await MqttWorld.start("one server");
+  await world.say(await world.connect("away", kept), subscribe("a", 1), disconnect);
+  const from = await world.connect("from", { ...kept, will: { topic: "a", flags: 0x08 } });
+  await world.say(from, publish("a", "m", { qos: 1, retain: true }));
+  world.servers.losePower(0);
+  world.servers.start(0);
+  await world.run(1000);
+  (await world.nats()).publish("a", "nats", "", "Nmqtt-Pub: 1\r\n");
+  await world.run();
+  const device = await world.connect("away", kept);
+  expect(device.take()).toEqual([message(1), message(2, "gone"), message(3, "nats")]);
+  expect((await world.say(device, subscribe("a"))).at(-1)).toBe(publish("a", "m", { retain: true }));
+});
+
+test("a shutdown stores the last acknowledgements and tells version 5 clients why", async () => {
+  const world = await MqttWorld.start("one server");
+  const device = await world.connect("device", { level: 5, expiry: 60 });
+  await world.say(device, subscribe("a", 1, 5), publish("a", "m", { qos: 1, level: 5 }));
+  device.send(ack(0x40, 1));
+  await world.run(5);
+  await world.servers.finish(world.servers.at(0).stop());
+  expect(await world.say(device)).toEqual(["\xe0\x01\x8b", "closed"]);
+  world.servers.kill(0);
+  world.servers.start(0);
+  await world.run(1000);
+  const again = await world.connect("device", kept);
+  expect([again.connack, ...again.take()]).toEqual(["\x20\x02\x01\0"]);
+});
+
+test("the other servers publish the wills of a lost server's sessions, on three replicas", async () => {
+  const world = await MqttWorld.start("a cluster");
+  const watcher = await world.connect("watcher", {}, 0);
+  await world.say(watcher, subscribe("will"));
+  await world.connect("lost", { ...kept, will: { topic: "will" } }, 1);
+  const healthy = await world.connect("healthy", { ...kept, will: { topic: "will" } }, 2);
+  world.servers.losePower(1);
+  await world.run(30_000);
+  expect([watcher.take(), healthy.isClosed]).toEqual([[publish("will", "gone")], false]);
+  expect(await world.request(await world.nats(), "$JS.API.STREAM.INFO.$MQTT_log")).toMatchObject({ config: { num_replicas: 3 } });
+});
+
+test("without a quorum nothing is acknowledged, and clients are rejected after js_api_timeout", async () => {
+  const world = await MqttWorld.start("a cluster", "js_api_timeout: 1s, stream_replicas: 2");
+  const device = await world.connect("device", kept, 0);
+  await world.say(device, subscribe("a", 1));
+  expect(await world.request(await world.nats(), "$JS.API.STREAM.INFO.$MQTT_log")).toMatchObject({ config: { num_replicas: 2 } });
+  world.servers.kill(1);
+  world.servers.kill(2);
+  device.send(message(1));
+  const began = world.outside.clock.monotonicMillis();
+  expect((await world.connect("late", kept, 0)).connack).toBe("\x20\x02\0\x03");
+  expect(world.outside.clock.monotonicMillis() - began).toBeLessThan(4000);
+  expect(device.take()).toEqual([]);
+  world.servers.start(1);
+  world.servers.start(2);
+  await world.run(8000);
+  expect(device.take().toSorted()).toEqual([message(1), ack(0x40, 1)]);
+});
+
+test("the log is compacted, and a server that missed it loads the snapshot", async () => {
+  const world = await MqttWorld.start("a cluster");
+  const idle = await world.connect("idle", kept, 0);
+  await world.say(idle, subscribe("a", 2), message(1, "acknowledged"), message(2), publish("a", "two", { qos: 2, id: 3 }), ack(0x62, 3), publish("a", "held", { qos: 2, id: 4 }));
+  await world.say(idle, ack(0x40, 1), ack(0x50, 3), disconnect);
+  const busy = await world.connect("busy", kept, 1);
+  await world.say(busy, subscribe("big", 1));
+  for (const other of ["10.0.0.1", "10.0.0.2"]) {
+    world.servers.simulation.network.cut("10.0.0.3", other);
+  }
+  await world.run(8000);
+  for (let id = 1; id <= 12; id++) {
+    await world.say(busy, publish("big", "x".repeat(900_000), { qos: 1, id }));
+    await world.say(busy, ack(0x40, id));
+  }
+  await world.run(6000);
+  expect((await world.streamState("$MQTT_log"))["bytes"]).toBeLessThan(4_000_000);
+  for (const other of ["10.0.0.1", "10.0.0.2"]) {
+    world.servers.simulation.network.heal("10.0.0.3", other);
+  }
+  await world.run(8000);
+  const resumed = await world.connect("idle", kept, 2);
+  expect(resumed.take()).toEqual([`\x3a${message(2).slice(1)}`, ack(0x62, 3)]);
+  expect(await world.say(resumed, ack(0x62, 4))).toEqual([publish("a", "held", { qos: 2, id: 4 }), ack(0x70, 4)]);
+});
+
+test("a message that JetStream rejects is not acknowledged as stored", async () => {
+  const accounts = "accounts { A { jetstream { max_file: 20000 }, users: [{ user: a, password: a }] } }";
+  const world = await MqttWorld.start("one server", "", accounts);
+  await world.say(await world.connect("away", { ...kept, user: "a" }), subscribe("a", 1), disconnect);
+  const large = "x".repeat(30_000);
+  const modern = await world.connect("modern", { user: "a", level: 5 });
+  const sent = [publish("a", large, { qos: 1, level: 5 }), publish("r", large, { qos: 1, id: 2, retain: true, level: 5 })];
+  expect(await world.say(modern, ...sent)).toEqual([ack(0x40, 1, "\x97"), ack(0x40, 2, "\x97")]);
+  expect(await world.say(await world.connect("classic", { user: "a" }), message(1, large))).toEqual(["closed"]);
+});
+
+test("forged entries are skipped, and deleted streams are created again", async () => {
+  const world = await MqttWorld.start("one server");
+  const [nats, device] = [await world.nats(), await world.connect("device", kept)];
+  const { config } = await world.request(nats, "$JS.API.STREAM.INFO.$MQTT_log");
+  const [subject = ""] = (config as { subjects: string[] }).subjects;
+  for (const name of ["entry", "snapshot", "other"]) {
+    nats.publish(subject.replace(">", name), "\xdd\xff\xff\xff\xff");
+  }
+  await world.run();
+  expect(await world.say(device, subscribe("a", 1))).toEqual([ack(0x90, 1, "\x01")]);
+  await world.request(nats, "$JS.API.STREAM.DELETE.$MQTT_log");
+  device.send(message(1));
+  await world.run(3000);
+  expect(device.take()).toEqual(["closed"]);
+  expect((await world.connect("device", kept)).connack).toBe("\x20\x02\0\0");
+});
