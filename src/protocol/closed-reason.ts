@@ -38,7 +38,8 @@ export const closedReason = {
   kicked: "Kicked",
   proxyNotTrusted: "Proxy Not Trusted",
   proxyRequired: "Proxy Required",
-  /** These two apply only to MQTT clients. */
+  /** These apply only to MQTT clients. */
+  receiveMaximumExceeded: "Receive Maximum Exceeded",
   quotaExceeded: "Quota Exceeded",
   storageUnavailable: "Session Storage Unavailable",
 } as const;

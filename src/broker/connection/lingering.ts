@@ -8,6 +8,8 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 
 /** The delay between FIN and the full close. A client that reads the final -ERR closes sooner by itself. */
 const lingerMillis = 50;
+/** An MQTT client that exceeded the Receive Maximum answers thousands of packets before it reads why it was disconnected. */
+const longLingerMillis = 10_000;
 /** A socket that has not accepted the final bytes within this time is closed anyway. */
 const giveUpMillis = 1000;
 
@@ -35,7 +37,7 @@ export class Lingering {
     } else {
       socket.shutdown(reason);
     }
-    this.#endAfter(socket, lingerMillis);
+    this.#endAfter(socket, reason === closedReason.receiveMaximumExceeded ? longLingerMillis : lingerMillis);
   }
 
   /** Sets a deadline for closing a socket that still has bytes to write. */

@@ -20,33 +20,33 @@ type MqttKey = BlockKey<MqttOptions>;
 
 function duration(
   names: string,
-  name: "ackWaitMillis" | "apiTimeoutMillis" | "inactiveThresholdMillis",
+  name: "apiTimeoutMillis" | "inactiveThresholdMillis",
 ): BlockKeys<MqttOptions> {
   return aliases<MqttKey>(names, (reading, node, diagnostics) => {
     reading[name] = durationOf(node, names.split(" ")[0] ?? "", diagnostics);
   });
 }
 
+const withoutConsumers = "MQTT sessions use no consumers";
 const twoBytes = (node: ConfigNode): number => integerBetween(node, 0, 0xffff);
 
 const readers: BlockKeys<MqttOptions> = {
   ...listenerKeys,
-  ...duration("ack_wait ackwait", "ackWaitMillis"),
+  ...aliases<MqttKey>("ack_wait ackwait", (reading, node, diagnostics) => {
+    reading.ackWaitMillis = durationOf(node, "ack_wait", diagnostics);
+    diagnostics.noEffect(node, "messages are sent again only when a session is resumed");
+  }),
   ...duration("js_api_timeout api_timeout", "apiTimeoutMillis"),
   ...duration("consumer_inactive_threshold consumer_auto_cleanup", "inactiveThresholdMillis"),
   ...aliases<MqttKey>("max_ack_pending max_pending max_inflight", field("maxAckPending", twoBytes)),
   js_domain: field("domain", stringOrNull),
   stream_replicas: field("streamReplicas", (node) => integerOf(node)),
   consumer_replicas: (_reading, node, diagnostics) => {
-    diagnostics.warnAboutUse(
-      node,
-      node.key,
-      "consumer replicas setting ignored in this server version",
-    );
+    diagnostics.noEffect(node, withoutConsumers);
   },
   consumer_memory_storage: (_reading, node, diagnostics) => {
     booleanOf(node);
-    diagnostics.noEffect(node, "MQTT sessions use no consumers");
+    diagnostics.noEffect(node, withoutConsumers);
   },
   reject_qos2_publish: field("rejectsQos2Publish", booleanOf),
   downgrade_qos2_subscribe: field("downgradesQos2Subscribe", booleanOf),

@@ -22,6 +22,7 @@ const rows: readonly (readonly [ClosedReason, ReasonCode])[] = [
   [closedReason.duplicateClientId, reasonCode.connectionRateExceeded],
   [closedReason.maxPayloadExceeded, reasonCode.packetTooLarge],
   [closedReason.maxControlLineExceeded, reasonCode.invalidTopic],
+  [closedReason.receiveMaximumExceeded, reasonCode.receiveMaximumExceeded],
   [closedReason.quotaExceeded, reasonCode.quotaExceeded],
   [closedReason.maxConnectionsExceeded, reasonCode.quotaExceeded],
   [closedReason.maxAccountConnectionsExceeded, reasonCode.quotaExceeded],

@@ -17,7 +17,7 @@ import { Server } from "../../../src/server/server.ts";
 import { certificateFiles } from "../../support/certificate-files.ts";
 import { meshFiles } from "../../support/mesh-certificates.ts";
 
-export type Listener = "client" | "websocket" | "leafnode";
+export type Listener = "client" | "websocket" | "leafnode" | "mqtt";
 
 export interface Setup {
   /** Here and below, STORE stands for a directory that contains the test certificates. */
@@ -116,13 +116,16 @@ export class AdmissionServer implements AsyncDisposable {
       http: "127.0.0.1:-1"
       ${block(tls.client)}
       websocket { listen: "127.0.0.1:-1"\n${block(tls.websocket) || "no_tls: true"} }
+      mqtt { listen: "127.0.0.1:-1"\n${block(tls.mqtt)} }
       leafnodes { listen: "127.0.0.1:-1", compression: off\n${block(tls.leafnode)}\n${leafnodes} }
       ${config}`.replaceAll("STORE", this.#directory);
     const { disk, crypto } = bunHost;
     const ports = { disk, crypto, environment: () => undefined };
     const options = applyFlags(loadOptionsFromText(text, "test.conf", ports).options, {});
     validateOptions(options);
-    return options;
+    // MQTT clients wait until JetStream says whether their account has it.
+    const inMemory = { ...options.jetStream, isEnabled: true, isInMemory: true };
+    return options.jetStream.isEnabled ? options : { ...options, jetStream: inMemory };
   }
 
   #host(): Host {

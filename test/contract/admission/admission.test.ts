@@ -67,8 +67,8 @@ function observe(to: AdmissionServer, account: string, pattern = "data.>"): read
   const seen: string[] = [];
   const inside = to.inside(account);
   inside.subscribe(pattern, {
-    deliver: ({ subject, reply, body }) => {
-      seen.push(`${subject} ${body.length}`);
+    deliver: ({ subject, reply, body, headerLength }) => {
+      seen.push(`${subject} ${body.length === 0 ? 0 : headerLength + body.length}`);
       if (reply !== "") {
         inside.publish(reply, "");
       }
@@ -103,7 +103,8 @@ class Operated {
     key = createUser(),
     issuer = this.account.keys,
   ): Credentials {
-    return (nonce) => ({ jwt: this.jwt(nats, more, key, issuer), sig: sign(key, nonce) });
+    // MQTT has no nonce, so its clients need bearer tokens.
+    return (nonce) => ({ jwt: this.jwt({ bearer_token: nonce === "", ...nats }, more, key, issuer), sig: sign(key, nonce) });
   }
 
   push(to: AdmissionServer, nats: Claims): Promise<void> {
@@ -147,6 +148,7 @@ class Callout {
 
 describe.each([...allKinds])("$name", (kind) => {
   const isLeafnode = kind.type.startsWith("LEAFNODE");
+  const isMqtt = kind.type.startsWith("MQTT");
 
   describe("credentials", () => {
     test("a password, plain or bcrypt, and an nkey select the account", async () => {
@@ -158,7 +160,7 @@ describe.each([...allKinds])("$name", (kind) => {
       }`);
       expect(await accountOf(kind, to, userA)).toBe("A");
       expect(await accountOf(kind, to, { user: "b", pass: "s3cret" })).toBe("B");
-      expect(await accountOf(kind, to, byNkey(key))).toBe("C");
+      expect(await accountOf(kind, to, byNkey(key))).toBe(isMqtt ? null : "C");
       const wrong = [{}, { user: "a" }, { user: "b", pass: bcrypt }, { user: "z", pass: "s3cret" }];
       for (const credentials of [...wrong, byNkey(key, createUser()), byNkey(createUser())]) {
         expect(await accountOf(kind, to, credentials)).toBeNull();
@@ -214,7 +216,7 @@ describe.each([...allKinds])("$name", (kind) => {
   });
 
   describe("restrictions", () => {
-    const types = ["STANDARD", "WEBSOCKET", "IN_PROCESS", "LEAFNODE", "LEAFNODE_WS"];
+    const types = ["STANDARD", "WEBSOCKET", "IN_PROCESS", "LEAFNODE", "LEAFNODE_WS", "MQTT", "MQTT_WS"];
     const otherTypes = types.filter((type) => type !== kind.type);
 
     test("allowed_connection_types holds for users, no_auth_user included", async () => {
@@ -370,13 +372,13 @@ describe.each([...allKinds])("$name", (kind) => {
       const denied = await connected(kind.connect(to, operated.user()));
       const seen = observe(to, operated.account.id);
       await operated.push(to, {
-        limits: { payload: 10 },
+        limits: { payload: 50 },
         default_permissions: { pub: { deny: ["data.>"] } },
       });
       await denied.publish("data.denied");
-      await limited.publish("data.a", "x".repeat(10));
-      await limited.publish("data.b", "x".repeat(11));
-      expect(seen).toEqual(["data.a 10"]);
+      await limited.publish("data.a", "x".repeat(50));
+      await limited.publish("data.b", "x".repeat(51));
+      expect(seen).toEqual(["data.a 50"]);
     });
   });
 
@@ -398,7 +400,7 @@ describe.each([...allKinds])("$name", (kind) => {
       expect(await peer.isOpen()).toBeFalse();
     });
 
-    test.each([{}, { jwt: "x" }])(
+    test.each(isMqtt ? [{}] : [{}, { jwt: "x" }])(
       "an anonymous session ends when no_auth_user is removed: %j",
       async (fields) => {
         await using to = await AdmissionServer.start(`${withUser()}\nno_auth_user: a`);
@@ -433,7 +435,8 @@ describe.each([...allKinds])("$name", (kind) => {
       callout.serve(to);
       expect(await accountOf(kind, to, { user: "ann", pass: "tea" })).toBe("A");
       expect(await accountOf(kind, to, { user: "ann", pass: "x" })).toBeNull();
-      const clientType = kind.type === "WEBSOCKET" ? "websocket" : "nats";
+      const natsType = kind.type === "WEBSOCKET" ? "websocket" : "nats";
+      const clientType = isMqtt ? "mqtt" : natsType;
       const [{ kind: told, type } = {}] = callout.clients;
       expect([told, type]).toEqual(isLeafnode ? ["Leafnode", undefined] : ["Client", clientType]);
     });
@@ -441,12 +444,12 @@ describe.each([...allKinds])("$name", (kind) => {
     test("the permissions, limits and expiry in its reply hold", async () => {
       const callout = new Callout();
       await using to = await AdmissionServer.start(callout.config);
-      const nats = { payload: 10, pub: { deny: ["data.no"] } };
+      const nats = { payload: 50, pub: { deny: ["data.no"] } };
       callout.serve(to, { nats, more: { exp: secondsFromNow(660_000) } });
       const seen = observe(to, "A");
       const login = () => connected(kind.connect(to, { user: "ann", pass: "tea" }));
       await (await login()).publish("data.no");
-      await (await login()).publish("data.large", "x".repeat(11));
+      await (await login()).publish("data.large", "x".repeat(51));
       const peer = await login();
       await peer.publish("data.yes");
       expect(seen).toEqual(["data.yes 0"]);
@@ -532,6 +535,7 @@ describe.each([...tlsKinds])("certificates of $name", (kind) => {
     client: settings,
     websocket: settings,
     leafnode: settings,
+    mqtt: settings,
   });
   const mapped = onAllListeners("verify_and_map: true");
 

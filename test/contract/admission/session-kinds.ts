@@ -4,6 +4,7 @@
 import type { ConnectionType } from "../../../src/config/options/user-options.ts";
 import type { Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import { WebsocketSocket } from "../../../src/websocket/websocket-socket.ts";
+import { connectPacket, extentOf, pingRequest, pingResponse, publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
 import { authority, type Certified } from "../host/certificates.ts";
 import { type AdmissionServer, bunHost, type Listener } from "./admission-server.ts";
 
@@ -100,6 +101,10 @@ class WirePeer implements SubscribingPeer, SocketHandlers {
     return Object.assign({}, ...this.#lines(/^INFO (.*)\r\n/gm).map((json) => JSON.parse(json)));
   }
 
+  get isGreeted(): boolean {
+    return this.socket !== null && "server_id" in this.info;
+  }
+
   get account(): string {
     return String(this.info["remote_account"]);
   }
@@ -148,6 +153,77 @@ class WirePeer implements SubscribingPeer, SocketHandlers {
   }
 }
 
+/** MQTT 5 over any socket. It sends a token or a JWT as the password. */
+class MqttPeer extends WirePeer {
+  readonly #to: AdmissionServer;
+  readonly #id = `device${Math.random()}`;
+  readonly #packets: string[] = [];
+  #input = "";
+
+  constructor(to: AdmissionServer) {
+    super(false);
+    this.#to = to;
+  }
+
+  override data(chunk: Uint8Array): void {
+    this.#input += Buffer.from(chunk).toString("latin1");
+    for (let extent = extentOf(this.#input); extent !== null; extent = extentOf(this.#input)) {
+      this.#packets.push(this.#input.slice(0, extent.whole));
+      this.#input = this.#input.slice(extent.whole);
+    }
+    super.data(new Uint8Array(0));
+  }
+
+  override get isGreeted(): boolean {
+    return this.socket !== null;
+  }
+
+  override get account(): string {
+    const records = Array.from(this.#to.server.broker.connections.clients, ({ session }) => session.record());
+    return records.find(({ mqttClient }) => mqttClient === this.#id)?.account ?? "";
+  }
+
+  /** A SUBACK or DISCONNECT with the reason code "Quota exceeded" stands for the -ERR. */
+  override get errors(): readonly string[] {
+    return this.#packets.filter((one) => /^[\x90\xe0].*\x97$/s.test(one)).map(() => "maximum subscriptions exceeded");
+  }
+
+  override async login(credentials: Credentials): Promise<SubscribingPeer | null> {
+    const { user, pass, auth_token: token, jwt } = fieldsOf(credentials, "");
+    const password = pass ?? token ?? jwt;
+    const fields = { ...(user ? { user: String(user) } : {}), ...(password ? { password: String(password) } : {}) };
+    return (await this.#exchange(connectPacket(this.#id, { level: 5, ...fields }))) ? this : null;
+  }
+
+  #exchange(text: string): Promise<boolean> {
+    const pongs = (): number => this.#packets.filter((one) => one === pingResponse).length;
+    const before = pongs();
+    const bytes = Buffer.from(text + pingRequest, "latin1");
+    this.socket?.write(bytes, 0, bytes.length);
+    return this.until(() => pongs() > before);
+  }
+
+  override isOpen(): Promise<boolean> {
+    return this.#exchange("");
+  }
+
+  /** The payload is shortened by the header that the server adds, so that the message has the given size. */
+  override async publish(subject: string, payload = ""): Promise<void> {
+    const header = "NATS/1.0\r\nNmqtt-Pub:0\r\n\r\n";
+    await this.#exchange(publishPacket(subject.replaceAll(".", "/"), payload.slice(header.length), { level: 5 }));
+  }
+
+  override async subscribe(subject: string): Promise<void> {
+    await this.#exchange(subscribePacket(subject.replaceAll(".", "/").replaceAll("*", "+").replace(">", "#"), 0, 5));
+  }
+
+  override async received(): Promise<readonly string[]> {
+    await this.isOpen();
+    const bodies = this.#packets.filter((one) => one[0] === "\x30").map((one) => one.slice(extentOf(one)?.head));
+    return bodies.map((body) => body.slice(2, 2 + body.charCodeAt(1)).replaceAll("/", "."));
+  }
+}
+
 type Open = Parameters<Network["dial"]>[1];
 
 function secure(socket: Socket, peer: WirePeer, open: Open, certified?: Certified): SocketHandlers {
@@ -170,18 +246,19 @@ function secure(socket: Socket, peer: WirePeer, open: Open, certified?: Certifie
 }
 
 function isGreeted(peer: WirePeer): Promise<boolean> {
-  return peer.until(() => peer.socket !== null && "server_id" in peer.info);
+  return peer.until(() => peer.isGreeted);
 }
 
-function overTcp(name: string, listener: "client" | "leafnode"): SessionKind<SubscribingPeer> {
+function overTcp(name: string, listener: "client" | "leafnode" | "mqtt"): SessionKind<SubscribingPeer> {
   const isLeafnode = listener === "leafnode";
   return {
     name,
-    type: isLeafnode ? "LEAFNODE" : "STANDARD",
+    type: ({ client: "STANDARD", leafnode: "LEAFNODE", mqtt: "MQTT" } as const)[listener],
     listener,
     connect: async (to, credentials, certificate) => {
-      const peer = new WirePeer(isLeafnode);
-      const port = isLeafnode ? to.server.leafnodes.port : to.server.clientPort;
+      const peer = listener === "mqtt" ? new MqttPeer(to) : new WirePeer(isLeafnode);
+      const { clientPort, leafnodes, mqtt } = to.server;
+      const port = { client: clientPort, leafnode: leafnodes.port, mqtt: mqtt.port }[listener];
       bunHost.network.dial({ host, port, timeoutMillis }, peer.open, peer.close);
       await isGreeted(peer);
       const plain = peer.socket;
@@ -194,17 +271,17 @@ function overTcp(name: string, listener: "client" | "leafnode"): SessionKind<Sub
   };
 }
 
-function overWebsocket(name: string, isLeafnode: boolean): SessionKind<SubscribingPeer> {
+function overWebsocket(name: string, path: "/" | "/leafnode" | "/mqtt"): SessionKind<SubscribingPeer> {
   return {
     name,
-    type: isLeafnode ? "LEAFNODE_WS" : "WEBSOCKET",
+    type: ({ "/": "WEBSOCKET", "/leafnode": "LEAFNODE_WS", "/mqtt": "MQTT_WS" } as const)[path],
     listener: "websocket",
     connect: async (to, credentials, certificate) => {
-      const peer = new WirePeer(isLeafnode);
+      const peer = path === "/mqtt" ? new MqttPeer(to) : new WirePeer(path === "/leafnode");
       const port = to.server.websocketPort;
       const request = {
         host: `${host}:${port}`,
-        path: isLeafnode ? "/leafnode" : "/",
+        path,
         compresses: false,
         isUnmasked: false,
         maxCompressedBytes: () => 0,
@@ -290,12 +367,14 @@ export const dashboard: SessionKind = {
 export const client: SessionKind<SubscribingPeer> = overTcp("a TCP client", "client");
 export const leafnodeKinds: readonly SessionKind<SubscribingPeer>[] = [
   overTcp("a leaf node", "leafnode"),
-  overWebsocket("a leaf node over a websocket", true),
+  overWebsocket("a leaf node over a websocket", "/leafnode"),
 ];
 /** The dashboard only makes requests, so it is not among them. */
 export const subscribingKinds: readonly SessionKind<SubscribingPeer>[] = [
   client,
-  overWebsocket("a websocket client", false),
+  overWebsocket("a websocket client", "/"),
+  overTcp("an MQTT client", "mqtt"),
+  overWebsocket("an MQTT client over a websocket", "/mqtt"),
   inProcess,
   ...leafnodeKinds,
 ];

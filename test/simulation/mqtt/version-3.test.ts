@@ -3,7 +3,7 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 import { packet, publishPacket as publish, subscribePacket as subscribe, unsubscribePacket } from "../../support/raw-mqtt.ts";
 import type { Received } from "../host/simulated-client.ts";
-import { ack, MqttWorld, shapes } from "./mqtt-world.ts";
+import { ack, MqttWorld, shapes, Wire } from "./mqtt-world.ts";
 
 const [puback, pubrec, pubrel, pubcomp] = [0x40, 0x50, 0x62, 0x70];
 const disconnect = "\xe0\0";
@@ -208,7 +208,7 @@ describe("on one server", () => {
     const world = await MqttWorld.start("one server", "", "accounts { A { users: [{ user: a, password: a }] } }");
     expect((await world.connect("kept", { ...kept, user: "a" })).connack).toBe("\x20\x02\0\x03");
     const device = await world.connect("clean", { user: "a" });
-    expect(await world.say(device, subscribe("a"), publish("a", "m", { qos: 1 }))).toEqual([suback(0), publish("a", "m"), ack(puback, 1)]);
+    expect(await world.say(device, subscribe("a"), publish("a", "m", { qos: 1 }))).toEqual([suback(0), ack(puback, 1), publish("a", "m")]);
     expect(await world.say(device, publish("a", "m", { retain: true }))).toEqual(["closed"]);
   });
 
@@ -267,6 +267,42 @@ describe("on one server", () => {
     };
     to.send(subscribe("many/+", 1));
     expect(await world.servers.millisUntil(() => topics.size === 2500)).toBeLessThan(5000);
+  });
+
+  test("the block's own credentials, no_auth_user and timeout replace those of the server", async () => {
+    const users = "authorization { users: [{ user: a, password: a }] }";
+    const accepts = async (world: MqttWorld, user?: string): Promise<boolean> => (await world.connect("device", user === undefined ? {} : { user })).connack === fresh;
+    const byUser = await MqttWorld.start("one server", "authorization { user: m, password: m, timeout: 5 }", "authorization { user: a, password: a }");
+    const byToken = await MqttWorld.start("one server", "authorization { token: t }");
+    const byDefault = await MqttWorld.start("one server", "no_auth_user: a", users);
+    expect([await accepts(byUser, "m"), await accepts(byUser, "a"), await accepts(byToken, "t"), await accepts(byToken), await accepts(byDefault)]).toEqual([true, false, true, false, true]);
+    const silent = new Wire(byUser.outside, 0);
+    expect(await byUser.servers.millisUntil(() => silent.isClosed, 6000)).toBeGreaterThan(4900);
+    expect(silent.isClosed).toBeTrue();
+  });
+
+  test("js_domain selects the streams of the hub although the leaf node has its own", async () => {
+    const world = await MqttWorld.start("leaf nodes without JetStream");
+    await world.say(await world.connect("roaming", kept, 1), subscribe("a", 1), disconnect);
+    world.servers.kill(2);
+    world.servers.start(2, world.config(2, "", 'jetstream { store_dir: "/data", domain: leaf }'));
+    await world.run(3000);
+    expect((await world.connect("roaming", kept, 2)).connack).toBe(resumed);
+  });
+
+  test("a leaf node with its own streams and its hub each queue the other's messages once", async () => {
+    const world = await MqttWorld.start("one server", "", "leafnodes { port: 7422 }");
+    world.servers.start(1, world.config(1, "", 'leafnodes { remotes: [{ url: "nats://10.0.0.1:7422" }] }').replace("jetstream {", "jetstream { domain: leaf,"));
+    await world.run(2000);
+    for (const at of [0, 1]) {
+      await world.say(await world.connect("same id", kept, at), subscribe("a", 1), disconnect);
+    }
+    for (const at of [0, 1]) {
+      await world.say(await world.connect("from", {}, at), publish("a", `${at}`, { qos: 1 }));
+    }
+    for (const at of [0, 1]) {
+      expect((await world.connect("same id", kept, at)).take()).toEqual([publish("a", "0", { qos: 1 }), publish("a", "1", { qos: 1, id: 2 })]);
+    }
   });
 
   test("monitoring shows the listener, the clients and the sessions", async () => {

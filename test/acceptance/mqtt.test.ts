@@ -1,0 +1,71 @@
+// Uses the server as a program with MQTT.js, in both protocol versions and over every transport, beside a NATS client.
+
+import { describe, expect, test } from "bun:test";
+import { join } from "node:path";
+import { connect, headers } from "@nats-io/transport-node";
+import { connect as connectMqtt, connectAsync, type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
+import { certificateFiles } from "../support/certificate-files.ts";
+import { ServerProcess } from "../support/server-process.ts";
+
+const plain = 'mqtt { listen: "127.0.0.1:-1" }';
+
+function start(config: string, store = "js"): Promise<ServerProcess> {
+  return ServerProcess.start({ config: `jetstream { store_dir: "${store}" }\n${config}`, files: certificateFiles, monitoring: true });
+}
+
+async function urlOf(server: ServerProcess, scheme = "mqtt"): Promise<string> {
+  const { port } = (await server.page("/varz"))["mqtt"] as { port: number };
+  return `${scheme}://127.0.0.1:${port}`;
+}
+
+async function open(url: string, options: IClientOptions): Promise<MqttClient & AsyncDisposable> {
+  const client = await connectAsync(url, { reconnectPeriod: 0, ...options }, false);
+  client.on("error", () => undefined);
+  return Object.assign(client, { [Symbol.asyncDispose]: () => client.endAsync(true) });
+}
+
+function messages(client: MqttClient, count: number): Promise<IPublishPacket[]> {
+  const all: IPublishPacket[] = [];
+  return new Promise((resolve) => {
+    client.on("message", (_topic, _payload, packet) => all.push(packet) === count && resolve(all));
+  });
+}
+
+describe.each([4, 5] as const)("MQTT.js with protocol level %d", (protocolVersion) => {
+  test("connects over TLS and over a websocket, and exchanges messages with a NATS client", async () => {
+    await using server = await start(`
+      mqtt { host: "127.0.0.1", port: -1, tls { cert_file: server.pem, key_file: server.key } }
+      websocket { listen: "127.0.0.1:-1", no_tls: true }`);
+    await using secured = await open(await urlOf(server, "mqtts"), { protocolVersion, ca: certificateFiles["ca.pem"] ?? "", servername: "localhost" });
+    await using browser = await open(`${server.websocketUrl}/mqtt`, { protocolVersion, forceNativeWebSocket: true });
+    const nats = await connect({ servers: server.url });
+    await secured.publishAsync("plant/7/living room", "21", { qos: 2, retain: true });
+    const received = messages(browser, 2);
+    await browser.subscribeAsync("plant/#", { qos: 2 });
+    const qos = headers();
+    qos.set("Nmqtt-Pub", "1");
+    nats.publish("plant.7.valve", "open", { headers: qos });
+    expect(await received).toMatchObject([
+      { topic: "plant/7/living room", qos: 2, retain: true },
+      { topic: "plant/7/valve", qos: 1, retain: false },
+    ]);
+    await nats.close();
+  });
+
+  test("gets every acknowledged message in its session after kill -9", async () => {
+    const session = { protocolVersion, clientId: "device", clean: false, properties: { sessionExpiryInterval: 600 } };
+    await using first = await start(plain);
+    const device = await open(await urlOf(first), session);
+    await device.subscribeAsync("orders/+", { qos: 2 });
+    await device.endAsync();
+    await using from = await open(await urlOf(first), { protocolVersion });
+    const payloads = Array.from({ length: 200 }, (_, at) => String(at));
+    await Promise.all(payloads.map((payload) => from.publishAsync("orders/new", payload, { qos: 2 })));
+    first.signal("SIGKILL");
+    await first.exited();
+    await using second = await start(plain, join(first.directory, "js"));
+    const again = connectMqtt(await urlOf(second), session);
+    expect((await messages(again, 200)).map(({ payload }) => String(payload))).toEqual(payloads);
+    await again.endAsync(true);
+  });
+});
