@@ -273,7 +273,7 @@ describe("on one server", () => {
     const users = "authorization { users: [{ user: a, password: a }] }";
     const accepts = async (world: MqttWorld, user?: string): Promise<boolean> => (await world.connect("device", user === undefined ? {} : { user })).connack === fresh;
     const byUser = await MqttWorld.start("one server", "authorization { user: m, password: m, timeout: 5 }", "authorization { user: a, password: a }");
-    const byToken = await MqttWorld.start("one server", "authorization { token: t }");
+    const byToken = await MqttWorld.start("one server", "authentication { token: t }");
     const byDefault = await MqttWorld.start("one server", "no_auth_user: a", users);
     expect([await accepts(byUser, "m"), await accepts(byUser, "a"), await accepts(byToken, "t"), await accepts(byToken), await accepts(byDefault)]).toEqual([true, false, true, false, true]);
     const silent = new Wire(byUser.outside, 0);

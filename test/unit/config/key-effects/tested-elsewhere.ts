@@ -16,7 +16,7 @@ const mqtt = "simulation/mqtt/version-3";
 
 export const pointers: readonly Pointer[] = [
   ["mqtt: listen host port tls", "acceptance/mqtt", "connects over TLS"],
-  ["mqtt: no_auth_user", mqtt, "the block's own credentials"],
+  ["mqtt: no_auth_user authorization authentication", mqtt, "the block's own credentials"],
   ["mqtt: js_domain", mqtt, "js_domain selects the streams of the hub"],
   ["mqtt: reject_qos2_publish downgrade_qos2_subscribe consumer_inactive_threshold max_ack_pending", mqtt, "the options for QoS 2"],
   ["mqtt: js_api_timeout stream_replicas", "simulation/mqtt/storage", "without a quorum nothing is acknowledged"],
