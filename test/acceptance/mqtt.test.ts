@@ -3,14 +3,24 @@
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { connect, headers } from "@nats-io/transport-node";
-import { connect as connectMqtt, connectAsync, type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
+import {
+  connectAsync,
+  connect as connectMqtt,
+  type IClientOptions,
+  type IPublishPacket,
+  type MqttClient,
+} from "mqtt";
 import { certificateFiles } from "../support/certificate-files.ts";
 import { ServerProcess } from "../support/server-process.ts";
 
 const plain = 'mqtt { listen: "127.0.0.1:-1" }';
 
 function start(config: string, store = "js"): Promise<ServerProcess> {
-  return ServerProcess.start({ config: `jetstream { store_dir: "${store}" }\n${config}`, files: certificateFiles, monitoring: true });
+  return ServerProcess.start({
+    config: `jetstream { store_dir: "${store}" }\n${config}`,
+    files: certificateFiles,
+    monitoring: true,
+  });
 }
 
 async function urlOf(server: ServerProcess, scheme = "mqtt"): Promise<string> {
@@ -36,8 +46,15 @@ describe.each([4, 5] as const)("MQTT.js with protocol level %d", (protocolVersio
     await using server = await start(`
       mqtt { host: "127.0.0.1", port: -1, tls { cert_file: server.pem, key_file: server.key } }
       websocket { listen: "127.0.0.1:-1", no_tls: true }`);
-    await using secured = await open(await urlOf(server, "mqtts"), { protocolVersion, ca: certificateFiles["ca.pem"] ?? "", servername: "localhost" });
-    await using browser = await open(`${server.websocketUrl}/mqtt`, { protocolVersion, forceNativeWebSocket: true });
+    await using secured = await open(await urlOf(server, "mqtts"), {
+      protocolVersion,
+      ca: certificateFiles["ca.pem"] ?? "",
+      servername: "localhost",
+    });
+    await using browser = await open(`${server.websocketUrl}/mqtt`, {
+      protocolVersion,
+      forceNativeWebSocket: true,
+    });
     const nats = await connect({ servers: server.url });
     await secured.publishAsync("plant/7/living room", "21", { qos: 2, retain: true });
     const received = messages(browser, 2);
@@ -53,14 +70,21 @@ describe.each([4, 5] as const)("MQTT.js with protocol level %d", (protocolVersio
   });
 
   test("gets every acknowledged message in its session after kill -9", async () => {
-    const session = { protocolVersion, clientId: "device", clean: false, properties: { sessionExpiryInterval: 600 } };
+    const session = {
+      protocolVersion,
+      clientId: "device",
+      clean: false,
+      properties: { sessionExpiryInterval: 600 },
+    };
     await using first = await start(plain);
     const device = await open(await urlOf(first), session);
     await device.subscribeAsync("orders/+", { qos: 2 });
     await device.endAsync();
     await using from = await open(await urlOf(first), { protocolVersion });
     const payloads = Array.from({ length: 200 }, (_, at) => String(at));
-    await Promise.all(payloads.map((payload) => from.publishAsync("orders/new", payload, { qos: 2 })));
+    await Promise.all(
+      payloads.map((payload) => from.publishAsync("orders/new", payload, { qos: 2 })),
+    );
     first.signal("SIGKILL");
     await first.exited();
     await using second = await start(plain, join(first.directory, "js"));

@@ -37,7 +37,10 @@ export class Lingering {
     } else {
       socket.shutdown(reason);
     }
-    this.#endAfter(socket, reason === closedReason.receiveMaximumExceeded ? longLingerMillis : lingerMillis);
+    this.#endAfter(
+      socket,
+      reason === closedReason.receiveMaximumExceeded ? longLingerMillis : lingerMillis,
+    );
   }
 
   /** Sets a deadline for closing a socket that still has bytes to write. */

@@ -104,7 +104,10 @@ class Operated {
     issuer = this.account.keys,
   ): Credentials {
     // MQTT has no nonce, so its clients need bearer tokens.
-    return (nonce) => ({ jwt: this.jwt({ bearer_token: nonce === "", ...nats }, more, key, issuer), sig: sign(key, nonce) });
+    return (nonce) => ({
+      jwt: this.jwt({ bearer_token: nonce === "", ...nats }, more, key, issuer),
+      sig: sign(key, nonce),
+    });
   }
 
   push(to: AdmissionServer, nats: Claims): Promise<void> {
@@ -216,7 +219,15 @@ describe.each([...allKinds])("$name", (kind) => {
   });
 
   describe("restrictions", () => {
-    const types = ["STANDARD", "WEBSOCKET", "IN_PROCESS", "LEAFNODE", "LEAFNODE_WS", "MQTT", "MQTT_WS"];
+    const types = [
+      "STANDARD",
+      "WEBSOCKET",
+      "IN_PROCESS",
+      "LEAFNODE",
+      "LEAFNODE_WS",
+      "MQTT",
+      "MQTT_WS",
+    ];
     const otherTypes = types.filter((type) => type !== kind.type);
 
     test("allowed_connection_types holds for users, no_auth_user included", async () => {

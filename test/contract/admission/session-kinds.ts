@@ -4,7 +4,14 @@
 import type { ConnectionType } from "../../../src/config/options/user-options.ts";
 import type { Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import { WebsocketSocket } from "../../../src/websocket/websocket-socket.ts";
-import { connectPacket, extentOf, pingRequest, pingResponse, publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
+import {
+  connectPacket,
+  extentOf,
+  pingRequest,
+  pingResponse,
+  publishPacket,
+  subscribePacket,
+} from "../../support/raw-mqtt.ts";
 import { authority, type Certified } from "../host/certificates.ts";
 import { type AdmissionServer, bunHost, type Listener } from "./admission-server.ts";
 
@@ -179,19 +186,26 @@ class MqttPeer extends WirePeer {
   }
 
   override get account(): string {
-    const records = Array.from(this.#to.server.broker.connections.clients, ({ session }) => session.record());
+    const records = Array.from(this.#to.server.broker.connections.clients, ({ session }) =>
+      session.record(),
+    );
     return records.find(({ mqttClient }) => mqttClient === this.#id)?.account ?? "";
   }
 
   /** A SUBACK or DISCONNECT with the reason code "Quota exceeded" stands for the -ERR. */
   override get errors(): readonly string[] {
-    return this.#packets.filter((one) => /^[\x90\xe0].*\x97$/s.test(one)).map(() => "maximum subscriptions exceeded");
+    return this.#packets
+      .filter((one) => /^[\x90\xe0].*\x97$/s.test(one))
+      .map(() => "maximum subscriptions exceeded");
   }
 
   override async login(credentials: Credentials): Promise<SubscribingPeer | null> {
     const { user, pass, auth_token: token, jwt } = fieldsOf(credentials, "");
     const password = pass ?? token ?? jwt;
-    const fields = { ...(user ? { user: String(user) } : {}), ...(password ? { password: String(password) } : {}) };
+    const fields = {
+      ...(user ? { user: String(user) } : {}),
+      ...(password ? { password: String(password) } : {}),
+    };
     return (await this.#exchange(connectPacket(this.#id, { level: 5, ...fields }))) ? this : null;
   }
 
@@ -210,16 +224,22 @@ class MqttPeer extends WirePeer {
   /** The payload is shortened by the header that the server adds, so that the message has the given size. */
   override async publish(subject: string, payload = ""): Promise<void> {
     const header = "NATS/1.0\r\nNmqtt-Pub:0\r\n\r\n";
-    await this.#exchange(publishPacket(subject.replaceAll(".", "/"), payload.slice(header.length), { level: 5 }));
+    await this.#exchange(
+      publishPacket(subject.replaceAll(".", "/"), payload.slice(header.length), { level: 5 }),
+    );
   }
 
   override async subscribe(subject: string): Promise<void> {
-    await this.#exchange(subscribePacket(subject.replaceAll(".", "/").replaceAll("*", "+").replace(">", "#"), 0, 5));
+    await this.#exchange(
+      subscribePacket(subject.replaceAll(".", "/").replaceAll("*", "+").replace(">", "#"), 0, 5),
+    );
   }
 
   override async received(): Promise<readonly string[]> {
     await this.isOpen();
-    const bodies = this.#packets.filter((one) => one[0] === "\x30").map((one) => one.slice(extentOf(one)?.head));
+    const bodies = this.#packets
+      .filter((one) => one[0] === "\x30")
+      .map((one) => one.slice(extentOf(one)?.head));
     return bodies.map((body) => body.slice(2, 2 + body.charCodeAt(1)).replaceAll("/", "."));
   }
 }
@@ -249,7 +269,10 @@ function isGreeted(peer: WirePeer): Promise<boolean> {
   return peer.until(() => peer.isGreeted);
 }
 
-function overTcp(name: string, listener: "client" | "leafnode" | "mqtt"): SessionKind<SubscribingPeer> {
+function overTcp(
+  name: string,
+  listener: "client" | "leafnode" | "mqtt",
+): SessionKind<SubscribingPeer> {
   const isLeafnode = listener === "leafnode";
   return {
     name,
@@ -271,7 +294,10 @@ function overTcp(name: string, listener: "client" | "leafnode" | "mqtt"): Sessio
   };
 }
 
-function overWebsocket(name: string, path: "/" | "/leafnode" | "/mqtt"): SessionKind<SubscribingPeer> {
+function overWebsocket(
+  name: string,
+  path: "/" | "/leafnode" | "/mqtt",
+): SessionKind<SubscribingPeer> {
   return {
     name,
     type: ({ "/": "WEBSOCKET", "/leafnode": "LEAFNODE_WS", "/mqtt": "MQTT_WS" } as const)[path],

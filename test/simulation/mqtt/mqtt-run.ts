@@ -41,11 +41,19 @@ class RunDevice {
   step(mayPublish: boolean): void {
     const { random, time } = this.#world.servers.simulation;
     const wire = this.#wire;
-    if (wire === null || wire.isClosed || time.monotonicMillis() - this.#heardMillis > patienceMillis || (mayPublish && random.isOne(40))) {
+    if (
+      wire === null ||
+      wire.isClosed ||
+      time.monotonicMillis() - this.#heardMillis > patienceMillis ||
+      (mayPublish && random.isOne(40))
+    ) {
       this.#reconnect(random.below(3), random.isOne(2));
     } else if (this.#isAccepted && mayPublish && this.#unfinished.size < window) {
       this.published += 1;
-      const sent = publishPacket(`run/${this.name}`, String(this.published), { qos: this.qos, id: this.published });
+      const sent = publishPacket(`run/${this.name}`, String(this.published), {
+        qos: this.qos,
+        id: this.published,
+      });
       this.#unfinished.set(this.published, sent);
       wire.send(sent);
     } else if (this.#isAccepted) {
@@ -75,7 +83,11 @@ class RunDevice {
       if (this.isSubscribed && received[2] === "\0") {
         this.problems.push(`${this.name} lost its session`);
       }
-      wire.send([...this.#unfinished.values(), this.isSubscribed ? "" : subscribePacket("run/+", 2)].join(""));
+      wire.send(
+        [...this.#unfinished.values(), this.isSubscribed ? "" : subscribePacket("run/+", 2)].join(
+          "",
+        ),
+      );
     } else if (type === 3) {
       this.#onMessage(wire, received);
     } else if (type === 4 || type === 7) {
@@ -119,8 +131,14 @@ export class MqttRun {
 
   async play(): Promise<void> {
     const world = await MqttWorld.start("a cluster", "", "", this.#seed);
-    const devices = ["a", "b", "c", "d"].map((name, at) => new RunDevice(world, name, 1 + (at % 2)));
-    const advance = async (millis: number, mayPublish: boolean, isDone = (): boolean => false): Promise<void> => {
+    const devices = ["a", "b", "c", "d"].map(
+      (name, at) => new RunDevice(world, name, 1 + (at % 2)),
+    );
+    const advance = async (
+      millis: number,
+      mayPublish: boolean,
+      isDone = (): boolean => false,
+    ): Promise<void> => {
       for (let left = millis; left > 0 && !isDone(); left -= stepMillis) {
         for (const device of devices) {
           device.step(mayPublish);
@@ -137,7 +155,14 @@ export class MqttRun {
       repair();
     }
     const missing = (): string[] =>
-      devices.flatMap((to) => devices.filter((from) => (to.received.get(from.name) ?? 0) !== from.published || !from.isIdle).map((from) => `${to.name} has ${to.received.get(from.name)} of ${from.published} from ${from.name}`));
+      devices.flatMap((to) =>
+        devices
+          .filter((from) => (to.received.get(from.name) ?? 0) !== from.published || !from.isIdle)
+          .map(
+            (from) =>
+              `${to.name} has ${to.received.get(from.name)} of ${from.published} from ${from.name}`,
+          ),
+      );
     await advance(60_000, false, () => missing().length === 0);
     const problems = [...devices.flatMap((device) => device.problems), ...missing()];
     if (problems.length > 0 || devices.some(({ published }) => published === 0)) {

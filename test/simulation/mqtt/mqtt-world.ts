@@ -30,12 +30,33 @@ export function fourBytes(value: number): string {
 }
 
 /** The payload of a will is "gone". */
-export function hello(id: string, { level = 4, expiry = 0, cleanStart = expiry === 0, keepalive = 0, properties = "", user, will }: Hello = {}): string {
+export function hello(
+  id: string,
+  {
+    level = 4,
+    expiry = 0,
+    cleanStart = expiry === 0,
+    keepalive = 0,
+    properties = "",
+    user,
+    will,
+  }: Hello = {},
+): string {
   const block = (text = ""): string => (level === 5 ? varint(text.length) + text : "");
   const flags = (cleanStart ? 2 : 0) | (will ? 4 | (will.flags ?? 0) : 0) | (user ? 0xc0 : 0);
   const own = (expiry === 0 ? "" : `\x11${fourBytes(expiry)}`) + properties;
-  const last = (will ? block(will.properties) + field(will.topic) + field("gone") : "") + (user ? field(user).repeat(2) : "");
-  return packet(0x10, field("MQTT") + String.fromCharCode(level, flags) + twoBytes(keepalive) + block(own) + field(id) + last);
+  const last =
+    (will ? block(will.properties) + field(will.topic) + field("gone") : "") +
+    (user ? field(user).repeat(2) : "");
+  return packet(
+    0x10,
+    field("MQTT") +
+      String.fromCharCode(level, flags) +
+      twoBytes(keepalive) +
+      block(own) +
+      field(id) +
+      last,
+  );
 }
 
 export function ack(first: number, id: number, rest = ""): string {
@@ -59,7 +80,11 @@ export class Wire {
     const open = (socket: Socket): ReturnType<Parameters<SimulatedHost["network"]["dial"]>[1]> => {
       this.#socket = socket;
       this.send("");
-      return { data: (chunk) => this.#receive(Buffer.from(chunk).toString("latin1")), drain: () => this.send(""), close };
+      return {
+        data: (chunk) => this.#receive(Buffer.from(chunk).toString("latin1")),
+        drain: () => this.send(""),
+        close,
+      };
     };
     host.network.dial({ host: ip(server), port: 1883, timeoutMillis: 1000 }, open, close);
   }
@@ -74,8 +99,12 @@ export class Wire {
   }
 
   send(text: string): void {
-    const output = text === "" ? this.#output : Buffer.concat([this.#output, Buffer.from(text, "latin1")]);
-    const taken = output.length === 0 || this.isClosed ? 0 : (this.#socket?.write(output, 0, output.length) ?? 0);
+    const output =
+      text === "" ? this.#output : Buffer.concat([this.#output, Buffer.from(text, "latin1")]);
+    const taken =
+      output.length === 0 || this.isClosed
+        ? 0
+        : (this.#socket?.write(output, 0, output.length) ?? 0);
     this.#output = output.subarray(Math.max(0, taken));
   }
 
@@ -120,7 +149,11 @@ export class MqttWorld {
     this.#shape = shape;
     this.servers = new ConfiguredServers(seed);
     this.outside = this.servers.simulation.machine("10.0.2.1").begin();
-    this.fronts = { "one server": [0], "a cluster": [0, 1, 2], "leaf nodes without JetStream": [1, 2] }[shape];
+    this.fronts = {
+      "one server": [0],
+      "a cluster": [0, 1, 2],
+      "leaf nodes without JetStream": [1, 2],
+    }[shape];
   }
 
   config(at: number, mqtt: string, more = ""): string {
@@ -142,7 +175,11 @@ export class MqttWorld {
   }
 
   /** Successive devices connect to different servers. */
-  async connect(id: string, fields: Hello = {}, at: number = this.fronts[this.#turn++ % this.fronts.length] ?? 0): Promise<Device> {
+  async connect(
+    id: string,
+    fields: Hello = {},
+    at: number = this.fronts[this.#turn++ % this.fronts.length] ?? 0,
+  ): Promise<Device> {
     const wire = new Wire(this.outside, at);
     const packets: string[] = [];
     wire.onPacket = (received) => {
@@ -168,8 +205,14 @@ export class MqttWorld {
     return client;
   }
 
-  async request(client: SimulatedClient, subject: string, body: object = {}): Promise<Record<string, unknown>> {
-    return JSON.parse((await this.servers.finish(client.request(subject, JSON.stringify(body))))?.body ?? "");
+  async request(
+    client: SimulatedClient,
+    subject: string,
+    body: object = {},
+  ): Promise<Record<string, unknown>> {
+    return JSON.parse(
+      (await this.servers.finish(client.request(subject, JSON.stringify(body))))?.body ?? "",
+    );
   }
 
   /** The state of one of the two streams. */

@@ -20,7 +20,9 @@ test("after a power cut, sessions get messages from NATS before any device conne
   await world.run();
   const device = await world.connect("away", kept);
   expect(device.take()).toEqual([message(1), message(2, "gone"), message(3, "nats")]);
-  expect((await world.say(device, subscribe("a"))).at(-1)).toBe(publish("a", "m", { retain: true }));
+  expect((await world.say(device, subscribe("a"))).at(-1)).toBe(
+    publish("a", "m", { retain: true }),
+  );
 });
 
 test("a shutdown stores the last acknowledgements and tells version 5 clients why", async () => {
@@ -47,14 +49,18 @@ test("the other servers publish the wills of a lost server's sessions, on three 
   world.servers.losePower(1);
   await world.run(30_000);
   expect([watcher.take(), healthy.isClosed]).toEqual([[publish("will", "gone")], false]);
-  expect(await world.request(await world.nats(), "$JS.API.STREAM.INFO.$MQTT_log")).toMatchObject({ config: { num_replicas: 3 } });
+  expect(await world.request(await world.nats(), "$JS.API.STREAM.INFO.$MQTT_log")).toMatchObject({
+    config: { num_replicas: 3 },
+  });
 });
 
 test("without a quorum nothing is acknowledged, and clients are rejected after js_api_timeout", async () => {
   const world = await MqttWorld.start("a cluster", "js_api_timeout: 1s, stream_replicas: 2");
   const device = await world.connect("device", kept, 0);
   await world.say(device, subscribe("a", 1));
-  expect(await world.request(await world.nats(), "$JS.API.STREAM.INFO.$MQTT_log")).toMatchObject({ config: { num_replicas: 2 } });
+  expect(await world.request(await world.nats(), "$JS.API.STREAM.INFO.$MQTT_log")).toMatchObject({
+    config: { num_replicas: 2 },
+  });
   world.servers.kill(1);
   world.servers.kill(2);
   device.send(message(1));
@@ -71,7 +77,15 @@ test("without a quorum nothing is acknowledged, and clients are rejected after j
 test("the log is compacted, and a server that missed it loads the snapshot", async () => {
   const world = await MqttWorld.start("a cluster");
   const idle = await world.connect("idle", kept, 0);
-  await world.say(idle, subscribe("a", 2), message(1, "acknowledged"), message(2), publish("a", "two", { qos: 2, id: 3 }), ack(0x62, 3), publish("a", "held", { qos: 2, id: 4 }));
+  await world.say(
+    idle,
+    subscribe("a", 2),
+    message(1, "acknowledged"),
+    message(2),
+    publish("a", "two", { qos: 2, id: 3 }),
+    ack(0x62, 3),
+    publish("a", "held", { qos: 2, id: 4 }),
+  );
   await world.say(idle, ack(0x40, 1), ack(0x50, 3), disconnect);
   const busy = await world.connect("busy", kept, 1);
   await world.say(busy, subscribe("big", 1));
@@ -91,18 +105,31 @@ test("the log is compacted, and a server that missed it loads the snapshot", asy
   await world.run(8000);
   const resumed = await world.connect("idle", kept, 2);
   expect(resumed.take()).toEqual([`\x3a${message(2).slice(1)}`, ack(0x62, 3)]);
-  expect(await world.say(resumed, ack(0x62, 4))).toEqual([publish("a", "held", { qos: 2, id: 4 }), ack(0x70, 4)]);
+  expect(await world.say(resumed, ack(0x62, 4))).toEqual([
+    publish("a", "held", { qos: 2, id: 4 }),
+    ack(0x70, 4),
+  ]);
 });
 
 test("a message that JetStream rejects is not acknowledged as stored", async () => {
-  const accounts = "accounts { A { jetstream { max_file: 20000 }, users: [{ user: a, password: a }] } }";
+  const accounts =
+    "accounts { A { jetstream { max_file: 20000 }, users: [{ user: a, password: a }] } }";
   const world = await MqttWorld.start("one server", "", accounts);
-  await world.say(await world.connect("away", { ...kept, user: "a" }), subscribe("a", 1), disconnect);
+  await world.say(
+    await world.connect("away", { ...kept, user: "a" }),
+    subscribe("a", 1),
+    disconnect,
+  );
   const large = "x".repeat(30_000);
   const modern = await world.connect("modern", { user: "a", level: 5 });
-  const sent = [publish("a", large, { qos: 1, level: 5 }), publish("r", large, { qos: 1, id: 2, retain: true, level: 5 })];
+  const sent = [
+    publish("a", large, { qos: 1, level: 5 }),
+    publish("r", large, { qos: 1, id: 2, retain: true, level: 5 }),
+  ];
   expect(await world.say(modern, ...sent)).toEqual([ack(0x40, 1, "\x97"), ack(0x40, 2, "\x97")]);
-  expect(await world.say(await world.connect("classic", { user: "a" }), message(1, large))).toEqual(["closed"]);
+  expect(await world.say(await world.connect("classic", { user: "a" }), message(1, large))).toEqual(
+    ["closed"],
+  );
 });
 
 test("forged entries are skipped, and deleted streams are created again", async () => {

@@ -1,7 +1,12 @@
 // Tests MQTT 3.1.1 and the exchange with NATS clients, byte for byte, on one server, in a cluster and on leaf nodes.
 
 import { beforeAll, describe, expect, test } from "bun:test";
-import { packet, publishPacket as publish, subscribePacket as subscribe, unsubscribePacket } from "../../support/raw-mqtt.ts";
+import {
+  packet,
+  publishPacket as publish,
+  subscribePacket as subscribe,
+  unsubscribePacket,
+} from "../../support/raw-mqtt.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { ack, MqttWorld, shapes, Wire } from "./mqtt-world.ts";
 
@@ -10,7 +15,8 @@ const disconnect = "\xe0\0";
 const kept = { expiry: 1 };
 const [fresh, resumed] = ["\x20\x02\0\0", "\x20\x02\x01\0"];
 const suback = (code: number): string => ack(0x90, 1, String.fromCharCode(code));
-const repeated = (sent: string): string => String.fromCharCode(sent.charCodeAt(0) | 8) + sent.slice(1);
+const repeated = (sent: string): string =>
+  String.fromCharCode(sent.charCodeAt(0) | 8) + sent.slice(1);
 
 describe.each([...shapes])("on %s", (shape) => {
   let world: MqttWorld;
@@ -21,11 +27,22 @@ describe.each([...shapes])("on %s", (shape) => {
   test("clean sessions exchange messages of every QoS without a write to storage", async () => {
     const [from, to] = [await world.connect("from"), await world.connect("to")];
     expect(await world.say(to, subscribe("clean/#", 2))).toEqual([suback(2)]);
-    const sent = [publish("clean", "0"), publish("clean/a", "1", { qos: 1, id: 7 }), publish("clean/b", "2", { qos: 2, id: 8 })];
+    const sent = [
+      publish("clean", "0"),
+      publish("clean/a", "1", { qos: 1, id: 7 }),
+      publish("clean/b", "2", { qos: 2, id: 8 }),
+    ];
     expect(await world.say(from, ...sent)).toEqual([ack(puback, 7), ack(pubrec, 8)]);
     expect(to.take()).toEqual([publish("clean", "0"), publish("clean/a", "1", { qos: 1, id: 1 })]);
-    expect(await world.say(from, repeated(sent[2] ?? ""), ack(pubrel, 8), ack(pubrel, 8))).toEqual([ack(pubrec, 8), ack(pubcomp, 8), ack(pubcomp, 8)]);
-    expect(await world.say(to, ack(puback, 1), ack(pubrec, 2))).toEqual([publish("clean/b", "2", { qos: 2, id: 2 }), ack(pubrel, 2)]);
+    expect(await world.say(from, repeated(sent[2] ?? ""), ack(pubrel, 8), ack(pubrel, 8))).toEqual([
+      ack(pubrec, 8),
+      ack(pubcomp, 8),
+      ack(pubcomp, 8),
+    ]);
+    expect(await world.say(to, ack(puback, 1), ack(pubrec, 2))).toEqual([
+      publish("clean/b", "2", { qos: 2, id: 2 }),
+      ack(pubrel, 2),
+    ]);
     expect(await world.streamState("$MQTT_log")).toMatchObject({ last_seq: 0, consumer_count: 0 });
   });
 
@@ -35,30 +52,54 @@ describe.each([...shapes])("on %s", (shape) => {
     nats.subscribe("map.>", (message) => seen.push(message));
     await world.say(device, subscribe("map/+/x"));
     await world.say(device, publish("map/a.b/living room//", "p"));
-    expect(seen).toEqual([{ subject: "map.a//b.living/20room././", reply: "", headers: "NATS/1.0\r\nNmqtt-Pub:0\r\n\r\n", body: "p" }]);
+    expect(seen).toEqual([
+      {
+        subject: "map.a//b.living/20room././",
+        reply: "",
+        headers: "NATS/1.0\r\nNmqtt-Pub:0\r\n\r\n",
+        body: "p",
+      },
+    ]);
     nats.publish("map.my/20room.x", "q", "", "Any: header\r\n");
     expect(await world.say(device)).toEqual([publish("map/my room/x", "q")]);
   });
 
   test("a leading wildcard matches no topic that begins with $, and internal subjects are closed", async () => {
     const device = await world.connect("dollar");
-    expect(await world.say(device, subscribe("#", 1), subscribe("$MQTT/#"), subscribe("a/#/b"))).toEqual([suback(1), suback(0x80), suback(0x80)]);
-    expect(await world.say(device, publish("$own/a", "", { qos: 1 }), publish("$MQTT/rmsgs/a", "x"))).toEqual([ack(puback, 1)]);
+    expect(
+      await world.say(device, subscribe("#", 1), subscribe("$MQTT/#"), subscribe("a/#/b")),
+    ).toEqual([suback(1), suback(0x80), suback(0x80)]);
+    expect(
+      await world.say(device, publish("$own/a", "", { qos: 1 }), publish("$MQTT/rmsgs/a", "x")),
+    ).toEqual([ack(puback, 1)]);
     expect(await world.streamState("$MQTT_rmsgs")).toMatchObject({ messages: 0 });
     device.drop();
   });
 
   test("a retained message goes to new subscriptions until an empty one deletes it", async () => {
     const from = await world.connect("retaining");
-    await world.say(from, publish("kept/a", "old", { retain: true }), publish("kept/a", "new", { qos: 1, retain: true }), publish("kept", "top", { retain: true }));
+    await world.say(
+      from,
+      publish("kept/a", "old", { retain: true }),
+      publish("kept/a", "new", { qos: 1, retain: true }),
+      publish("kept", "top", { retain: true }),
+    );
     for (const fields of [{}, kept]) {
       const to = await world.connect("retained", fields);
       const [first, ...rest] = await world.say(to, subscribe("kept/#", 2));
-      expect([first, ...rest.toSorted()]).toEqual([suback(2), publish("kept", "top", { retain: true }), publish("kept/a", "new", { qos: 1, retain: true })]);
+      expect([first, ...rest.toSorted()]).toEqual([
+        suback(2),
+        publish("kept", "top", { retain: true }),
+        publish("kept/a", "new", { qos: 1, retain: true }),
+      ]);
     }
     const to = await world.connect("retained");
     await world.say(to, subscribe("kept/a"));
-    await world.say(from, publish("kept/a", "", { retain: true }), publish("kept", "", { retain: true }));
+    await world.say(
+      from,
+      publish("kept/a", "", { retain: true }),
+      publish("kept", "", { retain: true }),
+    );
     expect(await world.say(to, subscribe("kept/#"))).toEqual([publish("kept/a", ""), suback(0)]);
     await world.run(2500);
     expect(await world.streamState("$MQTT_rmsgs")).toMatchObject({ messages: 0 });
@@ -66,20 +107,38 @@ describe.each([...shapes])("on %s", (shape) => {
 
   test("a NATS publisher sets QoS and retain by header, also for a disconnected session", async () => {
     const nats = await world.nats();
-    await world.say(await world.connect("header", kept), subscribe("by/#", 2), subscribe("by/+", 1), disconnect);
+    await world.say(
+      await world.connect("header", kept),
+      subscribe("by/#", 2),
+      subscribe("by/+", 1),
+      disconnect,
+    );
     nats.publish("by.a", "lost");
     nats.publish("by.a", "queued", "", "Nmqtt-Pub: 1\r\nNmqtt-Retain: true\r\n");
     await world.run();
-    expect((await world.connect("header", kept)).take()).toEqual([publish("by/a", "queued", { qos: 1 })]);
+    expect((await world.connect("header", kept)).take()).toEqual([
+      publish("by/a", "queued", { qos: 1 }),
+    ]);
     const late = await world.connect("late");
-    expect(await world.say(late, subscribe("by/a"))).toEqual([suback(0), publish("by/a", "queued", { retain: true })]);
+    expect(await world.say(late, subscribe("by/a"))).toEqual([
+      suback(0),
+      publish("by/a", "queued", { retain: true }),
+    ]);
   });
 
   test("a resumed session repeats unfinished deliveries in order, with their identifiers, and only then", async () => {
     const [from, first] = [await world.connect("source"), await world.connect("resumed", kept)];
     await world.say(first, subscribe("again", 2));
     const message = (id: number, qos: number): string => publish("again", `m${id}`, { qos, id });
-    await world.say(from, message(1, 1), message(2, 1), message(3, 2), ack(pubrel, 3), message(4, 2), ack(pubrel, 4));
+    await world.say(
+      from,
+      message(1, 1),
+      message(2, 1),
+      message(3, 2),
+      ack(pubrel, 3),
+      message(4, 2),
+      ack(pubrel, 4),
+    );
     expect(first.take()).toEqual([message(1, 1), message(2, 1), message(3, 2), message(4, 2)]);
     expect(await world.say(first, ack(puback, 1), ack(pubrec, 3))).toEqual([ack(pubrel, 3)]);
     await world.run(40_000);
@@ -88,8 +147,20 @@ describe.each([...shapes])("on %s", (shape) => {
     await world.say(from, message(5, 1));
     const second = await world.connect("resumed", kept);
     expect([first.connack, second.connack]).toEqual([fresh, resumed]);
-    expect(second.take()).toEqual([repeated(message(2, 1)), ack(pubrel, 3), repeated(message(4, 2)), message(5, 1)]);
-    await world.say(second, unsubscribePacket("again"), ack(puback, 2), ack(pubcomp, 3), ack(pubrec, 4), ack(puback, 5));
+    expect(second.take()).toEqual([
+      repeated(message(2, 1)),
+      ack(pubrel, 3),
+      repeated(message(4, 2)),
+      message(5, 1),
+    ]);
+    await world.say(
+      second,
+      unsubscribePacket("again"),
+      ack(puback, 2),
+      ack(pubcomp, 3),
+      ack(pubrec, 4),
+      ack(puback, 5),
+    );
     await world.say(second, ack(pubcomp, 4), disconnect);
     await world.say(from, message(6, 1));
     expect((await world.connect("resumed", kept)).take()).toEqual([]);
@@ -99,8 +170,12 @@ describe.each([...shapes])("on %s", (shape) => {
     const [to, first] = [await world.connect("once"), await world.connect("releasing", kept)];
     await world.say(to, subscribe("once"));
     await world.say(first, publish("once", "m", { qos: 2, id: 9 }));
-    expect(await world.say(await world.connect("releasing", kept), ack(pubrel, 9))).toEqual([ack(pubcomp, 9)]);
-    expect(await world.say(await world.connect("releasing", kept), ack(pubrel, 9))).toEqual([ack(pubcomp, 9)]);
+    expect(await world.say(await world.connect("releasing", kept), ack(pubrel, 9))).toEqual([
+      ack(pubcomp, 9),
+    ]);
+    expect(await world.say(await world.connect("releasing", kept), ack(pubrel, 9))).toEqual([
+      ack(pubcomp, 9),
+    ]);
     expect(to.take()).toEqual([publish("once", "m")]);
   });
 
@@ -115,7 +190,8 @@ describe.each([...shapes])("on %s", (shape) => {
 
   test("the will is published after silence or a lost connection, but not after DISCONNECT or a takeover", async () => {
     await world.say(await world.connect("mourner", kept), subscribe("will/+", 1), disconnect);
-    const dying = (name: string, keepalive = 0): ReturnType<MqttWorld["connect"]> => world.connect(name, { keepalive, will: { topic: `will/${name}`, flags: 0x08 } });
+    const dying = (name: string, keepalive = 0): ReturnType<MqttWorld["connect"]> =>
+      world.connect(name, { keepalive, will: { topic: `will/${name}`, flags: 0x08 } });
     await world.say(await dying("polite"), disconnect);
     await dying("replaced");
     await world.connect("replaced");
@@ -124,22 +200,43 @@ describe.each([...shapes])("on %s", (shape) => {
     await world.run(2500);
     expect(silent.isClosed).toBeFalse();
     await world.run(1000);
-    expect((await world.connect("mourner", kept)).take()).toEqual([publish("will/lost", "gone", { qos: 1 }), publish("will/silent", "gone", { qos: 1, id: 2 })]);
+    expect((await world.connect("mourner", kept)).take()).toEqual([
+      publish("will/lost", "gone", { qos: 1 }),
+      publish("will/silent", "gone", { qos: 1, id: 2 }),
+    ]);
   });
 
-  test.each([["clean", {}], ["persistent", kept]])("a shared subscription of %s sessions delivers each message to one member", async (name, fields) => {
-    const members = [await world.connect(`${name}1`, fields), await world.connect(`${name}2`, fields)];
-    const [other, from] = [await world.connect("other group"), await world.connect("sharing")];
-    for (const member of members) {
-      await world.say(member, subscribe(`$share/g/${name}/jobs`, 1));
-    }
-    await world.say(other, subscribe(`$share/g/${name}/+`));
-    await world.say(from, ...Array.from({ length: 20 }, (_, at) => publish(`${name}/jobs`, String.fromCharCode(65 + at), { qos: 1, id: at + 1 })));
-    const taken = members.map((member) => member.take().map((received) => received.at(-1)));
-    expect([new Set(taken.flat()).size, taken.flat().length, other.take().length]).toEqual([20, 20, 20]);
-    // A leaf node prefers its own members of a queue group.
-    expect(taken.every(({ length }) => length > 0) || shape === "leaf nodes without JetStream").toBeTrue();
-  });
+  test.each([
+    ["clean", {}],
+    ["persistent", kept],
+  ])(
+    "a shared subscription of %s sessions delivers each message to one member",
+    async (name, fields) => {
+      const members = [
+        await world.connect(`${name}1`, fields),
+        await world.connect(`${name}2`, fields),
+      ];
+      const [other, from] = [await world.connect("other group"), await world.connect("sharing")];
+      for (const member of members) {
+        await world.say(member, subscribe(`$share/g/${name}/jobs`, 1));
+      }
+      await world.say(other, subscribe(`$share/g/${name}/+`));
+      await world.say(
+        from,
+        ...Array.from({ length: 20 }, (_, at) =>
+          publish(`${name}/jobs`, String.fromCharCode(65 + at), { qos: 1, id: at + 1 }),
+        ),
+      );
+      const taken = members.map((member) => member.take().map((received) => received.at(-1)));
+      expect([new Set(taken.flat()).size, taken.flat().length, other.take().length]).toEqual([
+        20, 20, 20,
+      ]);
+      // A leaf node prefers its own members of a queue group.
+      expect(
+        taken.every(({ length }) => length > 0) || shape === "leaf nodes without JetStream",
+      ).toBeTrue();
+    },
+  );
 
   test("a shared group queues for its disconnected sessions, unless a clean member is connected", async () => {
     await world.say(await world.connect("worker", kept), subscribe("$share/w/work", 1), disconnect);
@@ -149,16 +246,30 @@ describe.each([...shapes])("on %s", (shape) => {
     await world.say(helper, subscribe("$share/w/work", 1));
     await world.say(from, publish("work", "second", { qos: 1 }));
     expect(helper.take()).toEqual([publish("work", "second", { qos: 1 })]);
-    expect((await world.connect("worker", kept)).take()).toEqual([publish("work", "first", { qos: 1 })]);
+    expect((await world.connect("worker", kept)).take()).toEqual([
+      publish("work", "first", { qos: 1 }),
+    ]);
   });
 
   test("sessions are listed and deleted by request", async () => {
     const [nats, device] = [await world.nats(), await world.connect("listed", kept)];
     await world.say(device, subscribe("list", 1), publish("list", "x", { qos: 1 }));
-    const described = { client_id: "listed", connected: true, subscriptions: [{ filter: "list", qos: 1 }], queued_messages: 1 };
-    expect(await world.request(nats, "$MQTT.API.SESSION.LIST", { prefix: "list" })).toMatchObject({ total: 1, sessions: [described] });
-    const remove = (): Promise<unknown> => world.request(nats, "$MQTT.API.SESSION.DELETE", { client_id: "listed" });
-    expect([await remove(), await remove()]).toMatchObject([{ success: true }, { error: { code: 404 } }]);
+    const described = {
+      client_id: "listed",
+      connected: true,
+      subscriptions: [{ filter: "list", qos: 1 }],
+      queued_messages: 1,
+    };
+    expect(await world.request(nats, "$MQTT.API.SESSION.LIST", { prefix: "list" })).toMatchObject({
+      total: 1,
+      sessions: [described],
+    });
+    const remove = (): Promise<unknown> =>
+      world.request(nats, "$MQTT.API.SESSION.DELETE", { client_id: "listed" });
+    expect([await remove(), await remove()]).toMatchObject([
+      { success: true },
+      { error: { code: 404 } },
+    ]);
     expect(await world.say(device)).toEqual(["closed"]);
     expect((await world.connect("listed", kept)).connack).toBe(fresh);
   });
@@ -166,9 +277,19 @@ describe.each([...shapes])("on %s", (shape) => {
   test("a Sparkplug birth is retained as a certificate, and a death gets the current time", async () => {
     const device = await world.connect("sparkplug");
     await world.say(device, publish("spBv1.0/g/NBIRTH/n", "born"));
-    expect(await world.say(device, subscribe("$sparkplug/#"))).toEqual([suback(0), publish("$sparkplug/certificates/spBv1.0/g/NBIRTH/n", "born", { retain: true })]);
-    const [, death = ""] = await world.say(device, subscribe("spBv1.0/#"), publish("spBv1.0/g/NDEATH/n", "\x18\x05\x08\x01"));
-    const millis = [...death.slice(-6)].reduce((sum, byte, at) => sum + (byte.charCodeAt(0) & 0x7f) * 128 ** at, 0);
+    expect(await world.say(device, subscribe("$sparkplug/#"))).toEqual([
+      suback(0),
+      publish("$sparkplug/certificates/spBv1.0/g/NBIRTH/n", "born", { retain: true }),
+    ]);
+    const [, death = ""] = await world.say(
+      device,
+      subscribe("spBv1.0/#"),
+      publish("spBv1.0/g/NDEATH/n", "\x18\x05\x08\x01"),
+    );
+    const millis = [...death.slice(-6)].reduce(
+      (sum, byte, at) => sum + (byte.charCodeAt(0) & 0x7f) * 128 ** at,
+      0,
+    );
     expect(death.slice(-9, -6)).toBe("\x18\x05\x08");
     expect(Math.abs(millis - world.outside.clock.wallMillis())).toBeLessThan(1000);
   });
@@ -178,13 +299,32 @@ describe("on one server", () => {
   test("subscribe permissions hold for retained and queued messages, and publish permissions for wills", async () => {
     const users = `authorization { users: [{ user: all, password: all }, { user: some, password: some, permissions { subscribe { deny: "p.no" }, publish { deny: "p.will" } } }] }`;
     const world = await MqttWorld.start("one server", "", users);
-    await world.say(await world.connect("device", { ...kept, user: "all" }), subscribe("p/#", 1), disconnect);
+    await world.say(
+      await world.connect("device", { ...kept, user: "all" }),
+      subscribe("p/#", 1),
+      disconnect,
+    );
     const from = await world.connect("from", { user: "all" });
-    await world.say(from, publish("p/no", "x", { qos: 1, retain: true }), publish("p/yes", "y", { qos: 1, retain: true }), subscribe("p/will"));
-    const device = await world.connect("device", { ...kept, user: "some", will: { topic: "p/will" } });
+    await world.say(
+      from,
+      publish("p/no", "x", { qos: 1, retain: true }),
+      publish("p/yes", "y", { qos: 1, retain: true }),
+      subscribe("p/will"),
+    );
+    const device = await world.connect("device", {
+      ...kept,
+      user: "some",
+      will: { topic: "p/will" },
+    });
     expect(device.take()).toEqual([publish("p/yes", "y", { qos: 1, id: 2 })]);
-    expect(await world.say(device, subscribe("p/+"), subscribe("p/no"))).toEqual([suback(0), publish("p/yes", "y", { retain: true }), suback(0x80)]);
-    expect(await world.say(device, publish("p/will", "z", { qos: 1, retain: true }))).toEqual([ack(puback, 1)]);
+    expect(await world.say(device, subscribe("p/+"), subscribe("p/no"))).toEqual([
+      suback(0),
+      publish("p/yes", "y", { retain: true }),
+      suback(0x80),
+    ]);
+    expect(await world.say(device, publish("p/will", "z", { qos: 1, retain: true }))).toEqual([
+      ack(puback, 1),
+    ]);
     device.drop();
     expect(await world.say(from, subscribe("p/will"))).toEqual([suback(0)]);
   });
@@ -195,20 +335,41 @@ describe("on one server", () => {
       B { jetstream: true, users: [{ user: b, password: b }], imports: [{ stream { account: A, subject: "new.>" }, prefix: a }] }
     }`;
     const world = await MqttWorld.start("one server", "", accounts);
-    const [from, live] = [await world.connect("from", { user: "a" }), await world.connect("live", { user: "b" })];
+    const [from, live] = [
+      await world.connect("from", { user: "a" }),
+      await world.connect("live", { user: "b" }),
+    ];
     await world.say(live, subscribe("a/new/+", 1));
-    await world.say(await world.connect("away", { ...kept, user: "b" }), subscribe("a/#", 1), disconnect);
+    await world.say(
+      await world.connect("away", { ...kept, user: "b" }),
+      subscribe("a/#", 1),
+      disconnect,
+    );
     await world.say(from, publish("old/x", "m", { qos: 1, retain: true }));
     const imported = publish("a/new/x", "m", { qos: 1 });
-    expect([live.take(), (await world.connect("away", { ...kept, user: "b" })).take()]).toEqual([[imported], [imported]]);
-    expect(await world.say(from, subscribe("+/x"))).toEqual([suback(0), publish("new/x", "m", { retain: true })]);
+    expect([live.take(), (await world.connect("away", { ...kept, user: "b" })).take()]).toEqual([
+      [imported],
+      [imported],
+    ]);
+    expect(await world.say(from, subscribe("+/x"))).toEqual([
+      suback(0),
+      publish("new/x", "m", { retain: true }),
+    ]);
   });
 
   test("an account without JetStream has only clean sessions, and no retained messages", async () => {
-    const world = await MqttWorld.start("one server", "", "accounts { A { users: [{ user: a, password: a }] } }");
+    const world = await MqttWorld.start(
+      "one server",
+      "",
+      "accounts { A { users: [{ user: a, password: a }] } }",
+    );
     expect((await world.connect("kept", { ...kept, user: "a" })).connack).toBe("\x20\x02\0\x03");
     const device = await world.connect("clean", { user: "a" });
-    expect(await world.say(device, subscribe("a"), publish("a", "m", { qos: 1 }))).toEqual([suback(0), ack(puback, 1), publish("a", "m")]);
+    expect(await world.say(device, subscribe("a"), publish("a", "m", { qos: 1 }))).toEqual([
+      suback(0),
+      ack(puback, 1),
+      publish("a", "m"),
+    ]);
     expect(await world.say(device, publish("a", "m", { retain: true }))).toEqual(["closed"]);
   });
 
@@ -221,22 +382,33 @@ describe("on one server", () => {
     await world.say(device, publish("plant/7/temp", "21", { qos: 1 }), ack(puback, 1));
     const bodies: string[] = [];
     nats.subscribe("out", ({ subject, body }) => bodies.push(`${subject} ${body}`));
-    nats.publish("$JS.API.CONSUMER.CREATE.S", JSON.stringify({ stream_name: "S", config: { deliver_subject: "out" } }), "$reply");
+    nats.publish(
+      "$JS.API.CONSUMER.CREATE.S",
+      JSON.stringify({ stream_name: "S", config: { deliver_subject: "out" } }),
+      "$reply",
+    );
     expect(await world.say(device)).toEqual([]);
     expect(bodies).toEqual(["plant.7.temp 21"]);
   });
 
   test("the options for QoS 2, the window and inactive sessions apply, and a reload changes the window", async () => {
-    const options = "reject_qos2_publish: true, downgrade_qos2_subscribe: true, consumer_inactive_threshold: 5s, max_ack_pending:";
+    const options =
+      "reject_qos2_publish: true, downgrade_qos2_subscribe: true, consumer_inactive_threshold: 5s, max_ack_pending:";
     const world = await MqttWorld.start("one server", `${options} 1`);
     const device = await world.connect("device", kept);
     const sent = [1, 2, 3].map((id) => publish("a", "m", { qos: 1, id }));
     expect(await world.say(device, subscribe("a", 2))).toEqual([suback(1)]);
-    expect((await world.say(device, ...sent)).filter((one) => one[0] === "\x32")).toEqual(sent.slice(0, 1));
+    expect((await world.say(device, ...sent)).filter((one) => one[0] === "\x32")).toEqual(
+      sent.slice(0, 1),
+    );
     expect(await world.say(device, publish("a", "m", { qos: 2 }))).toEqual(["closed"]);
-    expect((await world.connect("will", { will: { topic: "w", flags: 0x10 } })).connack).toBe("\x20\x02\0\x10");
+    expect((await world.connect("will", { will: { topic: "w", flags: 0x10 } })).connack).toBe(
+      "\x20\x02\0\x10",
+    );
     world.servers.reload(0, world.config(0, `${options} 2`));
-    expect(() => world.servers.reload(0, world.config(0, "max_ack_pending: 2"))).toThrow("config reload not supported for MQTT");
+    expect(() => world.servers.reload(0, world.config(0, "max_ack_pending: 2"))).toThrow(
+      "config reload not supported for MQTT",
+    );
     expect(await world.say(await world.connect("device", kept), disconnect)).toHaveLength(3);
     await world.run(5500);
     expect((await world.connect("device", kept)).connack).toBe(fresh);
@@ -256,7 +428,12 @@ describe("on one server", () => {
   test("many retained messages are sent as fast as the client acknowledges them", async () => {
     const world = await MqttWorld.start("one server");
     const [from, to] = [await world.connect("from"), await world.connect("to", kept)];
-    await world.say(from, ...Array.from({ length: 2500 }, (_, at) => publish(`many/${at}`, "x".repeat(500), { qos: 1, id: at + 1, retain: true })));
+    await world.say(
+      from,
+      ...Array.from({ length: 2500 }, (_, at) =>
+        publish(`many/${at}`, "x".repeat(500), { qos: 1, id: at + 1, retain: true }),
+      ),
+    );
     await world.run(1000);
     const topics = new Set<string>();
     to.onPacket = (received) => {
@@ -271,11 +448,22 @@ describe("on one server", () => {
 
   test("the block's own credentials, no_auth_user and timeout replace those of the server", async () => {
     const users = "authorization { users: [{ user: a, password: a }] }";
-    const accepts = async (world: MqttWorld, user?: string): Promise<boolean> => (await world.connect("device", user === undefined ? {} : { user })).connack === fresh;
-    const byUser = await MqttWorld.start("one server", "authorization { user: m, password: m, timeout: 5 }", "authorization { user: a, password: a }");
+    const accepts = async (world: MqttWorld, user?: string): Promise<boolean> =>
+      (await world.connect("device", user === undefined ? {} : { user })).connack === fresh;
+    const byUser = await MqttWorld.start(
+      "one server",
+      "authorization { user: m, password: m, timeout: 5 }",
+      "authorization { user: a, password: a }",
+    );
     const byToken = await MqttWorld.start("one server", "authentication { token: t }");
     const byDefault = await MqttWorld.start("one server", "no_auth_user: a", users);
-    expect([await accepts(byUser, "m"), await accepts(byUser, "a"), await accepts(byToken, "t"), await accepts(byToken), await accepts(byDefault)]).toEqual([true, false, true, false, true]);
+    expect([
+      await accepts(byUser, "m"),
+      await accepts(byUser, "a"),
+      await accepts(byToken, "t"),
+      await accepts(byToken),
+      await accepts(byDefault),
+    ]).toEqual([true, false, true, false, true]);
     const silent = new Wire(byUser.outside, 0);
     expect(await byUser.servers.millisUntil(() => silent.isClosed, 6000)).toBeGreaterThan(4900);
     expect(silent.isClosed).toBeTrue();
@@ -292,7 +480,12 @@ describe("on one server", () => {
 
   test("a leaf node with its own streams and its hub each queue the other's messages once", async () => {
     const world = await MqttWorld.start("one server", "", "leafnodes { port: 7422 }");
-    world.servers.start(1, world.config(1, "", 'leafnodes { remotes: [{ url: "nats://10.0.0.1:7422" }] }').replace("jetstream {", "jetstream { domain: leaf,"));
+    world.servers.start(
+      1,
+      world
+        .config(1, "", 'leafnodes { remotes: [{ url: "nats://10.0.0.1:7422" }] }')
+        .replace("jetstream {", "jetstream { domain: leaf,"),
+    );
     await world.run(2000);
     for (const at of [0, 1]) {
       await world.say(await world.connect("same id", kept, at), subscribe("a", 1), disconnect);
@@ -301,16 +494,34 @@ describe("on one server", () => {
       await world.say(await world.connect("from", {}, at), publish("a", `${at}`, { qos: 1 }));
     }
     for (const at of [0, 1]) {
-      expect((await world.connect("same id", kept, at)).take()).toEqual([publish("a", "0", { qos: 1 }), publish("a", "1", { qos: 1, id: 2 })]);
+      expect((await world.connect("same id", kept, at)).take()).toEqual([
+        publish("a", "0", { qos: 1 }),
+        publish("a", "1", { qos: 1, id: 2 }),
+      ]);
     }
   });
 
   test("monitoring shows the listener, the clients and the sessions", async () => {
     const world = await MqttWorld.start("one server", "ack_wait: 10s");
-    await world.say(await world.connect("watched", kept), subscribe("a/b", 1), publish("a/b", "m", { qos: 1 }));
-    const json = (path: string): Promise<unknown> => world.servers.finish(world.servers.fetchJson(0, path));
+    await world.say(
+      await world.connect("watched", kept),
+      subscribe("a/b", 1),
+      publish("a/b", "m", { qos: 1 }),
+    );
+    const json = (path: string): Promise<unknown> =>
+      world.servers.finish(world.servers.fetchJson(0, path));
     expect(await json("/varz")).toMatchObject({ mqtt: { port: 1883, ack_wait: 10e9 } });
-    expect(await json("/connz?mqtt_client=watched&subs=1")).toMatchObject({ connections: [{ type: "mqtt", mqtt_client: "watched", in_msgs: 1, out_msgs: 1, subscriptions_list: ["a.b"] }] });
+    expect(await json("/connz?mqtt_client=watched&subs=1")).toMatchObject({
+      connections: [
+        {
+          type: "mqtt",
+          mqtt_client: "watched",
+          in_msgs: 1,
+          out_msgs: 1,
+          subscriptions_list: ["a.b"],
+        },
+      ],
+    });
     expect(await world.servers.get(0, "/metrics")).toMatch(/^midge_mqtt_queued_messages\{.*\} 1$/m);
   });
 });

@@ -7,9 +7,31 @@ import { decode, encode } from "../../../src/mqtt/store/record-codec.ts";
 import { maxEntryOperations, SessionState } from "../../../src/mqtt/store/session-state.ts";
 import { SnapshotReader, snapshotChunks } from "../../../src/mqtt/store/snapshot.ts";
 
-const message = (subject: string, payload = Uint8Array.of(1)): Message => ({ subject, reply: "", lines: "", payload, qos: 2, retain: false, expiresAtMillis: 0 });
-const entry = (number: number, operations: readonly Operation[]): Entry => ({ format: 1, server: "s", serverName: "S", number, atMillis: number * 400, operations });
-const attach = (client: string, cleanStart = false, expirySeconds = 3): Operation => ({ kind: "attach", client, connection: 1, cleanStart, expirySeconds, will: { message: message("w"), delaySeconds: 1, expirySeconds: null } });
+const message = (subject: string, payload = Uint8Array.of(1)): Message => ({
+  subject,
+  reply: "",
+  lines: "",
+  payload,
+  qos: 2,
+  retain: false,
+  expiresAtMillis: 0,
+});
+const entry = (number: number, operations: readonly Operation[]): Entry => ({
+  format: 1,
+  server: "s",
+  serverName: "S",
+  number,
+  atMillis: number * 400,
+  operations,
+});
+const attach = (client: string, cleanStart = false, expirySeconds = 3): Operation => ({
+  kind: "attach",
+  client,
+  connection: 1,
+  cleanStart,
+  expirySeconds,
+  will: { message: message("w"), delaySeconds: 1, expirySeconds: null },
+});
 const chunksOf = (state: SessionState): Uint8Array[] => [...Iterator.from(snapshotChunks(state))];
 
 /** Returns an operation for a client, chosen by numbers so that a property test can shrink it. */
@@ -20,7 +42,14 @@ function operationOf(state: SessionState, kind: number, client: string, choice: 
   const number = (found?.queue.first ?? 0) + choice;
   const all: readonly Operation[] = [
     attach(client, choice === 0),
-    { kind: "detach", client, connection: 1, expirySeconds: choice, unsent: number, keepsWill: true },
+    {
+      kind: "detach",
+      client,
+      connection: 1,
+      expirySeconds: choice,
+      unsent: number,
+      keepsWill: true,
+    },
     { kind: "subscribe", session, filter, options: 2, id: 0 },
     { kind: "unsubscribe", session, filter },
     { kind: "publish", message: message("a.b"), from: client, served: [] },
@@ -34,7 +63,11 @@ function operationOf(state: SessionState, kind: number, client: string, choice: 
 }
 
 test("a server that starts from a snapshot reaches the same state as one that applies every entry", () => {
-  const step = fc.tuple(fc.constantFrom(0, 1, 2, 2, 3, 4, 4, 5, 6, 7, 8, 9), fc.constantFrom("x", "y", "z"), fc.nat(3));
+  const step = fc.tuple(
+    fc.constantFrom(0, 1, 2, 2, 3, 4, 4, 5, 6, 7, 8, 9),
+    fc.constantFrom("x", "y", "z"),
+    fc.nat(3),
+  );
   const check = (steps: (readonly [number, string, number])[], cut: number): void => {
     const whole = new SessionState();
     const reader = new SnapshotReader();
@@ -52,17 +85,57 @@ test("a server that starts from a snapshot reaches the same state as one that ap
       }
     }
     expect([chunksOf(reader.state), reader.state.bytes]).toEqual([chunksOf(whole), whole.bytes]);
-    whole.apply(entry(1000, ["x", "y", "z"].map((client) => ({ kind: "remove", client }))), 1000);
-    expect([whole.bytes, whole.timed.size, whole.owned.size, [...whole.interest.groups]]).toEqual([0, 0, 0, []]);
+    whole.apply(
+      entry(
+        1000,
+        ["x", "y", "z"].map((client) => ({ kind: "remove", client })),
+      ),
+      1000,
+    );
+    expect([whole.bytes, whole.timed.size, whole.owned.size, [...whole.interest.groups]]).toEqual([
+      0,
+      0,
+      0,
+      [],
+    ]);
   };
-  fc.assert(fc.property(fc.array(step, { minLength: 40, maxLength: 80 }), fc.nat(), check), { seed: 1, numRuns: 100 });
+  fc.assert(fc.property(fc.array(step, { minLength: 40, maxLength: 80 }), fc.nat(), check), {
+    seed: 1,
+    numRuns: 100,
+  });
 });
 
 test("a full queue drops further messages for that session only", () => {
   const state = new SessionState();
-  const subscribe = (at: number, filter: string): Operation => ({ kind: "subscribe", session: maxEntryOperations + at, filter, options: 1, id: 0 });
-  const publish = (sent: Message): Operation => ({ kind: "publish", message: sent, from: "", served: [] });
+  const subscribe = (at: number, filter: string): Operation => ({
+    kind: "subscribe",
+    session: maxEntryOperations + at,
+    filter,
+    options: 1,
+    id: 0,
+  });
+  const publish = (sent: Message): Operation => ({
+    kind: "publish",
+    message: sent,
+    from: "",
+    served: [],
+  });
   const large = publish(message("big", new Uint8Array(maxSessionQueueBytes / 256)));
-  state.apply(entry(1, [attach("full"), attach("other"), subscribe(0, "#"), subscribe(1, "small"), ...Array(256).fill(large), publish(message("small"))]), 1);
-  expect(Array.from(state.sessions.values(), ({ queue, dropped }) => [queue.size, dropped])).toEqual([[256, 1], [1, 0]]);
+  state.apply(
+    entry(1, [
+      attach("full"),
+      attach("other"),
+      subscribe(0, "#"),
+      subscribe(1, "small"),
+      ...Array(256).fill(large),
+      publish(message("small")),
+    ]),
+    1,
+  );
+  expect(
+    Array.from(state.sessions.values(), ({ queue, dropped }) => [queue.size, dropped]),
+  ).toEqual([
+    [256, 1],
+    [1, 0],
+  ]);
 });

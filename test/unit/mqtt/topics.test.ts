@@ -4,10 +4,25 @@ import { FilterIndex } from "../../../src/mqtt/message/filter-index.ts";
 import { interestOf, subjectOfTopic, topicOfSubject } from "../../../src/mqtt/message/topics.ts";
 import { isValidLiteral, isValidSubject } from "../../../src/subjects/subject.ts";
 
-const level = fc.string({ unit: fc.constantFrom("a", ".", " ", "*", ">", "$", "20", "2A", "\xc3\xa9"), maxLength: 3 });
-const topic = fc.array(level, { minLength: 1, maxLength: 4 }).map((levels) => levels.join("/")).filter((text) => text !== "");
+const level = fc.string({
+  unit: fc.constantFrom("a", ".", " ", "*", ">", "$", "20", "2A", "\xc3\xa9"),
+  maxLength: 3,
+});
+const topic = fc
+  .array(level, { minLength: 1, maxLength: 4 })
+  .map((levels) => levels.join("/"))
+  .filter((text) => text !== "");
 
-test.each([["a/b", "a.b"], ["/a", "/.a"], ["a/", "a./"], ["a//b", "a./.b"], ["a.b/c", "a//b.c"], ["/", "/./"], ["a*/b>", "a*.b>"], ["a b/*", "a/20b./2A"]])("the topic %j is the subject %j", (name, subject) => {
+test.each([
+  ["a/b", "a.b"],
+  ["/a", "/.a"],
+  ["a/", "a./"],
+  ["a//b", "a./.b"],
+  ["a.b/c", "a//b.c"],
+  ["/", "/./"],
+  ["a*/b>", "a*.b>"],
+  ["a b/*", "a/20b./2A"],
+])("the topic %j is the subject %j", (name, subject) => {
   expect([subjectOfTopic(name), topicOfSubject(subject)]).toEqual([subject, name]);
 });
 
@@ -19,27 +34,41 @@ test("every topic becomes a literal subject, and comes back unchanged", () => {
   fc.assert(fc.property(topic, holds), { seed: 1, numRuns: 2000 });
 });
 
-test.each(["", "a/+", "a#", "a\tb", "a\r\nPUB x", "\x7f", "\xc2\x85", "\xef\xbf\xbf"])("%j is not a topic", (name) => {
-  expect(subjectOfTopic(name)).toBeNull();
-});
+test.each(["", "a/+", "a#", "a\tb", "a\r\nPUB x", "\x7f", "\xc2\x85", "\xef\xbf\xbf"])(
+  "%j is not a topic",
+  (name) => {
+    expect(subjectOfTopic(name)).toBeNull();
+  },
+);
 
 test.each(["a.+", "#", "a.\xff", "a\0", "/"])("the subject %j has no topic", (subject) => {
   expect(topicOfSubject(subject)).toBeNull();
 });
 
-test.each(["a/#/b", "a+", "a/b#", "$share/g", "$share/g/", "$share/+/a", "a/".repeat(256)])("%j is not a filter", (filter) => {
-  expect(interestOf(filter)).toBeNull();
-});
+test.each(["a/#/b", "a+", "a/b#", "$share/g", "$share/g/", "$share/+/a", "a/".repeat(256)])(
+  "%j is not a filter",
+  (filter) => {
+    expect(interestOf(filter)).toBeNull();
+  },
+);
 
 /** The rules of the standard, on topics. */
 function matches(filter: readonly string[], name: readonly string[]): boolean {
   const [first, ...rest] = filter;
-  return first === "#" || (first === undefined || name.length === 0 ? first === name[0] : (first === "+" || first === name[0]) && matches(rest, name.slice(1)));
+  return (
+    first === "#" ||
+    (first === undefined || name.length === 0
+      ? first === name[0]
+      : (first === "+" || first === name[0]) && matches(rest, name.slice(1)))
+  );
 }
 
 test("the filter index matches as the standard says, also after removals", () => {
-  const levels = (...names: string[]): fc.Arbitrary<string[]> => fc.array(fc.constantFrom(...names), { minLength: 1, maxLength: 3 });
-  const filter = fc.tuple(levels("a", "$b", "*", "+"), fc.boolean()).map(([some, hasTail]) => (hasTail ? some.with(-1, "#") : some).join("/"));
+  const levels = (...names: string[]): fc.Arbitrary<string[]> =>
+    fc.array(fc.constantFrom(...names), { minLength: 1, maxLength: 3 });
+  const filter = fc
+    .tuple(levels("a", "$b", "*", "+"), fc.boolean())
+    .map(([some, hasTail]) => (hasTail ? some.with(-1, "#") : some).join("/"));
   const check = (filters: string[], name: string[]): void => {
     const index = new FilterIndex<string>();
     for (const one of filters) {
@@ -48,8 +77,15 @@ test("the filter index matches as the standard says, also after removals", () =>
     for (const one of filters.slice(0, 3)) {
       index.remove(interestOf(one)?.subject ?? "", one);
     }
-    const expected = filters.slice(3).filter((one) => matches(one.split("/"), name) && !(name[0] === "$b" && /^[+#]/.test(one)));
-    expect(index.match(subjectOfTopic(name.join("/")) ?? "").toSorted()).toEqual(expected.toSorted());
+    const expected = filters
+      .slice(3)
+      .filter((one) => matches(one.split("/"), name) && !(name[0] === "$b" && /^[+#]/.test(one)));
+    expect(index.match(subjectOfTopic(name.join("/")) ?? "").toSorted()).toEqual(
+      expected.toSorted(),
+    );
   };
-  fc.assert(fc.property(fc.uniqueArray(filter, { maxLength: 12 }), levels("a", "$b", "*"), check), { seed: 1, numRuns: 500 });
+  fc.assert(fc.property(fc.uniqueArray(filter, { maxLength: 12 }), levels("a", "$b", "*"), check), {
+    seed: 1,
+    numRuns: 500,
+  });
 });

@@ -18,8 +18,16 @@ export const pointers: readonly Pointer[] = [
   ["mqtt: listen host port tls", "acceptance/mqtt", "connects over TLS"],
   ["mqtt: no_auth_user authorization authentication", mqtt, "the block's own credentials"],
   ["mqtt: js_domain", mqtt, "js_domain selects the streams of the hub"],
-  ["mqtt: reject_qos2_publish downgrade_qos2_subscribe consumer_inactive_threshold max_ack_pending", mqtt, "the options for QoS 2"],
-  ["mqtt: js_api_timeout stream_replicas", "simulation/mqtt/storage", "without a quorum nothing is acknowledged"],
+  [
+    "mqtt: reject_qos2_publish downgrade_qos2_subscribe consumer_inactive_threshold max_ack_pending",
+    mqtt,
+    "the options for QoS 2",
+  ],
+  [
+    "mqtt: js_api_timeout stream_replicas",
+    "simulation/mqtt/storage",
+    "without a quorum nothing is acknowledged",
+  ],
   ["mqtt: max_keepalive", "simulation/mqtt/version-5", "CONNACK states the limits"],
   ["debug trace", log, "leaves out debug and trace lines until they are switched on"],
   ["log_format", log, "writes one JSON object per line, with stable field names"],
