@@ -62,7 +62,8 @@ describe.each([4, 5] as const)("MQTT.js with protocol level %d", (protocolVersio
     const qos = headers();
     qos.set("Nmqtt-Pub", "1");
     nats.publish("plant.7.valve", "open", { headers: qos });
-    expect(await received).toMatchObject([
+    // MQTT.js reports a QoS 2 message only at PUBREL.
+    expect((await received).toSorted((one, other) => other.qos - one.qos)).toMatchObject([
       { topic: "plant/7/living room", qos: 2, retain: true },
       { topic: "plant/7/valve", qos: 1, retain: false },
     ]);

@@ -158,6 +158,7 @@ export const layers: readonly Layer[] = [
       "auth",
       "broker",
     ],
+    packages: ["@msgpack/msgpack"],
     holds: "MQTT clients, their sessions and retained messages",
   },
   {

@@ -9,6 +9,8 @@ export const maxSessionQueueBytes: number = 256 * 1024 * 1024;
 /** Above this total for an account, only short queues accept more. It applies once to persistent and once to clean sessions. */
 export const maxAccountQueueBytes: number = 1024 * 1024 * 1024;
 const shortQueueBytes = 64 * 1024;
+/** Abandoned sessions that fill the account must not cost a connected client its messages. */
+const shortConnectedQueueBytes = 16 * 1024 * 1024;
 /** Estimates of the memory that a delivery and a message use besides their contents. */
 const deliveryOverheadBytes = 96;
 const messageOverheadBytes = 160;
@@ -77,10 +79,10 @@ export class DeliveryQueue {
     return this.#base + this.#items.length;
   }
 
-  get isFull(): boolean {
+  isFull(isConnected: boolean): boolean {
+    const shortBytes = isConnected ? shortConnectedQueueBytes : shortQueueBytes;
     return (
-      this.bytes >=
-      (this.#totals.bytes < maxAccountQueueBytes ? maxSessionQueueBytes : shortQueueBytes)
+      this.bytes >= (this.#totals.bytes < maxAccountQueueBytes ? maxSessionQueueBytes : shortBytes)
     );
   }
 

@@ -82,7 +82,7 @@ export class Sender implements Collector {
     const { deps } = this.#device.session;
     if (terms.qos === 0) {
       this.#write(message, terms, 0, false);
-    } else if (this.queue.isFull) {
+    } else if (this.queue.isFull(true)) {
       this.#device.session.end(
         reasonCode.quotaExceeded,
         "Slow Consumer Detected: too many unacknowledged messages",

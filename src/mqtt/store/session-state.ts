@@ -351,7 +351,7 @@ export class SessionState {
   }
 
   #enqueue(session: StoredSession, message: Message, terms: Terms): void {
-    if (session.queue.isFull) {
+    if (session.queue.isFull(session.owner !== null)) {
       session.dropped += 1;
       this.dropped += 1;
       if (session.dropped === 1) {

@@ -174,12 +174,13 @@ export class MqttWorld {
     return this.servers.run(millis);
   }
 
+  #nextFront(): number {
+    this.#turn += 1;
+    return this.fronts[(this.#turn - 1) % this.fronts.length] ?? 0;
+  }
+
   /** Successive devices connect to different servers. */
-  async connect(
-    id: string,
-    fields: Hello = {},
-    at: number = this.fronts[this.#turn++ % this.fronts.length] ?? 0,
-  ): Promise<Device> {
+  async connect(id: string, fields: Hello = {}, at: number = this.#nextFront()): Promise<Device> {
     const wire = new Wire(this.outside, at);
     const packets: string[] = [];
     wire.onPacket = (received) => {

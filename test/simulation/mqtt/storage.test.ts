@@ -111,6 +111,15 @@ test("the log is compacted, and a server that missed it loads the snapshot", asy
   ]);
 });
 
+test("a server without JetStream uses the streams of its cluster, also before any device has connected elsewhere", async () => {
+  const world = await MqttWorld.start("a cluster");
+  world.servers.start(3, world.config(3, "").replace(/^jetstream.*$/m, ""));
+  await world.run(2000);
+  await world.say(await world.connect("away", kept, 3), subscribe("a", 1), disconnect);
+  expect(await world.say(await world.connect("from", {}, 3), message(1))).toEqual([ack(0x40, 1)]);
+  expect((await world.connect("away", kept, 0)).take()).toEqual([message(1)]);
+});
+
 test("a message that JetStream rejects is not acknowledged as stored", async () => {
   const accounts =
     "accounts { A { jetstream { max_file: 20000 }, users: [{ user: a, password: a }] } }";

@@ -8,7 +8,7 @@ import {
   unsubscribePacket,
 } from "../../support/raw-mqtt.ts";
 import type { Received } from "../host/simulated-client.ts";
-import { ack, MqttWorld, shapes, Wire } from "./mqtt-world.ts";
+import { ack, type Device, MqttWorld, shapes, Wire } from "./mqtt-world.ts";
 
 const [puback, pubrec, pubrel, pubcomp] = [0x40, 0x50, 0x62, 0x70];
 const disconnect = "\xe0\0";
@@ -180,7 +180,7 @@ describe.each([...shapes])("on %s", (shape) => {
   });
 
   test("a new connection replaces the old one, and a clean one ends the stored session", async () => {
-    const all = [];
+    const all: Device[] = [];
     for (const fields of [{}, {}, kept, kept, {}, kept]) {
       all.push(await world.connect("a.* b>", fields));
     }
@@ -416,7 +416,7 @@ describe("on one server", () => {
 
   test("a client id that keeps replacing its own connection is rejected until it pauses", async () => {
     const world = await MqttWorld.start("one server");
-    const connacks = [];
+    const connacks: string[] = [];
     for (let count = 0; count < 12; count++) {
       connacks.push((await world.connect("flapping")).connack);
     }

@@ -125,8 +125,8 @@ describe.each(["one server", "a cluster"] as const)("on %s", (shape) => {
     ]);
     expect(await world.say(device, call("8"), call("9"))).toEqual([reply(""), reply("")]);
     const response = nats.request("caller.ping", "?");
-    const [request = ""] = await world.say(device);
-    await world.say(device, publish(request.slice(19, -1), "pong"));
+    const [ping = ""] = await world.say(device);
+    await world.say(device, publish(ping.slice(19, -1), "pong"));
     expect((await world.servers.finish(response))?.body).toBe("pong");
   });
 
