@@ -338,9 +338,13 @@ function use(entry: SubjectEntry): usize {
 export function findMatch(account: Account, start: usize, length: usize, isOnce: bool): usize {
   matches++;
   const hash = subjectHash(account, start, length);
-  const entry = findEntry(account, start, length, hash);
-  return entry != null && isFresh(account, entry)
-    ? use(entry)
+  // The compiler inlines only functions with a single caller, and the call costs a small publish several per cent.
+  const entry = inline.always(findEntry(account, start, length, hash));
+  if (entry != null && isFresh(account, entry)) {
+    return use(entry);
+  }
+  return entry == null && account.wildcards == 0
+    ? 0
     : matchUncached(account, start, length, hash, entry, isOnce);
 }
 
