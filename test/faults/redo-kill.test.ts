@@ -68,3 +68,35 @@ test.each([
   },
   120_000,
 );
+
+test("the ID of a removed message survives a power failure that loses its journal", async () => {
+  const store = mkdtempSync(join(tmpdir(), "midge-ids-"));
+  const options = { flags: ["-js", "-sd", store] };
+  const publish = (js: RawJetStream, id: string): Promise<string> => {
+    const headers = `NATS/1.0\r\nNats-Msg-Id: ${id}\r\n\r\n`;
+    js.client.forget();
+    js.client.send(`HPUB S answer.p ${headers.length} ${headers.length}\r\n${headers}\r\n`);
+    return js.client.until("}\r\n", 30_000);
+  };
+  try {
+    await using first = await ServerProcess.start(options);
+    using js = await RawJetStream.open(first.port);
+    await js.addStream({ name: "S", max_msgs: 1 });
+    for (const id of ["a", "b", "c"]) {
+      await publish(js, id);
+    }
+    first.signal("SIGKILL");
+    await first.exited(30_000);
+    for (const name of ["ids.0", "ids.1"]) {
+      rmSync(join(store, "jetstream/$G/streams/S", name), { force: true });
+    }
+    await using second = await ServerProcess.start(options);
+    using again = await RawJetStream.open(second.port);
+    for (const [at, id] of ["a", "b", "c"].entries()) {
+      expect(await publish(again, id)).toMatch(new RegExp(`"seq": ?${at + 1},"duplicate": ?true`));
+    }
+    expect(await publish(again, "d")).not.toContain("duplicate");
+  } finally {
+    rmSync(store, { recursive: true, force: true });
+  }
+}, 120_000);

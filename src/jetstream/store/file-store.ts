@@ -45,6 +45,7 @@ export class FileStore implements MessageStore {
   readonly #log: SegmentedLog;
   readonly #deps: LogDeps;
   readonly #cost: CostKind;
+  readonly firstRemovedAfterCrash: number;
   readonly #readErrors: ReadErrorLog;
   readonly #lost: LostList;
   readonly #checkpoints: FileCheckpoints;
@@ -63,6 +64,9 @@ export class FileStore implements MessageStore {
     this.#deps = deps;
     this.#firstTimeRetry = new RetryTimer(deps.timers);
     this.#cost = context.cost;
+    const isAfterCrash = deps.assets.mayBeUnsynced && !context.isReplayable;
+    const oldest = isAfterCrash ? list.segments[0] : undefined;
+    this.firstRemovedAfterCrash = oldest?.firstSequence ?? Number.POSITIVE_INFINITY;
     this.#readErrors = new ReadErrorLog(deps, context.name);
     const { firstSequence, lastTimeMicros, lastRestNanos } = index.state;
     this.#log = new SegmentedLog(
@@ -345,6 +349,10 @@ export class FileStore implements MessageStore {
     await this.#log.settle();
     await this.#checkpoints.close();
     this.#log.release();
+  }
+
+  readRemoved(sequence: number, into: MessageView): boolean {
+    return !this.index.isPresent(sequence) && this.#fill(sequence, into);
   }
 
   // --- used by the search. These methods throw UnreadableError if a read fails.

@@ -132,6 +132,13 @@ export interface MessageStore {
   remove(sequence: number, erases: boolean): boolean;
   /** Restores a lost message. Returns false if it is not lost, or cannot be accepted now. */
   restore?(message: NewMessage): boolean;
+  /**
+   * After an unclean shutdown of an unreplicated stream, returns the lowest sequence whose record may still be stored although the
+   * message was removed. Otherwise returns Infinity.
+   */
+  readonly firstRemovedAfterCrash?: number;
+  /** Reads a removed message whose record is still stored and was not erased. Throws UnreadableError. */
+  readRemoved?(sequence: number, into: MessageView): boolean;
   /** Removes all messages below `first`, and returns their number. Throws UnreadableError at the first one it cannot read. */
   removeBelow(first: number): number;
   readonly written: number;

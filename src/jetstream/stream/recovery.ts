@@ -10,6 +10,10 @@ import type { RemovedId } from "./publish/removed-ids.ts";
 import type { ScheduleTable } from "./schedule/schedule-table.ts";
 import type { StoredView } from "./stored-view.ts";
 
+/** After a crash, the IDs of removed messages are searched for among this many of the newest sequences, in this many bytes. */
+const maxSearchedSequences = 65_536;
+const maxSearchedBytes = 32 * 1024 * 1024;
+
 export function recoverInto(
   store: MessageStore,
   view: StoredView,
@@ -42,6 +46,12 @@ function recoverIds(
   const { lastSequence } = store.state;
   const hash = new IdHash();
   const gone = journaled.filter(({ timeMicros }) => timeMicros >= since);
+  const unjournaled: RemovedId[] = [];
+  const searched = attemptRead(() => findUnjournaled(store, gone, since, unjournaled));
+  for (const id of unjournaled) {
+    gone.push(id);
+  }
+  gone.sort((one, other) => one.sequence - other.sequence);
   let next = 0;
   /** Adds the journaled IDs of removed messages below `sequence`, so that the window stays in sequence order. */
   const addGoneBelow = (sequence: number): void => {
@@ -74,11 +84,52 @@ function recoverIds(
   const from = start === "unavailable" ? 1 : Math.min(start, lastSequence);
   const result = attemptRead(() => store.eachTagged(messageTag.messageId, from, addStored));
   addGoneBelow(lastSequence + 1);
-  if (next < gone.length) {
-    // These IDs belong to messages lost in a crash. Their sequences will be reused, so the journal is rewritten without them.
+  if (next < gone.length || unjournaled.length > 0) {
+    // The journal lacks IDs, or has those of messages lost in a crash, whose sequences will be reused.
     view.gone?.removedMany();
   }
-  return result !== "unavailable";
+  return result !== "unavailable" && searched !== "unavailable";
+}
+
+/**
+ * The journal is synced up to a second after a removal, so a power failure can keep the removal and lose the ID. The record of the
+ * removed message is usually still stored, and has the ID.
+ */
+function findUnjournaled(
+  store: MessageStore,
+  journaled: readonly RemovedId[],
+  since: number,
+  found: RemovedId[],
+): void {
+  const { lastSequence } = store.state;
+  const first = Math.max(
+    store.firstRemovedAfterCrash ?? Number.POSITIVE_INFINITY,
+    lastSequence - maxSearchedSequences + 1,
+  );
+  const [message, headers, hash] = [new MessageView(), new NatsHeaders(), new IdHash()];
+  let known = journaled.length - 1;
+  let bytesLeft = maxSearchedBytes;
+  for (let sequence = lastSequence; sequence >= first && bytesLeft > 0; sequence--) {
+    while ((journaled[known]?.sequence ?? 0) > sequence) {
+      known--;
+    }
+    if (
+      journaled[known]?.sequence === sequence ||
+      store.readRemoved?.(sequence, message) !== true
+    ) {
+      continue;
+    }
+    const { timeMicros } = message;
+    if (timeMicros < since) {
+      return;
+    }
+    bytesLeft -= message.headerLength + message.bodyLength;
+    const id = idOf(message, headers);
+    if (id !== "") {
+      hash.ofText(id);
+      found.push({ one: hash.one, two: hash.two, three: hash.three, sequence, timeMicros });
+    }
+  }
 }
 
 function idOf(message: MessageView, headers: NatsHeaders): string {
