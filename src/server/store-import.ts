@@ -20,7 +20,6 @@ import type { StreamWriterDeps } from "../jetstream/import/stream-writer.ts";
 import { encode } from "../jetstream/meta/codec.ts";
 import { isNatsServerStore } from "../jetstream/store/nats-server-store.ts";
 import type { Host } from "../ports/host.ts";
-import { Checksum } from "../wasm/checksum.ts";
 import { clusterImportFiles, readFingerprint, writeFingerprint } from "./import-directory.ts";
 import { importedName } from "./jetstream-settings.ts";
 import { natsHashes, openStores } from "./jetstream-stores.ts";
@@ -28,6 +27,7 @@ import { natsHashes, openStores } from "./jetstream-stores.ts";
 /** The space that must remain free after the import. */
 const reserveBytes = 64 * 1024 * 1024;
 const progressMillis = 5000;
+const collectMillis = 1000;
 const maxNamedChanges = 5;
 const lockName = ".lock";
 
@@ -92,6 +92,7 @@ export class StoreImport {
   readonly #deps: StoreImportDeps;
   readonly #store: NatsStore;
   #isCancelled = false;
+  #collectedMillis = 0;
 
   constructor(deps: StoreImportDeps) {
     const { host, options, directory } = deps;
@@ -241,13 +242,12 @@ export class StoreImport {
       directory,
       wake,
     });
-    const checksum = Checksum.shared(host.checksumModule);
     const nextTurn = (): Promise<void> => {
       // The end of a turn also recycles the buffers of blocks that were only read.
       wake();
       return this.#nextTurn();
     };
-    return { stores, checksum: (bytes) => checksum.of(bytes), nextTurn };
+    return { stores, nextTurn };
   }
 
   #reading(): StoreReadingDeps {
@@ -276,6 +276,12 @@ export class StoreImport {
   }
 
   async #nextTurn(): Promise<void> {
+    const { clock, memory } = this.#deps.host;
+    if (clock.monotonicMillis() - this.#collectedMillis >= collectMillis) {
+      // Left to itself, the runtime lets hundreds of megabytes of garbage accumulate.
+      this.#collectedMillis = clock.monotonicMillis();
+      memory.collectInBackground();
+    }
     await new Promise<void>((resolve) => this.#deps.host.timers.endOfTurn(resolve));
     if (this.#isCancelled) {
       throw new ServerError("ECANCELED", "the server is stopping");

@@ -17,14 +17,15 @@ import {
   encodeStreamDescription,
   type StreamDescription,
 } from "../stream/config/stream-config-json.ts";
+import { MessageDigest } from "./message-digest.ts";
 
 /** Verification ends the turn after this many bytes. */
 const verifiedBytesPerTurn = 8 * 1024 * 1024;
 const maxConcurrentConsumers = 128;
+const low32Bits = 0xffff_ffffn;
 
 export interface StreamWriterDeps {
   readonly stores: Stores;
-  readonly checksum: (bytes: Uint8Array) => bigint;
   /** Resolves in a later turn. Rejects if the import is cancelled. */
   readonly nextTurn: () => Promise<void>;
 }
@@ -43,7 +44,7 @@ export class StreamWriter {
   readonly #description: StreamDescription;
   readonly #store: MessageStore;
   readonly #messages: RestoredMessages;
-  readonly #digest: MessageDigest;
+  readonly #digest: MessageDigest = new MessageDigest();
   /** The last change before the current block. */
   #ticket = 0;
 
@@ -71,7 +72,6 @@ export class StreamWriter {
     this.#store = openStore(deps.stores, place.account, { ...config, persistMode: "default" });
     // Expired messages are kept, so that the stream removes them itself and places its delete markers.
     this.#messages = new RestoredMessages({ store: this.#store, config }, 0);
-    this.#digest = new MessageDigest(deps.checksum);
   }
 
   add(record: BlockRecord): void {
@@ -91,7 +91,7 @@ export class StreamWriter {
     } catch (failure) {
       throw failure instanceof BackupError ? new ServerError("import", failure.message) : failure;
     }
-    this.#digest.add(record);
+    this.#digest.add(record, Number(timeNanos & low32Bits));
   }
 
   /** Waits until the previous block is durable, so that at most two blocks are held in memory. */
@@ -151,10 +151,10 @@ export class StreamWriter {
 
   /** Reads the closed stream from its files. */
   async verify(): Promise<void> {
-    const { stores, checksum, nextTurn } = this.#deps;
+    const { stores, nextTurn } = this.#deps;
     requireSuccess(this.#store.failure);
     const store = openStore(stores, this.#place.account, this.#description.config);
-    const digest = new MessageDigest(checksum);
+    const digest = new MessageDigest();
     const view = new MessageView();
     let next = store.nextPresent(1);
     const readSome = (): void => {
@@ -164,7 +164,7 @@ export class StreamWriter {
         next = store.nextPresent(next + 1)
       ) {
         if (store.read(next, view)) {
-          digest.add(view);
+          digest.add(view, Math.imul(view.timeMicros % 2 ** 32, 1000) + view.restNanos);
           bytes += view.subjectLength + view.headerLength + view.bodyLength;
         }
       }
@@ -232,36 +232,5 @@ export async function written(write: (onDone: OnDone) => void): Promise<void> {
 function requireSuccess(failure: string | null): void {
   if (failure !== null) {
     throw new ServerError("storage", failure);
-  }
-}
-
-/** A checksum over the sequence, time, subject, headers and body of consecutive messages. */
-class MessageDigest {
-  readonly #checksum: StreamWriterDeps["checksum"];
-  #count = 0;
-  #value = 0;
-
-  constructor(checksum: StreamWriterDeps["checksum"]) {
-    this.#checksum = checksum;
-  }
-
-  add(message: BlockRecord): void {
-    const { bytes, subjectStart, headerStart, headerLength, bodyStart } = message;
-    this.#count++;
-    this.#value = Math.imul(this.#value, 31) ^ message.sequence;
-    this.#mix(message.timeNanos);
-    this.#mix(this.#checksum(bytes.subarray(subjectStart, subjectStart + message.subjectLength)));
-    this.#mix(this.#checksum(bytes.subarray(bodyStart, bodyStart + message.bodyLength)));
-    if (headerLength > 0) {
-      this.#mix(this.#checksum(bytes.subarray(headerStart, headerStart + headerLength)));
-    }
-  }
-
-  #mix(value: bigint): void {
-    this.#value = Math.imul(this.#value, 0x0100_0193) ^ Number(BigInt.asUintN(32, value));
-  }
-
-  toString(): string {
-    return `${this.#count} messages with checksum ${(this.#value >>> 0).toString(16)}`;
   }
 }
