@@ -28,6 +28,7 @@ import {
   unpinConsumer,
 } from "./consumers.ts";
 import type { ApiScope } from "./request-dispatch.ts";
+import { streamRefusalForOlderServers } from "./server-support.ts";
 import { zeroTime } from "./stream-info.ts";
 import { streamList, streamNames } from "./stream-lists.ts";
 import { deleteMessage, getMessage } from "./stream-messages.ts";
@@ -80,6 +81,7 @@ const consumerPage: RouteOptions = { isInfo: true, always: { ...noPage, consumer
 /** The handler makes its own checks, because another error takes precedence over them. */
 const unchecked: RouteOptions = { checks: [] };
 const newConsumer: RouteOptions = { ...unchecked, earlyRefusal: refusalForOlderServers };
+const streamChange: RouteOptions = { scope: "change", earlyRefusal: streamRefusalForOlderServers };
 const admin: RouteOptions = { ...unchecked, scope: "meta" };
 const systemAdmin: RouteOptions = { ...admin, isSystem: true };
 const anyAdmin: RouteOptions = { ...admin, isSystem: "too" };
@@ -87,8 +89,8 @@ const everyServer: RouteOptions = { ...systemAdmin, scope: "each" };
 
 export const routes: readonly Route[] = [
   route("INFO", "account_info", accountInfo, { ...metaInfo, isSystem: "too" }),
-  route("STREAM.CREATE.*", "stream_create", createStream, { scope: "change" }),
-  route("STREAM.UPDATE.*", "stream_update", updateStream, { scope: "change" }),
+  route("STREAM.CREATE.*", "stream_create", createStream, streamChange),
+  route("STREAM.UPDATE.*", "stream_update", updateStream, streamChange),
   route("STREAM.NAMES", "stream_names", streamNames, { ...metaInfo, always: noNames }),
   route("STREAM.LIST", "stream_list", streamList, { ...metaInfo, always: noStreams }),
   route("STREAM.INFO.*", "stream_info", streamInfo, {

@@ -4,7 +4,9 @@ import { guaranteesLevel } from "../../replication/frame.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { readModeOf, readsKey } from "../stream/config/read-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
+import { decodeStreamRequest } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";
+import type { ApiContext } from "./api-context.ts";
 
 export function unsupportedBy(key: string, older: readonly string[]): string {
   return `${key} is not supported by all JetStream servers; upgrade, start or remove ${older.join(", ")}`;
@@ -35,4 +37,14 @@ export function isStreamSupported(call: ApiCall, config: StreamConfig): boolean 
     call.context.catalog.configs(call.account.name).some(isLinearizable) ||
     isSupportedEverywhere(call, readsKey, apiErrors.streamInvalidConfig)
   );
+}
+
+/** Rejects linearizable reads before the request can reach a meta leader that would ignore the setting. */
+export function streamRefusalForOlderServers(context: ApiContext, text: string): ApiError | null {
+  const status = text.includes(readsKey) ? context.cluster?.status : undefined;
+  const older = status?.serversKnownBelow(guaranteesLevel) ?? [];
+  const request = older.length === 0 ? null : decodeStreamRequest(text, context.settings);
+  return request?.ok && readModeOf(request.value.config) === "linearizable"
+    ? apiErrors.streamInvalidConfig(unsupportedBy(readsKey, older))
+    : null;
 }

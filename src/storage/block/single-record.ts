@@ -4,13 +4,17 @@
 import type { OpenFiles } from "../file/open-files.ts";
 import { fieldOffset, readUint64, recordKind, recordOverhead } from "../log/record.ts";
 import type { RecordChecksum } from "../log/record-checksum.ts";
-import { type Block, blockBytes } from "./block.ts";
 
-/** Verified records that can be looked up by sequence. */
-export type Records = Pick<Block, "bytes" | "view" | "find">;
+/** Verified records, such as those of a block. */
+export interface Records {
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
+  /** Returns the offset of a message, or -1 if it is not among the records. */
+  find(sequence: number): number;
+}
 
-/** A block that was built by scanning a segment may exceed `blockBytes` by one record. */
-export const maxSingleReadBytes: number = 2 * blockBytes;
+/** Twice the usual size of a block, because one that was built by scanning a segment may be a record longer. */
+export const maxSingleReadBytes: number = 16 * 1024;
 
 /** All logs of a server share one instance, so its contents are valid only until the next read. */
 export class SingleRecord implements Records {
