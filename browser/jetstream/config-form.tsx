@@ -1,6 +1,7 @@
 // Renders the button and the form that create or edit a stream, a bucket or a consumer.
 
 import type { JSX } from "preact";
+import { useEffect, useRef } from "preact/hooks";
 import { useFetched } from "../api/use-fetched.ts";
 import { ActionButton, Field } from "../ui/action-button.tsx";
 import { ErrorText } from "../ui/format.tsx";
@@ -59,12 +60,15 @@ function Input({
 
 function Inputs({ fields, load }: ConfigButtonProps): JSX.Element {
   const { value: config, error } = useFetched("", load);
+  const container = useRef<HTMLDivElement>(null);
+  // The dialog opens before the fields exist, so it cannot focus the first one itself.
+  useEffect(() => container.current?.querySelector("input")?.focus(), [config]);
   if (config === null) {
     return error === "" ? <p class="quiet">Loading…</p> : <ErrorText text={error} />;
   }
   return (
     <>
-      <div class="fields">
+      <div ref={container} class="fields">
         {fields.map((field) => (
           <Input key={field.key} field={field} config={config} />
         ))}

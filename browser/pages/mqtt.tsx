@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { headerOf, messagesOf } from "../api/stored-messages.ts";
+import { headerOf, messagesOf, type StoredMessage } from "../api/stored-messages.ts";
 import { useFetched } from "../api/use-fetched.ts";
 import { api, request, useSession } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
@@ -119,6 +119,12 @@ function Sessions(): JSX.Element {
   );
 }
 
+/** Flags that begin with "-" mark a deleted message. */
+function isCurrent(message: StoredMessage): boolean {
+  const expiryMillis = Number(headerOf(message, "Nmqtt-RExpires")) || Number.POSITIVE_INFINITY;
+  return !headerOf(message, "Nmqtt-RFlags").startsWith("-") && expiryMillis > Date.now();
+}
+
 function Retained(): JSX.Element {
   const cursor = useCursor();
   const from = cursor.position ?? 1;
@@ -127,10 +133,7 @@ function Retained(): JSX.Element {
     () => messagesOf(retainedStream, { from, count: limit }),
     intervalMillis,
   );
-  // Flags that begin with "-" mark a deleted message.
-  const retained = (value ?? []).filter(
-    (message) => !headerOf(message, "Nmqtt-RFlags").startsWith("-"),
-  );
+  const retained = (value ?? []).filter(isCurrent);
   return (
     <Panel title="Retained messages">
       <ErrorText text={/^(?:stream not found|no responders)/.test(error) ? "" : error} />

@@ -50,6 +50,12 @@ export interface SubscriptionHandlers {
   onError(text: string): void;
 }
 
+/** Disposing unsubscribes, and drops the messages that are still in transit. */
+export interface Subscription extends Disposable {
+  /** Makes the server end the subscription after this many further messages, counting those in transit. */
+  limitTo(messages: number): void;
+}
+
 export interface Answer {
   /** The status code in the header block; 0 if there is none. */
   readonly status: number;
@@ -196,13 +202,19 @@ export class ClientConnection {
     return promise;
   }
 
-  /** The subject must be valid. Disposing unsubscribes, and drops the messages that are still in transit. */
-  subscribe(subject: string, handlers: SubscriptionHandlers): Disposable {
+  /** The subject must be valid. */
+  subscribe(subject: string, handlers: SubscriptionHandlers): Subscription {
     this.#next += 1;
     const sid = `s${this.#next}`;
-    this.#subscriptions.set(sid, { ...handlers, subject });
+    let received = 0;
+    const onMessage = (message: ReceivedMessage): void => {
+      received += 1;
+      handlers.onMessage(message);
+    };
+    this.#subscriptions.set(sid, { ...handlers, onMessage, subject });
     this.#send(`SUB ${subject} ${sid}\r\n`);
     return {
+      limitTo: (messages) => this.#send(`UNSUB ${sid} ${received + messages}\r\n`),
       [Symbol.dispose]: (): void => {
         if (this.#subscriptions.delete(sid) && !this.#isClosed) {
           this.#send(`UNSUB ${sid}\r\n`);

@@ -37,7 +37,7 @@ export function isMissing(request: Promise<unknown>): Promise<boolean> {
   );
 }
 
-export function expand(text: string): (page: Page) => Promise<void> {
+export function expand(text: string | RegExp): (page: Page) => Promise<void> {
   return (page) => page.locator(".messages summary", { hasText: text }).first().click();
 }
 
@@ -188,7 +188,7 @@ const dataActions: readonly Action[] = [
   {
     title: "Delete key",
     path: settings,
-    prepare: expand("color"),
+    prepare: expand(/^color ?revision/),
     isDone: async ({ connection }) =>
       (await (await new Kvm(connection).open("settings")).get("color"))?.operation === "DEL",
   },
@@ -225,8 +225,8 @@ export async function checkAction(
     const dialog = await begin(user, action);
     ensure(!(await action.isDone(cluster)), "it took effect before it was confirmed");
     await confirm(dialog, title);
-    await dialog.waitFor({ state: "detached" });
-    await waitUntil("its effect", () => action.isDone(cluster));
+    await dialog.waitFor({ state: "detached", timeout: 2 * waitMillis });
+    await waitUntil("its effect", () => action.isDone(cluster), waitMillis);
   });
 }
 

@@ -12,6 +12,7 @@ import {
 } from "./browser-checks.ts";
 import { checkClusterView } from "./cluster-view.ts";
 import { checkDailyWork } from "./daily-work.ts";
+import { checkMqtt } from "./mqtt.ts";
 import { fillCluster, startCluster, type TestCluster } from "./test-cluster.ts";
 
 async function checkSystemActions(
@@ -54,6 +55,7 @@ export async function checkCluster(checks: BrowserChecks): Promise<void> {
   await logIn(user, "user", { user: "app", password: "secret" });
   await checkActions(checks, cluster, { reader, user });
   await checkDailyWork(checks, cluster, { reader, user });
+  await checkMqtt(checks, cluster, { reader, user });
   await reader.close();
   await user.close();
   await checkSystemActions(checks, cluster);

@@ -13,7 +13,7 @@ import {
   openDialog,
   panelOf,
 } from "./browser-checks.ts";
-import { addConsumer, type TestCluster } from "./test-cluster.ts";
+import { addConsumer, type TestCluster, waitMillis } from "./test-cluster.ts";
 
 const attack = "<img src=x onerror=\"window.attacked='yes'\">";
 
@@ -121,7 +121,7 @@ async function checkDeadLetters(
     for await (const message of await consumer.fetch({ max_messages: count })) {
       message.term(`out of paper ${attack}`);
     }
-    await waitUntil("the dead letters", async () => (await countOf("DEAD")) === expected);
+    await waitUntil("the dead letters", async () => (await countOf("DEAD")) === expected, waitMillis);
   };
   await fail(60);
   const select =

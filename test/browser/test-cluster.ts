@@ -16,6 +16,7 @@ export const waitMillis = 30_000;
 
 const config = `
   jetstream { store_dir: streams }
+  mqtt { listen: "127.0.0.1:-1" }
   accounts {
     APP {
       jetstream: enabled

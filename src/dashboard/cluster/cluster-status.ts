@@ -34,9 +34,11 @@ export function clusterStatus(
 ): ClusterStatusBody {
   const reports = [...replies.values()].flatMap((one) => (one.ok ? [new Fields(one.value)] : []));
   const entries = roster.map((entry) => withEarliestContact(entry, reports));
+  // A server may have failed while its report was awaited.
+  const up = new Set(entries.filter(({ state }) => state === "up").map(({ name }) => name));
   const findings = [
     ...entries.filter(({ state }) => state === "down").map(serverDown),
-    ...[...replies].flatMap(([name, reply]) => (reply.ok ? [] : [unchecked(name, reply.refusal)])),
+    ...[...replies].flatMap(([name, reply]) => (reply.ok || !up.has(name) ? [] : [unchecked(name, reply.refusal)])),
     ...mergedFindings(reports, new Set(roster.map(({ name }) => `server '${name}'`))),
     ...omissions(reports),
   ];

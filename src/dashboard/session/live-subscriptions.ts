@@ -7,6 +7,7 @@ import {
   maxSubjectLength,
   protocolWord,
   type ReceivedMessage,
+  type Subscription,
 } from "../../client/client-connection.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
@@ -14,6 +15,11 @@ import { isValidSubject } from "../../subjects/subject.ts";
 const maxSubscriptions = 4;
 const maxBufferedMessages = 200;
 const maxBufferedBytes: number = 1024 * 1024;
+/**
+ * Bounds the messages that are delivered before an unsubscribe takes effect. It is larger than the buffer, so a subscription that
+ * the server has ended is always noticed as a full buffer.
+ */
+const maxMessagesInTransit = 1000;
 const maxPreviewBytes: number = 16 * 1024;
 const maxUnpolledMillis = 10_000;
 
@@ -33,7 +39,7 @@ class LiveSubscription implements Disposable {
   error: string | null = null;
   expiry: Disposable | null = null;
   readonly #client: Client;
-  #subscription: Disposable | null = null;
+  #subscription: Subscription | null = null;
   #messages: object[] = [];
   #bytes = 0;
   #isNew = true;
@@ -59,6 +65,7 @@ class LiveSubscription implements Disposable {
         this.error = text;
       },
     });
+    this.#subscription.limitTo(maxMessagesInTransit);
     return batch;
   }
 

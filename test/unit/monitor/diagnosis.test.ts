@@ -1,0 +1,109 @@
+import { describe, expect, test } from "bun:test";
+import { atOnce } from "../../../src/base/gradual.ts";
+import { type ConsumerSample, checkConsumer } from "../../../src/monitor/diagnosis/consumer-checks.ts";
+import { LocalDiagnosis } from "../../../src/monitor/diagnosis/local-diagnosis.ts";
+import type { JetStreamView, RouteRecord, TlsListener } from "../../../src/monitor/server-view.ts";
+import type { Clock } from "../../../src/ports/clock.ts";
+import { connectionOf, FakeView } from "./fake-view.ts";
+
+const dayMillis = 86_400_000;
+
+class Stage {
+  now: number = dayMillis;
+  readonly view: FakeView = new FakeView();
+  readonly diagnosis: LocalDiagnosis = new LocalDiagnosis(this.view, {
+    wallMillis: () => this.now,
+    monotonicMillis: () => this.now,
+  } as Clock);
+
+  findings(): readonly string[] {
+    const found: string[] = [];
+    atOnce(this.diagnosis.run(({ subject, problem }) => found.push(`${subject}: ${problem}`)));
+    return found;
+  }
+}
+
+function routeTo(name: string, listener: string): RouteRecord {
+  const flags = { isDialled: false, isConfigured: false, import: null, export: null };
+  return { connection: connectionOf(1, { name }), serverId: name, listener, compression: "off", ...flags };
+}
+
+describe("a server outside the meta group", () => {
+  function afterFailure(): Stage {
+    const stage = new Stage();
+    stage.view.routeRecords = [routeTo("b", "b:6222")];
+    expect(stage.findings()).toEqual([]);
+    stage.view.routeRecords = [];
+    stage.now += 5000;
+    expect(stage.findings()).toEqual(["server 'b': it is down, last contact at 1970-01-02T00:00:00Z"]);
+    return stage;
+  }
+
+  test("is down from the loss of its route until a day later", () => {
+    const stage = afterFailure();
+    stage.now += dayMillis;
+    expect(stage.findings()).toEqual([]);
+  });
+
+  test("is forgotten when it returns under another name", () => {
+    const stage = afterFailure();
+    stage.view.routeRecords = [routeTo("c", "b:6222")];
+    expect(stage.diagnosis.roster.others().map(({ name, state }) => name + state)).toEqual(["cup"]);
+  });
+});
+
+test("the certificate of every listener is checked", () => {
+  const stage = new Stage();
+  const days: Partial<Record<TlsListener, number>> = { clients: 15, routes: 3, leafnodes: -1 };
+  stage.view.certificateExpiryMillis = (listener: TlsListener = "clients") =>
+    stage.now + (days[listener] ?? 100) * dayMillis;
+  expect(stage.findings()).toEqual([
+    "cluster certificate: it expires in 3 days",
+    "leaf node certificate: it has expired",
+  ]);
+});
+
+test("a follower is lagging if it is behind by a second or by many entries, but not while it keeps up", () => {
+  const stage = new Stage();
+  const progress = { hasLeader: true, committed: 0, followers: [{ name: "b", isSilent: false, match: 0 }] };
+  const stream = {
+    access: { account: "A", name: "S", config: {}, store: { state: {} } },
+    offlineReason: "",
+    mirrorStatus: () => null,
+    sourceStatus: () => [],
+    consumers: () => [],
+  };
+  const status = { members: () => [], leads: () => true, progressOf: () => progress };
+  const jetStream = { isRecovered: true, context: { cluster: { status } }, accounts: [{ streams: () => [stream] }] };
+  stage.view.streams = jetStream as unknown as JetStreamView;
+  const after = (millis: number, committed: number, match: number): string => {
+    stage.now += millis;
+    Object.assign(progress, { committed, followers: [{ name: "b", isSilent: false, match }] });
+    return stage.findings().join();
+  };
+  expect(after(0, 10, 5)).toBe("");
+  expect(after(1000, 20, 15)).toBe("");
+  expect(after(999, 30, 15)).toBe("");
+  expect(after(1, 30, 15)).toBe("stream 'A > S': its replica on b is 15 entries behind");
+  expect(after(1, 30, 30)).toBe("");
+  expect(after(1, 1030, 30)).toContain("1000 entries behind");
+});
+
+test("a consumer at max_ack_pending is stalled only without recent acknowledgements", () => {
+  const full: ConsumerSample = {
+    name: "C",
+    maxAckPending: 10,
+    ackPending: 10,
+    redelivered: 0,
+    pending: 5,
+    hasClient: true,
+    isPaused: false,
+    lastDeliveryMillis: 10_000,
+    lastAckMillis: 10_000,
+    deadLetterProblem: "",
+  };
+  const checksAt = (now: number): readonly string[] =>
+    Array.from(checkConsumer({ account: "A", name: "S" }, full, now), ({ check }) => check);
+  expect(checksAt(11_000)).toEqual([]);
+  expect(checksAt(12_001)).toEqual(["consumer_stalled"]);
+});
