@@ -65,7 +65,7 @@ export class ObjectStore {
       throw failure;
     }
     // The chunks are kept if this request fails, because the server may have stored the metadata without replying.
-    await this.#putMetadata({
+    await this.#putMetadata(this.#metadataSubject(name), {
       name,
       nuid,
       size: file.size,
@@ -112,8 +112,9 @@ export class ObjectStore {
     window.setTimeout(() => URL.revokeObjectURL(link.href), revokeMillis);
   }
 
-  async remove({ name, nuid }: ObjectInfo): Promise<void> {
-    await this.#putMetadata({ name, nuid, deleted: true, size: 0, chunks: 0 });
+  /** `subject` is that of the stored metadata, because client libraries differ in how they encode names outside ASCII. */
+  async remove({ name, nuid }: ObjectInfo, subject: string): Promise<void> {
+    await this.#putMetadata(subject, { name, nuid, deleted: true, size: 0, chunks: 0 });
     await this.#purgeChunks(nuid);
   }
 
@@ -129,14 +130,14 @@ export class ObjectStore {
     return `$O.${this.#bucket}.M.${base64Url(name)}`;
   }
 
-  #putMetadata(object: ObjectInfo): Promise<unknown> {
+  #putMetadata(subject: string, object: ObjectInfo): Promise<unknown> {
     const body = {
       ...object,
       bucket: this.#bucket,
       mtime: new Date(),
       options: { max_chunk_size: chunkBytes },
     };
-    return request(this.#metadataSubject(object.name), JSON.stringify(body), {
+    return request(subject, JSON.stringify(body), {
       headers: { "Nats-Rollup": "sub" },
     });
   }

@@ -12,7 +12,7 @@ import { type ObjectInfo, ObjectStore, objectInfoOf } from "./object-transfer.ts
 
 const pageSize = 50;
 
-type Row = ObjectInfo & { readonly time: string; readonly seq: number };
+type Row = ObjectInfo & { readonly time: string; readonly seq: number; readonly subject: string };
 
 function UploadButton({ store }: { readonly store: ObjectStore }): JSX.Element {
   const [progress, setProgress] = useState("");
@@ -47,7 +47,7 @@ function ObjectActions({
   object,
 }: {
   readonly store: ObjectStore;
-  readonly object: ObjectInfo;
+  readonly object: Row;
 }): JSX.Element {
   const [progress, setProgress] = useState("");
   const [error, setError] = useState("");
@@ -73,7 +73,7 @@ function ObjectActions({
         title="Delete object"
         isDestructive
         description={`Permanently deletes the object ${object.name}.`}
-        run={() => store.remove(object)}
+        run={() => store.remove(object, object.subject)}
       />
       <ErrorText text={error} />
     </div>
@@ -101,7 +101,7 @@ export function Objects({
       return messages.map((message) => ({
         ...objectInfoOf(message.bytes),
         time: message.time,
-        seq: message.seq,
+        seq: message.seq, subject: message.subject,
       }));
     },
   );

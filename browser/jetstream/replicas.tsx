@@ -27,8 +27,8 @@ export function Replicas({ cluster }: { readonly cluster: Cluster | undefined })
         <span key={`${index} ${name}`}>
           {index === 0 ? "" : ", "}
           <Name text={serverName(name)} />
-          {offline ? <em class="bad"> down</em> : null}
-          {offline || current ? null : <em> {count(lag)} behind</em>}
+          {offline ? <em class="bad"> (down)</em> : null}
+          {offline || current ? null : <em> ({count(lag)} behind)</em>}
         </span>
       ))}
     </>

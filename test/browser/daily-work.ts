@@ -195,7 +195,7 @@ async function checkObjects(
   const store = await new Objm(cluster.connection).open("files");
   const contentOf = (length: number): Buffer =>
     Buffer.from(Uint8Array.from({ length }, (_, at) => at % 251));
-  const name = "größe?.bin";
+  const name = "a b???>>>.bin";
   await checks.check(
     "an uploaded object, and its replacement, can be read by a client",
     async () => {
@@ -225,12 +225,12 @@ async function checkObjects(
   });
   await checks.check("an object that a client has stored is downloaded", async () => {
     await store.putBlob({ name: "report.bin" }, contentOf(3_000_000));
-    const download = page.waitForEvent("download");
-    await page
-      .getByRole("row", { name: "report.bin" })
-      .getByRole("button", { name: "Download" })
-      .click();
-    const saved = await Bun.file(await (await download).path()).bytes();
+    await goTo(page, "#/stream/APP/OBJ_files");
+    const [download] = await Promise.all([
+      page.waitForEvent("download"),
+      page.getByRole("row", { name: "report.bin" }).getByRole("button", { name: "Download" }).click(),
+    ]);
+    const saved = await Bun.file(await download.path()).bytes();
     ensure(contentOf(3_000_000).equals(saved), "the content differs");
     await checks.screenshot(page, "objects");
   });
