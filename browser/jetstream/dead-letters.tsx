@@ -90,7 +90,7 @@ function Actions(
   const which = selected.length === 0 ? "all" : "selected";
   const letters =
     selected.length === 0
-      ? "all dead letters, on every page"
+      ? `all dead letters ${props.subject ? `on ${props.subject}` : `in ${stream}`}, of every consumer`
       : plural(selected.length, "dead letter");
   const progress = <p role="status">{done === 0 ? "" : `${done} done`}</p>;
   return (

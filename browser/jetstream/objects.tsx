@@ -101,7 +101,8 @@ export function Objects({
       return messages.map((message) => ({
         ...objectInfoOf(message.bytes),
         time: message.time,
-        seq: message.seq, subject: message.subject,
+        seq: message.seq,
+        subject: message.subject,
       }));
     },
   );

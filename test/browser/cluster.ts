@@ -21,6 +21,7 @@ async function checkSystemActions(
 ): Promise<void> {
   const page = await checks.open(url);
   await logIn(page, "user", { user: "admin", password: "secret" });
+  await goTo(page, "#/");
   await checks.check('"Move the meta leader" gives the cluster another meta leader', () =>
     checkLeaderMove(page, "Move the meta leader", async () => {
       const { meta_cluster: meta } = await mesh.at(0).page("/jsz");

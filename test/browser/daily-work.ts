@@ -121,7 +121,11 @@ async function checkDeadLetters(
     for await (const message of await consumer.fetch({ max_messages: count })) {
       message.term(`out of paper ${attack}`);
     }
-    await waitUntil("the dead letters", async () => (await countOf("DEAD")) === expected, waitMillis);
+    await waitUntil(
+      "the dead letters",
+      async () => (await countOf("DEAD")) === expected,
+      waitMillis,
+    );
   };
   await fail(60);
   const select =
@@ -228,7 +232,10 @@ async function checkObjects(
     await goTo(page, "#/stream/APP/OBJ_files");
     const [download] = await Promise.all([
       page.waitForEvent("download"),
-      page.getByRole("row", { name: "report.bin" }).getByRole("button", { name: "Download" }).click(),
+      page
+        .getByRole("row", { name: "report.bin" })
+        .getByRole("button", { name: "Download" })
+        .click(),
     ]);
     const saved = await Bun.file(await download.path()).bytes();
     ensure(contentOf(3_000_000).equals(saved), "the content differs");

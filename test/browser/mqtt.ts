@@ -12,7 +12,9 @@ const replyBytes = 4 + 5 + 4;
 
 /** Encodes a short MQTT 3.1.1 packet. Strings get their length prefix. */
 function packet(type: number, ...parts: readonly (string | readonly number[])[]): Uint8Array {
-  const body = parts.flatMap((part) => (typeof part === "string" ? [0, part.length, ...Buffer.from(part)] : part));
+  const body = parts.flatMap((part) =>
+    typeof part === "string" ? [0, part.length, ...Buffer.from(part)] : part,
+  );
   return Uint8Array.from([type, body.length, ...body]);
 }
 
@@ -27,16 +29,25 @@ async function runDevice({ mesh }: TestCluster): Promise<void> {
   socket.end(packet(0xe0));
 }
 
-export async function checkMqtt(checks: BrowserChecks, cluster: TestCluster, pages: Pages): Promise<void> {
+export async function checkMqtt(
+  checks: BrowserChecks,
+  cluster: TestCluster,
+  pages: Pages,
+): Promise<void> {
   const page = pages.user;
-  await checks.check("MQTT sessions and retained messages of another server are listed", async () => {
-    await goTo(page, "#/mqtt");
-    await page.getByText("No retained messages.").waitFor();
-    await runDevice(cluster);
-    await page.getByRole("row", { name: /sensor-7 disconnected.*commands\/# \(QoS 1\)/ }).waitFor();
-    await page.locator("summary", { hasText: /rooms\/kitchen ?QoS 1.*21\.5/ }).waitFor();
-    await checks.screenshot(page, "mqtt");
-  });
+  await checks.check(
+    "MQTT sessions and retained messages of another server are listed",
+    async () => {
+      await goTo(page, "#/mqtt");
+      await page.getByText("No retained messages.").waitFor();
+      await runDevice(cluster);
+      await page
+        .getByRole("row", { name: /sensor-7 disconnected.*commands\/# \(QoS 1\)/ })
+        .waitFor();
+      await page.locator("summary", { hasText: /rooms\/kitchen ?QoS 1.*21\.5/ }).waitFor();
+      await checks.screenshot(page, "mqtt");
+    },
+  );
   await checkAction(checks, cluster, pages, {
     title: "Delete session",
     path: "mqtt",
@@ -49,6 +60,7 @@ export async function checkMqtt(checks: BrowserChecks, cluster: TestCluster, pag
     title: "Delete retained message",
     path: "mqtt",
     prepare: expand("rooms/kitchen"),
-    isDone: ({ manager }) => isMissing(manager.streams.getMessage("$MQTT_rmsgs", { last_by_subj: "$MQTT.rmsgs.>" })),
+    isDone: ({ manager }) =>
+      isMissing(manager.streams.getMessage("$MQTT_rmsgs", { last_by_subj: "$MQTT.rmsgs.>" })),
   });
 }

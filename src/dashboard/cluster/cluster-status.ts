@@ -38,7 +38,9 @@ export function clusterStatus(
   const up = new Set(entries.filter(({ state }) => state === "up").map(({ name }) => name));
   const findings = [
     ...entries.filter(({ state }) => state === "down").map(serverDown),
-    ...[...replies].flatMap(([name, reply]) => (reply.ok || !up.has(name) ? [] : [unchecked(name, reply.refusal)])),
+    ...[...replies].flatMap(([name, reply]) =>
+      reply.ok || !up.has(name) ? [] : [unchecked(name, reply.refusal)],
+    ),
     ...mergedFindings(reports, new Set(roster.map(({ name }) => `server '${name}'`))),
     ...omissions(reports),
   ];

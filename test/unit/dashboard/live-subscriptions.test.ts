@@ -6,7 +6,12 @@ class Stage {
   readonly subscribers: Set<SubscriptionHandlers> = new Set();
   readonly timers: Set<() => void> = new Set();
   readonly live: LiveSubscriptions = new LiveSubscriptions(
-    { subscribe: (_subject, handlers) => ({ ...register(this.subscribers, handlers), limitTo: () => undefined }) },
+    {
+      subscribe: (_subject, handlers) => ({
+        ...register(this.subscribers, handlers),
+        limitTo: () => undefined,
+      }),
+    },
     { after: (_millis, run) => register(this.timers, run) },
   );
 

@@ -1,6 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { atOnce } from "../../../src/base/gradual.ts";
-import { type ConsumerSample, checkConsumer } from "../../../src/monitor/diagnosis/consumer-checks.ts";
+import {
+  type ConsumerSample,
+  checkConsumer,
+} from "../../../src/monitor/diagnosis/consumer-checks.ts";
 import { LocalDiagnosis } from "../../../src/monitor/diagnosis/local-diagnosis.ts";
 import type { JetStreamView, RouteRecord, TlsListener } from "../../../src/monitor/server-view.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
@@ -25,7 +28,13 @@ class Stage {
 
 function routeTo(name: string, listener: string): RouteRecord {
   const flags = { isDialled: false, isConfigured: false, import: null, export: null };
-  return { connection: connectionOf(1, { name }), serverId: name, listener, compression: "off", ...flags };
+  return {
+    connection: connectionOf(1, { name }),
+    serverId: name,
+    listener,
+    compression: "off",
+    ...flags,
+  };
 }
 
 describe("a server outside the meta group", () => {
@@ -35,7 +44,9 @@ describe("a server outside the meta group", () => {
     expect(stage.findings()).toEqual([]);
     stage.view.routeRecords = [];
     stage.now += 5000;
-    expect(stage.findings()).toEqual(["server 'b': it is down, last contact at 1970-01-02T00:00:00Z"]);
+    expect(stage.findings()).toEqual([
+      "server 'b': it is down, last contact at 1970-01-02T00:00:00Z",
+    ]);
     return stage;
   }
 
@@ -65,7 +76,11 @@ test("the certificate of every listener is checked", () => {
 
 test("a follower is lagging if it is behind by a second or by many entries, but not while it keeps up", () => {
   const stage = new Stage();
-  const progress = { hasLeader: true, committed: 0, followers: [{ name: "b", isSilent: false, match: 0 }] };
+  const progress = {
+    hasLeader: true,
+    committed: 0,
+    followers: [{ name: "b", isSilent: false, match: 0 }],
+  };
   const stream = {
     access: { account: "A", name: "S", config: {}, store: { state: {} } },
     offlineReason: "",
@@ -74,7 +89,11 @@ test("a follower is lagging if it is behind by a second or by many entries, but 
     consumers: () => [],
   };
   const status = { members: () => [], leads: () => true, progressOf: () => progress };
-  const jetStream = { isRecovered: true, context: { cluster: { status } }, accounts: [{ streams: () => [stream] }] };
+  const jetStream = {
+    isRecovered: true,
+    context: { cluster: { status } },
+    accounts: [{ streams: () => [stream] }],
+  };
   stage.view.streams = jetStream as unknown as JetStreamView;
   const after = (millis: number, committed: number, match: number): string => {
     stage.now += millis;
