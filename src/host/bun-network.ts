@@ -13,19 +13,30 @@ import type {
 } from "../ports/network.ts";
 import { type Accept, type BunSocket, placeholderHandlers, sharedHandlers } from "./bun-socket.ts";
 import { exitingOnError } from "./fatal-errors.ts";
+import { raiseBacklog } from "./listen-backlog.ts";
 import { listenOn } from "./listening.ts";
 import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";
+
+/** The backlog is raised after this many connections, because loading libc through FFI costs a small server 1 MiB. */
+const busyListenerConnections = 32;
 
 class BunListener implements Listener {
   readonly host: string;
   readonly port: number;
   readonly #listener: Bun.TCPSocketListener<BunSocket>;
   #stopped = false;
+  #accepted = 0;
 
   constructor(host: string, listener: Bun.TCPSocketListener<BunSocket>) {
     this.host = host;
     this.port = listener.port;
     this.#listener = listener;
+  }
+
+  onAccepted(): void {
+    if (++this.#accepted === busyListenerConnections && !this.#stopped) {
+      raiseBacklog(this.#listener);
+    }
   }
 
   stop(): void {
@@ -113,12 +124,16 @@ export class BunNetwork implements Network {
   }
 
   listen(address: ListenAddress, accept: Accept): Listener {
-    const handlers = sharedHandlers(accept);
+    const handlers = sharedHandlers((socket) => {
+      listener.onAccepted();
+      return accept(socket);
+    });
     const { host, port } = address;
-    return listenOn(host, port, (hostname) => {
+    const listener: BunListener = listenOn(host, port, (hostname) => {
       const options = { hostname, port, socket: handlers, allowHalfOpen: true };
       return new BunListener(host, Bun.listen<BunSocket>(options as never));
     });
+    return listener;
   }
 
   interfaceAddresses(): readonly string[] {

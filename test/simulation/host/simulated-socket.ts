@@ -98,7 +98,7 @@ export class SimulatedSocket implements Socket {
     this.#wantsDrain ||= taken < length;
     if (taken > 0) {
       this.#outstanding += taken;
-      const chunk = bytes.slice(offset, offset + taken);
+      const chunk = new Uint8Array(bytes.subarray(offset, offset + taken));
       this.#send((peer) => peer.#receive(chunk));
     }
     return taken;
