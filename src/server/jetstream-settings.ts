@@ -41,6 +41,10 @@ export function storeDirectoryOf(
   return { parent, path, isTemporary: storeDir === null };
 }
 
+export function isImported({ parent, path }: StoreDirectory): boolean {
+  return path.startsWith(`${parent}/${importedName}/`);
+}
+
 /**
  * Whether JetStream is clustered: with this cluster, with other clusters, or with a hub if `requiresHub` is set. Replication
  * traffic uses the system account, so there must be one.

@@ -13,6 +13,7 @@ import type { Host } from "../ports/host.ts";
 import type { Listener } from "../ports/network.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
+import { isImported, storeDirectoryOf } from "./jetstream-settings.ts";
 import type { Service } from "./service.ts";
 
 const defaultReplicas = 3;
@@ -88,6 +89,7 @@ export class MqttService implements Service {
       log,
       serverName: deps.name,
       isLinked: cluster !== null || gateway !== null || leafnodes !== null,
+      hasImportedStore: isImported(storeDirectoryOf(deps.options.jetStream, deps.host)),
       options,
       domainOf: (account: string) =>
         options().domain ??

@@ -30,6 +30,9 @@ const progressMillis = 5000;
 const collectMillis = 1000;
 const maxNamedChanges = 5;
 const lockName = ".lock";
+const mqttNote =
+  "MQTT sessions are converted when the account's first MQTT client connects, with their subscriptions and queued messages. " +
+  "Packet identifiers of deliveries in flight are left behind, so a client may receive such a message twice, even with QoS 2";
 
 export interface ImportListener {
   /** A line about the import as a whole. */
@@ -271,6 +274,9 @@ export class StoreImport {
         totals.bytes += summary.bytes;
         totals.consumers += summary.consumers;
         listener.stream(summary);
+        if (summary.name === "$MQTT_sess" && summary.messages > 0) {
+          listener.note(mqttNote);
+        }
       },
     };
   }

@@ -21,9 +21,10 @@ import { connack, pingResponse } from "../packet/server-packets.ts";
 import { isPublishableWill, type Operation, type Will } from "../store/operations.ts";
 import type { SessionStore } from "../store/session-store.ts";
 import type { StoredSession } from "../store/stored-session.ts";
-import { type ConnectTerms, grantedExpiry, serverLimits } from "./connect-terms.ts";
+import { type ConnectTerms, serverLimits } from "./connect-terms.ts";
 import type { AdmittedClient, ClientLimits, Device } from "./device.ts";
 import type { ConnectedClient, MqttAccount } from "./mqtt-account.ts";
+import { grantedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
 import { Receiver } from "./receiver.ts";
 

@@ -10,7 +10,7 @@ import { PacketError, reasonCode, type Version } from "../packet/codes.ts";
 import { encodeProperty, property } from "../packet/properties.ts";
 import { neverExpires, type Will } from "../store/operations.ts";
 import type { ClientLimits } from "./device.ts";
-import { type MqttDeps, uniqueId } from "./mqtt-deps.ts";
+import { grantedExpiry, type MqttDeps, uniqueId } from "./mqtt-deps.ts";
 import { maxIncomingAliases, maxUnreleasedMessages } from "./publisher.ts";
 
 /** The limits of a client that sets none. The packet size is the largest that MQTT can encode. */
@@ -80,13 +80,6 @@ export function termsOfConnect(deps: MqttDeps, version: Version, connect: Connec
       encodeProperty(property.serverKeepalive, isCapped ? maxKeepaliveSeconds : null) +
       encodeProperty(property.sessionExpiry, expirySeconds === wanted ? null : expirySeconds),
   };
-}
-
-export function grantedExpiry(deps: MqttDeps, wantedSeconds: number): number {
-  const { inactiveThresholdMillis } = deps.options();
-  return inactiveThresholdMillis > 0
-    ? Math.min(wantedSeconds, Math.ceil(inactiveThresholdMillis / 1000))
-    : wantedSeconds;
 }
 
 function limitsOf({ properties }: Connect): ClientLimits {

@@ -9,14 +9,15 @@ import { QueueTotals } from "../message/delivery-queue.ts";
 import { headerBlockOf, keptMessage, type Message } from "../message/message.ts";
 import { withDeathTime } from "../message/sparkplug.ts";
 import { type ReasonCode, reasonCode } from "../packet/codes.ts";
-import type { Will } from "../store/operations.ts";
+import { InheritedSessions } from "../store/inherited-sessions.ts";
+import { neverExpires, type Will } from "../store/operations.ts";
 import { type Notice, PeerNotices } from "../store/peer-notices.ts";
 import { SessionStore } from "../store/session-store.ts";
 import { tickMillis } from "../store/session-timers.ts";
 import type { StoredSession } from "../store/stored-session.ts";
 import { retryMillis, StreamClient } from "../store/stream-client.ts";
 import { type OpenedStreams, openStreams } from "../store/streams.ts";
-import { apiTimeoutMillis, type MqttDeps, uniqueId } from "./mqtt-deps.ts";
+import { apiTimeoutMillis, grantedExpiry, type MqttDeps, uniqueId } from "./mqtt-deps.ts";
 
 /** The streams are looked up again at most this often while JetStream does not reply. */
 const verifyMillis = 1000;
@@ -232,7 +233,7 @@ export class MqttAccount implements Disposable {
       warn: (text) => this.warn(text),
     });
     this.#owned.use(store);
-    store.load(() => {
+    const onLoaded = (): void => {
       this.store = store;
       this.#exchangeNotices(this.#logId);
       this.#owned.use(deps.timers.every(tickMillis, () => this.#tick(store)));
@@ -240,7 +241,21 @@ export class MqttAccount implements Disposable {
         this.retain(message);
       }
       this.#admitWaiting(true);
+    };
+    store.load(() => (deps.hasImportedStore ? this.#inherit(store, onLoaded) : onLoaded()));
+  }
+
+  #inherit(store: SessionStore, onDone: () => void): void {
+    const { clock, log } = this.#deps;
+    const sessions = new InheritedSessions({
+      streams: this.#streams,
+      store,
+      clock,
+      expirySeconds: grantedExpiry(this.#deps, neverExpires),
+      notice: (text) => log.notice(`MQTT in account ${goQuote(this.#account.name)}: ${text}`),
+      warn: (text) => this.warn(text),
     });
+    void sessions.copy().then(() => this.#streams.soon(onDone));
   }
 
   #exchangeNotices(logId: string): void {

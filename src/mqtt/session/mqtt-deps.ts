@@ -22,6 +22,8 @@ export interface MqttServerDeps {
   readonly serverName: string;
   /** Whether the server is configured with routes, gateways or leaf nodes. */
   readonly isLinked: boolean;
+  /** Whether the JetStream store was imported from nats-server, and may hold its sessions. */
+  readonly hasImportedStore: boolean;
   options(): MqttOptions;
   /** The JetStream domain in which an account's streams are, or null for the default one. */
   domainOf(account: string): string | null;
@@ -37,6 +39,13 @@ export interface MqttDeps extends MqttServerDeps {
 
 export function apiTimeoutMillis(deps: MqttServerDeps): number {
   return deps.options().apiTimeoutMillis || defaultApiTimeoutMillis;
+}
+
+export function grantedExpiry(deps: MqttDeps, wantedSeconds: number): number {
+  const { inactiveThresholdMillis } = deps.options();
+  return inactiveThresholdMillis > 0
+    ? Math.min(wantedSeconds, Math.ceil(inactiveThresholdMillis / 1000))
+    : wantedSeconds;
 }
 
 /** Returns 22 characters that are unique among all servers. */
