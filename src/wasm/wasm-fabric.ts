@@ -16,6 +16,7 @@ import {
   type InternalSource,
   interestSource,
   type MemoryStatistics,
+  type MqttPackets,
   noPermissions,
   noSlot,
   type Outcome,
@@ -37,7 +38,6 @@ import { Ingress } from "./ingress.ts";
 import { InternalMessages } from "./internal-messages.ts";
 import type { Links } from "./links.ts";
 import { type FabricExports, instantiate, unsigned, viewsOf } from "./module.ts";
-import type { MqttPackets } from "./mqtt-packets.ts";
 import type { OutboxMemory } from "./outbox-memory.ts";
 import { optionFlags } from "./slot-flags.ts";
 import { Stage } from "./staged-text.ts";

@@ -1,10 +1,9 @@
 // Implements MqttPackets over the WASM module.
 
 import { assert } from "../base/assert.ts";
-import { type Outcome, outcome, type SlotIndex } from "./fabric.ts";
+import { type MqttPackets, type Outcome, outcome, type SlotIndex } from "./fabric.ts";
 import { maxChunkBytes } from "./ingress.ts";
 import { type FabricExports, unsigned } from "./module.ts";
-import type { MqttPackets } from "./mqtt-packets.ts";
 
 export class WasmMqttPackets implements MqttPackets {
   taken = 0;

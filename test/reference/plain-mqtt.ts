@@ -3,9 +3,14 @@
 
 import { subjectOfTopic, topicOfSubject } from "../../src/mqtt/message/topics.ts";
 import { variableInteger, withLength } from "../../src/mqtt/packet/properties.ts";
-import { type Fabric, type Outcome, outcome, type SlotIndex } from "../../src/wasm/fabric.ts";
+import {
+  type Fabric,
+  type MqttPackets,
+  type Outcome,
+  outcome,
+  type SlotIndex,
+} from "../../src/wasm/fabric.ts";
 import { maxChunkBytes } from "../../src/wasm/ingress.ts";
-import type { MqttPackets } from "../../src/wasm/mqtt-packets.ts";
 import { bytesOf, textOf } from "./plain-bytes.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 

@@ -32,7 +32,8 @@ export const header = {
 } as const;
 
 const versionLine = "NATS/1.0\r\n";
-const plainBlocks: readonly string[] = [0, 1, 2].map(
+/** The header blocks that state only a QoS, by QoS. */
+export const plainBlocks: readonly string[] = [0, 1, 2].map(
   (qos) => `${versionLine}${header.qos}:${qos}\r\n\r\n`,
 );
 const maxExpirySeconds = 0xffffffff;
@@ -68,12 +69,14 @@ export function secondsLeft(message: Message, nowMillis: number): number | null 
 /** Returns the header block as byte text. */
 export function headerBlockOf(message: Message, nowMillis: number, log = ""): string {
   const seconds = secondsLeft(message, nowMillis);
+  const isPlain = !message.retain && seconds === null && log === "" && message.lines === "";
   return (
+    (isPlain ? plainBlocks[message.qos] : undefined) ??
     `${versionLine}${header.qos}:${message.qos}\r\n` +
-    (message.retain ? `${header.retain}:1\r\n` : "") +
-    (seconds === null ? "" : `${header.expiry}:${seconds}\r\n`) +
-    (log === "" ? "" : `${header.log}:${log}\r\n`) +
-    `${message.lines}\r\n`
+      (message.retain ? `${header.retain}:1\r\n` : "") +
+      (seconds === null ? "" : `${header.expiry}:${seconds}\r\n`) +
+      (log === "" ? "" : `${header.log}:${log}\r\n`) +
+      `${message.lines}\r\n`
   );
 }
 

@@ -10,11 +10,22 @@ import {
   blockText,
   keptMessage,
   type Message,
+  plainBlocks,
 } from "./message.ts";
 
 /** A consumer's delivery to its client carries the subject of a stored message, and must not count as that message again. */
 export function isFromConsumer(row: PassingMessage): boolean {
   return row.hasReply && row.reply.startsWith(ackPrefix);
+}
+
+/** Whether the header block states QoS 1 and nothing else. It reads the row in place. */
+export function isPlainQos1({ bytes, headerStart, headerLength }: PassingMessage): boolean {
+  const block = plainBlocks[1] ?? "";
+  let at = headerLength === block.length ? 0 : -1;
+  while (at >= 0 && at < block.length) {
+    at = bytes[headerStart + at] === block.charCodeAt(at) ? at + 1 : -1;
+  }
+  return at >= 0;
 }
 
 export class RowMessages {

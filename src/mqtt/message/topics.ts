@@ -2,6 +2,7 @@
 // levels that would be NATS wildcards. All strings are byte text.
 
 import { isValidString } from "../packet/packet-reader.ts";
+import { RecentResults } from "./recent-results.ts";
 
 /** The prefix of the subjects that the MQTT service itself uses. MQTT clients can neither publish nor subscribe there. */
 export const internalPrefix = "$MQTT.";
@@ -41,8 +42,15 @@ function tokenOf(level: string): string {
   }
 }
 
+const subjects: RecentResults<string | null> = new RecentResults(convertTopic);
+const topics: RecentResults<string | null> = new RecentResults(convertSubject);
+
 /** Returns null if this is not a valid topic name. */
 export function subjectOfTopic(topic: string): string | null {
+  return subjects.of(topic);
+}
+
+function convertTopic(topic: string): string | null {
   if (!unusualTopic.test(topic)) {
     return topic === "" ? null : topic.replaceAll("/", ".");
   }
@@ -53,6 +61,10 @@ export function subjectOfTopic(topic: string): string | null {
 
 /** Returns null if the subject of a NATS publisher cannot be a topic name. */
 export function topicOfSubject(subject: string): string | null {
+  return topics.of(subject);
+}
+
+function convertSubject(subject: string): string | null {
   const topic = unusualSubject.test(subject)
     ? subject.replace(/\/(?:\/|20|2A|3E)?|\./g, (found) => escapes[found] ?? "/")
     : subject.replaceAll(".", "/");

@@ -16,6 +16,9 @@ import { PacketReader } from "../packet/packet-reader.ts";
 import type { Outgoing } from "./publisher.ts";
 
 const plainPublish: number = packetType.publish << 4;
+const puback: number = packetType.puback << 4;
+/** This many acknowledgements are handled before the connection checks its time budget. */
+const ackBatchSize = 64;
 /** The most input that is offered to the fabric's fast path at once. Larger packets gain nothing from it. */
 const runBytes = 128 * 1024;
 
@@ -75,7 +78,18 @@ export class PacketInput implements Decoder {
     }
     let outgoing: Outgoing | null = null;
     try {
-      const isComplete = this.#next();
+      let isComplete = this.#next();
+      for (
+        let left = ackBatchSize;
+        isComplete && left > 0 && this.#reader.first === puback;
+        left--
+      ) {
+        handler.onPacket(this.#reader);
+        if (handler.connection.isClosed) {
+          return outcome.done;
+        }
+        isComplete = this.#next();
+      }
       if (!isComplete) {
         return outcome.done;
       }

@@ -31,6 +31,9 @@ export const maxWaitingBytes: number = 4 * 1024 * 1024;
 /** A subject and reply subject may together be this long. It replaces max_control_line, because topics may have 65,535 bytes. */
 export const maxPublishLineBytes: number = 192 * 1024;
 
+/** The packet that completes a publish, by QoS. */
+const responseTypes: readonly number[] = [0, packetType.puback, packetType.pubcomp];
+
 /** The response to one packet. */
 interface Response {
   /** The packet type; 0 if nothing is sent. */
@@ -134,19 +137,19 @@ export class Publisher {
     const { home, stored, clientId } = this.#device;
     const { store } = home;
     const { qos, retain } = message;
-    const certificate = subject ? certificateOf({ ...message, subject }) : null;
+    const mapped = !subject || subject === message.subject ? message : { ...message, subject };
+    const certificate = subject ? certificateOf(mapped) : null;
     if (certificate !== null) {
       home.publish(certificate);
     }
     if (qos === 0 && !retain) {
       return;
     }
-    const types = [0, packetType.puback, packetType.pubcomp];
-    const response = this.#respond(types[qos] ?? 0, packetId, messageBytes(message));
+    const response = this.#respond(responseTypes[qos] ?? 0, packetId, messageBytes(message));
     // PUBCOMP cannot report a failure. As in nats-server, a 3.1.1 client is not told either.
     response.code = subject === null && qos === 1 ? reasonCode.notAuthorized : reasonCode.success;
     if (store !== null && subject && retain) {
-      store.retained.store({ ...message, subject }, this.#write(response));
+      store.retained.store(mapped, this.#write(response));
     }
     if (store !== null && stored !== null && qos === 2) {
       const served = subject ? store.servedGroups(subject) : [];
@@ -161,7 +164,7 @@ export class Publisher {
         onDone: this.#write(response),
       });
     } else if (store !== null && subject && qos > 0) {
-      store.publish(keptMessage({ ...message, subject }), clientId, this.#write(response));
+      store.publish(keptMessage(mapped), clientId, this.#write(response));
     }
     this.#complete(response);
   }

@@ -3,7 +3,7 @@
 
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
-import { isFromConsumer } from "../message/row-messages.ts";
+import { isFromConsumer, isPlainQos1 } from "../message/row-messages.ts";
 import type { Subscription } from "../message/subscription.ts";
 import { interestOf } from "../message/topics.ts";
 import { type Subscribe, subscriptionOption } from "../packet/client-packets.ts";
@@ -46,7 +46,9 @@ export class Receiver implements Subscriber {
   }
 
   deliver(row: PassingMessage): void {
-    if (isFromConsumer(row)) {
+    const isQueued =
+      this.#device.stored !== null && !this.subscriptions.hadQos0 && isPlainQos1(row);
+    if (isQueued || isFromConsumer(row)) {
       return;
     }
     const message = this.#device.session.deps.rows.read(row);

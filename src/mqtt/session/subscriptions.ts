@@ -9,9 +9,10 @@ import { hasWildcard } from "../../subjects/subject.ts";
 import type { SubscriptionRef } from "../../wasm/fabric.ts";
 import { FilterIndex } from "../message/filter-index.ts";
 import type { Message } from "../message/message.ts";
+import { SmallMap } from "../message/small-map.ts";
 import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
 import { internalPrefix, isHiddenFrom, patternsOf } from "../message/topics.ts";
-import { type ReasonCode, reasonCode } from "../packet/codes.ts";
+import { qosIn, type ReasonCode, reasonCode } from "../packet/codes.ts";
 import type { Device } from "./device.ts";
 import { enterFastPath, leaveFastPath } from "./fast-path.ts";
 
@@ -27,10 +28,12 @@ interface Active {
 }
 
 export class Subscriptions {
+  /** Whether any subscription of this connection was granted QoS 0. */
+  hadQos0 = false;
   readonly #device: Device;
   readonly #receiver: number;
-  readonly #byFilter: Map<string, Active> = new Map();
-  readonly #byRef: Map<SubscriptionRef, Active> = new Map();
+  readonly #byFilter: SmallMap<string, Active> = new SmallMap();
+  readonly #byRef: SmallMap<SubscriptionRef, Active> = new SmallMap();
   /** The subscriptions that are not shared. Null as long as no message can match two of them. */
   #overlapping: FilterIndex<Active> | null = null;
   #hasWildcards = false;
@@ -56,6 +59,7 @@ export class Subscriptions {
     const { permissionSet, admission, account } = this.#device.session;
     const { filter, subject, queue } = subscription;
     const known = this.#byFilter.get(filter);
+    this.hadQos0 ||= qosIn(subscription.options) === 0;
     if (subscription.id !== 0) {
       leaveFastPath(this.#device);
     }

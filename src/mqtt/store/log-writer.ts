@@ -161,9 +161,11 @@ export class LogWriter {
     failed: Set<Submission>,
     onDone: () => void,
   ): void {
-    const { true: needed = [], false: rest = [] } = Object.groupBy(open, (one) =>
-      String(isNeeded(one)),
-    );
+    const needed: Submission[] = [];
+    const rest: Submission[] = [];
+    for (const submission of open) {
+      (isNeeded(submission) ? needed : rest).push(submission);
+    }
     if (needed.length > 0) {
       const entry = this.#entryOf(needed);
       this.#append(entry, encode(entryCodec, entry), (isStored) => {
@@ -185,7 +187,7 @@ export class LogWriter {
   #entryOf(submissions: readonly Submission[]): Entry {
     const { server, serverName, clock } = this.#deps;
     this.#number += 1;
-    const operations = submissions.flatMap(({ operation }) => operation ?? []);
+    const operations = submissions.map(({ operation }) => operation).filter((one) => one !== null);
     return {
       format: 1,
       server,

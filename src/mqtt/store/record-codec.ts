@@ -57,13 +57,13 @@ export function orNull<Value>(inner: Codec<Value>): Codec<Value | null> {
 }
 
 export function record<Of extends Shape>(shape: Of): Codec<Fields<Of>> {
-  const fields = Object.entries(shape);
+  const fields = Object.entries(shape).map(([name, codec]) => ({ name, codec }));
   return {
-    write: (value) => fields.map(([name, codec]) => codec.write(value[name])),
+    write: (value) => fields.map(({ name, codec }) => codec.write(value[name])),
     read: (stored) => {
       const items = list.read(stored);
       const value: Record<string, unknown> = {};
-      for (const [at, [name, codec]] of fields.entries()) {
+      for (const [at, { name, codec }] of fields.entries()) {
         value[name] = codec.read(items[at]);
       }
       return value as Fields<Of>;

@@ -22,6 +22,9 @@ import type { Group } from "./stored-interest.ts";
 import { dueAtMillis, type StoredSession } from "./stored-session.ts";
 import type { StreamClient } from "./stream-client.ts";
 
+/** Acknowledgements wait this long for another operation, since an entry of their own would delay the next publish by a sync. */
+const collectionMillis = 5;
+
 export interface SessionStoreDeps {
   readonly client: InternalClient;
   readonly streams: StreamClient;
@@ -64,6 +67,7 @@ export class SessionStore implements StateListener, Disposable {
   readonly #collectors: Set<Collector> = new Set();
   readonly #wills: Will[] = [];
   #api: Disposable | null = null;
+  #isCollectionDue = false;
 
   constructor(deps: SessionStoreDeps) {
     const { warn } = deps;
@@ -166,7 +170,15 @@ export class SessionStore implements StateListener, Disposable {
 
   collectFrom(collector: Collector): void {
     this.#collectors.add(collector);
-    this.writer.wake();
+    if (!this.#isCollectionDue) {
+      this.#isCollectionDue = true;
+      this.#deps.streams.after(collectionMillis, () => {
+        this.#isCollectionDue = false;
+        if (this.#collectors.size > 0) {
+          this.writer.wake();
+        }
+      });
+    }
   }
 
   #collect(): void {

@@ -2,6 +2,7 @@
 
 import { FilterIndex } from "../message/filter-index.ts";
 import type { Message } from "../message/message.ts";
+import { RecentResults } from "../message/recent-results.ts";
 import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
 import { qosIn } from "../packet/codes.ts";
 import type { StoredSession } from "./stored-session.ts";
@@ -15,6 +16,9 @@ export interface Group {
 
 export class StoredInterest {
   readonly #index: FilterIndex<Group> = new FilterIndex();
+  readonly #matches: RecentResults<readonly Group[]> = new RecentResults((subject) =>
+    this.#index.match(subject),
+  );
   /** By filter. */
   readonly #groups: Map<string, Group> = new Map();
   readonly #onGroup: (group: Group, exists: boolean) => void;
@@ -35,6 +39,7 @@ export class StoredInterest {
       group = { subject, queue, members: new Map() };
       this.#groups.set(filter, group);
       this.#index.add(subject, group);
+      this.#matches.clear();
       this.#sharedGroups += queue === "" ? 0 : 1;
       this.#onGroup(group, true);
     }
@@ -46,6 +51,7 @@ export class StoredInterest {
     if (group?.members.delete(session) && group.members.size === 0) {
       this.#groups.delete(filter);
       this.#index.remove(group.subject, group);
+      this.#matches.clear();
       this.#sharedGroups -= group.queue === "" ? 0 : 1;
       this.#onGroup(group, false);
     }
@@ -56,7 +62,7 @@ export class StoredInterest {
   }
 
   matches(subject: string): boolean {
-    return this.#index.match(subject).length > 0;
+    return this.#matches.of(subject).length > 0;
   }
 
   /** Whether a connected persistent session receives the QoS 1 and 2 messages of this shared filter. */
@@ -91,7 +97,26 @@ export class StoredInterest {
     served: readonly string[],
     onReceiver: (session: StoredSession, terms: Terms) => void,
   ): void {
-    const groups = this.#index.match(message.subject);
+    const groups = this.#matches.of(message.subject);
+    const only = groups.length === 1 ? groups[0] : undefined;
+    if (only?.queue !== "") {
+      this.#selectAmong(groups, message, from, served, onReceiver);
+      return;
+    }
+    only.members.forEach((subscription, session) => {
+      if (!isNoLocal(subscription) || session.client !== from) {
+        onReceiver(session, termsOf(message, subscription));
+      }
+    });
+  }
+
+  #selectAmong(
+    groups: readonly Group[],
+    message: Message,
+    from: string,
+    served: readonly string[],
+    onReceiver: (session: StoredSession, terms: Terms) => void,
+  ): void {
     const merged = new Map<StoredSession, Terms>();
     for (const { members } of groups.filter(({ queue }) => queue === "")) {
       for (const [session, subscription] of members) {
