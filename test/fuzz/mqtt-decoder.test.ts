@@ -1,0 +1,141 @@
+// Feeds damaged packets to the MQTT decoder. It must throw nothing but PacketError, give the same result however the input is cut,
+// and read what it accepts as mqtt-packet does. FUZZ_SEED selects another run, and FUZZ_ROUNDS a longer one.
+
+import { expect, test } from "bun:test";
+import { type Packet, parser } from "mqtt-packet";
+import { messageOf } from "../../src/mqtt/message/message-properties.ts";
+import { interestOf } from "../../src/mqtt/message/topics.ts";
+import {
+  checkFlags,
+  readConnect,
+  readDisconnect,
+  readPublish,
+  readResult,
+  readSubscribe,
+  readUnsubscribe,
+  readVersion,
+} from "../../src/mqtt/packet/client-packets.ts";
+import { PacketError, packetType } from "../../src/mqtt/packet/codes.ts";
+import { PacketReader } from "../../src/mqtt/packet/packet-reader.ts";
+import { damaged, sampleConnect, samplePackets } from "../support/mqtt-samples.ts";
+import type { Level } from "../support/raw-mqtt.ts";
+import { Dice } from "./delivery-dice.ts";
+
+const seed = Number(process.env["FUZZ_SEED"] ?? 1);
+const rounds = Number(process.env["FUZZ_ROUNDS"] ?? 10_000);
+
+/** The fields that are compared, or why there are none. */
+type Result = readonly unknown[] | string;
+
+function readFields(reader: PacketReader, level: Level): Result {
+  const type = reader.first >> 4;
+  if (type === packetType.publish) {
+    const publish = readPublish(reader, level);
+    const { subject, reply, lines } = messageOf(publish, publish.topic, 0);
+    // These become parts of a NATS frame.
+    expect(`${subject}\n${reply}\n${lines}`).toMatch(
+      /^[!-~\x80-\xff]+\n[!-~\x80-\xff]*\n(?:[^\r\n]+\r\n)*$/,
+    );
+    return [publish.topic, publish.qos, publish.packetId, Buffer.from(publish.payload).toHex()];
+  }
+  checkFlags(reader.first);
+  if (type === packetType.connect) {
+    const version = readVersion(reader);
+    const connect = version && readConnect(reader, version);
+    return connect === null
+      ? "another version"
+      : [connect.clientId, connect.user, connect.will?.topic];
+  }
+  if (type === packetType.subscribe) {
+    const { filters } = readSubscribe(reader, level);
+    for (const { filter } of filters) {
+      expect(interestOf(filter)?.subject ?? "invalid").toMatch(/^[!-~\x80-\xff]+$/);
+    }
+    return filters.map(({ filter, options }) => [filter, options & 3]);
+  }
+  if (type === packetType.unsubscribe) {
+    return readUnsubscribe(reader, level).filters;
+  }
+  if (type === packetType.disconnect) {
+    return `disconnect ${readDisconnect(reader, level).code}`;
+  }
+  const isAck = type >= packetType.puback && type <= packetType.pubcomp;
+  return isAck ? [reader.packetId(), readResult(reader, level)] : "another type";
+}
+
+function decode(chunks: readonly string[], level: Level): Result {
+  const reader = new PacketReader();
+  try {
+    for (const chunk of chunks) {
+      reader.add(new Uint8Array(Buffer.from(chunk, "latin1")), true);
+      if (reader.next(1024 * 1024)) {
+        return readFields(reader, level);
+      }
+    }
+    return "incomplete";
+  } catch (error) {
+    if (error instanceof PacketError) {
+      return `rejected with ${error.code.toString(16)}`;
+    }
+    throw error;
+  }
+}
+
+function byteText(text: string | undefined): string | undefined {
+  return text === undefined ? undefined : Buffer.from(text).toString("latin1");
+}
+
+function fieldsOf(parsed: Packet): Result {
+  switch (parsed.cmd) {
+    case "publish":
+      return [
+        byteText(parsed.topic),
+        parsed.qos,
+        parsed.messageId ?? 0,
+        Buffer.from(parsed.payload).toHex(),
+      ];
+    case "connect":
+      return [
+        byteText(parsed.clientId),
+        byteText(parsed.username) ?? null,
+        byteText(parsed.will?.topic),
+      ];
+    case "subscribe":
+      return parsed.subscriptions.map(({ topic, qos }) => [byteText(topic), qos]);
+    case "unsubscribe":
+      return parsed.unsubscriptions.map(byteText);
+    default:
+      return [parsed.messageId, ("reasonCode" in parsed ? parsed.reasonCode : 0) ?? 0];
+  }
+}
+
+function decodeWithLibrary(input: string, protocolVersion: Level): Result {
+  const results: Result[] = [];
+  const library = parser({ protocolVersion });
+  library.on("packet", (parsed) => results.push(fieldsOf(parsed)));
+  library.on("error", (error) => results.push(String(error)));
+  library.parse(Buffer.from(input, "latin1"));
+  return results[0] ?? "incomplete";
+}
+
+test("a damaged packet is rejected or read as mqtt-packet reads it, however it is cut", () => {
+  const dice = new Dice(seed);
+  const seen = new Set<string>();
+  for (let round = 0; round < rounds; round++) {
+    const level = dice.pick<Level>([4, 5]);
+    const input = damaged(
+      dice,
+      dice.onceIn(4) ? sampleConnect(level) : dice.pick(samplePackets(level)),
+    );
+    const result = decode([input], level);
+    const cuts = [0, ...dice.many(1, 4, () => dice.below(input.length + 1)).sort((a, b) => a - b)];
+    const chunks = cuts.map((cut, at) => input.slice(cut, cuts[at + 1]));
+    expect({ input, result: decode(chunks, level) }).toEqual({ input, result });
+    if (typeof result !== "string") {
+      expect({ input, result: decodeWithLibrary(input, level) }).toEqual({ input, result });
+    }
+    seen.add(typeof result === "string" ? result : "accepted");
+  }
+  const rejections = ["81", "82", "85", "86", "90", "95"].map((code) => `rejected with ${code}`);
+  expect(["accepted", "incomplete", ...rejections].filter((one) => !seen.has(one))).toEqual([]);
+});
