@@ -11,6 +11,7 @@ import {
   type MqttClient,
 } from "mqtt";
 import { certificateFiles } from "../support/certificate-files.ts";
+import { connectPacket, publishPacket, RawMqtt } from "../support/raw-mqtt.ts";
 import { ServerProcess } from "../support/server-process.ts";
 
 const plain = 'mqtt { listen: "127.0.0.1:-1" }';
@@ -40,6 +41,22 @@ function messages(client: MqttClient, count: number): Promise<IPublishPacket[]> 
     client.on("message", (_topic, _payload, packet) => all.push(packet) === count && resolve(all));
   });
 }
+
+test("a device may publish and close without waiting for CONNACK", async () => {
+  await using server = await start(plain);
+  const url = await urlOf(server);
+  await using watcher = await open(url, {});
+  await watcher.subscribeAsync("sleepy/+");
+  const received = messages(watcher, 20);
+  for (let count = 0; count < 20; count++) {
+    using device = await RawMqtt.open(Number(new URL(url).port));
+    const fields = { isPersistent: count % 2 === 0, will: { topic: "sleepy/will", payload: "" } };
+    device.send(
+      `${connectPacket(`device${count}`, fields)}${publishPacket("sleepy/data", "1")}\xe0\0`,
+    );
+  }
+  expect((await received).map(({ topic }) => topic)).toEqual(Array(20).fill("sleepy/data"));
+});
 
 describe.each([4, 5] as const)("MQTT.js with protocol level %d", (protocolVersion) => {
   test("connects over TLS and over a websocket, and exchanges messages with a NATS client", async () => {

@@ -228,6 +228,16 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** Only the socket calls this. All other callers use `closeFor`. */
   close(error?: Error): void {
+    // An MQTT client may send DISCONNECT and close at once. If that packet only waits for its turn, it must still cancel the will.
+    while (
+      this.#isPutOff &&
+      !this.#isClosed &&
+      this.#decoder !== this.#deps.fabric &&
+      this.kind === "tcp" &&
+      this.tls === null
+    ) {
+      this.goOn();
+    }
     this.#isGone = true;
     this.#finalWrites = null;
     this.#deps.lingering.forget(this.socket);

@@ -88,6 +88,18 @@ const ofDisconnect = [property.sessionExpiry, property.reasonString, property.se
 const publishResults = [0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99];
 const releaseResults = [0x00, 0x92];
 
+/** Checks that a client may send this type of packet after CONNECT. AUTH is not among them without enhanced authentication. */
+export function checkClientType(type: number): void {
+  if (type === packetType.connect) {
+    throw protocolError("received a second CONNECT packet");
+  }
+  const isServers =
+    type === packetType.suback || type === packetType.unsuback || type === packetType.pingresp;
+  if (type < packetType.publish || type > packetType.disconnect || isServers) {
+    throw protocolError(`received unexpected packet type ${type}`);
+  }
+}
+
 /** Checks the flags in the first byte of any packet but PUBLISH. */
 export function checkFlags(first: number): void {
   const type = first >> 4;

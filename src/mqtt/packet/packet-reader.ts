@@ -3,7 +3,7 @@
 
 import { byteTextAt, byteTextBytes } from "../../base/byte-text.ts";
 import { freeChunk } from "../../broker/connection/chunk-memory.ts";
-import { malformed, PacketError, reasonCode } from "./codes.ts";
+import { malformed, PacketError, protocolError, reasonCode } from "./codes.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const strictDecoder: TextDecoder = new TextDecoder("utf-8", { fatal: true });
@@ -147,7 +147,7 @@ export class PacketReader {
   packetId(): number {
     const id = this.twoBytes();
     if (id === 0) {
-      throw malformed("packet identifier cannot be 0");
+      throw protocolError("packet identifier cannot be 0");
     }
     return id;
   }

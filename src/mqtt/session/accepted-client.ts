@@ -159,7 +159,15 @@ export class AcceptedClient implements Device, ConnectedClient {
     return owner?.server === this.home.server && owner.connection === this.session.connection.cid;
   }
 
+  /**
+   * A client may send its packets and close without waiting for CONNACK. They are read in the turn that writes CONNACK, because its
+   * socket answers that with a reset.
+   */
   #acknowledge(): void {
+    this.session.goOn(() => this.session.connection.isClosed || this.#sendConnack());
+  }
+
+  #sendConnack(): void {
     const { deps, version, connection, admission, account } = this.session;
     const limits = serverLimits(
       deps,
@@ -172,16 +180,17 @@ export class AcceptedClient implements Device, ConnectedClient {
       this.stored?.isResumed ?? false,
       limits + (this.#terms?.overrides ?? ""),
     );
+    if (packet === null || packet.length > this.limits.maxPacketBytes) {
+      this.end(reasonCode.packetTooLarge, "CONNACK exceeds the client's maximum packet size");
+      return;
+    }
     this.#terms = null;
     this.isAcknowledged = true;
-    if (packet !== null) {
-      connection.write(packet);
-    }
+    connection.write(packet);
     if (this.stored !== null && this.stored.subscriptions.size > 0) {
       this.#receiver = new Receiver(this);
     }
     this.onStoredChange();
-    this.session.goOn();
   }
 
   onStoredChange(): void {
@@ -193,7 +202,7 @@ export class AcceptedClient implements Device, ConnectedClient {
       const wasAbandoned =
         stored.owner === null && this.home.store?.state.sessions.get(this.clientId) === stored;
       this.end(wasAbandoned ? reasonCode.serverUnavailable : reasonCode.sessionTakenOver);
-    } else if (stored.queue.size > 0) {
+    } else if (this.isAcknowledged && stored.queue.size > 0) {
       this.receiver.sender.sendQueued();
     }
   }
@@ -235,15 +244,9 @@ export class AcceptedClient implements Device, ConnectedClient {
         reader.end();
         this.#publisher === null ? connection.write(pingResponse) : this.#publisher.onPing();
         return null;
-      case packetType.disconnect:
+      default:
         this.#onDisconnect(reader);
         return null;
-      default:
-        throw protocolError(
-          type === packetType.connect
-            ? "received a second CONNECT packet"
-            : `received unexpected packet type ${type}`,
-        );
     }
   }
 

@@ -60,6 +60,9 @@ export function termsOfConnect(deps: MqttDeps, version: Version, connect: Connec
   if (connect.user === "" && version === 4) {
     throw new PacketError(reasonCode.badCredentials, "empty user name not allowed");
   }
+  if (hasUnprintable(connect.user ?? "")) {
+    throw new PacketError(reasonCode.badCredentials, "invalid character in user name");
+  }
   const clientId = connect.clientId || uniqueId(deps);
   const isCapped =
     version === 5 &&

@@ -25,7 +25,7 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
 import { opKind, type PendingOp } from "../../wasm/fabric.ts";
-import { checkFlags, readConnect, readVersion } from "../packet/client-packets.ts";
+import { checkClientType, checkFlags, readConnect, readVersion } from "../packet/client-packets.ts";
 import {
   PacketError,
   packetType,
@@ -168,14 +168,17 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     }
   }
 
-  goOn(): void {
+  goOn(first?: () => void): void {
     const { connection } = this;
     this.#waits -= 1;
     if (this.#waits === 0 && !connection.isClosed) {
       connection.lastInMillis = this.deps.clock.monotonicMillis();
       this.#watchKeepalive(this.#keepaliveMillis);
       // The caller may be inside another connection's input, which the fabric must finish first.
-      this.deps.timers.endOfTurn(() => connection.goOn());
+      this.deps.timers.endOfTurn(() => {
+        first?.();
+        connection.goOn();
+      });
     }
   }
 
@@ -203,7 +206,9 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   // --- packets
 
   checkType(first: number): void {
-    if (this.#accepted === null && first >> 4 !== packetType.connect) {
+    if (this.#accepted !== null) {
+      checkClientType(first >> 4);
+    } else if (first >> 4 !== packetType.connect) {
       const isHttp = first === "G".charCodeAt(0);
       throw protocolError(
         isHttp

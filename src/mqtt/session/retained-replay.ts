@@ -5,7 +5,7 @@ import type { Message } from "../message/message.ts";
 import { type Subscription, termsOf } from "../message/subscription.ts";
 import { patternsOf } from "../message/topics.ts";
 import { reasonCode } from "../packet/codes.ts";
-import type { RetainedPage } from "../store/retained-messages.ts";
+import { firstPage, type RetainedCursor, type RetainedPage } from "../store/retained-messages.ts";
 import { retryMillis } from "../store/stream-client.ts";
 import type { Device } from "./device.ts";
 import type { Sender } from "./sender.ts";
@@ -20,7 +20,7 @@ export const maxReplacedSubjects = 100_000;
 interface Job {
   readonly subscription: Subscription;
   readonly pattern: string;
-  from: number;
+  cursor: RetainedCursor;
 }
 
 export interface ReplayDeps {
@@ -50,7 +50,11 @@ export class RetainedReplay {
   add(subscriptions: readonly Subscription[], suback: Uint8Array): void {
     for (const subscription of subscriptions) {
       for (const pattern of patternsOf(subscription.subject)) {
-        this.#jobs.set(`${subscription.filter}\0${pattern}`, { subscription, pattern, from: 1 });
+        this.#jobs.set(`${subscription.filter}\0${pattern}`, {
+          subscription,
+          pattern,
+          cursor: firstPage,
+        });
       }
     }
     this.#suback = suback;
@@ -86,7 +90,7 @@ export class RetainedReplay {
       this.#release();
       deps.timers.after(pollMillis, () => this.#step());
     } else {
-      home.store?.retained.read(job.pattern, job.from, (page) => this.#onPage(key, job, page));
+      home.store?.retained.read(job.pattern, job.cursor, (page) => this.#onPage(key, job, page));
     }
   }
 
@@ -114,7 +118,7 @@ export class RetainedReplay {
     }
   }
 
-  #onPage(key: string, job: Job, { messages, next, end }: RetainedPage): void {
+  #onPage(key: string, job: Job, { messages, next, end, isDense }: RetainedPage): void {
     const { device } = this.#deps;
     const { stored, home } = device;
     const { connection, deps } = device.session;
@@ -127,7 +131,7 @@ export class RetainedReplay {
     for (const message of messages) {
       this.#send(message, job.subscription);
     }
-    job.from = next;
+    job.cursor = { next, isDense };
     this.#hasSent ||= messages.length > 0;
     if (end === "complete" && this.#jobs.get(key) === job) {
       this.#jobs.delete(key);

@@ -1,6 +1,7 @@
 // Stores and reads the retained messages of one account. They stay in their stream, one for each subject, and take no memory here.
 
 import type { Clock } from "../../ports/clock.ts";
+import { matches } from "../../subjects/overlap.ts";
 import {
   hasExpired,
   keptMessage,
@@ -21,6 +22,8 @@ import { retainedPrefix, retainedStream } from "./streams.ts";
 
 /** While this much waits to be stored, further retained messages are rejected. */
 export const maxRetainedBacklogBytes: number = 128 * 1024 * 1024;
+/** A page is dense if at least one in this many sequences matched. */
+const denseRatio = 4;
 const writeOverheadBytes = 512;
 
 const header = {
@@ -55,7 +58,14 @@ export interface RetainedPage {
   /** The sequence at which the next page begins. */
   readonly next: number;
   readonly end: ReadEnd;
+  /** Much of this range of the stream matched the pattern. */
+  readonly isDense: boolean;
 }
+
+/** Where a read continues. */
+export type RetainedCursor = Pick<RetainedPage, "next" | "isDense">;
+
+export const firstPage: RetainedCursor = { next: 1, isDense: false };
 
 export class RetainedMessages {
   readonly #deps: RetainedDeps;
@@ -146,8 +156,15 @@ export class RetainedMessages {
     }
   }
 
-  /** Reads the messages that match a pattern, from a sequence on, after the writes that this server has begun. */
-  read(pattern: string, from: number, onPage: (page: RetainedPage) => void): void {
+  /**
+   * Reads a page of the messages that match a pattern, after the writes that this server has begun. After a dense page it filters
+   * the next one itself, because JetStream counts all remaining matches for each batch.
+   */
+  read(
+    pattern: string,
+    { next: from, isDense }: RetainedCursor,
+    onPage: (page: RetainedPage) => void,
+  ): void {
     const { streams, clock } = this.#deps;
     const messages: Message[] = [];
     let next = from;
@@ -156,6 +173,7 @@ export class RetainedMessages {
       const message = retainedOf(stored);
       if (
         message !== null &&
+        (!isDense || matches(pattern, message.subject)) &&
         !isHiddenFrom(pattern, message.subject) &&
         !hasExpired(message, clock.wallMillis())
       ) {
@@ -163,12 +181,23 @@ export class RetainedMessages {
       }
     };
     const begin = (): void =>
-      streams.read(retainedStream, retainedPrefix + pattern, from, onMessage, (end) => {
-        if (end === "failed") {
-          this.#deps.onTrouble();
-        }
-        onPage({ messages, next, end });
-      });
+      streams.read(
+        retainedStream,
+        retainedPrefix + (isDense ? ">" : pattern),
+        from,
+        onMessage,
+        (end) => {
+          if (end === "failed") {
+            this.#deps.onTrouble();
+          }
+          onPage({
+            messages,
+            next,
+            end,
+            isDense: end === "more" && messages.length * denseRatio >= next - from,
+          });
+        },
+      );
     if (this.#last === null) {
       begin();
     } else {

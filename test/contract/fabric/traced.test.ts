@@ -37,6 +37,18 @@ describeFabrics("a publish that asks for a trace", (implementation) => {
     expect(here.fabric.totals()).toMatchObject(untouched);
   });
 
+  test("is also one that names Nmqtt-Retain, at any position, if that is switched on", () => {
+    const here = stage();
+    const client = here.client();
+    expect(client.send(hpub("a", block("Nmqtt-Retain: 1")))).toEqual([]);
+    here.fabric.setReportsRetained(true);
+    for (let length = 0; length < 40; length++) {
+      const before = `q: ${"q".repeat(length)}`;
+      expect(client.send(hpub("a", block(before, "Nmqtt-Retain:1")))).toHaveLength(1);
+      expect(client.send(hpub("a", `NATS/1.0\r\n${before}Nmqtt-Retai`, "n"))).toEqual([]);
+    }
+  });
+
   test("is detected wherever the trace header is in a header block of any length", () => {
     const client = stage().client();
     for (let before = 10; before < 150; before += 1) {

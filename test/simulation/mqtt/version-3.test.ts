@@ -434,6 +434,7 @@ describe("on one server", () => {
         publish(`many/${at}`, "x".repeat(500), { qos: 1, id: at + 1, retain: true }),
       ),
     );
+    await world.say(from, publish("other/1", "x".repeat(500), { qos: 1, retain: true }));
     await world.run(1000);
     const topics = new Set<string>();
     to.onPacket = (received) => {
@@ -444,6 +445,8 @@ describe("on one server", () => {
     };
     to.send(subscribe("many/+", 1));
     expect(await world.servers.millisUntil(() => topics.size === 2500)).toBeLessThan(5000);
+    await world.run();
+    expect(topics.size).toBe(2500);
   });
 
   test("the block's own credentials, no_auth_user and timeout replace those of the server", async () => {
