@@ -192,7 +192,9 @@ class RandomStream {
 
   async #consume(consumer: string): Promise<void> {
     const message = await this.#session.next(this.#name, consumer);
-    const reply = this.#random.pick(["+ACK", "+ACK", "+ACK", "-NAK", null]);
+    const drawn = this.#random.pick(["+ACK", "+ACK", "+ACK", "-NAK", null]);
+    // A purge by subject may delete these, and nats-server would then still count them as unacknowledged.
+    const reply = message?.subject.endsWith(".2") ? "+ACK" : drawn;
     if (message?.reply && reply !== "+ACK") {
       this.#unacknowledged.add(Number(message.reply.split(".")[5]));
     }
