@@ -18,6 +18,7 @@ import type { StoredSession } from "../store/stored-session.ts";
 import { retryMillis, StreamClient } from "../store/stream-client.ts";
 import { type OpenedStreams, openStreams } from "../store/streams.ts";
 import { apiTimeoutMillis, grantedExpiry, type MqttDeps, uniqueId } from "./mqtt-deps.ts";
+import { NatsServerPeers } from "./nats-server-peers.ts";
 
 /** The streams are looked up again at most this often while JetStream does not reply. */
 const verifyMillis = 1000;
@@ -54,6 +55,8 @@ export class MqttAccount implements Disposable {
   readonly totals: QueueTotals = new QueueTotals();
   /** Null until it has been loaded, and in an account without JetStream. */
   store: SessionStore | null = null;
+  /** Null on a server without links. */
+  readonly natsServers: NatsServerPeers | null;
   readonly #deps: MqttDeps;
   readonly #account: Account;
   readonly #client: InternalClient;
@@ -76,6 +79,7 @@ export class MqttAccount implements Disposable {
     this.#onReset = onReset;
     this.server = uniqueId(deps);
     this.#client = broker.internalClient(account);
+    this.natsServers = deps.isLinked ? new NatsServerPeers(this.#client, clock) : null;
     this.#throttle = new LogThrottle(clock);
     const streamDeps = {
       client: this.#client,
@@ -327,6 +331,9 @@ export class MqttAccount implements Disposable {
   publish(message: Message): void {
     const headers = byteTextBytes(headerBlockOf(message, this.#deps.clock.wallMillis()));
     this.#client.publish(message.subject, message.payload, { reply: message.reply, headers });
+    if (message.qos > 0) {
+      this.natsServers?.forward(message);
+    }
     if (message.retain && this.store !== null) {
       this.retain(message);
     }

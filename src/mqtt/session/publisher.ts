@@ -148,6 +148,9 @@ export class Publisher {
     const response = this.#respond(responseTypes[qos] ?? 0, packetId, messageBytes(message));
     // PUBCOMP cannot report a failure. As in nats-server, a 3.1.1 client is not told either.
     response.code = subject === null && qos === 1 ? reasonCode.notAuthorized : reasonCode.success;
+    if (subject && qos > 0) {
+      home.natsServers?.forward(mapped);
+    }
     if (store !== null && subject && retain) {
       store.retained.store(mapped, this.#write(response));
     }
