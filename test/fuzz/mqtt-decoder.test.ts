@@ -18,7 +18,7 @@ import {
 import { PacketError, packetType } from "../../src/mqtt/packet/codes.ts";
 import { PacketReader } from "../../src/mqtt/packet/packet-reader.ts";
 import { damaged, sampleConnect, samplePackets } from "../support/mqtt-samples.ts";
-import type { Level } from "../support/raw-mqtt.ts";
+import { type Level, packet } from "../support/raw-mqtt.ts";
 import { Dice } from "./delivery-dice.ts";
 
 const seed = Number(process.env["FUZZ_SEED"] ?? 1);
@@ -138,4 +138,27 @@ test("a damaged packet is rejected or read as mqtt-packet reads it, however it i
   }
   const rejections = ["81", "82", "85", "86", "90", "95"].map((code) => `rejected with ${code}`);
   expect(["accepted", "incomplete", ...rejections].filter((one) => !seen.has(one))).toEqual([]);
+});
+
+test("a stream of packets is read whole and in order from chunks of any size", () => {
+  const dice = new Dice(seed);
+  for (let round = 0; round < rounds / 100; round++) {
+    const bodies = dice.many(1, 30, () =>
+      String(dice.below(10)).repeat(dice.below(dice.pick([3, 300, 40_000]))),
+    );
+    const input = Buffer.from(bodies.map((body) => packet(0x30, body)).join(""), "latin1");
+    const reader = new PacketReader();
+    const read: string[] = [];
+    for (let at = 0; at < input.length; ) {
+      const chunk = new Uint8Array(
+        input.subarray(at, at + dice.between(1, dice.pick([3, 500, 70_000]))),
+      );
+      at += chunk.length;
+      reader.add(chunk, true);
+      while (reader.next(1024 * 1024)) {
+        read.push(Buffer.from(reader.view(reader.remaining)).toString());
+      }
+    }
+    expect(read).toEqual(bodies);
+  }
 });

@@ -32,20 +32,38 @@ export class PacketReader {
   #packetStart = 0;
   #inputEnd = 0;
   #mayFree = false;
+  /** The number of bytes that the incomplete packet lacks, or 0 if that is not known. */
+  #missing = 0;
+  /** The chunk whose beginning completed a packet. It is read in place from `start` after that packet. */
+  #later: { readonly chunk: Uint8Array; readonly start: number; readonly mayFree: boolean } | null =
+    null;
 
   /**
-   * Adds input. The chunk is kept, not copied, unless an incomplete packet precedes it. If `mayFree` is set, its memory is freed
-   * as soon as it has been read.
+   * Adds input, after `next` has returned false. The chunk is kept, and only what completes an earlier packet is copied. If
+   * `mayFree` is set, its memory is freed as soon as it has been read.
    */
   add(chunk: Uint8Array, mayFree = false): void {
-    const kept = this.#inputEnd - this.#packetEnd;
-    if (kept === 0) {
+    if (this.#inputEnd === this.#packetEnd) {
       this.#bytes = chunk;
       this.#mayFree = mayFree;
       this.#packetEnd = 0;
       this.#inputEnd = chunk.length;
       return;
     }
+    const start = this.#missing;
+    if (start > 0 && start < chunk.length) {
+      this.#append(chunk.subarray(0, start));
+      this.#later = { chunk, start, mayFree };
+      return;
+    }
+    this.#append(chunk);
+    if (mayFree) {
+      freeChunk(chunk);
+    }
+  }
+
+  #append(chunk: Uint8Array): void {
+    const kept = this.#inputEnd - this.#packetEnd;
     if (this.#inputEnd + chunk.length > this.#bytes.length) {
       // The buffer grows with the bytes that have arrived, whatever length the packet declares.
       const grown = new Uint8Array(2 * kept + chunk.length);
@@ -57,8 +75,15 @@ export class PacketReader {
     }
     this.#bytes.set(chunk, this.#inputEnd);
     this.#inputEnd += chunk.length;
-    if (mayFree) {
-      freeChunk(chunk);
+  }
+
+  #moveToLater(): void {
+    const later = this.#later;
+    if (later !== null && this.#packetEnd === this.#inputEnd) {
+      this.#later = null;
+      this.#dropRead();
+      this.add(later.chunk, later.mayFree);
+      this.#packetEnd = later.start;
     }
   }
 
@@ -93,11 +118,13 @@ export class PacketReader {
 
   /** Returns the first byte of the next packet, or null if it has not arrived. */
   peek(): number | null {
+    this.#moveToLater();
     return this.#packetEnd === this.#inputEnd ? null : (this.#bytes[this.#packetEnd] ?? null);
   }
 
   /** Moves to the next packet. Returns false if it is incomplete. */
   next(maxPacketBytes: number): boolean {
+    this.#moveToLater();
     const start = this.#packetEnd;
     if (start === this.#inputEnd) {
       return this.#dropRead();
@@ -112,6 +139,7 @@ export class PacketReader {
       );
     }
     if (length < 0 || this.#at + length > this.#inputEnd) {
+      this.#missing = length < 0 ? 0 : this.#at + length - this.#inputEnd;
       return this.#dropRead();
     }
     this.#packetStart = start;

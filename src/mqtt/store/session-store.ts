@@ -24,6 +24,7 @@ import type { StreamClient } from "./stream-client.ts";
 
 /** Acknowledgements wait this long for another operation, since an entry of their own would delay the next publish by a sync. */
 const collectionMillis = 5;
+const noGroups: readonly string[] = [];
 
 export interface SessionStoreDeps {
   readonly client: InternalClient;
@@ -163,6 +164,9 @@ export class SessionStore implements StateListener, Disposable {
   /** Returns the shared groups in which only clean sessions are connected. They receive the message instead of a queue. */
   servedGroups(subject: string): readonly string[] {
     const groups = this.state.interest.unattendedGroups(subject);
+    if (groups.length === 0) {
+      return noGroups;
+    }
     return groups
       .filter((group) => this.#deps.client.hasListener(group.subject, group.queue))
       .map(({ queue }) => queue);
