@@ -59,7 +59,7 @@ function badPackets(level: Level): Record<string, readonly [string, number]> {
     "a payload above max_payload": [publishPacket("a", "x".repeat(2000), { level }), tooLarge],
     "an empty PUBLISH": [packet(0x30), malformed],
     "a topic longer than the packet": [packet(0x30, "\0\x09a\0"), malformed],
-    "packet identifier 0": [publishPacket("a", "x", { level, qos: 1, id: 0 }), malformed],
+    "packet identifier 0": [publishPacket("a", "x", { level, qos: 1, id: 0 }), protocolError],
     "a SUBSCRIBE without filters": [packet(0x82, level === 5 ? "\0\x01\0" : "\0\x01"), malformed],
     "an empty topic": [publish(""), protocolError],
     "NUL in a topic": [publish("a\0b"), malformed],
