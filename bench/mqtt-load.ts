@@ -42,7 +42,7 @@ export class Device {
         device.isSessionPresent = replies[2] === "\x01";
         device.onData = () => undefined;
         const isAccepted = replies[3] === "\0" && replies[8] !== "\x80";
-        isAccepted ? resolve(device) : reject(new Error(`${id} was rejected`));
+        isAccepted ? resolve(device) : reject(new Error(`${id} was rejected: ${bytesOf(replies).toHex()}`));
       }
     };
     await Bun.connect({
