@@ -42,7 +42,9 @@ export class Device {
         device.isSessionPresent = replies[2] === "\x01";
         device.onData = () => undefined;
         const isAccepted = replies[3] === "\0" && replies[8] !== "\x80";
-        isAccepted ? resolve(device) : reject(new Error(`${id} was rejected: ${bytesOf(replies).toHex()}`));
+        isAccepted
+          ? resolve(device)
+          : reject(new Error(`${id} was rejected: ${bytesOf(replies).toHex()}`));
       }
     };
     await Bun.connect({

@@ -170,16 +170,30 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
 
   goOn(first?: () => void): void {
     const { connection } = this;
+    // The caller may be inside another connection's input, which the fabric must finish first.
+    if (first !== undefined) {
+      // The wait lasts until `first` has run, because a connection that was put off may be resumed earlier in the turn.
+      this.deps.timers.endOfTurn(() => {
+        first();
+        if (this.#endWait()) {
+          connection.goOn();
+        }
+      });
+    } else if (this.#endWait()) {
+      this.deps.timers.endOfTurn(() => connection.goOn());
+    }
+  }
+
+  /** Returns whether packets may be read again. */
+  #endWait(): boolean {
+    const { connection } = this;
     this.#waits -= 1;
-    if (this.#waits === 0 && !connection.isClosed) {
+    const mayRead = this.#waits === 0 && !connection.isClosed;
+    if (mayRead) {
       connection.lastInMillis = this.deps.clock.monotonicMillis();
       this.#watchKeepalive(this.#keepaliveMillis);
-      // The caller may be inside another connection's input, which the fabric must finish first.
-      this.deps.timers.endOfTurn(() => {
-        first?.();
-        connection.goOn();
-      });
     }
+    return mayRead;
   }
 
   #watchKeepalive(millis: number): void {
