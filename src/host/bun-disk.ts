@@ -122,7 +122,8 @@ export class BunDisk implements Disk {
   }
 
   isDirectory(path: string): boolean {
-    return statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false;
+    const found = attempt("stat", path, () => statSync(path, { throwIfNoEntry: false }));
+    return found?.isDirectory() ?? false;
   }
 
   size(path: string): number {

@@ -1,10 +1,29 @@
 // Converts account, stream and consumer names to directory names and back, escaping characters that a file system may reject. An
 // escaped name never starts with a dot, so such names are reserved for the server's own files.
 
+import { byteTextOf, readableText } from "../base/byte-text.ts";
+
+/** The longest file name that common file systems accept, in bytes. The longest stream or consumer name has the same length. */
+const maxDirectoryBytes = 255;
+/** A name that has one of these cannot be stored unescaped. No stream or consumer name has a dot, a slash or an asterisk. */
+const needsEscapes = /^\.|[/*\0]/;
 const safe = /[A-Za-z0-9_$=@+,~-]/;
 const escapes = /%u([0-9A-F]{4})|%([0-9A-F]{2})/g;
 
+/**
+ * If escaping makes a name too long, its bytes are used as they are, with `*` for `%`. Such a directory name has a character that
+ * would have been escaped, so it cannot be taken for an escaped one.
+ */
 export function directoryName(name: string): string {
+  const directory = escapedName(name);
+  if (directory.length <= maxDirectoryBytes || needsEscapes.test(name)) {
+    return directory;
+  }
+  const text = readableText(name);
+  return byteTextOf(text) === name ? text.replaceAll("%", "*") : directory;
+}
+
+function escapedName(name: string): string {
   let directory = "";
   for (let at = 0; at < name.length; at++) {
     const character = name[at] ?? "";
@@ -21,7 +40,8 @@ export function nameOfDirectory(directory: string): string | null {
     (_, wide: string | undefined, narrow: string | undefined) =>
       String.fromCharCode(Number.parseInt(wide ?? narrow ?? "0", 16)),
   );
-  return directoryName(name) === directory ? name : null;
+  const unescaped = byteTextOf(directory.replaceAll("*", "%"));
+  return [name, unescaped].find((one) => directoryName(one) === directory) ?? null;
 }
 
 function escaped(name: string, at: number): string {

@@ -38,6 +38,33 @@ test("INFO and the log report that JetStream is running", async () => {
   }
 });
 
+test("a stream and a consumer with the longest names survive a kill, whatever their characters", async () => {
+  await inDirectory(async (directory) => {
+    const names = ["日".repeat(85), "%".repeat(255)];
+    const config = `jetstream { store_dir: "${directory}" }`;
+    for (const isNew of [true, false]) {
+      await using server = await ServerProcess.start({ config });
+      const client = await connect({ servers: server.url, reconnect: false });
+      const api = async (subject: string, body: object): Promise<object> =>
+        (await client.request(`$JS.API.${subject}`, JSON.stringify(body), { timeout: 10_000 })).json();
+      for (const [index, name] of names.entries()) {
+        if (isNew) {
+          await api(`STREAM.CREATE.${name}`, { name, subjects: [`s${index}`] });
+          const consumer = { stream_name: name, config: { durable_name: name } };
+          await api(`CONSUMER.CREATE.${name}.${name}`, consumer);
+          await jetstream(client).publish(`s${index}`, "x");
+        }
+        expect(await api(`STREAM.INFO.${name}`, {})).toMatchObject({
+          state: { messages: 1, consumer_count: 1 },
+        });
+      }
+      await client.close();
+      server.signal("SIGKILL");
+      await server.exited();
+    }
+  });
+});
+
 test("without JetStream, INFO omits it and API requests have no responders", async () => {
   await using server = await ServerProcess.start();
   const client = await connect({ servers: server.url });

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { byteTextOf } from "../../../src/base/byte-text.ts";
 import { directoryName, nameOfDirectory } from "../../../src/storage/asset-names.ts";
 
 test("any name round-trips through its directory name, and two names never share a directory", () => {
@@ -20,6 +21,16 @@ test("ordinary names are kept, and others are escaped numerically", () => {
   expect(directoryName("a/b*c")).toBe("a%2Fb%2Ac");
   expect(directoryName("\u20ac")).toBe("%u20AC");
   expect(directoryName("100%")).toBe("100%25");
+});
+
+test("every stream or consumer name has a directory name of at most 255 bytes", () => {
+  for (const unit of ["%", "%25", "%2Ax", "é", "日", "😀", ":", "x"]) {
+    for (let name = byteTextOf(unit); name.length <= 255; name += byteTextOf(unit)) {
+      const directory = directoryName(name);
+      expect(Buffer.byteLength(directory)).toBeLessThanOrEqual(255);
+      expect(nameOfDirectory(directory)).toBe(name);
+    }
+  }
 });
 
 test("foreign directories do not decode to a name", () => {

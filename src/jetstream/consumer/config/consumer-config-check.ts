@@ -71,9 +71,7 @@ function checkNames(config: ConsumerConfig): ApiError | null {
       "consumer durable name can not contain '.', '*', '>', '\\', '/'",
     );
   }
-  return utf8Bytes(config.durable).length > maxNameBytes
-    ? apiErrors.consumerNameTooLong(maxNameBytes)
-    : null;
+  return config.durable.length > maxNameBytes ? apiErrors.consumerNameTooLong(maxNameBytes) : null;
 }
 
 function checkReplicas(config: ConsumerConfig, stream: StreamConfig): ApiError | null {

@@ -83,7 +83,7 @@ function nameRefusal({ name }: OpenConfig): ApiError | null {
   if (!isValidAssetName(name)) {
     return invalid("stream name is required and can not contain '.', '*', '>', '\\', '/'");
   }
-  return utf8Bytes(name).length > maxNameBytes
+  return name.length > maxNameBytes
     ? invalid(`stream name is too long, maximum allowed is ${maxNameBytes}`)
     : null;
 }
