@@ -68,5 +68,5 @@ Accepted for compatibility with nats-server, without effect
 `;
 
 export function usage(program: string): string {
-  return `${text.replace("PROGRAM", program)}\n`;
+  return `${text.replaceAll("PROGRAM", program)}\n`;
 }

@@ -38,7 +38,9 @@ describe("the program", () => {
       expect(out).toMatch(/^midge: v\d+\.\d+\.\d+ \(midge \d+\.\d+\.\d+\)\n$/);
     }
     expect(run("-h")).toMatchObject({ code: 0, err: "" });
-    expect(run("-h").out).toContain("--ports_file_dir");
+    const { out: help } = run("-h");
+    expect(help).toContain("--ports_file_dir");
+    expect(help).not.toContain("PROGRAM");
   });
 
   test("fails on an unknown flag with one line that names it", () => {
