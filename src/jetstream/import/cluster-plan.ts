@@ -4,7 +4,14 @@
 import { readableText } from "../../base/byte-text.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
-import type { Assigned, AssignedStream, HeldConsumer, HeldStream, Inventory } from "./inventory.ts";
+import type {
+  Assigned,
+  AssignedStream,
+  Assignments,
+  HeldConsumer,
+  HeldStream,
+  Inventory,
+} from "./inventory.ts";
 import { type OnProblem, reportOn, streamLabel } from "./nats-store.ts";
 import type { EncodedConsumer } from "./stream-writer.ts";
 
@@ -28,6 +35,9 @@ interface Copy<T> {
   readonly held: T;
 }
 
+/** Returns the assignment according to one server's own copy of the meta group's state. */
+type KnownTo<T extends Assigned = AssignedStream> = (server: ServerInventory) => T | undefined;
+
 export function planCluster(
   inventories: readonly ServerInventory[],
   onProblem: OnProblem,
@@ -41,7 +51,10 @@ export function planCluster(
   const [latest] = servers
     .flatMap(({ assignments }) => assignments ?? [])
     .sort((one, other) => other.index - one.index);
-  const assigned = new Map(latest?.streams.map((stream) => [keyOf(stream), stream]));
+  const byKey = (assignments: Assignments | null | undefined): Map<string, AssignedStream> =>
+    new Map(assignments?.streams.map((stream) => [keyOf(stream), stream]));
+  const assigned = byKey(latest);
+  const known = new Map(servers.map((server) => [server, byKey(server.assignments)]));
   const plan: PlannedStream[] = [];
   for (const [key, { account, name }] of new Map<string, HeldStream | AssignedStream>([
     ...servers.flatMap(({ streams }) => streams.map((held) => [keyOf(held), held] as const)),
@@ -49,10 +62,11 @@ export function planCluster(
   ])) {
     const report = reportOn(streamLabel({ account, name: readableText(name) }), onProblem);
     const assignment = assigned.get(key);
-    const copies = assignedAmong(replicas.get(key) ?? [], assignment);
+    const knownTo: KnownTo = (server) => known.get(server)?.get(key);
+    const copies = assignedAmong(replicas.get(key) ?? [], assignment, knownTo);
     const best = mostAdvanced(copies, plan.length);
     if (assignment !== undefined && isInMemory(assignment)) {
-      plan.push({ ...assignment, server: null, consumers: consumersOf([], assignment) });
+      plan.push({ ...assignment, server: null, consumers: consumersOf([], assignment, knownTo) });
     } else if (best === undefined) {
       report("error", "no server has its files, so it is not imported");
     } else if (assignment === undefined && latest !== undefined) {
@@ -77,20 +91,36 @@ export function planCluster(
         name,
         description,
         server: best.server,
-        consumers: consumersOf(copies, assignment),
+        consumers: consumersOf(copies, assignment, knownTo),
       });
     }
   }
   return plan;
 }
 
-/** Leaves out the copies of servers that were no longer members. If the servers were renamed, none is recognized and all count. */
+/**
+ * Leaves out the copies of servers that were no longer members, or that were down while the stream or consumer was deleted and
+ * created again. A test that no copy passes is ignored: servers may have been renamed, and older versions of nats-server change the
+ * creation time when a create request is repeated.
+ */
 function assignedAmong<T>(
   copies: readonly Copy<T>[],
   assignment: Assigned | undefined,
+  knownTo: KnownTo<Assigned>,
 ): readonly Copy<T>[] {
-  const members = copies.filter(({ server }) => assignment?.peers.includes(server.peer));
-  return members.length > 0 ? members : copies;
+  const members = preferred(copies, ({ server }) => assignment?.peers.includes(server.peer));
+  return preferred(members, ({ server }) => {
+    const own = knownTo(server);
+    return own === undefined || own.created === assignment?.created;
+  });
+}
+
+function preferred<T>(
+  all: readonly T[],
+  isPreferred: (one: T) => boolean | undefined,
+): readonly T[] {
+  const some = all.filter(isPreferred);
+  return some.length > 0 ? some : all;
 }
 
 /** `turn` spreads the streams over the servers when their replicas are equal. */
@@ -113,11 +143,13 @@ function compareReplicas(one: HeldStream, other: HeldStream): number {
   );
 }
 
+/** The Raft index comes first, because a reset moves a consumer back. */
 function compareConsumers(
   { held: one }: Copy<HeldConsumer>,
   { held: other }: Copy<HeldConsumer>,
 ): number {
   return (
+    other.logIndex - one.logIndex ||
     other.deliveries - one.deliveries ||
     other.deliveredSequence - one.deliveredSequence ||
     one.pending - other.pending
@@ -128,6 +160,7 @@ function compareConsumers(
 function consumersOf(
   copies: readonly Copy<HeldStream>[],
   stream: AssignedStream | undefined,
+  knownTo: KnownTo,
 ): readonly EncodedConsumer[] {
   const all = copies.flatMap(({ server, held }) =>
     held.consumers.map((one) => ({ server, held: one })),
@@ -136,9 +169,17 @@ function consumersOf(
   if (stream === undefined) {
     return [...byName.values()].flatMap(([best]) => best?.held ?? []);
   }
+  const known = new Map(
+    copies.map(({ server }) => [
+      server,
+      new Map(knownTo(server)?.consumers.map((one) => [one.name, one])),
+    ]),
+  );
   return stream.consumers.flatMap((assignment) => {
     const { name, description } = assignment;
-    const [best] = assignedAmong(byName.get(name) ?? [], assignment);
+    const [best] = assignedAmong(byName.get(name) ?? [], assignment, (server) =>
+      known.get(server)?.get(name),
+    );
     const decoded = decodeConsumerDescription(description);
     // A durable consumer whose state was in memory starts again. An ephemeral one is recreated by its client.
     const isKept =

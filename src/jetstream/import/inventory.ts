@@ -5,6 +5,8 @@ import { bytes, type Codec, flag, list, nullable, number, record, text } from ".
 import type { EncodedConsumer } from "./stream-writer.ts";
 
 export interface HeldConsumer extends EncodedConsumer {
+  /** The last index of its Raft group on this server; 0 if it has none. */
+  readonly logIndex: number;
   readonly deliveries: number;
   readonly deliveredSequence: number;
   /** The number of unacknowledged messages. */
@@ -27,6 +29,8 @@ export interface HeldStream {
 export interface Assigned {
   readonly name: string;
   readonly description: Uint8Array;
+  /** The creation time as nats-server wrote it. It distinguishes an asset from a deleted one of the same name. */
+  readonly created: string;
   /** nats-server's IDs of the servers that have its replicas. */
   readonly peers: readonly string[];
 }
@@ -52,7 +56,12 @@ export interface Inventory {
 
 export const emptyInventory: Inventory = { peers: [], assignments: null, streams: [] };
 
-const assignedFields = { name: text<string>(), description: bytes, peers: list(text<string>()) };
+const assignedFields = {
+  name: text<string>(),
+  description: bytes,
+  created: text<string>(),
+  peers: list(text<string>()),
+};
 
 export const inventoryCodec: Codec<Inventory> = record<Inventory>({
   peers: list(text()),
@@ -81,6 +90,7 @@ export const inventoryCodec: Codec<Inventory> = record<Inventory>({
           name: text(),
           description: bytes,
           snapshot: nullable(bytes),
+          logIndex: number,
           deliveries: number,
           deliveredSequence: number,
           pending: number,

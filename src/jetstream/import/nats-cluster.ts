@@ -3,6 +3,7 @@
 
 import { byteTextOf } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
+import { failureOf } from "../../base/server-error.ts";
 import { decodeS2 } from "../../storage/block/s2-block.ts";
 import { S2StreamReader } from "../../storage/block/s2-stream.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
@@ -137,6 +138,23 @@ export class NatsCluster {
     }
   }
 
+  /** The last index of a consumer's Raft group. Returns 0 if it has no group, or if the group's files are unreadable. */
+  logIndexOf({ account, name }: NatsStream, consumer: string): number {
+    const assignment = this.#streams.get(`${account} ${name}`)?.consumers.get(consumer);
+    const group = textAt(assignment, "group", "name");
+    let last = 0;
+    if (group !== "") {
+      failureOf(() => {
+        const files = this.#filesOf(group);
+        last = readSnapshot(files, group).index;
+        readLog(files, group, last, (index) => {
+          last = index;
+        });
+      });
+    }
+    return last;
+  }
+
   /** Reports messages that are in the stream's Raft log but not in its blocks. The stream's messages must have been read. */
   checkLog({ account, name, messages }: NatsStream, report: Report): void {
     const group = textAt(this.#streams.get(`${account} ${name}`)?.json, "group", "name");
@@ -194,6 +212,7 @@ function assignedStream(
       return {
         name: description.name,
         description: encodeConsumerDescription(description),
+        created: textAt(one, "created"),
         peers: peersOf(one),
       };
     }) ?? [];
@@ -207,6 +226,7 @@ function assignedStream(
       account,
       name: config.name,
       description,
+      created: textAt(json, "created"),
       peers: peersOf(json),
       consumers: [...consumers].flatMap(assignedConsumer),
     };

@@ -1,6 +1,7 @@
 // Reads a whole nats-server store and checks it. Given a target, it also copies each stream there. `import --check` and the import
 // itself both use it, so they find the same problems.
 
+import { readableText } from "../../base/byte-text.ts";
 import { ServerError } from "../../base/server-error.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import type { BlockRecord } from "../api/backup/message-block.ts";
@@ -107,7 +108,7 @@ export async function readStreams(
     if (stream === null) {
       return;
     }
-    const consumers = stream.consumers.map((one) => encodeConsumer(one, deps.wallMillis()));
+    const consumers = stream.consumers.map((one) => encodeConsumer(deps, stream, one));
     const summary = await readStream(
       deps,
       stream,
@@ -179,11 +180,16 @@ async function readStream(
   };
 }
 
-function encodeConsumer({ description, state }: NatsConsumer, wallMillis: number): HeldConsumer {
+function encodeConsumer(
+  { cluster, wallMillis }: StoreReadingDeps,
+  stream: NatsStream,
+  { description, state }: NatsConsumer,
+): HeldConsumer {
   return {
     name: description.name,
     description: encodeConsumerDescription(description),
-    snapshot: state && snapshotOfBackup(state, wallMillis),
+    snapshot: state && snapshotOfBackup(state, wallMillis()),
+    logIndex: cluster?.logIndexOf(stream, readableText(description.name)) ?? 0,
     deliveries: state?.deliveredConsumer ?? 0,
     deliveredSequence: state?.deliveredStream ?? 0,
     pending: state?.pending.length ?? 0,

@@ -28,9 +28,19 @@ const ofConsumer = encodeConsumerDescription({
   createdNanos: 1n,
 });
 
-function assigned(index: number, members = peers): Assignments {
-  const consumers = [{ name: "C", description: ofConsumer, peers: members }];
-  return { index, streams: [{ account: "A", name: "S", description, peers: members, consumers }] };
+function assigned(
+  index: number,
+  members = peers,
+  created = "1",
+  consumerCreated = created,
+): Assignments {
+  const consumers = [
+    { name: "C", description: ofConsumer, created: consumerCreated, peers: members },
+  ];
+  return {
+    index,
+    streams: [{ account: "A", name: "S", description, created, peers: members, consumers }],
+  };
 }
 
 function server(
@@ -56,11 +66,12 @@ function server(
   };
 }
 
-function consumer(deliveries: number, pending: number): HeldConsumer {
+function consumer(deliveries: number, pending: number, logIndex = 0): HeldConsumer {
   return {
     name: "C",
     description: ofConsumer,
     snapshot: Uint8Array.of(deliveries, pending),
+    logIndex,
     deliveries,
     deliveredSequence: deliveries,
     pending,
@@ -117,4 +128,23 @@ test("a consumer has its most advanced state, even from another server than the 
   expect(planCluster(servers, () => undefined)[0]?.consumers[0]?.snapshot).toEqual(
     Uint8Array.of(4, 1),
   );
+});
+
+test("a stream that was deleted and created again while a server was down has its new messages", () => {
+  const stale = server("a", { lastSequence: 99 });
+  const recreated = assigned(3, peers, "2");
+  expect(chosen(stale, server("b", {}, recreated))).toEqual({ peer: "b", problems: "" });
+  // A repeated create request may also change the time, so an only replica is kept.
+  expect(chosen(stale, server("b", null, recreated)).peer).toBe("a");
+});
+
+test.each([
+  ["deleted and created again", consumer(1, 0, 2), assigned(3, peers, "1", "2")],
+  ["reset", consumer(1, 0, 21), assigned(1)],
+])("a consumer that was %s while a server was down has its new state", (_, state, assignments) => {
+  const servers = [
+    server("a", { consumers: [consumer(8, 0, 20)] }),
+    server("b", { consumers: [state] }, assignments),
+  ];
+  expect(planCluster(servers, () => undefined)[0]?.consumers[0]?.snapshot).toEqual(state.snapshot);
 });
