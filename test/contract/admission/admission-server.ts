@@ -111,12 +111,14 @@ export class AdmissionServer implements AsyncDisposable {
       const files = settings?.includes("cert_file") ? "" : serverFiles;
       return settings === undefined ? "" : `tls { timeout: 15\n${files}\n${settings} }`;
     };
+    // MQTT needs JetStream, which would make a mesh wait for its meta group.
+    const isMeshed = /\b(?:cluster|gateway) \{/.test(config);
     const text = `
       listen: "127.0.0.1:-1"
       http: "127.0.0.1:-1"
       ${block(tls.client)}
       websocket { listen: "127.0.0.1:-1"\n${block(tls.websocket) || "no_tls: true"} }
-      mqtt { listen: "127.0.0.1:-1"\n${block(tls.mqtt)} }
+      ${isMeshed ? "" : `mqtt { listen: "127.0.0.1:-1"\n${block(tls.mqtt)} }`}
       leafnodes { listen: "127.0.0.1:-1", compression: off\n${block(tls.leafnode)}\n${leafnodes} }
       ${config}`.replaceAll("STORE", this.#directory);
     const { disk, crypto } = bunHost;
@@ -125,7 +127,7 @@ export class AdmissionServer implements AsyncDisposable {
     validateOptions(options);
     // MQTT clients wait until JetStream says whether their account has it.
     const inMemory = { ...options.jetStream, isEnabled: true, isInMemory: true };
-    return options.jetStream.isEnabled ? options : { ...options, jetStream: inMemory };
+    return options.jetStream.isEnabled || isMeshed ? options : { ...options, jetStream: inMemory };
   }
 
   #host(): Host {

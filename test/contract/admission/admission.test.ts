@@ -67,7 +67,9 @@ function observe(to: AdmissionServer, account: string, pattern = "data.>"): read
   const seen: string[] = [];
   const inside = to.inside(account);
   inside.subscribe(pattern, {
-    deliver: ({ subject, reply, body, headerLength }) => {
+    deliver: ({ subject, reply, body, headers }) => {
+      // An MQTT peer shortens its payload by the header that the server adds.
+      const headerLength = Buffer.from(headers).includes("Nmqtt-Pub") ? headers.length : 0;
       seen.push(`${subject} ${body.length === 0 ? 0 : headerLength + body.length}`);
       if (reply !== "") {
         inside.publish(reply, "");
