@@ -304,7 +304,8 @@ describe.each([...allKinds])("$name", (kind) => {
       await peer.publish("data.a", "x".repeat(100));
       await peer.publish("data.b", "x".repeat(101));
       expect(seen).toEqual(["data.a 100"]);
-      expect(await peer.isOpen()).toBeFalse();
+      // The dashboard rejects a message above the limit in INFO itself, and keeps its connection.
+      expect(await peer.isOpen()).toBe(kind === dashboard);
     });
 
     test("a payload limit that a reload lowers applies to the open session", async () => {
