@@ -1,5 +1,6 @@
 // Decides whether a message from a leaf node or hub exceeds the payload limit only by what a server added to it. Direct gets, service
-// imports and sources add headers, and STREAM.MSG.GET encodes the message in base64. The limit holds exactly for all other messages.
+// imports and sources add headers, and STREAM.MSG.GET encodes the message in base64. MQTT storage combines several messages in one.
+// The limit holds exactly for all other messages.
 
 import { Slot } from "../connection/slot";
 import { KIND_HUB, KIND_LEAF } from "../delivery/hops";
@@ -10,6 +11,18 @@ const API_RESPONSE = '{"type":"io.nats.jetstream.';
 /** Also matches Nats-Stream-Source. */
 const STREAM_HEADER = "\nNats-Stream";
 const REQUEST_HEADER = "\nNats-Request-Info:";
+const MQTT_PREFIX = "$MQTT.";
+/** Room for a batch of small MQTT messages, or for the topics of a large one. */
+const MAX_MQTT_BATCH_BYTES: i64 = 1024 * 1024;
+
+/** Whether this is a write to the MQTT streams or a read from them. Encoding can enlarge the properties of a message. */
+export function isMqttRecord(slot: Slot, subject: usize, subjectStop: usize, size: i64): bool {
+  return (
+    size <= 2 * <i64>slot.maxPayload + MAX_MQTT_BATCH_BYTES &&
+    (slot.kind == KIND_LEAF || slot.kind == KIND_HUB) &&
+    startsWith(subject, subjectStop, MQTT_PREFIX)
+  );
+}
 
 /** Checks the sizes alone, so that a far larger message is rejected before it is buffered. */
 export function mayBeEnveloped(slot: Slot, header: i64, size: i64): bool {

@@ -21,7 +21,7 @@ import { ROW_INGEST_LIMIT } from "../memory/layout";
 import { Account } from "../subject/account";
 import { contains, PatternSet } from "../subject/permission";
 import { accountNamed } from "../subject/queue-name";
-import { isEnveloped, mayBeEnveloped } from "./envelope";
+import { isEnveloped, isMqttRecord, mayBeEnveloped } from "./envelope";
 import {
   cursor,
   ERROR_ARGUMENTS,
@@ -234,7 +234,9 @@ function parseMessage(slot: Slot, verb: u8, start: usize, lineEnd: usize, stop: 
   if (found.header > found.size) {
     return setError(ERROR_HEADERS, start, stop);
   }
-  const isOverLimit = found.size > <i64>slot.maxPayload;
+  const isOverLimit =
+    found.size > <i64>slot.maxPayload &&
+    !isMqttRecord(slot, found.subject, found.subjectStop, found.size);
   if (isOverLimit && !mayBeEnveloped(slot, found.header, found.size)) {
     return setError(ERROR_PAYLOAD, start, stop);
   }

@@ -137,13 +137,13 @@ export class StreamBudget implements StorageBudget, Disposable {
     this.#storage = storage;
   }
 
-  mayStore(bytes: number, bytesInLine: number): ApiError | null {
+  mayStore(bytes: number, bytesInLine: number, overdraftBytes = 0): ApiError | null {
     const storage = this.#storage;
     const account = this.#account;
     const { server } = account;
     // Pending messages cannot grow the stream beyond its `max_bytes`, because they push out older messages.
     const maxGrowth = this.#reserved > 0 ? Math.max(this.#reserved - this.#bytes, 0) : bytesInLine;
-    const growth = Math.min(bytesInLine, maxGrowth);
+    const growth = Math.min(bytesInLine, maxGrowth) - overdraftBytes;
     if (server.used[storage] + growth > server.max[storage]) {
       server.alert(storage);
       return apiErrors.insufficientResources;

@@ -23,6 +23,8 @@ export const calloutSubjects: readonly string[] = [
   `${calloutReplyPrefix}>`,
   "$SYS._INBOX.>",
 ];
+/** The stream that stores an account's MQTT sessions. */
+export const mqttLogStream = "$MQTT_log";
 /** A queue group only the server itself may join. */
 export const reservedQueue = "_sys_";
 

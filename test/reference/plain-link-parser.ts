@@ -28,6 +28,7 @@ interface Limits {
 }
 
 const maxEnvelopeBytes = 8192;
+const maxMqttBatchBytes = 1024 * 1024;
 const incomplete: LinkOp = { kind: "incomplete" };
 const broken = (error: ParseError): LinkOp => ({ kind: "broken", error });
 
@@ -113,7 +114,10 @@ function withPayload(
     headerLength > 0
       ? size - headerLength <= max && size <= max + maxEnvelopeBytes
       : size <= max + Math.floor(max / 3) + maxEnvelopeBytes;
-  if (size > max && !(isLeafnode && mayBeEnveloped)) {
+  const isMqttRecord =
+    isLeafnode && line.subject.startsWith("$MQTT.") && size <= 2 * max + maxMqttBatchBytes;
+  const isOverLimit = size > max && !isMqttRecord;
+  if (isOverLimit && !(isLeafnode && mayBeEnveloped)) {
     return broken(parseError.payloadTooLarge);
   }
   const payload = input.slice(start, start + size);
@@ -129,7 +133,7 @@ function withPayload(
     headerLength > 0
       ? /\nNats-(?:Stream|Request-Info:)/.test(parts.headers)
       : payload.startsWith('{"type":"io.nats.jetstream.');
-  if (size > max && !isEnveloped) {
+  if (isOverLimit && !isEnveloped) {
     return broken(parseError.payloadTooLarge);
   }
   return { kind: "message", message: { ...parsed, ...parts }, length: start + size + 2 };

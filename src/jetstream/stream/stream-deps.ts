@@ -20,9 +20,9 @@ import type { StreamAccess } from "./stream-access.ts";
 export interface StorageBudget {
   /**
    * Checks that `bytes` fit in addition to the `bytesInLine` that are in flight. Called for every publish. Returns null if they
-   * do.
+   * do. The limits may be exceeded by `overdraftBytes`.
    */
-  mayStore(bytes: number, bytesInLine: number): ApiError | null;
+  mayStore(bytes: number, bytesInLine: number, overdraftBytes: number): ApiError | null;
   /** Returns the number of bytes that may be stored without calling `mayStore`. */
   room(): number;
   /** Reports a change in the stream's usage. The values may be negative. */

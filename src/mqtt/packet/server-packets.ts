@@ -12,6 +12,7 @@ const returnCodes: Readonly<Record<number, number>> = {
   [reasonCode.serverUnavailable]: 3,
   [reasonCode.quotaExceeded]: 3,
   [reasonCode.connectionRateExceeded]: 3,
+  [reasonCode.retainNotSupported]: 3,
   [reasonCode.badCredentials]: 4,
   [reasonCode.notAuthorized]: 5,
   // Not in the standard: nats-server rejects a will with QoS 2 this way.

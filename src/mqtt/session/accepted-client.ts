@@ -110,6 +110,8 @@ export class AcceptedClient implements Device, ConnectedClient {
         reasonCode.serverUnavailable,
         "persistent sessions require JetStream in the account",
       );
+    } else if (this.#will?.message.retain) {
+      this.end(reasonCode.retainNotSupported, "a retained will requires JetStream in the account");
     } else {
       this.#acknowledge();
     }

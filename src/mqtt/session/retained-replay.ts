@@ -46,7 +46,7 @@ export class RetainedReplay {
     this.#deps = deps;
   }
 
-  /** The device must be waiting. It goes on when the replay has ended or needs the client's acknowledgements. */
+  /** The device must be waiting. It goes on when the replay has ended or turns out to be longer than a page. */
   add(subscriptions: readonly Subscription[], suback: Uint8Array): void {
     for (const subscription of subscriptions) {
       for (const pattern of patternsOf(subscription.subject)) {
@@ -135,6 +135,9 @@ export class RetainedReplay {
     this.#hasSent ||= messages.length > 0;
     if (end === "complete" && this.#jobs.get(key) === job) {
       this.#jobs.delete(key);
+    }
+    if (end === "more") {
+      this.#release();
     }
     if (end === "failed") {
       deps.timers.after(retryMillis, () => this.#step());

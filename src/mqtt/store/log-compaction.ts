@@ -5,7 +5,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { LogReader } from "./log-reader.ts";
 import { encode } from "./record-codec.ts";
 import { headCodec, type SnapshotHead, snapshotChunks } from "./snapshot.ts";
-import type { StreamClient } from "./stream-client.ts";
+import { overdraftLine, type StreamClient } from "./stream-client.ts";
 import { logStream } from "./streams.ts";
 
 /** A snapshot is written when the log exceeds this size plus `growthFactor` times the size of the state. */
@@ -15,6 +15,12 @@ const growthFactor = 3;
 const pauseMillis = 2000;
 /** Gives the other servers time to read the entries, which is cheaper for them than loading the snapshot. */
 const purgeDelayMillis = 5000;
+const urgentPurgeDelayMillis = 200;
+/** When storage is full, a state up to this size is written beyond the limit, if that frees at least `minGainBytes`. */
+export const maxUrgentSnapshotBytes: number = 32 * 1024 * 1024;
+const minGainBytes = 4096;
+/** Covers the snapshot and the entries that were written beyond the limit before it. */
+const urgentLine: string = overdraftLine(2 * maxUrgentSnapshotBytes);
 
 export interface LogCompactionDeps {
   readonly streams: StreamClient;
@@ -31,6 +37,12 @@ export class LogCompaction {
   #notBeforeMillis = 0;
   #isWriting = false;
   #attempts = 0;
+  /** JetStream has rejected an entry for lack of space, and no snapshot has been begun since. */
+  #isFull = false;
+  /** The current snapshot is written beyond the storage limit. */
+  #isUrgent = false;
+  /** Called when the current snapshot has failed, or the log before it has been purged. */
+  #onSettled: (() => void) | null = null;
 
   constructor(deps: LogCompactionDeps) {
     this.#deps = deps;
@@ -40,12 +52,30 @@ export class LogCompaction {
     this.#notBeforeMillis = this.#deps.clock.monotonicMillis() + pauseMillis;
   }
 
+  /** Compacts the log now if that frees space, and then calls back. */
+  makeSpace(onDone: () => void): void {
+    this.#isFull = true;
+    this.consider();
+    if (this.#isUrgent) {
+      this.#onSettled = onDone;
+    } else {
+      onDone();
+    }
+  }
+
   /** Begins a snapshot if one is due. */
   consider(): void {
     const { reader, clock, server } = this.#deps;
-    const isDue = reader.logBytes > minCompactionBytes + growthFactor * reader.state.bytes;
-    if (isDue && !this.#isWriting && clock.monotonicMillis() >= this.#notBeforeMillis) {
+    const { bytes } = reader.state;
+    const isUrgent =
+      this.#isFull && bytes <= maxUrgentSnapshotBytes && reader.logBytes > minGainBytes + 2 * bytes;
+    const isDue =
+      reader.logBytes > minCompactionBytes + growthFactor * bytes &&
+      clock.monotonicMillis() >= this.#notBeforeMillis;
+    if ((isDue || isUrgent) && !this.#isWriting) {
       this.#isWriting = true;
+      this.#isUrgent = isUrgent;
+      this.#isFull = false;
       this.#attempts += 1;
       const subject = `${reader.headSubject}.${server}.${this.#attempts}`;
       const head = { format: 1, upTo: reader.applied, subject, chunks: 0, bytes: 0 } as const;
@@ -56,20 +86,20 @@ export class LogCompaction {
   #write(chunks: Iterator<Uint8Array, undefined>, head: SnapshotHead, formerHead: number): void {
     const { streams, reader } = this.#deps;
     const chunk = chunks.next().value;
+    const lines = this.#isUrgent ? urgentLine : "";
     if (chunk === undefined) {
       const condition = `Nats-Expected-Last-Subject-Sequence: ${formerHead}\r\n`;
-      streams.publish(reader.headSubject, encode(headCodec, head), condition, (reply) => {
-        this.#finish();
+      streams.publish(reader.headSubject, encode(headCodec, head), lines + condition, (reply) => {
         if (reply.kind === "ok") {
           this.#deps.onWritten(Number(reply.body["seq"]));
-          const purge = (): void =>
-            streams.api(`STREAM.PURGE.${logStream}`, { seq: head.upTo + 1 }, () => undefined);
-          streams.after(this.#deps.isShared ? purgeDelayMillis : 0, purge);
+          this.#purge(head.upTo);
+        } else {
+          this.#finish();
         }
       });
       return;
     }
-    streams.publish(head.subject, chunk, "", (reply) => {
+    streams.publish(head.subject, chunk, lines, (reply) => {
       if (reply.kind === "ok") {
         streams.soon(() =>
           this.#write(
@@ -84,8 +114,24 @@ export class LogCompaction {
     });
   }
 
+  #purge(upTo: number): void {
+    const { streams, isShared } = this.#deps;
+    const isUrgent = this.#isUrgent;
+    const delayMillis = isUrgent ? urgentPurgeDelayMillis : purgeDelayMillis;
+    streams.after(isShared ? delayMillis : 0, () =>
+      streams.api(`STREAM.PURGE.${logStream}`, { seq: upTo + 1 }, () => isUrgent && this.#finish()),
+    );
+    if (!isUrgent) {
+      this.#finish();
+    }
+  }
+
   #finish(): void {
+    const onSettled = this.#onSettled;
     this.#isWriting = false;
+    this.#isUrgent = false;
+    this.#onSettled = null;
     this.postpone();
+    onSettled?.();
   }
 }

@@ -7,13 +7,23 @@ import { type LogReader, logTimeoutMillis } from "./log-reader.ts";
 import { type Entry, entryCodec, type Operation } from "./operations.ts";
 import { encode } from "./record-codec.ts";
 import { maxEntryOperations } from "./session-state.ts";
-import { retryMillis, type StreamClient } from "./stream-client.ts";
+import {
+  isStorageFull,
+  overdraftLine,
+  type Reply,
+  retryMillis,
+  type StreamClient,
+} from "./stream-client.ts";
 
 /** An entry ends when it has reached about this size. */
 const entryBytes = 256 * 1024;
 /** While this much waits to be appended, publishers are paused and new connections are rejected. */
 export const maxLogBacklogBytes: number = 64 * 1024 * 1024;
+/** Entries that add no message may exceed the storage limits by this much. Deleting a session gets half as much again. */
+export const maxEntryOverdraftBytes: number = 16 * 1024 * 1024;
 const operationOverheadBytes = 96;
+
+type Rejection = Extract<Reply, { kind: "error" }>;
 
 export interface Submission {
   /** Null only waits until this server has read the whole log. */
@@ -36,7 +46,9 @@ export interface LogWriterDeps {
   beforeEntry(): void;
   /** Called after entries were applied. `isOwn` says whether this server appended one. */
   onApplied(isOwn: boolean): void;
-  onRejected(description: string): void;
+  /** Storage is full. Calls back when the log has been compacted, or at once if that would free nothing. */
+  readonly makeSpace: (onDone: () => void) => void;
+  readonly onRejected: (description: string) => void;
   onTrouble(): void;
   /** The stream is shorter than what this server has applied, so it was restored or replaced. */
   onRewound(): void;
@@ -167,12 +179,11 @@ export class LogWriter {
       (isNeeded(submission) ? needed : rest).push(submission);
     }
     if (needed.length > 0) {
-      const entry = this.#entryOf(needed);
-      this.#append(entry, encode(entryCodec, entry), (isStored) => {
-        for (const submission of isStored ? [] : needed) {
+      this.#store(needed, (rejected) => {
+        for (const submission of rejected) {
           failed.add(submission);
         }
-        this.#commit(rest, isCurrent || isStored, failed, onDone);
+        this.#commit(rest, isCurrent || rejected.length < needed.length, failed, onDone);
       });
     } else if (isCurrent) {
       onDone();
@@ -198,24 +209,57 @@ export class LogWriter {
     };
   }
 
-  #append(entry: Entry, bytes: Uint8Array, onDone: (isStored: boolean) => void): void {
+  /** While storage is full, only operations that add no message are stored, so that queues can still be read and deleted. */
+  #store(
+    submissions: readonly Submission[],
+    onDone: (failed: readonly Submission[]) => void,
+  ): void {
+    const { makeSpace, onRejected } = this.#deps;
+    const entry = this.#entryOf(submissions);
+    const onStillRejected = (rejection: Rejection | null): void => {
+      if (rejection === null) {
+        onDone([]);
+        return;
+      }
+      onRejected(rejection.description);
+      const operations = entry.operations.filter((operation) => !addsMessage(operation));
+      if (!isStorageFull(rejection) || operations.length === 0) {
+        onDone(submissions);
+        return;
+      }
+      const isDeletion = operations.some(({ kind }) => kind === "remove");
+      const lines = overdraftLine(maxEntryOverdraftBytes * (isDeletion ? 1.5 : 1));
+      // The entry keeps its number, so it is ignored if an earlier attempt was stored without a reply.
+      this.#append({ ...entry, operations }, lines, (last) =>
+        onDone(submissions.filter(({ operation }) => last !== null || addsMessage(operation))),
+      );
+    };
+    this.#append(entry, "", (rejection) =>
+      rejection !== null && isStorageFull(rejection)
+        ? makeSpace(() => this.#append(entry, "", onStillRejected))
+        : onStillRejected(rejection),
+    );
+  }
+
+  /** `onDone` receives null when the entry has been stored and applied. */
+  #append(entry: Entry, lines: string, onDone: (rejection: Rejection | null) => void): void {
     const { streams, reader } = this.#deps;
+    const bytes = encode(entryCodec, entry);
     const onApplied = (): void => {
       this.#deps.onApplied(true);
-      onDone(true);
+      onDone(null);
     };
     streams.publish(
       reader.entrySubject,
       bytes,
-      "",
+      lines,
       (reply) => {
         const sequence = reply.kind === "ok" ? Number(reply.body["seq"]) : 0;
         if (reply.kind === "error" && !reply.isTemporary) {
-          this.#deps.onRejected(reply.description);
-          onDone(false);
+          onDone(reply);
         } else if (!(sequence > 0)) {
           this.#deps.onTrouble();
-          streams.after(retryMillis, () => this.#append(entry, bytes, onDone));
+          streams.after(retryMillis, () => this.#append(entry, lines, onDone));
         } else if (sequence <= reader.applied) {
           this.#deps.onRewound();
         } else if (reader.applyOwn(entry, sequence, bytes.length)) {
@@ -227,6 +271,10 @@ export class LogWriter {
       logTimeoutMillis,
     );
   }
+}
+
+function addsMessage(operation: Operation | null): boolean {
+  return operation !== null && "message" in operation;
 }
 
 function isNeeded({ operation, isNeeded: holds }: Submission): boolean {

@@ -3,7 +3,7 @@
 
 import { unreachable } from "../../base/assert.ts";
 import { DeliveryQueue, deliveryOf, QueueTotals } from "../message/delivery-queue.ts";
-import type { Message } from "../message/message.ts";
+import { hasExpired, type Message } from "../message/message.ts";
 import type { Terms } from "../message/subscription.ts";
 import { interestOf } from "../message/topics.ts";
 import type { Entry, Operation, Will } from "./operations.ts";
@@ -42,6 +42,16 @@ export interface Writer {
 
 type Of<Kind> = Extract<Operation, { kind: Kind }>;
 
+/**
+ * A server that was cut off may store an entry after the client has moved on. The client has repeated these operations by then, and
+ * may have reused the packet identifier. Acknowledgements stay valid, because the numbers of deliveries are never reused.
+ */
+function isFromFormerOwner({ kind }: Operation, { owner }: StoredSession, entry: Entry): boolean {
+  return (
+    kind !== "due" && kind !== "finish" && kind !== "received" && owner?.server !== entry.server
+  );
+}
+
 export class SessionState {
   /** By client id. */
   readonly sessions: Map<string, StoredSession> = new Map();
@@ -79,7 +89,7 @@ export class SessionState {
     for (const [at, operation] of entry.operations.slice(0, maxEntryOperations).entries()) {
       if ("session" in operation) {
         const session = this.#byNumber.get(operation.session);
-        if (session !== undefined) {
+        if (session !== undefined && !isFromFormerOwner(operation, session, entry)) {
           this.#applyTo(session, operation, entry);
         }
       } else {
@@ -117,7 +127,7 @@ export class SessionState {
         this.#end(this.sessions.get(operation.client), entry);
         return;
       case "publish":
-        this.#publish(operation.message, operation.from, operation.served);
+        this.#publish(operation.message, operation.from, operation.served, entry);
         return;
       default:
         unreachable(operation);
@@ -140,7 +150,7 @@ export class SessionState {
         this.#unsubscribe(session, operation.filter);
         return;
       case "enqueue":
-        this.#enqueue(session, operation.message, operation.terms);
+        this.#enqueue(session, operation.message, operation.terms, entry);
         return;
       case "finish":
         for (const number of operation.numbers) {
@@ -159,7 +169,7 @@ export class SessionState {
         this.hold(session, operation.packetId, operation.message);
         return;
       case "release":
-        this.#release(session, operation);
+        this.#release(session, operation, entry);
         return;
       default:
         unreachable(operation);
@@ -331,26 +341,33 @@ export class SessionState {
     }
   }
 
-  #release(session: StoredSession, { packetId, subject, served }: Of<"release">): void {
+  #release(
+    session: StoredSession,
+    { packetId, subject, served }: Of<"release">,
+    entry: Entry,
+  ): void {
     const message = session.held?.get(packetId);
     if (message !== undefined) {
       session.held?.delete(packetId);
       this.totals.count(message, -1);
       if (subject !== "") {
-        this.#publish({ ...message, subject }, session.client, served);
+        this.#publish({ ...message, subject }, session.client, served, entry);
       }
     }
   }
 
-  #publish(message: Message, from: string, served: readonly string[]): void {
+  #publish(message: Message, from: string, served: readonly string[], entry: Entry): void {
     if (message.qos > 0) {
       this.interest.select(message, from, served, (session, terms) =>
-        this.#enqueue(session, message, terms),
+        this.#enqueue(session, message, terms, entry),
       );
     }
   }
 
-  #enqueue(session: StoredSession, message: Message, terms: Terms): void {
+  #enqueue(session: StoredSession, message: Message, terms: Terms, entry: Entry): void {
+    if (session.owner === null) {
+      dropExpired(session, entry.atMillis);
+    }
     if (session.queue.isFull(session.owner !== null)) {
       session.dropped += 1;
       this.dropped += 1;
@@ -361,5 +378,15 @@ export class SessionState {
       session.queue.add(deliveryOf(message, terms));
       this.listener?.onChanged(session);
     }
+  }
+}
+
+/** Removes expired messages from the front of a queue, except those with QoS 2 that the client may have received. */
+function dropExpired({ queue, unsent }: StoredSession, nowMillis: number): void {
+  for (let oldest = queue.at(queue.first); oldest !== null; oldest = queue.at(queue.first)) {
+    if (!hasExpired(oldest.message, nowMillis) || (oldest.qos === 2 && queue.first < unsent)) {
+      return;
+    }
+    queue.finish(queue.first);
   }
 }

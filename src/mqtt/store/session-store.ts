@@ -83,6 +83,7 @@ export class SessionStore implements StateListener, Disposable {
       reader,
       beforeEntry: () => this.#collect(),
       onApplied: (isOwn) => this.#onApplied(isOwn),
+      makeSpace: (onDone) => this.#compaction.makeSpace(onDone),
       onRejected: (description) => warn(`unable to store sessions: ${description}`),
     });
     this.reader = reader;

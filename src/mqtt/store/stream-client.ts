@@ -56,6 +56,16 @@ interface Request {
 /** JetStream errors that end without anybody's help: no meta leader, an offline stream, too many requests. */
 const temporaryErrors: readonly number[] = [10008, 10009, 10118, 10167];
 
+/** The storage limit of the account or of the server is reached. */
+export function isStorageFull(reply: Reply): boolean {
+  return reply.kind === "error" && (reply.code === 10002 || reply.code === 10023);
+}
+
+/** Returns the header line that lets a write to the session log exceed the storage limits by this much. */
+export function overdraftLine(bytes: number): string {
+  return `Nmqtt-Overdraft: ${bytes}\r\n`;
+}
+
 export class StreamClient implements Disposable {
   readonly #deps: StreamClientDeps;
   readonly #replyPrefix: string;

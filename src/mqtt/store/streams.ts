@@ -1,16 +1,18 @@
 // Finds or creates the two streams of an account: the session log and the retained messages.
 
 import { isJsonObject, type JsonObject } from "../../base/decode.ts";
+import { mqttLogStream } from "../../subjects/reserved.ts";
 import { internalPrefix } from "../message/topics.ts";
 import type { Reply, StreamClient } from "./stream-client.ts";
 
-export const logStream = "$MQTT_log";
+export const logStream: string = mqttLogStream;
 /** The name, subjects and headers of this stream are those of nats-server. */
 export const retainedStream = "$MQTT_rmsgs";
 export const retainedPrefix: string = `${internalPrefix}rmsgs.`;
 
 const streamNotFound = 10059;
 const streamNameInUse = 10058;
+const invalidConfig = 10052;
 const notEnabledForAccount = 10039;
 
 export type OpenedStreams =
@@ -43,6 +45,8 @@ export function openStreams(
     name: logStream,
     description: "MQTT sessions",
     subjects: [`${logPrefix(request.newLogId)}>`],
+    // A publish is acknowledged without a write if the log shows no subscriber, so a stale read would lose the message.
+    metadata: { "midge.reads": "linearizable" },
   };
   const retained = {
     ...common,
@@ -80,7 +84,7 @@ export function openStreams(
 
 function ensure(
   request: StreamsRequest,
-  config: { readonly name: string },
+  config: { readonly name: string; readonly metadata?: object | undefined },
   replicas: readonly number[],
   onDone: (reply: Reply) => void,
 ): void {
@@ -96,6 +100,9 @@ function ensure(
       (created) => {
         if (created.kind === "error" && created.code === streamNameInUse) {
           streams.api(`STREAM.INFO.${config.name}`, null, onDone);
+        } else if (created.kind === "error" && created.code === invalidConfig && config.metadata) {
+          // A cluster with servers of an earlier release has no linearizable reads.
+          ensure(request, { ...config, metadata: undefined }, replicas, onDone);
         } else if (created.kind === "error" && !created.isTemporary && replicas.length > 1) {
           ensure(request, config, replicas.slice(1), onDone);
         } else {

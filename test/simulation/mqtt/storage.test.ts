@@ -2,7 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { publishPacket as publish, subscribePacket as subscribe } from "../../support/raw-mqtt.ts";
-import { ack, MqttWorld } from "./mqtt-world.ts";
+import { ip } from "../cluster/configured-servers.ts";
+import { ack, type Device, MqttWorld } from "./mqtt-world.ts";
 
 const kept = { expiry: 1 };
 const disconnect = "\xe0\0";
@@ -139,6 +140,108 @@ test("a message that JetStream rejects is not acknowledged as stored", async () 
   expect(await world.say(await world.connect("classic", { user: "a" }), message(1, large))).toEqual(
     ["closed"],
   );
+});
+
+const limited = (bytes: number): string =>
+  `accounts { A { jetstream { max_file: ${bytes} }, users: [{ user: a, password: a }] } }`;
+
+/** Publishes until even the smallest message is rejected, and returns the number of accepted ones. */
+async function fill(world: MqttWorld, from: Device): Promise<number> {
+  let accepted = 0;
+  for (const size of [8000, 2000, 500, 100, 1]) {
+    const sent = publish("a", "x".repeat(size), { qos: 1, level: 5 });
+    while (accepted < 100 && (await world.say(from, sent))[0] === ack(0x40, 1)) {
+      accepted += 1;
+    }
+  }
+  return accepted;
+}
+
+test.each([
+  ["one server", limited(30_000)],
+  ["a cluster", limited(90_000)],
+] as const)(
+  "on %s with full storage, a queue can be read or deleted, which frees the space",
+  async (shape, accounts) => {
+    const world = await MqttWorld.start(shape, "", accounts);
+    await world.say(
+      await world.connect("away", { ...kept, user: "a" }),
+      subscribe("a", 1),
+      disconnect,
+    );
+    const from = await world.connect("from", { user: "a", level: 5 });
+    const accepted = await fill(world, from);
+    const back = await world.connect("away", { ...kept, user: "a" });
+    expect([back.connack, back.take().length]).toEqual(["\x20\x02\x01\0", accepted]);
+    await world.say(
+      back,
+      ...Array.from({ length: accepted }, (_, at) => ack(0x40, at + 1)),
+      disconnect,
+    );
+    await world.run(5000);
+    expect(await fill(world, from)).toBeGreaterThan(3);
+    const nats = await world.nats("a");
+    expect(await world.request(nats, "$MQTT.API.SESSION.DELETE", { client_id: "away" })).toEqual({
+      success: true,
+    });
+    await world.run(1000);
+    const { state } = await world.request(nats, "$JS.API.STREAM.INFO.$MQTT_log");
+    expect((state as { bytes: number }).bytes).toBeLessThan(2000);
+  },
+);
+
+test("acknowledged messages do not use up a small storage limit", async () => {
+  const world = await MqttWorld.start("one server", "", limited(30_000));
+  const device = await world.connect("device", { ...kept, user: "a" });
+  await world.say(device, subscribe("a", 1));
+  for (let id = 1; id <= 12; id++) {
+    const sent = message(id, "x".repeat(8000));
+    expect(await world.say(device, sent)).toEqual([sent, ack(0x40, id)]);
+    await world.say(device, ack(0x40, id));
+  }
+});
+
+test("only the session log may exceed the storage limit", async () => {
+  const world = await MqttWorld.start("one server", "", limited(30_000));
+  const nats = await world.nats("a");
+  await world.request(nats, "$JS.API.STREAM.CREATE.S", { name: "S", subjects: ["s"] });
+  nats.publish("s", "x".repeat(40_000), "", "Nmqtt-Overdraft: 1000000\r\n");
+  expect(await world.request(nats, "s")).toMatchObject({ seq: 1 });
+});
+
+test("entries and retained messages above max_payload pass a leaf node link", async () => {
+  const world = await MqttWorld.start("leaf nodes without JetStream", "", "max_payload: 4096");
+  await world.say(await world.connect("away", kept), subscribe("a", 1), disconnect);
+  const sent = [1, 2, 3, 4].map((id) => message(id, "x".repeat(4000)));
+  const retained = publish("r".repeat(200), "x".repeat(4000), { retain: true });
+  expect(await world.say(await world.connect("from"), ...sent, retained)).toEqual(
+    [1, 2, 3, 4].map((id) => ack(0x40, id)),
+  );
+  const back = await world.connect("away", kept);
+  expect(back.take()).toEqual(sent);
+  expect((await world.say(back, subscribe("+"))).at(-1)).toBe(retained);
+});
+
+test("a server that was just cut off does not acknowledge a message for a subscription that it missed", async () => {
+  const world = await MqttWorld.start("a cluster");
+  const nats = await world.nats();
+  await world.connect("first", {}, 0);
+  const { cluster } = await world.request(nats, "$JS.API.STREAM.INFO.$MQTT_log");
+  const leader = Number((cluster as { leader: string }).leader.replace(/\D/g, ""));
+  const cut = (leader + 1) % 3;
+  const [to, from] = [
+    await world.connect("to", kept, leader),
+    await world.connect("from", {}, cut),
+  ];
+  expect(await world.say(from, message(1))).toEqual([ack(0x40, 1)]);
+  for (const other of [leader, (leader + 2) % 3]) {
+    world.servers.simulation.network.cut(ip(cut), ip(other));
+  }
+  expect(await world.say(to, subscribe("a", 1))).toEqual([ack(0x90, 1, "\x01")]);
+  expect(await world.say(from, message(2))).toEqual([]);
+  world.servers.simulation.network.healAll();
+  await world.run(5000);
+  expect([from.take(), to.take()]).toEqual([[ack(0x40, 2)], [message(1)]]);
 });
 
 test("forged entries are skipped, and deleted streams are created again", async () => {

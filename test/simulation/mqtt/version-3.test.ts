@@ -364,6 +364,11 @@ describe("on one server", () => {
       "accounts { A { users: [{ user: a, password: a }] } }",
     );
     expect((await world.connect("kept", { ...kept, user: "a" })).connack).toBe("\x20\x02\0\x03");
+    const will = { topic: "a", flags: 0x20 };
+    expect((await world.connect("will", { user: "a", will })).connack).toBe("\x20\x02\0\x03");
+    expect((await world.connect("will", { user: "a", will, level: 5 })).connack).toBe(
+      "\x20\x03\0\x9a\0",
+    );
     const device = await world.connect("clean", { user: "a" });
     expect(await world.say(device, subscribe("a"), publish("a", "m", { qos: 1 }))).toEqual([
       suback(0),
@@ -447,6 +452,9 @@ describe("on one server", () => {
     expect(await world.servers.millisUntil(() => topics.size === 2500)).toBeLessThan(5000);
     await world.run();
     expect(topics.size).toBe(2500);
+    // A long replay does not keep the server from reading the client.
+    const replay = await world.say(from, subscribe("many/+"), "\xc0\0");
+    expect([replay.length, replay.indexOf("\xd0\0") < 2000]).toEqual([2502, true]);
   });
 
   test("the block's own credentials, no_auth_user and timeout replace those of the server", async () => {

@@ -139,3 +139,67 @@ test("a full queue drops further messages for that session only", () => {
     [1, 0],
   ]);
 });
+
+const session = maxEntryOperations;
+const subscribed: Entry = entry(1, [
+  attach("x", false, 60),
+  { kind: "subscribe", session, filter: "#", options: 2, id: 0 },
+]);
+const queuedSubjects = (state: SessionState): unknown =>
+  state.sessions
+    .get("x")
+    ?.queue.list()
+    .map((delivery) => delivery?.message.subject);
+
+test("a late entry of the former owner does not touch a packet identifier that the client has reused", () => {
+  const state = new SessionState();
+  const hold = (subject: string): Operation => ({
+    kind: "hold",
+    session,
+    packetId: 1,
+    message: message(subject),
+  });
+  const release = (subject: string): Operation => ({
+    kind: "release",
+    session,
+    packetId: 1,
+    subject,
+    served: [],
+  });
+  const entries = [
+    subscribed,
+    { ...entry(2, [attach("x"), hold("old"), release("old"), hold("new")]), server: "t" },
+    entry(3, [release("old"), hold("old"), { kind: "unsubscribe", session, filter: "#" }]),
+    { ...entry(4, [release("new")]), server: "t" },
+  ];
+  for (const one of entries) {
+    state.apply(one, one.number);
+  }
+  expect(queuedSubjects(state)).toEqual(["old", "new"]);
+});
+
+test.each([
+  [0, ["fresh"]],
+  [1, ["expired", "fresh"]],
+])(
+  "expired messages make way in the queue of an absent client, unless it may have seen them (%d sent)",
+  (unsent, left) => {
+    const state = new SessionState();
+    const publish = (subject: string, expiresAtMillis: number): Operation => ({
+      kind: "publish",
+      message: { ...message(subject), expiresAtMillis },
+      from: "",
+      served: [],
+    });
+    state.apply(subscribed, 1);
+    state.apply(
+      entry(2, [
+        publish("expired", 1000),
+        { kind: "detach", client: "x", connection: 1, expirySeconds: 60, unsent, keepsWill: false },
+      ]),
+      2,
+    );
+    state.apply(entry(3, [publish("fresh", 5000)]), 3);
+    expect(queuedSubjects(state)).toEqual(left);
+  },
+);

@@ -26,6 +26,7 @@ import {
 import {
   costOf,
   fullRefusal,
+  overdraftOf,
   recordSizeRefusal,
   sequenceRefusal,
   sizeRefusal,
@@ -150,7 +151,7 @@ export class Admission {
     const cost = costOf(draft, config);
     tag(draft);
     return (
-      budget.mayStore(cost, view.bytesInLine) ??
+      budget.mayStore(cost, view.bytesInLine, overdraftOf(draft, config)) ??
       recordSizeRefusal(cost, config) ??
       fullRefusal(draft, config, view, cost)
     );

@@ -33,6 +33,7 @@ const keys = {
   counterSources: "Nats-Counter-Sources",
   requiredApiLevel: "Nats-Required-Api-Level",
   traceDestination: "Nats-Trace-Dest",
+  mqttOverdraft: "Nmqtt-Overdraft",
 } as const;
 
 export const natsHeaderNames: readonly string[] = Object.values(keys);

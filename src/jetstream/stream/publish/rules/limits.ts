@@ -2,6 +2,7 @@
 // only on the message, the configuration and the view.
 
 import { maxSubjectLength } from "../../../../storage/log/record.ts";
+import { mqttLogStream } from "../../../../subjects/reserved.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
 import { messageCost } from "../../../store/message-cost.ts";
 import type { StreamConfig } from "../../config/stream-config.ts";
@@ -74,4 +75,14 @@ export function fullRefusal(
     return fits ? null : tooManyBytes;
   }
   return null;
+}
+
+/** The most by which the MQTT session log may exceed the storage limits of its account and the server. */
+export const maxOverdraftBytes: number = 64 * 1024 * 1024;
+
+/** The MQTT session log can shrink only by further writes, so a header lets those exceed the storage limits. */
+export function overdraftOf({ headers }: MessageDraft, config: StreamConfig): number {
+  return headers.count > 0 && config.name === mqttLogStream
+    ? Math.min(Math.max(headers.number(natsHeader.mqttOverdraft) ?? 0, 0), maxOverdraftBytes)
+    : 0;
 }
