@@ -80,8 +80,10 @@ async function awaitInterest(publisher: Socket, subscriber: Socket): Promise<voi
     hasArrived ||= chunk.includes("MSG ready");
   };
   subscriber.on("data", onData);
-  publisher.resume().write('CONNECT {"verbose":false}\r\n');
-  subscriber.write('CONNECT {"verbose":false}\r\nSUB load 1\r\nSUB ready 2\r\nUNSUB 2 1\r\n');
+  publisher.resume().write('CONNECT {"verbose":false,"pedantic":false}\r\n');
+  subscriber.write(
+    'CONNECT {"verbose":false,"pedantic":false}\r\nSUB load 1\r\nSUB ready 2\r\nUNSUB 2 1\r\n',
+  );
   await until(() => {
     publisher.write("PUB ready 0\r\n\r\n");
     return Promise.resolve(hasArrived || null);

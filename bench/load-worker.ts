@@ -77,7 +77,9 @@ class Line {
   static async open(port: number, onData: (chunk: Uint8Array) => void): Promise<Line> {
     const line = new Line(onData);
     await line.#dial(port);
-    await line.handshake('CONNECT {"verbose":false,"headers":true,"no_responders":true}\r\n');
+    await line.handshake(
+      'CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true}\r\n',
+    );
     return line;
   }
 

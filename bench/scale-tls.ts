@@ -12,7 +12,7 @@ const batchBytes = 65_536;
 const handshakesAtOnce = 8;
 /** Garbage collectors release memory when the process is idle. */
 const restMillis = 6000;
-const connect = 'CONNECT {"verbose":false}\r\n';
+const connect = 'CONNECT {"verbose":false,"pedantic":false}\r\n';
 
 /** Counts the data that it receives, and writes as fast as the socket accepts. */
 class TlsClient {

@@ -56,7 +56,9 @@ export class Wire {
     const wire = new Wire();
     wire.lost.catch(() => undefined);
     await wire.#dial(port);
-    wire.write('CONNECT {"verbose":false,"headers":true,"no_responders":true}\r\n');
+    wire.write(
+      'CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true}\r\n',
+    );
     await wire.settle();
     return wire;
   }
