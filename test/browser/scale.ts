@@ -1,14 +1,17 @@
-// Measures the dashboard of a large cluster: `bun test/browser/scale.ts [streams] [connections]`. It prints how long each page takes
+// Measures the dashboard of a large cluster: `bun test/browser/scale.ts [streams] [connections] [file|memory]`. It prints how long each page takes
 // to load, and the longest round trip of a client of each server meanwhile. It exits with 1 if a page takes more than a second or a
 // client waits more than 50 ms. Run it on an idle machine.
 
+import { jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import type { Page } from "playwright-core";
+import { waitUntil } from "../support/wait-until.ts";
 import { launchBrowser } from "./launch-browser.ts";
-import { retried, startCluster, type TestCluster } from "./test-cluster.ts";
+import { retried, startCluster, type TestCluster, waitMillis } from "./test-cluster.ts";
 
 const streams: number = Number(process.argv[2] ?? 10_000);
 const connections: number = Number(process.argv[3] ?? 10_000);
+const storage: "file" | "memory" = process.argv[4] === "memory" ? "memory" : "file";
 const maxLoadMillis = 1000;
 const maxWaitMillis = 50;
 /** Each page stays open for this long, so that its polling is measured too. */
@@ -27,11 +30,16 @@ async function inParallel(count: number, work: (index: number) => Promise<unknow
 }
 
 async function fill(cluster: TestCluster): Promise<void> {
-  const { manager, mesh } = cluster;
+  const { connection, mesh } = cluster;
+  // With a short timeout, the retries of queued requests would overload a slow machine.
+  const manager = await jetstreamManager(connection, { timeout: 20_000, checkAPI: false });
+  await retried("a meta leader", () => cluster.manager.getAccountInfo());
   await inParallel(streams, async (index) => {
     const name = `S${index}`;
     const isReplicated = index % 10 === 0;
-    await retried(name, () => manager.streams.add({ name, num_replicas: isReplicated ? 3 : 1 }));
+    const placement = { cluster: "mesh", tags: [`t${index % 3}`] };
+    const config = { name, storage, ...(isReplicated ? { num_replicas: 3 } : { placement }) };
+    await retried(name, () => manager.streams.add(config));
     if (isReplicated) {
       await retried(name, () =>
         manager.consumers.add(name, { durable_name: "c", ack_policy: "explicit" }),
@@ -89,9 +97,7 @@ async function load(page: Page, url: string, text: string): Promise<number> {
   await page.goto("about:blank");
   await page.goto(url, { waitUntil: "commit" });
   const shown = `document.querySelector("main")?.textContent.includes(${JSON.stringify(text)}) && performance.now()`;
-  const millis = Number(
-    await (await page.waitForFunction(shown, null, { polling: 10 })).jsonValue(),
-  );
+  const millis = await waitUntil(url, () => page.evaluate<number | false>(shown), waitMillis);
   await Bun.sleep(dwellMillis);
   return millis;
 }
@@ -103,9 +109,9 @@ async function measure({ mesh, url }: TestCluster, page: Page): Promise<boolean>
   let isWithinLimits = true;
   for (const [path, text] of [
     ["", "servers checked"],
-    ["streams", "S1000"],
-    ["streams?sort=consumers", "S1000"],
-    [`streams?sort=bytes&offset=${streams - 50}`, "S99"],
+    ["streams", "S10"],
+    ["streams?sort=consumers", "S10"],
+    [`streams?sort=bytes&offset=${streams - 50}`, `of ${streams}`],
     ["stream/APP/S0", "Rate and lag"],
     ["stream/APP/S0/c", "Rate and lag"],
     ["connections", "127.0.0.1"],
@@ -128,7 +134,7 @@ async function main(): Promise<boolean> {
   await using cluster = await startCluster();
   await fill(cluster);
   process.stdout.write(
-    `3 servers, ${streams} streams, ${connections} connections to the viewed server\n`,
+    `3 servers, ${streams} ${storage} streams, ${connections} connections to the viewed server\n`,
   );
   return await measure(cluster, await browser.newPage());
 }

@@ -43,8 +43,16 @@ export interface TestCluster extends AsyncDisposable {
 }
 
 /** Retries a request, because one that is sent during a leader change gets no reply. */
-export function retried<T>(what: string, request: () => Promise<T>): Promise<T> {
-  return waitUntil(what, () => request().catch(() => null), waitMillis);
+export async function retried<T>(what: string, request: () => Promise<T>): Promise<T> {
+  let cause: unknown;
+  const attempt = (): Promise<T | null> =>
+    request().catch((failure: unknown) => {
+      cause = failure;
+      return null;
+    });
+  return await waitUntil(what, attempt, waitMillis).catch(() => {
+    throw new Error(`${what}: ${String(cause)}`);
+  });
 }
 
 export async function startCluster(): Promise<TestCluster> {
