@@ -196,9 +196,13 @@ export class ScriptPlayer {
     return { info, consumers: await this.#ask(`CONSUMER.LIST.${stream}`) };
   }
 
-  /** The distinct reports of each stream and consumer. Replicas that disagree give more than one. */
+  /**
+   * The distinct reports of each stream and consumer. Replicas that disagree give more than one. Only a consumer's leader reports
+   * `num_pending`, so that is summed over the servers.
+   */
   async #jszStreams(): Promise<unknown> {
     const reports: Record<string, unknown[]> = {};
+    const pending: Record<string, number> = {};
     const add = (name: string, report: Json): void => {
       const [known, next] = [reports[name] ?? [], this.#comparable(report)];
       reports[name] = known.some((one) => Bun.deepEquals(one, next)) ? known : [...known, next];
@@ -207,11 +211,13 @@ export class ScriptPlayer {
     const pages = await this.#deployment.jsz(query);
     for (const { consumer_detail: consumers = [], ...stream } of pages.flatMap(streamsIn)) {
       add(`${stream["name"]}`, stream);
-      for (const consumer of consumers as Json[]) {
-        add(`${stream["name"]}.${consumer["name"]}`, consumer);
+      for (const { num_pending: count, ...consumer } of consumers as Json[]) {
+        const name = `${stream["name"]}.${consumer["name"]}`;
+        add(name, consumer);
+        pending[name] = (pending[name] ?? 0) + Number(count);
       }
     }
-    return reports;
+    return { reports, pending };
   }
 
   /** Scaling reopens a stream, which changes a consumer's stream positions as a restart does. docs/compatibility.md lists this. */

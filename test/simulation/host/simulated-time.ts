@@ -26,6 +26,7 @@ class Armed implements Disposable {
 const startMillis = 1_795_390_340_000;
 /** The number of microtask steps that promises may take in one turn. */
 const promiseSteps = 8;
+const maxIdleTurns = 10;
 
 export class SimulatedTime implements Clock, Timers {
   #now: number;
@@ -151,8 +152,11 @@ export class SimulatedTime implements Clock, Timers {
   /** Advances time until `isDone` returns true. Returns false if no timers remain before that. */
   async until(isDone: () => boolean): Promise<boolean> {
     await this.#settle();
+    let idleTurns = 0;
     while (!isDone()) {
-      if (!this.#happen(Number.POSITIVE_INFINITY)) {
+      // With no timer left, a long chain of promises may still be under way.
+      idleTurns = this.#happen(Number.POSITIVE_INFINITY) ? 0 : idleTurns + 1;
+      if (idleTurns > maxIdleTurns) {
         return false;
       }
       await this.#settle();
