@@ -28,12 +28,13 @@ export class Linger {
     return mayWait;
   }
 
+  /** Called after a round has held back or sent the new commit index, so the first commit after a pause is waiting too. */
   committed(nowMillis: number): void {
-    this.#commits = nowMillis - this.#lastCommitMillis > maxGapMillis ? 0 : this.#commits + 1;
-    this.#lastCommitMillis = nowMillis;
     if (this.#commits >= minCommits) {
       this.wait(nowMillis);
     }
+    this.#commits = nowMillis - this.#lastCommitMillis > maxGapMillis ? 0 : this.#commits + 1;
+    this.#lastCommitMillis = nowMillis;
   }
 
   wait(nowMillis: number): void {

@@ -467,7 +467,8 @@ export class ReplicaGroup {
     if (due > Math.max(this.#purgeIndex, this.log.marker.index)) {
       this.purge(due);
     }
-    for (const action of this.#node.takeActions(this.#maxSendableIndex, mayWait)) {
+    const holdsCommit = mayWait && state.needsCommitAtOnce !== true;
+    for (const action of this.#node.takeActions(this.#maxSendableIndex, holdsCommit)) {
       this.#do(action);
     }
     if (this.isServed) {

@@ -18,6 +18,7 @@ import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer.ts";
+import { readModeOf } from "../stream/config/read-config.ts";
 import type { Stream } from "../stream/stream.ts";
 import { isChanges } from "./changes-reader.ts";
 import { changesLevel } from "./entry-layout.ts";
@@ -145,6 +146,10 @@ export class ReplicatedStream implements ReplicatedState {
 
   flush(mayWait: boolean): boolean {
     return this.#committer.appendChanges(mayWait);
+  }
+
+  get needsCommitAtOnce(): boolean {
+    return readModeOf(this.stream.config) === "stale";
   }
 
   levelOf(entry: Uint8Array): number {

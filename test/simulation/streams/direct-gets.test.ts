@@ -107,6 +107,32 @@ test("reads need no round trip while no other server sends anything in the accou
 });
 
 test.each([
+  ["by default", {}],
+  ["if stale reads are allowed", { "midge.direct_get.allow_stale": "true" }],
+])("%s, a follower's get does not wait for a busy leader's next entry", async (_, metadata) => {
+  const cluster = new StreamCluster(5);
+  await cluster.play(async () => {
+    const { time } = cluster.simulation;
+    const [, follower = 0, other = 0] = await prepare(cluster, { metadata });
+    // Without the third replica, no late response makes the leader send its commit index.
+    cluster.kill(other);
+    await cluster.pause(5000);
+    const waits: number[] = [];
+    for (const pauseMillis of [0, 60, 1030]) {
+      for (let count = 0; count < 40; count++) {
+        await cluster.ask(follower, "s.a", "busy", success);
+      }
+      await cluster.pause(pauseMillis);
+      await cluster.ask(follower, "s.a", "last", success);
+      const before = time.monotonicMillis();
+      expect(await get(cluster, follower)).toBe("last");
+      waits.push(time.monotonicMillis() - before);
+    }
+    expect(waits.filter((millis) => millis > 2)).toEqual([]);
+  });
+});
+
+test.each([
   ["follower", 1],
   ["leader", 0],
 ])("an isolated %s stops answering, and answers again when it has caught up", async (_, role) => {
