@@ -62,7 +62,7 @@ export function expectedMessageIdRefusal(draft: MessageDraft, view: StreamView):
   if (expected === "" || expected === view.lastMessageId) {
     return null;
   }
-  return apiErrors.streamWrongLastMsgId(view.lastMessageId);
+  return apiErrors.streamWrongLastMsgId(readableText(view.lastMessageId));
 }
 
 export function mayRollUp(config: StreamConfig): boolean {

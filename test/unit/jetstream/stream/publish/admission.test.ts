@@ -62,6 +62,14 @@ describe("Nats-Expected headers", () => {
       "10070 wrong last msg ID: ",
     );
   });
+
+  test("for the last message id are refused with that id as UTF-8 text", () => {
+    const rig = new StreamRig();
+    rig.publish("s.a", "", { "Nats-Msg-Id": "café" });
+    expect(of(rig, "s.a", { "Nats-Expected-Last-Msg-Id": "two" })).toBe(
+      "10070 wrong last msg ID: café",
+    );
+  });
 });
 
 describe("sizes", () => {
