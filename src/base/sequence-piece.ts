@@ -94,6 +94,31 @@ export function addTo(piece: SequencePiece, low: number): boolean {
   return true;
 }
 
+/** Adds the offsets from `first` to `last` inclusive. The piece must not be full. */
+export function addRangeTo(piece: SequencePiece, first: number, last: number): void {
+  let at = first;
+  while (piece.runs !== null) {
+    at = nextAbsentIn(piece, at);
+    if (at < 0 || at > last) {
+      return;
+    }
+    const next = nextPresentIn(piece, at);
+    const end = next < 0 ? last : Math.min(last, next - 1);
+    addTo(piece, at);
+    const { runs } = piece;
+    if (runs !== null && end > at) {
+      // The last offset is added on its own, which joins the run to the following one.
+      runs[2 * runAt(piece, runs, at) + 1] = end - 1;
+      piece.count += end - 1 - at;
+      addTo(piece, end);
+    }
+  }
+  if (piece.bits !== null) {
+    piece.count += last - at + 1 - countBitsBetween(piece.bits, at, last);
+    setBits(piece.bits, at, last);
+  }
+}
+
 /** Removes an offset. The offset must be present and the piece must not be full. */
 export function takeFrom(piece: SequencePiece, low: number): void {
   piece.bits ??= bitsOf(piece);

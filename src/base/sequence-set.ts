@@ -2,6 +2,7 @@
 // the rest is stored as 8 KiB bitmaps or short lists of runs.
 
 import {
+  addRangeTo,
   addTo,
   areJoined,
   bitmapPiece,
@@ -29,6 +30,8 @@ import {
 const dumpHeaderBytes = 8;
 const runsFormat = 0;
 const piecesFormat = 1;
+/** The approximate memory use of a piece without its runs or bitmap. */
+const pieceBytes = 96;
 
 export class SequenceSet {
   /** Sorted by key. No piece is empty. */
@@ -45,7 +48,7 @@ export class SequenceSet {
   get memoryBytes(): number {
     let bytes = 64;
     for (const piece of this.#pieces) {
-      bytes += 96 + (piece.runs?.byteLength ?? 0) + (piece.bits?.byteLength ?? 0);
+      bytes += pieceBytes + (piece.runs?.byteLength ?? 0) + (piece.bits?.byteLength ?? 0);
     }
     return bytes;
   }
@@ -80,9 +83,7 @@ export class SequenceSet {
         from = startOf(key + spans);
       } else {
         const end = Math.min(last, endOf(key));
-        for (let sequence = from; sequence <= end; sequence++) {
-          this.add(sequence);
-        }
+        this.#addWithin(key, lowOf(from), lowOf(end));
         from = end + 1;
       }
     }
@@ -231,14 +232,18 @@ export class SequenceSet {
       : dumpRuns(runs);
   }
 
-  /** Deserializes the output of `dump`. Returns null if the bytes are malformed. */
-  static load(bytes: Uint8Array): SequenceSet | null {
+  /** Deserializes the output of `dump`. Returns null if the bytes are malformed, or the pieces alone exceed `maxMemoryBytes`. */
+  static load(
+    bytes: Uint8Array,
+    maxMemoryBytes: number = Number.POSITIVE_INFINITY,
+  ): SequenceSet | null {
     const set = new SequenceSet();
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     const format = bytes[0];
+    const maxPieces = maxMemoryBytes / pieceBytes;
     const isLoaded =
-      (format === runsFormat && set.#loadRuns(view)) ||
-      (format === piecesFormat && set.#loadPieces(bytes, view));
+      (format === runsFormat && set.#loadRuns(view, maxPieces)) ||
+      (format === piecesFormat && set.#loadPieces(bytes, view, maxPieces));
     return isLoaded ? set : null;
   }
 
@@ -259,12 +264,12 @@ export class SequenceSet {
     return bytes;
   }
 
-  #loadRuns(view: DataView): boolean {
+  #loadRuns(view: DataView, maxPieces: number): boolean {
     let behind = 0;
     for (let at = dumpHeaderBytes; at + 16 <= view.byteLength; at += 16) {
       const first = view.getFloat64(at, true);
       const last = view.getFloat64(at + 8, true);
-      if (!areOrdered(behind, first, last)) {
+      if (!areOrdered(behind, first, last) || this.#pieces.length > maxPieces) {
         return false;
       }
       this.addRange(first, last);
@@ -273,14 +278,14 @@ export class SequenceSet {
     return view.byteLength % 16 === dumpHeaderBytes;
   }
 
-  #loadPieces(bytes: Uint8Array, view: DataView): boolean {
+  #loadPieces(bytes: Uint8Array, view: DataView, maxPieces: number): boolean {
     let at = dumpHeaderBytes;
     let behind = 0;
     while (at + 16 <= bytes.length) {
       const key = view.getFloat64(at, true);
       const spans = view.getFloat64(at + 8, true);
       at += 16;
-      if (!areOrdered(behind, key, key + spans)) {
+      if (!areOrdered(behind, key, key + spans) || this.#pieces.length > maxPieces) {
         return false;
       }
       const end = at + (spans > 0 ? 0 : bitmapWords * 4);
@@ -332,6 +337,18 @@ export class SequenceSet {
     this.#pieces.splice(at, 0, piece);
     this.#hint = at;
     return piece;
+  }
+
+  #addWithin(key: number, first: number, last: number): void {
+    const piece = this.#pieceOf(key) ?? this.#insert(emptyPiece(key));
+    if (!isFull(piece)) {
+      const before = piece.count;
+      addRangeTo(piece, first, last);
+      this.#size += piece.count - before;
+      if (piece.count === pieceSize) {
+        this.#makeFull(key);
+      }
+    }
   }
 
   #addFull(key: number, spans: number): void {

@@ -148,6 +148,32 @@ describe("a set of sequences", () => {
     expect(set.memoryBytes).toBeLessThan(20_000);
   });
 
+  test("adds a range to a bitmap and across short runs", () => {
+    for (const stride of [3, 300]) {
+      const set = new SequenceSet();
+      for (let at = 0; at < 60_000; at += stride) {
+        set.add(at);
+      }
+      set.addRange(2, 59_000);
+      expect(runsOf(set).slice(0, 2)).toEqual([
+        [0, 0],
+        [2, stride === 3 ? 59_001 : 59_000],
+      ]);
+      expect(set.size).toBe(runsOf(set).reduce((sum, [first, last]) => sum + last - first + 1, 0));
+      set.addRange(1, 65_535);
+      expect([set.size, set.memoryBytes]).toEqual([65_536, 160]);
+    }
+  });
+
+  test("loads long runs without visiting their members", () => {
+    const count = 100_000;
+    const dump = new Float64Array(1 + 2 * count);
+    for (let run = 0; run < count; run++) {
+      dump.set([run * 131_072 + 1, run * 131_072 + 131_070], 1 + 2 * run);
+    }
+    expect(SequenceSet.load(new Uint8Array(dump.buffer))?.size).toBe(count * 131_070);
+  });
+
   test("rejects bytes that are not a valid dump", () => {
     const good = new SequenceSet();
     good.addRange(5, 9);
