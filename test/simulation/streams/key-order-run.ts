@@ -20,6 +20,7 @@ interface Reply {
   readonly cluster?: { readonly leader?: string };
   readonly config?: { readonly metadata?: Record<string, string> };
   readonly state?: { readonly messages: number };
+  readonly message?: { readonly hdrs: string; readonly time: string };
   readonly num_pending?: number;
   readonly num_ack_pending?: number;
   readonly ack_floor?: { readonly stream_seq: number };
@@ -42,10 +43,12 @@ export class KeyOrderRun {
   readonly #keyOf: Map<number, string> = new Map();
   /** The last sequence that each key delivered. */
   readonly #current: Map<string, number> = new Map();
-  /** The messages that may have freed their key: a worker ended them, they ran out of deliveries, or their removal was requested. */
+  /** The messages that may have freed their key: a worker or operator ended them, or their removal was requested. */
   readonly #ended: Set<number> = new Set();
   readonly #removed: Set<number> = new Set();
   readonly #received: Set<number> = new Set();
+  /** The deliveries that came while an earlier message had not ended. They are correct only if its dead letter was stored by then. */
+  readonly #overtakings: { sequence: number; earlier: number; wallMillis: number }[] = [];
   readonly #violations: string[] = [];
   #replicas = 3;
   #isDraining = false;
@@ -117,14 +120,6 @@ export class KeyOrderRun {
       },
     };
     await this.#api("CONSUMER.DURABLE.CREATE.S.C", { stream_name: "S", config });
-    // A delivery can be lost with its server, so the dead letter itself is the evidence that a message has failed.
-    for (const at of this.#servers) {
-      this.#cluster.client(at).subscribe("dead", ({ headers }) => {
-        const sequence = Number(/Letter-Sequence: (\d+)/.exec(headers)?.[1]);
-        this.#ended.add(sequence);
-        this.#received.add(sequence);
-      });
-    }
   }
 
   get #servers(): readonly number[] {
@@ -193,8 +188,10 @@ export class KeyOrderRun {
     const current = this.#current.get(key) ?? 0;
     this.#expect(sequence >= current, `${sequence} was delivered after ${current}`);
     for (let earlier = current; earlier < sequence; earlier++) {
-      const isOpen = this.#keyOf.get(earlier) === key && !this.#ended.has(earlier);
-      this.#expect(!isOpen, `${sequence} was delivered before ${earlier} had ended`);
+      if (this.#keyOf.get(earlier) === key && !this.#ended.has(earlier)) {
+        const wallMillis = this.#cluster.simulation.time.wallMillis();
+        this.#overtakings.push({ sequence, earlier, wallMillis });
+      }
     }
     this.#current.set(key, sequence);
     this.#received.add(sequence);
@@ -278,10 +275,27 @@ export class KeyOrderRun {
       info = await this.#operate();
     }
     this.#expect(isDrained(info), `the consumer is stuck: ${JSON.stringify(info)}`);
-    for (const sequence of this.#keyOf.keys()) {
-      const isLost = !this.#received.has(sequence) && !this.#removed.has(sequence);
-      this.#expect(!isLost, `${sequence} was lost`);
+    const deadSince = await this.#deadLetterTimes();
+    for (const { sequence, earlier, wallMillis } of this.#overtakings) {
+      const hadEnded = (deadSince.get(earlier) ?? Number.POSITIVE_INFINITY) <= wallMillis;
+      this.#expect(hadEnded, `${sequence} was delivered before ${earlier} had ended`);
     }
+    for (const sequence of this.#keyOf.keys()) {
+      const isKnown = [this.#received, this.#removed, deadSince].some((all) => all.has(sequence));
+      this.#expect(isKnown, `${sequence} was lost`);
+    }
+  }
+
+  /** Returns when each message's dead letter was stored. A subscriber would miss those that are sent while it reconnects. */
+  async #deadLetterTimes(): Promise<ReadonlyMap<number, number>> {
+    const times = new Map<number, number>();
+    const { state } = await this.#api("STREAM.INFO.DEAD");
+    for (let seq = state?.messages ?? 0; seq > 0; seq--) {
+      const { message } = await this.#api("STREAM.MSG.GET.DEAD", { seq });
+      const sequence = /Letter-Sequence: (\d+)/.exec(atob(message?.hdrs ?? ""))?.[1];
+      times.set(Number(sequence), Date.parse(message?.time ?? ""));
+    }
+    return times;
   }
 
   #expect(isTrue: boolean, violation: string): void {
