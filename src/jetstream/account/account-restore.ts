@@ -27,11 +27,11 @@ export class AccountRestore implements StreamRestore {
   readonly store: MessageStore;
   readonly maxPayload: number;
   createdNanos: bigint | null = null;
+  readonly consumers: RestoredConsumer[] = [];
   readonly #account: HostAccount & { readonly host: StreamHost };
   readonly #deps: AccountDeps;
   readonly #options: RestoreOptions;
   readonly #startNanos: bigint;
-  readonly #consumers: RestoredConsumer[] = [];
   /** Null unless the restore was abandoned; then resolves when the store is closed. */
   #abandoned: Promise<void> | null = null;
   /** Set once the account lists the stream, which then owns the store. */
@@ -54,7 +54,7 @@ export class AccountRestore implements StreamRestore {
   }
 
   addConsumer(consumer: RestoredConsumer): void {
-    this.#consumers.push(consumer);
+    this.consumers.push(consumer);
   }
 
   refusal(): ApiError | null {
@@ -147,7 +147,7 @@ export class AccountRestore implements StreamRestore {
   }
 
   #restoreConsumers(local: AccountStream, onDone: OnStream): void {
-    const consumer = this.#consumers.shift();
+    const consumer = this.consumers.shift();
     if (consumer === undefined) {
       local.stream?.reconcile();
       if (this.store.state.lastSequence === 0) {

@@ -32,7 +32,11 @@ import { streamRefusalForOlderServers } from "./server-support.ts";
 import { zeroTime } from "./stream-info.ts";
 import { streamList, streamNames } from "./stream-lists.ts";
 import { deleteMessage, getMessage } from "./stream-messages.ts";
-import { restoreStream, snapshotStream } from "./stream-snapshots.ts";
+import {
+  restoreRefusalForOlderServers,
+  restoreStream,
+  snapshotStream,
+} from "./stream-snapshots.ts";
 import { createStream, deleteStream, purgeStream, streamInfo, updateStream } from "./streams.ts";
 
 export interface Route extends ReplyForm {
@@ -110,6 +114,7 @@ export const routes: readonly Route[] = [
     ...withBody,
     scope: "meta",
     always: { deliver_subject: "" },
+    earlyRefusal: restoreRefusalForOlderServers,
     isAnnounced: true,
   }),
   route("STREAM.PEER.REMOVE.*", "stream_remove_peer", removePeer, admin),

@@ -5,10 +5,11 @@ import { goJson, omitEmpty } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
-import { apiErrors } from "../api-error.ts";
+import { type ApiError, apiErrors } from "../api-error.ts";
 import type { JsonValue } from "../json/exact-json.ts";
 import {
   bits64,
+  decodeRequest,
   flag,
   integer,
   type Kind,
@@ -21,12 +22,16 @@ import {
 import { isReservedDestination } from "../reserved-destination.ts";
 import { streamConfigJson, streamConfigKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
-import type { ApiStream } from "./api-context.ts";
+import type { ApiContext, ApiStream } from "./api-context.ts";
 import { BackupWriter } from "./backup/backup-writer.ts";
 import { RestoreReceiver } from "./backup/restore-receiver.ts";
 import { SnapshotSender } from "./backup/snapshot-sender.ts";
 import type { StreamRestore } from "./backup/stream-restore.ts";
-import { isStreamSupported } from "./server-support.ts";
+import {
+  isStreamSupported,
+  readsRefusalForOlderServers,
+  restoredConsumerRefusal,
+} from "./server-support.ts";
 import { stateJson, streamInfoJson } from "./stream-info.ts";
 import { changeOf, pathSeparators } from "./streams.ts";
 
@@ -135,6 +140,12 @@ export function restoreStream(call: ApiCall): void {
   }
 }
 
+export function restoreRefusalForOlderServers(context: ApiContext, text: string): ApiError | null {
+  return readsRefusalForOlderServers(context, text, () =>
+    decodeRequest(text, restoreKind, context.settings),
+  );
+}
+
 function receiveBackup(
   call: ApiCall,
   restore: StreamRestore,
@@ -156,6 +167,7 @@ function receiveBackup(
     restore,
     wanted: { firstSequence, lastSequence, nowMicros },
     subject,
+    consumerRefusal: (config) => restoredConsumerRefusal(context, config),
     replyOf: (error, stream) =>
       goJson({
         type: createdType,

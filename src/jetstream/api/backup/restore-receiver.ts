@@ -6,6 +6,7 @@ import type { PassingMessage } from "../../../broker/message.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
+import type { ConsumerConfig } from "../../consumer/config/consumer-config.ts";
 import type { ApiStream } from "../api-context.ts";
 import { BackupError } from "./backup-error.ts";
 import { BackupReader } from "./backup-reader.ts";
@@ -21,6 +22,8 @@ export interface RestoreReceiverDeps {
   readonly wanted: BackupRequest;
   /** The subject on which chunks arrive. */
   readonly subject: string;
+  /** Returns the reason why a consumer of the backup cannot be restored, or null. */
+  readonly consumerRefusal: (config: ConsumerConfig) => string | null;
   /** Builds the final reply, as JSON, from the stream or the error. */
   readonly replyOf: (error: ApiError | null, stream: ApiStream | null) => string;
   readonly onEnd: (failure: string | null, bytes: number) => void;
@@ -32,6 +35,7 @@ export class RestoreReceiver {
   #subscription: Disposable | null = null;
   #timer: Disposable | null = null;
   #bytes = 0;
+  #checkedConsumers = 0;
 
   constructor(deps: RestoreReceiverDeps) {
     this.#deps = deps;
@@ -83,12 +87,25 @@ export class RestoreReceiver {
   #attempt(action: () => void, reply: string): boolean {
     try {
       action();
+      this.#checkConsumers();
       return true;
     } catch (failure) {
       // The stream is not visible yet and is discarded, so any exception ends only this restore.
       this.#fail(failure instanceof BackupError ? failure.message : containedError(failure), reply);
       return false;
     }
+  }
+
+  /** Throws BackupError. A backup lists its consumers first, so a restore that must fail ends before its messages are sent. */
+  #checkConsumers(): void {
+    const { restore, consumerRefusal } = this.#deps;
+    for (const { config } of restore.consumers.slice(this.#checkedConsumers)) {
+      const reason = consumerRefusal(config);
+      if (reason !== null) {
+        throw new BackupError(reason);
+      }
+    }
+    this.#checkedConsumers = restore.consumers.length;
   }
 
   #fail(reason: string, reply: string): void {

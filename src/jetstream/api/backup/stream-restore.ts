@@ -22,6 +22,8 @@ export interface StreamRestore {
   readonly maxPayload: number;
   /** The stream's creation time, if the backup records it. */
   createdNanos: bigint | null;
+  /** The consumers that were added, until `finish` is called. */
+  readonly consumers: readonly RestoredConsumer[];
   addConsumer(consumer: RestoredConsumer): void;
   /** Returns an error if the restore must stop, for example at a storage limit. Called periodically while messages are stored. */
   refusal(): ApiError | null;

@@ -1,0 +1,115 @@
+// While a cluster has a server of an older release, the settings that this server would ignore are rejected, whichever server leads.
+
+import { expect, test } from "bun:test";
+import { connect, type NatsConnection } from "@nats-io/transport-node";
+import { HeldPorts } from "../support/held-ports.ts";
+import { ask, type Backup, backUp, restore } from "../support/jetstream/backup-client.ts";
+import { openPreviousRelease, previousReleaseProblem } from "../support/previous-release.ts";
+import { ServerProcess, serverCommand } from "../support/server-process.ts";
+import { waitUntil } from "../support/wait-until.ts";
+
+const limitMillis = 60_000;
+const linearizable = { "midge.reads": "linearizable" };
+const ordered = {
+  durable_name: "C",
+  ack_policy: "explicit",
+  metadata: { "midge.order.key": "subject" },
+};
+
+function reasonFor(key: string): string {
+  return `${key} is not supported by all JetStream servers; upgrade, start or remove old`;
+}
+
+/** Returns a backup of the stream "B", which has an ordered consumer. */
+async function orderedBackup(): Promise<Backup> {
+  const config = 'jetstream { store_dir: "js" }';
+  await using server = await ServerProcess.start({ config, limitMillis });
+  const client = await connect({ servers: server.url });
+  await ask(client, "STREAM.CREATE.B", { name: "B" });
+  await ask(client, "CONSUMER.CREATE.B.C", { stream_name: "B", config: ordered });
+  const backup = await backUp(client, "B");
+  await client.close();
+  return backup;
+}
+
+/** Repeats the attempt until it fails for the key, because the servers may still be electing a leader. It must never succeed. */
+async function expectRejected(key: string, attempt: () => Promise<unknown>): Promise<void> {
+  const outcome = (): Promise<string | false> =>
+    attempt().then(
+      () => "accepted",
+      (failure: Error) => failure.message.includes(reasonFor(key)) && "rejected",
+    );
+  expect(await waitUntil(`a response about ${key}`, outcome, limitMillis)).toBe("rejected");
+}
+
+async function moveMetaLeader(
+  server: ServerProcess,
+  system: NatsConnection,
+  name: string,
+): Promise<void> {
+  const isLeader = async (): Promise<boolean> => {
+    const response = await fetch(`http://127.0.0.1:${server.monitoringPort}/jsz`);
+    const { leader } = JSON.parse(await response.text()).meta_cluster;
+    if (leader && leader !== name) {
+      await ask(system, "META.LEADER.STEPDOWN", "").catch(() => undefined);
+    }
+    return leader === name;
+  };
+  await waitUntil(`${name} is the meta leader`, isLeader, limitMillis);
+}
+
+test.skipIf(previousReleaseProblem() !== null)(
+  "ordering per key and linearizable reads are rejected while the cluster has an older server",
+  async () => {
+    using previous = await openPreviousRelease();
+    const held = new HeldPorts();
+    const ports = { old: held.take(), new: held.take() };
+    held[Symbol.dispose]();
+    const start = (name: "old" | "new", command: readonly string[]): Promise<ServerProcess> =>
+      ServerProcess.start({
+        command,
+        limitMillis,
+        monitoring: true,
+        config: `
+          server_name: ${name}
+          accounts { $SYS { users: [{ user: sys, password: sys }] } }
+          jetstream { store_dir: "js" }
+          cluster {
+            name: c, listen: "127.0.0.1:${ports[name]}"
+            routes: ["nats://127.0.0.1:${ports.old}", "nats://127.0.0.1:${ports.new}"]
+          }`,
+      });
+    await using _old = await start("old", previous.command);
+    await using server = await start("new", serverCommand());
+    const backup = await orderedBackup();
+    const client = await connect({ servers: server.url, reconnect: false });
+    const system = await connect({
+      servers: server.url,
+      reconnect: false,
+      user: "sys",
+      pass: "sys",
+    });
+    const stream = { name: "S", num_replicas: 2 };
+    const create = (): Promise<unknown> => ask(client, "STREAM.CREATE.S", stream).catch(() => null);
+    await waitUntil("the stream is created", create, limitMillis);
+
+    for (const leader of ["old", "new"]) {
+      await moveMetaLeader(server, system, leader);
+      const config = { ...backup.config, metadata: linearizable };
+      for (const attempt of [
+        () => ask(client, "STREAM.CREATE.L", { name: "L", metadata: linearizable }),
+        () => ask(client, "STREAM.UPDATE.S", { ...stream, metadata: linearizable }),
+        () => restore(client, "B", { ...backup, config }),
+      ]) {
+        await expectRejected("midge.reads", attempt);
+      }
+    }
+    await expectRejected("midge.order.key", () =>
+      ask(client, "CONSUMER.CREATE.S.C", { stream_name: "S", config: ordered }),
+    );
+    await expectRejected("midge.order.key", () => restore(client, "B", backup));
+    await expect(ask(client, "STREAM.INFO.B", "")).rejects.toThrow("stream not found");
+    await Promise.all([client.close(), system.close()]);
+  },
+  300_000,
+);
