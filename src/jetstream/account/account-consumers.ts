@@ -178,7 +178,9 @@ export class AccountConsumers implements ConsumerChanges {
       onDone(refusal ?? apiErrors.consumerAlreadyExists);
       return;
     }
-    const snapshot = snapshotOfBackup(state, clock.wallMillis(), keyOrderOf(filled.value));
+    const keyOrder = keyOrderOf(filled.value);
+    const order = keyOrder && { ...keyOrder, store: this.#deps.stream.store };
+    const snapshot = snapshotOfBackup(state, clock.wallMillis(), order);
     const created = createdNanos ?? clock.wallNanos();
     this.#make(name, withLifetime(filled.value), created, snapshot, (failure) => onDone(failure));
   }

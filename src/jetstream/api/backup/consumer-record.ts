@@ -12,6 +12,7 @@ import {
   consumerConfigKind,
 } from "../../consumer/config/consumer-config-json.ts";
 import type { BackedUpPending, ConsumerBackup } from "../../consumer/state/consumer-backup.ts";
+import { maxHeldBackBytes } from "../../consumer/state/order-state.ts";
 import { exactInteger, parseJsonText } from "../../json/exact-json.ts";
 import {
   bits64,
@@ -161,7 +162,8 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
 function readHeldBack(name: string, base64: string): SequenceSet {
   let heldBack: SequenceSet | null = null;
   try {
-    heldBack = SequenceSet.load(Uint8Array.fromBase64(base64));
+    // A consumer measures its set only at intervals, so the set may be somewhat above the limit.
+    heldBack = SequenceSet.load(Uint8Array.fromBase64(base64), 2 * maxHeldBackBytes);
   } catch {
     // The text is not base64.
   }

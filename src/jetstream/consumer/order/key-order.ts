@@ -11,15 +11,13 @@ import { ackPrefix } from "../ack/ack-subject.ts";
 import type { KeySource } from "../config/key-order-config.ts";
 import type { ConsumerCore, CoreOrder } from "../consumer-core.ts";
 import type { CursorOrder } from "../cursor.ts";
-import type { OrderState } from "../state/order-state.ts";
+import { maxHeldBackBytes, type OrderState } from "../state/order-state.ts";
 import { type Key, KeyQueues } from "./key-queues.ts";
 import { MessageKey } from "./message-key.ts";
 import { type BusyKey, type KeyOrderStatus, maxKeysShown, shownKey } from "./order-status.ts";
 
 /** The most keys that an ordered consumer tracks at once. A message with a further key waits until one of them is finished. */
 const maxKeys = 500_000;
-/** The most memory for an ordered consumer's set of held-back messages, which takes about one bit per sequence that it spans. */
-const maxHeldBackBytes = 16 * 1024 * 1024;
 /** The set's memory use is measured after this many additions. */
 const measureInterval = 4096;
 /** The most messages that an ordered consumer reads in one turn to find their keys. */
@@ -113,7 +111,8 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       owner.touch();
     }
     // A request that does not wait must not end just before a key becomes free.
-    const isImminent = queues.isStarved || (this.#releases > 0 && this.heldBack > 0);
+    const isFreeing = this.#releases > 0 || this.#left.length > 0;
+    const isImminent = queues.isStarved || (isFreeing && this.heldBack > 0);
     return result === "absent" && isImminent ? "later" : result;
   }
 
@@ -243,6 +242,8 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     }
     this.#left.length = 0;
     if (keys.length === 0) {
+      // A request that does not wait may have been kept for a key to become free.
+      this.#core.owner.wantPump();
       return;
     }
     const queues = this.#queues;

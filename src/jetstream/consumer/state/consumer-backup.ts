@@ -2,7 +2,7 @@
 // handled elsewhere.
 
 import type { SequenceSet } from "../../../base/sequence-set.ts";
-import type { KeyOrderConfig } from "../config/key-order-config.ts";
+import type { MessageStore } from "../../store/message-store.ts";
 import { ConsumerLedger } from "./consumer-ledger.ts";
 import { type StateClock, snapshotOf } from "./consumer-state.ts";
 
@@ -24,6 +24,13 @@ export interface ConsumerBackup {
   readonly redelivered: ReadonlyMap<number, number>;
   /** For a consumer with ordering per key. Members above `deliveredStream` are ignored, because the consumer finds them again. */
   readonly heldBack?: SequenceSet;
+}
+
+/** What the restore of a consumer with ordering per key needs. */
+export interface RestoredOrder {
+  readonly blocksOnFailure: boolean;
+  /** The restored messages. */
+  readonly store: MessageStore;
 }
 
 /** Messages above `lastSequence` were delivered after the backup began and are omitted. The result is valid in this turn. */
@@ -73,7 +80,7 @@ export function backupOf(
 export function snapshotOfBackup(
   backup: ConsumerBackup,
   wallMillis: number,
-  keyOrder: KeyOrderConfig | null = null,
+  keyOrder: RestoredOrder | null = null,
 ): Uint8Array {
   const ledger = new ConsumerLedger();
   ledger.deliveredConsumer = backup.deliveredConsumer;
@@ -101,18 +108,29 @@ export function snapshotOfBackup(
       }
     }
   }
-  if (keyOrder !== null) {
-    backup.heldBack?.eachRun((first, last) => {
-      const count = Math.min(last, backup.deliveredStream) + 1 - first;
-      if (count > 0) {
-        ledger.holdBack(first, count);
-      }
-      return count > 0;
-    }, 1);
+  if (keyOrder !== null && backup.heldBack !== undefined) {
+    holdBackStored(ledger, backup.heldBack, keyOrder.store);
     // A held-back message that is also pending would become pending twice.
     for (const sequence of [...known, ...ledger.exceeded.keys()]) {
       ledger.order?.heldBack.remove(sequence);
     }
   }
   return snapshotOf(ledger, { now: wallMillis, wallMillis }, 0);
+}
+
+/** Holds back the members that are stored. A backup may list any number of others, which are skipped without being visited. */
+function holdBackStored(ledger: ConsumerLedger, heldBack: SequenceSet, store: MessageStore): void {
+  const last = Math.min(ledger.deliveredStream, store.state.lastSequence);
+  let heldEnd = 0;
+  let storedEnd = 0;
+  for (let at = heldBack.nextPresent(1); at > 0 && at <= last; ) {
+    let next = Math.min(store.nextPresent(at), last + 1);
+    if (next === at) {
+      heldEnd = heldEnd > at ? heldEnd : heldBack.nextAbsent(at);
+      storedEnd = storedEnd > at ? storedEnd : store.nextAbsent(at);
+      next = Math.min(heldEnd, storedEnd, last + 1);
+      ledger.holdBack(at, next - at);
+    }
+    at = heldBack.nextPresent(next);
+  }
 }

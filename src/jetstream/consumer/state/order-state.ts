@@ -3,6 +3,9 @@
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 
+/** The most memory for an ordered consumer's set of held-back messages, which takes about one bit per sequence that it spans. */
+export const maxHeldBackBytes: number = 16 * 1024 * 1024;
+
 export class OrderState {
   /** The messages that were passed over because their key was busy. They are neither delivered nor acknowledged. */
   readonly heldBack: SequenceSet;

@@ -8,12 +8,14 @@ import {
   readConsumerRecord,
 } from "../../../../../src/jetstream/api/backup/consumer-record.ts";
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
-import { keyOrderOf } from "../../../../../src/jetstream/consumer/config/key-order-config.ts";
 import {
   keyOrderStatusOf,
   orderStatusMetadata,
 } from "../../../../../src/jetstream/consumer/order/order-status.ts";
-import { snapshotOfBackup } from "../../../../../src/jetstream/consumer/state/consumer-backup.ts";
+import {
+  type ConsumerBackup,
+  snapshotOfBackup,
+} from "../../../../../src/jetstream/consumer/state/consumer-backup.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Headers, TogetherPublished } from "../../stream/stream-rig.ts";
 import { ConsumerRig, type Inbox, type Received, seconds } from "../consumer-rig.ts";
@@ -66,6 +68,12 @@ class Workers {
   purge(filter: string): readonly number[] {
     this.rig.rig.stream.purge({ filter, sequence: 0, keep: 0 }, () => undefined);
     return this.take();
+  }
+
+  restore(state: ConsumerBackup): void {
+    const { rig } = this;
+    const order = { blocksOnFailure: false, store: rig.rig.store };
+    rig.takeOver(snapshotOfBackup(state, rig.time.wallMillis(), order));
   }
 
   get status(): ReturnType<ConsumerRig["consumer"]["status"]> {
@@ -137,6 +145,30 @@ describe("freeing a key", () => {
     rig.pull(inbox, { batch: 1, no_wait: true });
     rig.settle();
     expect(inbox.brief()).toEqual([2]);
+  });
+
+  test.each(["+ACK", "+TERM"])("%s and a request that does not wait may share a turn", (body) => {
+    const rig = new ConsumerRig({ metadata: bySubject }).start().store(2, "s.a");
+    const inbox = rig.inbox("one");
+    rig.pull(inbox, { batch: 1 });
+    rig.say(inbox.take()[0]?.reply ?? "", body);
+    rig.pull(inbox, { batch: 1, no_wait: true });
+    rig.time.advance(1);
+    expect(inbox.brief()).toEqual([2]);
+  });
+
+  test("a request that does not wait ends if the change in its turn frees no key", () => {
+    const rig = new ConsumerRig({ metadata: bySubject, maxDeliver: 1 }).start().store(3, "s.a");
+    const inbox = rig.inbox("one");
+    rig.pull(inbox, { batch: 2, expires: 1_000_000 });
+    const [first] = inbox.take();
+    rig.ack(first, "-NAK");
+    rig.time.advance(10);
+    inbox.take();
+    rig.say(first?.reply ?? "", "+ACK");
+    rig.pull(inbox, { batch: 1, no_wait: true });
+    rig.time.advance(1);
+    expect(inbox.take().map(({ status }) => status)).toEqual(["404 No Messages"]);
   });
 
   test("a message that runs out of deliveries frees it by default", () => {
@@ -247,6 +279,28 @@ describe("held-back messages", () => {
     expect([inbox.brief(), rig.consumer.status().pending]).toEqual([[2], 1498]);
   });
 
+  test("at 16 MiB the consumer reads no further and reports that, until messages leave", () => {
+    const workers = new Workers().publish("a");
+    const { stream, store } = workers.rig.rig;
+    // A span of 65,536 sequences takes 8 KiB once one of its messages has left.
+    for (let span = 1; span <= 2048; span++) {
+      stream.skipTo(span * 65_536);
+      workers.publish("aa").rig.time.advance(1);
+      stream.removeMessage(store.state.lastSequence, false, () => undefined);
+    }
+    expect(workers.take()).toEqual([1]);
+    const last = store.state.lastSequence + 4098;
+    expect(workers.publish(`${"a".repeat(4097)}b`).take()).toEqual([]);
+    expect(workers.status.keyOrder?.limit).toContain("held-back messages takes 16777216 bytes");
+    expect(workers.status.pending).toBe(2048 + 4098);
+    expect(workers.reply(1)).toEqual([65_536]);
+
+    stream.purge({ filter: "", sequence: 64 * 65_536, keep: 0 }, () => undefined);
+    workers.rig.time.advance(100);
+    expect(workers.take().toSorted((one, other) => one - other)).toEqual([64 * 65_536, last]);
+    expect(workers.status.keyOrder?.limit).toBe("");
+  });
+
   test("a narrower filter drops them", () => {
     const workers = new Workers().publish("aabb");
     workers.take();
@@ -272,7 +326,7 @@ describe("held-back messages", () => {
     const { config } = rig.consumer;
     const text = utf8Text(consumerRecordJson({ config, state: rig.consumer.backup(4) }));
     const { state } = readConsumerRecord("C", utf8Bytes(asRead(text)));
-    rig.takeOver(snapshotOfBackup(state, rig.time.wallMillis(), keyOrderOf(config)));
+    workers.restore(state);
     workers.pull();
     expect(workers.take()).toEqual([]);
     expect(workers.status).toMatchObject({ pending: 2, ackPending: 2 });
@@ -292,6 +346,37 @@ describe("held-back messages", () => {
     expect([read.deliveredStream, read.heldBack?.size]).toEqual([1_000_001, 999_995]);
     const damaged = utf8Text(bytes).replace('"midge_held_back":"', '"midge_held_back":"!');
     expect(() => readConsumerRecord("C", utf8Bytes(damaged))).toThrow("invalid held-back");
+  });
+
+  test("a restore keeps only the held-back messages that the stream has, however many are listed", () => {
+    const workers = new Workers().publish("aa");
+    const last = 2 ** 50;
+    workers.rig.rig.stream.skipTo(last);
+    workers.publish("a").take();
+    const heldBack = new SequenceSet();
+    heldBack.addRange(2, last);
+    workers.restore({ ...workers.rig.consumer.backup(last), deliveredStream: last, heldBack });
+    workers.pull();
+    expect(workers.status.keyOrder?.heldBack).toBe(2);
+    expect([workers.reply(1), workers.reply(2)]).toEqual([[2], [last]]);
+  });
+
+  test("a backup with more held-back ranges than a consumer can have is rejected", () => {
+    const { consumer } = new Workers().rig;
+    const record = JSON.parse(
+      utf8Text(consumerRecordJson({ config: consumer.config, state: consumer.backup(0) })),
+    );
+    const runs = Float64Array.from(
+      { length: 1 + 2 * 400_000 },
+      (_, at) => ((at + 1) >> 1) * 2 ** 17,
+    );
+    const heldBack = new Uint8Array(runs.buffer).toBase64();
+    const text = JSON.stringify({
+      ...record,
+      midge_state: record.state,
+      midge_held_back: heldBack,
+    });
+    expect(() => readConsumerRecord("C", utf8Bytes(text))).toThrow("invalid held-back");
   });
 
   test("a read error after a restart delays delivery without breaking the order", () => {
