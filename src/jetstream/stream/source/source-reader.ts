@@ -68,6 +68,8 @@ export interface OriginSink {
   readonly source: StreamSourceConfig;
   /** The name of the consumer to create on the origin. A suffix may be appended to it. */
   readonly consumerName: string;
+  /** The name that releases before 1.0 used, if it differs. */
+  readonly formerConsumerName?: string;
   /** The origin sequence of the last stored message, or 0 if there is none. */
   readonly position: number;
   /** The identity of the origin stream that `position` refers to, or "" if it is unknown. */
@@ -103,6 +105,7 @@ export class SourceReader implements Subscriber {
   #requestedAt = Number.NEGATIVE_INFINITY;
   #lastSeenAt: number | null = null;
   #isOpen = false;
+  #hasDeletedFormer = false;
 
   constructor(core: StreamCore, sink: OriginSink) {
     this.#core = core;
@@ -131,10 +134,15 @@ export class SourceReader implements Subscriber {
 
   /** Stops permanently and requests the deletion of the origin's consumer, without waiting for the response. */
   abandon(): void {
-    const { source, consumerName } = this.#sink;
+    const { consumerName } = this.#sink;
     // A consumer created before a restart may still exist under the requested name.
     const consumer = readableText(this.#consumer) || consumerName;
     this.stop();
+    this.#deleteConsumer(consumer);
+  }
+
+  #deleteConsumer(consumer: string): void {
+    const { source } = this.#sink;
     if (source.consumer === null && isRequestable(source)) {
       const { subject, body } = deleteRequest(source, consumer);
       this.#core.accountClient.request(byteTextOf(subject), body, maxTimeoutMillis, () => {});
@@ -272,6 +280,16 @@ export class SourceReader implements Subscriber {
       this,
     );
     this.#health ??= this.#core.timers.every(checkMillis, () => this.#checkHealth());
+    const { formerConsumerName } = this.#sink;
+    if (
+      consumer.ackPolicy === "flow_control" &&
+      formerConsumerName !== undefined &&
+      !this.#hasDeletedFormer
+    ) {
+      // Such a consumer is durable. Left behind, it would keep an interest stream from ever removing a message.
+      this.#hasDeletedFormer = true;
+      this.#deleteConsumer(formerConsumerName);
+    }
   }
 
   #failed(error: ApiError | null): void {

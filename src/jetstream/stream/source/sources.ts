@@ -81,8 +81,8 @@ export class Sources {
     const added: Source[] = [];
     for (const [indexName, config] of wanted) {
       if (!this.#sources.has(indexName)) {
-        const name = consumerName(this.#core, config, indexName, configs, this.#hashOf);
-        const source = new Source(this.#core, config, indexName, name, this.#positions);
+        const names = consumerNames(this.#core, config, indexName, configs, this.#hashOf);
+        const source = new Source(this.#core, config, indexName, names, this.#positions);
         this.#sources.set(indexName, source);
         added.push(source);
       }
@@ -95,6 +95,7 @@ class Source implements OriginSink {
   readonly kind = "source" as const;
   readonly source: StreamSourceConfig;
   readonly consumerName: string;
+  readonly formerConsumerName: string;
   readonly reader: SourceReader;
   readonly #core: StreamCore;
   readonly #indexName: string;
@@ -105,13 +106,14 @@ class Source implements OriginSink {
     core: StreamCore,
     source: StreamSourceConfig,
     indexName: string,
-    name: string,
+    names: ConsumerNames,
     positions: SourcePositions,
   ) {
     this.#core = core;
     this.source = source;
     this.#indexName = indexName;
-    this.consumerName = name;
+    this.consumerName = names.current;
+    this.formerConsumerName = names.former;
     this.#positions = positions;
     this.reader = new SourceReader(core, this);
   }
@@ -160,17 +162,25 @@ function nameInHeaders(indexName: string): string {
   return indexName.slice(0, indexName.indexOf(" "));
 }
 
+interface ConsumerNames {
+  readonly current: string;
+  readonly former: string;
+}
+
 /**
  * Sources of the same origin stream need distinct consumer names. An only source gets a name that does not depend on its filters.
+ * The name is the one that nats-server uses, so that an imported stream takes over its durable consumer on the origin.
  */
-function consumerName(
+function consumerNames(
   core: StreamCore,
   config: StreamSourceConfig,
   indexName: string,
   all: readonly StreamSourceConfig[],
   hashOf: HashOf,
-): string {
+): ConsumerNames {
   const isOnly = all.filter(({ name }) => name === config.name).length === 1;
   const id = readerId(core);
-  return `JS_SRC_${hashOf(isOnly ? id : `${id} ${indexName}`)}`;
+  const nameOf = (base: string): string =>
+    `JS_SRC_${hashOf(isOnly ? base : `${base} ${indexName}`)}`;
+  return { current: nameOf(hashOf(id)), former: nameOf(id) };
 }

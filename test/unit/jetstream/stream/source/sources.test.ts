@@ -56,7 +56,7 @@ class SourceRig extends FeatureRig {
 test("sourced messages get local sequences and a header that names their origin", () => {
   const rig = new SourceRig();
   expect(rig.origin.last.config).toMatchObject({
-    name: "JS_SRC_#3",
+    name: "JS_SRC_#2",
     deliver_policy: "all",
     metadata: { "_nats.src.acc": "A", "_nats.src.stream": "S" },
   });
@@ -74,7 +74,7 @@ test("sourced messages get local sequences and a header that names their origin"
 
 test("the source header includes the source's filter and destination", () => {
   const rig = new SourceRig({ subjectTransforms: [{ src: "o.*", dest: "n.{{wildcard(1)}}" }] });
-  expect(rig.origin.last.subject).toBe("$JS.API.CONSUMER.CREATE.O.JS_SRC_#3.o.*");
+  expect(rig.origin.last.subject).toBe("$JS.API.CONSUMER.CREATE.O.JS_SRC_#2.o.*");
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1, subject: "o.x" });
   expect(rig.headers).toEqual(["O 7 o.* n.{{wildcard(1)}} o.x"]);
   expect(rig.stored(rig.stream)[0]?.subject).toBe("n.x");
@@ -246,11 +246,22 @@ test("deleting a stream deletes its consumers on the origins, but stopping it do
   rig.stream = rig.open({ subjects: [], sources: [origin] });
   // The stream has sent no request since it was reopened.
   rig.stream.abandon();
-  expect(rig.origin.last.subject).toBe("$JS.API.CONSUMER.DELETE.O.JS_SRC_#3");
+  expect(rig.origin.last.subject).toBe("$JS.API.CONSUMER.DELETE.O.JS_SRC_#2");
   rig.stream = rig.open({ subjects: [], sources: [origin] });
   rig.time.advance(200);
   rig.stream.abandon();
   expect(rig.origin.last.subject).toBe(`$JS.API.CONSUMER.DELETE.O.${consumerName}`);
+});
+
+test("a durable consumer has nats-server's name, and replaces that of an earlier release", () => {
+  const rig = new SourceRig();
+  rig.origin.ackPolicy = "flow_control";
+  rig.restart();
+  // nats-server hashes "S A" twice, and earlier releases did so once.
+  expect(rig.origin.requests.slice(1)).toMatchObject([
+    { config: { name: "JS_SRC_#2" } },
+    { subject: "$JS.API.CONSUMER.DELETE.O.JS_SRC_#3" },
+  ]);
 });
 
 test("a message with a duplicate id is skipped", () => {
