@@ -4,6 +4,7 @@ import { ServerError } from "../base/server-error.ts";
 import { trimEnd } from "../base/trim.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { defaultJetStreamOptions } from "../config/options/options.ts";
+import { namesIn } from "../jetstream/import/nats-files.ts";
 import type { Host } from "../ports/host.ts";
 import {
   describeStream,
@@ -54,6 +55,8 @@ export async function importCommand(
     .map((directory) => new StoreImport({ host, options, directory, listener }))
     .find(({ hasOriginal }) => hasOriginal);
   if (work === undefined) {
+    // An unreadable store is not recognized. Listing it throws the reason.
+    namesIn(host.disk, `${path}/jetstream`);
     throw new ServerError("ENOENT", `${target}: no nats-server store found`);
   }
   await (isCheck ? work.check() : work.run(skipsDamaged));

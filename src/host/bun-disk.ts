@@ -204,6 +204,10 @@ export class BunDisk implements Disk {
     return { free: bavail * bsize, total: blocks * bsize };
   }
 
+  volumeOf(path: string): number {
+    return attempt("stat", path, () => statSync(path).dev);
+  }
+
   #close(descriptor: number): void {
     closeSync(descriptor);
     this.#limit.closed();

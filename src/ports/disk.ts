@@ -47,6 +47,8 @@ export interface Disk {
   lock(path: string): FileLock;
   /** Free and total bytes of the volume that holds the path. */
   space(path: string): DiskSpace;
+  /** Identifies the volume that holds the path, following symbolic links. */
+  volumeOf(path: string): number;
 }
 
 export interface FileLock extends Disposable {

@@ -79,6 +79,14 @@ export class ImportService implements Service {
     const { clock, log } = host;
     const began = clock.monotonicMillis();
     this.#requireFreePort();
+    const warning = work.volumeWarning();
+    if (warning !== null) {
+      const command = `${host.process.executableName} import`;
+      throw new ServerError(
+        "import",
+        `${warning}. Either move the data into a directory named "jetstream" on its volume and use that volume as store_dir, or accept the location by running "${command}" on the store_dir`,
+      );
+    }
     const peers = await findNatsPeers(host, tls, options);
     if (peers.length > 0) {
       throw new ServerError(

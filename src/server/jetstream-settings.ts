@@ -82,8 +82,7 @@ export function engineSettingsOf(options: Options, directory: string, host: Host
   const { batches, fastBatches } = defaultStreamSettings;
   return {
     maxMemory: jetStream.maxMemory ?? Math.floor(host.process.memoryBytes * shareOfMachine),
-    maxStore:
-      jetStream.maxStore ?? Math.floor(roomFor(jetStream, directory, host) * shareOfMachine),
+    maxStore: jetStream.maxStore ?? defaultMaxStore(roomFor(jetStream, directory, host)),
     domain: jetStream.domain ?? "",
     isStrict: jetStream.isStrict,
     requestQueueLimit,
@@ -123,6 +122,11 @@ export function engineSettingsOf(options: Options, directory: string, host: Host
       },
     },
   };
+}
+
+/** The storage limit of a server without `max_file_store`. */
+export function defaultMaxStore(freeBytes: number): number {
+  return Math.floor(freeBytes * shareOfMachine);
 }
 
 export function accountLimitsOf(options: AccountJetStreamOptions): AccountUsageLimits {

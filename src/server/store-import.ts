@@ -7,7 +7,7 @@ import { friendlyBytes } from "../config/syntax/quantity.ts";
 import type { ImportProblem } from "../jetstream/import/import-problem.ts";
 import { inventoryCodec } from "../jetstream/import/inventory.ts";
 import { NatsCluster } from "../jetstream/import/nats-cluster.ts";
-import { NatsStore } from "../jetstream/import/nats-store.ts";
+import { NatsStore, reportOn } from "../jetstream/import/nats-store.ts";
 import { changesBetween, fingerprintOf } from "../jetstream/import/store-fingerprint.ts";
 import {
   readStreams,
@@ -21,11 +21,13 @@ import { encode } from "../jetstream/meta/codec.ts";
 import { isNatsServerStore } from "../jetstream/store/nats-server-store.ts";
 import type { Host } from "../ports/host.ts";
 import { clusterImportFiles, readFingerprint, writeFingerprint } from "./import-directory.ts";
-import { importedName } from "./jetstream-settings.ts";
+import { defaultMaxStore, importedName } from "./jetstream-settings.ts";
 import { natsHashes, openStores } from "./jetstream-stores.ts";
 
 /** The space that must remain free after the import. */
 const reserveBytes = 64 * 1024 * 1024;
+/** The import warns if the streams take more than this share of the default storage limit. */
+const warnedShareOfLimit = 0.75;
 const progressMillis = 5000;
 const collectMillis = 1000;
 const maxNamedChanges = 5;
@@ -118,6 +120,17 @@ export class StoreImport {
     return this.#deps.host.disk.exists(`${this.imported}/jetstream`);
   }
 
+  /**
+   * Returns a warning if the original is a mount point or a link to another volume, and null otherwise. In a container, the import
+   * would then be lost with the container, and the next one would silently import the old data again.
+   */
+  volumeWarning(): string | null {
+    const { host, directory } = this.#deps;
+    return host.disk.volumeOf(this.original) === host.disk.volumeOf(directory)
+      ? null
+      : `"${this.original}" is on another volume than "${directory}", so Midge's data in "${this.imported}" would not be on the volume that holds the streams now`;
+  }
+
   cancel(): void {
     this.#isCancelled = true;
   }
@@ -153,6 +166,8 @@ export class StoreImport {
     this.#deps.listener.note(this.#space(found));
     if (shortage !== null && !this.isImported) {
       reading.onProblem({ severity: "error", subject: "disk", text: shortage });
+    } else if (!this.isImported) {
+      this.#warnAboutDisk(reading, found.neededBytes);
     }
   }
 
@@ -216,6 +231,7 @@ export class StoreImport {
         `${this.totals.errors} errors are listed above, and nothing was imported. Fix them, or run "${command}" to import everything that is readable`,
       );
     }
+    this.#warnAboutDisk(reading, 0);
     if (reading.cluster !== null) {
       const { peers, assignments } = reading.cluster;
       clusterImportFiles(host, options, staging).write(
@@ -224,6 +240,23 @@ export class StoreImport {
       );
     }
     writeFingerprint(host, staging, fingerprint);
+  }
+
+  /** `unwrittenBytes` is the space that the import has yet to take. */
+  #warnAboutDisk({ onProblem }: StoreReadingDeps, unwrittenBytes: number): void {
+    const { host, options, directory } = this.#deps;
+    const report = reportOn("disk", onProblem);
+    const onVolume = this.volumeWarning();
+    if (onVolume !== null) {
+      report("warning", onVolume);
+    }
+    const limit = defaultMaxStore(host.disk.space(directory).free - unwrittenBytes);
+    if (options.maxStore === null && this.totals.bytes > limit * warnedShareOfLimit) {
+      report(
+        "warning",
+        `with both copies on the disk, the default storage limit is about ${friendlyBytes(limit)}, and the streams hold ${friendlyBytes(this.totals.bytes)}: set max_file_store, because publishes are rejected above the limit`,
+      );
+    }
   }
 
   #openTarget(directory: string): StreamWriterDeps {

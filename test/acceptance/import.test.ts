@@ -5,11 +5,15 @@ import { expect, test } from "bun:test";
 import {
   appendFileSync,
   existsSync,
+  mkdtempSync,
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ApiSession } from "../support/nats-stores/api-session.ts";
 import { Deployment } from "../support/nats-stores/deployment.ts";
@@ -163,6 +167,40 @@ test("damage is named and prevents the import, unless the operator accepts it", 
     last_seq: 5,
   });
 });
+
+test("a broken link in place of a stream's or an account's data is an error", async () => {
+  await using old = unpacked("2.15");
+  for (const path of ["A/streams/ORIGIN/msgs", "A/streams/QUEUE", "Bü/streams"]) {
+    rmSync(join(old.store, "jetstream", path), { recursive: true });
+    symlinkSync("unmounted", join(old.store, "jetstream", path));
+  }
+  const { stdout, code } = await runProgram(
+    ["import", "--skip-damaged", old.store],
+    old.root,
+    limitMillis,
+  );
+  expect(stdout.match(/^error: .* is a broken symbolic link$/gm)).toHaveLength(3);
+  expect(code).toBe(0);
+});
+
+const otherVolume = "/dev/shm";
+
+test.skipIf(!existsSync(otherVolume) || statSync(otherVolume).dev === statSync(tmpdir()).dev)(
+  "a store on another volume than its store_dir is imported only on request",
+  async () => {
+    await using old = unpacked("2.15");
+    using cleanup = new DisposableStack();
+    const volume = mkdtempSync(join(otherVolume, "midge-import-"));
+    cleanup.defer(() => rmSync(volume, { recursive: true }));
+    unpack(old.kept, volume);
+    rmSync(join(old.store, "jetstream"), { recursive: true });
+    symlinkSync(join(volume, "s0/jetstream"), join(old.store, "jetstream"));
+    await expect(old.deployment.startOne(0)).rejects.toThrow("is on another volume");
+    const { stdout } = await runProgram(["import", old.store], old.root, limitMillis);
+    expect(stdout).toContain("0 errors, 1 warnings");
+    await old.deployment.start();
+  },
+);
 
 test("an encrypted store needs its key", async () => {
   await using old = unpacked("2.12-aes");

@@ -119,16 +119,28 @@ test.each(["2.15", "2.15-cluster", "2.12-aes"])(
   600_000,
 );
 
-test("a disk without enough free space is refused before anything is written", async () => {
-  const space = (): { free: number; total: number } => ({ free: 1_000_000, total: 2 ** 40 });
+function hostWithFree(freeIn: (directory: string) => number): Host {
+  const space = (path: string): object => ({ free: freeIn(path), total: 2 ** 40 });
   const disk = new Proxy(realHost.disk, {
     get: (real, key) =>
       key === "space" ? space : (Reflect.get(real, key)?.bind?.(real) ?? Reflect.get(real, key)),
   });
-  const host = new Proxy(realHost, {
+  return new Proxy(realHost, {
     get: (real, key) => (key === "disk" ? disk : Reflect.get(real, key)),
   });
+}
+
+test("a disk without enough free space is refused before anything is written", async () => {
+  const host = hostWithFree(() => 1_000_000);
   await expect(read(readKeptStore("2.15").files, true, host)).rejects.toThrow(
     "not enough free space",
   );
+});
+
+test("the import warns if its copy lowers the default storage limit below the streams' size", async () => {
+  const host = hostWithFree((directory) =>
+    realHost.disk.exists(`${directory}/midge-data.tmp/jetstream`) ? 1000 : 1e9,
+  );
+  const { problems } = await read(readKeptStore("2.15").files, true, host);
+  expect(problems).toEqual([expect.stringContaining("set max_file_store")]);
 });

@@ -147,6 +147,11 @@ export class NatsFiles {
   }
 }
 
+/** The entries of a directory that are listed but do not exist, such as links to a volume that is not mounted. */
+export function brokenLinksIn(disk: ReadOnlyDisk, directory: string): readonly string[] {
+  return namesIn(disk, directory).filter((name) => !disk.exists(`${directory}/${name}`));
+}
+
 /** The sorted entries of a directory; none if it is missing or not a directory. */
 export function namesIn(disk: ReadOnlyDisk, directory: string): readonly string[] {
   return disk.isDirectory(directory) ? disk.list(directory).toSorted() : [];

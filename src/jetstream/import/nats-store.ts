@@ -5,14 +5,14 @@ import { failureOf } from "../../base/server-error.ts";
 import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { StreamDescription } from "../stream/config/stream-config-json.ts";
-import type { ImportProblem, Report } from "./import-problem.ts";
+import { type ImportProblem, type Report, UnreadableFileError } from "./import-problem.ts";
 import {
   readConsumerDescription,
   readSourcePositions,
   readState,
   readStreamDescription,
 } from "./nats-assets.ts";
-import { NatsFiles, type NatsStoreDeps, namesIn } from "./nats-files.ts";
+import { brokenLinksIn, NatsFiles, type NatsStoreDeps, namesIn } from "./nats-files.ts";
 import { NatsMessages } from "./nats-messages.ts";
 
 /** The directory of the system account that holds the Raft groups of a cluster. */
@@ -66,11 +66,9 @@ export class NatsStore {
   list(onProblem: OnProblem): readonly NatsStreamName[] {
     const { disk } = this.deps;
     const unknown = (path: string): void =>
-      onProblem({
-        severity: "warning",
-        subject: path,
-        text: "this is not a stream, and is not imported",
-      });
+      disk.exists(path)
+        ? reportOn(path, onProblem)("warning", "this is not a stream, and is not imported")
+        : reportOn(path, onProblem)("error", "this is a broken symbolic link");
     const found: NatsStreamName[] = [];
     for (const account of namesIn(disk, this.directory).filter(
       (name) => !ignoredEntries.includes(name),
@@ -81,6 +79,9 @@ export class NatsStore {
         (name) => !["streams", groupsDirectory, ...ignoredEntries].includes(name),
       )) {
         unknown(entry === "" ? path : `${path}/${entry}`);
+      }
+      if (entries.includes("streams") && !disk.isDirectory(`${path}/streams`)) {
+        unknown(`${path}/streams`);
       }
       // A name with a leading dot belongs to a stream that was being deleted.
       for (const name of namesIn(disk, `${path}/streams`).filter((one) => !one.startsWith("."))) {
@@ -104,6 +105,10 @@ export class NatsStore {
       account + name,
     );
     return attempt(report, "error", () => {
+      const [broken] = brokenLinksIn(this.deps.disk, files.directory);
+      if (broken !== undefined) {
+        throw new UnreadableFileError(`${broken} is a broken symbolic link`);
+      }
       const description = readStreamDescription(files, name);
       const messages = new NatsMessages(files, name);
       for (const unknown of [

@@ -43,6 +43,10 @@ function hashOf(deps: NatsStoreDeps, path: string, depth: number): string {
 }
 
 function endsOf({ disk }: NatsStoreDeps, path: string): Uint8Array {
+  if (!disk.exists(path)) {
+    // A broken link, which the import reports.
+    return new Uint8Array(0);
+  }
   using file = disk.openFile(path, "read");
   const size = file.size();
   const ends = new Uint8Array(2 * endBytes);

@@ -106,6 +106,10 @@ export class UntouchedDisk implements Disk {
     return this.#disk.space(path);
   }
 
+  volumeOf(path: string): number {
+    return this.#disk.volumeOf(path);
+  }
+
   // --- files
 
   size(path: string): number {

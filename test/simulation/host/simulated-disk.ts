@@ -273,6 +273,10 @@ export class SimulatedDisk implements Disk {
     return { free: Math.max(0, this.capacity - this.#used), total: this.capacity };
   }
 
+  volumeOf(): number {
+    return 0;
+  }
+
   // --- operations called by open files
 
   writeTo(file: SimulatedFile, path: string, bytes: Uint8Array, position: number): void {
