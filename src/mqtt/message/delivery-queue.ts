@@ -39,6 +39,12 @@ export class QueueTotals {
   deliveries = 0;
   readonly #holders: Map<Message, number> = new Map();
 
+  /** The most that one queue may hold now. */
+  limitFor(isConnected: boolean): number {
+    const shortBytes = isConnected ? shortConnectedQueueBytes : shortQueueBytes;
+    return this.bytes < maxAccountQueueBytes ? maxSessionQueueBytes : shortBytes;
+  }
+
   count(message: Message, change: 1 | -1): void {
     const before = this.#holders.get(message) ?? 0;
     const after = before + change;
@@ -80,10 +86,7 @@ export class DeliveryQueue {
   }
 
   isFull(isConnected: boolean): boolean {
-    const shortBytes = isConnected ? shortConnectedQueueBytes : shortQueueBytes;
-    return (
-      this.bytes >= (this.#totals.bytes < maxAccountQueueBytes ? maxSessionQueueBytes : shortBytes)
-    );
+    return this.bytes >= this.#totals.limitFor(isConnected);
   }
 
   at(number: number): Delivery | null {

@@ -288,6 +288,7 @@ export class AcceptedClient implements Device, ConnectedClient {
   onClosed(isTakenOver: boolean): void {
     const { stored, home } = this;
     home.remove(this);
+    this.#publisher?.close();
     const unsent = this.#receiver?.close() ?? 0;
     // As in nats-server, a 3.1.1 client that is replaced by a new connection has no will published.
     const will =

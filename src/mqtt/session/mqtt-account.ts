@@ -51,7 +51,7 @@ export class MqttAccount implements Disposable {
   readonly server: string;
   /** By client id. */
   readonly clients: Map<string, ConnectedClient> = new Map();
-  /** The queues of clean sessions. */
+  /** The queues of clean sessions, and the QoS 2 messages of connected clients that await PUBREL. */
   readonly totals: QueueTotals = new QueueTotals();
   /** Null until it has been loaded, and in an account without JetStream. */
   store: SessionStore | null = null;

@@ -19,10 +19,11 @@ import { property } from "../packet/properties.ts";
 import { acknowledgement, pingResponse } from "../packet/server-packets.ts";
 import type { Device } from "./device.ts";
 
-/** The most QoS 2 messages of one client that may await PUBREL. Version 5 clients are told it as the Receive Maximum. */
+/**
+ * The most QoS 2 messages of one client that may await PUBREL. Version 5 clients are told it as the Receive Maximum. Their total
+ * size has the same limit as a queue.
+ */
 export const maxUnreleasedMessages = 8192;
-/** The total size of those messages. */
-export const maxUnreleasedBytes: number = 256 * 1024 * 1024;
 /** The most topic aliases that a client may define. */
 export const maxIncomingAliases = 64;
 /** A client is not read while this many of its packets, or this many bytes of them, wait for storage. */
@@ -191,7 +192,8 @@ export class Publisher {
       this.#device.session.version === 5 ? maxUnreleasedMessages : Number.POSITIVE_INFINITY;
     if (
       isNew &&
-      ((this.#unreleased?.size ?? 0) >= limit || this.#unreleasedBytes >= maxUnreleasedBytes)
+      ((this.#unreleased?.size ?? 0) >= limit ||
+        this.#unreleasedBytes >= home.totals.limitFor(true))
     ) {
       throw new PacketError(
         reasonCode.receiveMaximumExceeded,
@@ -229,7 +231,19 @@ export class Publisher {
   #keepUnreleased(packetId: number, message: Message): void {
     this.#unreleased ??= new Map();
     this.#unreleased.set(packetId, message);
-    this.#unreleasedBytes += messageBytes(message);
+    this.#countUnreleased(message, 1);
+  }
+
+  #countUnreleased(message: Message, change: 1 | -1): void {
+    this.#unreleasedBytes += change * messageBytes(message);
+    this.#device.home.totals.count(message, change);
+  }
+
+  close(): void {
+    for (const message of this.#unreleased?.values() ?? []) {
+      this.#countUnreleased(message, -1);
+    }
+    this.#unreleased = null;
   }
 
   /** Takes PUBREL. Returns the same as `onPublish`. */
@@ -242,7 +256,7 @@ export class Publisher {
       return null;
     }
     this.#unreleased?.delete(packetId);
-    this.#unreleasedBytes -= messageBytes(message);
+    this.#countUnreleased(message, -1);
     return this.#outgoing(message, packetId);
   }
 

@@ -2,7 +2,10 @@
 // write. An operation completes when it is durable and has been applied here; operations complete in the order of submission.
 
 import type { Clock } from "../../ports/clock.ts";
+import { FilterIndex } from "../message/filter-index.ts";
 import { messageBytes } from "../message/message.ts";
+import { interestOf } from "../message/topics.ts";
+import { qosIn } from "../packet/codes.ts";
 import { type LogReader, logTimeoutMillis } from "./log-reader.ts";
 import { type Entry, entryCodec, type Operation } from "./operations.ts";
 import { encode } from "./record-codec.ts";
@@ -175,8 +178,15 @@ export class LogWriter {
   ): void {
     const needed: Submission[] = [];
     const rest: Submission[] = [];
+    const added = addedFilters(open);
     for (const submission of open) {
-      (isNeeded(submission) ? needed : rest).push(submission);
+      const { operation } = submission;
+      // A message keeps its position among the new subscriptions that match it. Written later, it would reach them all.
+      const meetsNewFilter =
+        added !== null &&
+        operation?.kind === "publish" &&
+        added.match(operation.message.subject).length > 0;
+      (meetsNewFilter || isNeeded(submission) ? needed : rest).push(submission);
     }
     if (needed.length > 0) {
       this.#store(needed, (rejected) => {
@@ -273,8 +283,21 @@ export class LogWriter {
   }
 }
 
+/** Returns the filters with QoS 1 or 2 that these submissions subscribe to, or null if there are none. */
+function addedFilters(submissions: readonly Submission[]): FilterIndex<string> | null {
+  let index: FilterIndex<string> | null = null;
+  for (const { operation } of submissions) {
+    if (operation?.kind === "subscribe" && qosIn(operation.options) > 0) {
+      index ??= new FilterIndex();
+      index.add(interestOf(operation.filter)?.subject ?? "", operation.filter);
+    }
+  }
+  return index;
+}
+
+/** Queueing a retained message does not count, because a client that cannot subscribe may never acknowledge anything. */
 function addsMessage(operation: Operation | null): boolean {
-  return operation !== null && "message" in operation;
+  return operation?.kind === "publish" || operation?.kind === "hold";
 }
 
 function isNeeded({ operation, isNeeded: holds }: Submission): boolean {

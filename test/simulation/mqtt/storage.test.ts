@@ -170,12 +170,18 @@ test.each([
       disconnect,
     );
     const from = await world.connect("from", { user: "a", level: 5 });
+    const retained = publish("r", "x".repeat(500), { qos: 1, retain: true, level: 5 });
+    await world.say(from, retained);
     const accepted = await fill(world, from);
     const back = await world.connect("away", { ...kept, user: "a" });
     expect([back.connack, back.take().length]).toEqual(["\x20\x02\x01\0", accepted]);
+    expect((await world.say(back, subscribe("r", 1))).map((received) => received[0])).toEqual([
+      "\x90",
+      "\x33",
+    ]);
     await world.say(
       back,
-      ...Array.from({ length: accepted }, (_, at) => ack(0x40, at + 1)),
+      ...Array.from({ length: accepted + 1 }, (_, at) => ack(0x40, at + 1)),
       disconnect,
     );
     await world.run(5000);

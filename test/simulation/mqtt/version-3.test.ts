@@ -76,6 +76,18 @@ describe.each([...shapes])("on %s", (shape) => {
     device.drop();
   });
 
+  test("a subscription does not receive the message that was sent directly before it, except as retained", async () => {
+    const device = await world.connect("hasty", kept);
+    const sent = publish("hasty/a", "m", { qos: 1, retain: true });
+    expect(await world.say(device, sent, subscribe("hasty/+", 1))).toEqual([
+      ack(puback, 1),
+      suback(1),
+      sent,
+    ]);
+    await world.say(device, unsubscribePacket("hasty/+"), publish("hasty/a", "", { retain: true }));
+    await world.connect("hasty");
+  });
+
   test("a retained message goes to new subscriptions until an empty one deletes it", async () => {
     const from = await world.connect("retaining");
     await world.say(
