@@ -2,6 +2,7 @@
 // and all that are ready are sent together. The account client holds the queue; this file builds the messages.
 
 import { type Answers, answerFate, type ReplyRows } from "../../../base/answers.ts";
+import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { goJson } from "../../../base/go-json.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
@@ -20,9 +21,10 @@ export class AckQueue implements Disposable {
   #answers: Answers;
   #domain = "";
 
+  /** `name` is the stream's name as byte text. */
   constructor(accountClient: AccountClient, name: string, domain = "") {
     this.#accountClient = accountClient;
-    this.#name = name;
+    this.#name = readableText(name);
     this.#answers = accountClient.openAnswers();
     this.setDomain(domain);
   }

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { byteTextOf } from "../../../../../src/base/byte-text.ts";
 import type { Answers } from "../../../../../src/base/answers.ts";
 import type { OutgoingMessage } from "../../../../../src/base/outgoing-message.ts";
 import { apiErrors } from "../../../../../src/jetstream/api-error.ts";
@@ -19,7 +20,7 @@ class Sink {
   readonly queue: AckQueue;
   onDelivery: () => void = () => {};
 
-  constructor() {
+  constructor(name = "S") {
     const deliver = (message: OutgoingMessage): number => {
       const to = text(message.toBytes, message.toStart, message.toLength);
       const headers = text(message.headerBytes, message.headerStart, message.headerLength);
@@ -30,7 +31,7 @@ class Sink {
     };
     const openAnswers = (): Answers => new PlainAnswers(deliver);
     const accountClient: Pick<AccountClient, "deliver" | "openAnswers"> = { deliver, openAnswers };
-    this.queue = new AckQueue(accountClient as AccountClient, "S");
+    this.queue = new AckQueue(accountClient as AccountClient, name);
   }
 
   acknowledge(ticket: number, sequence: number, to: string): void {
@@ -55,6 +56,14 @@ describe("the queue of acknowledgements", () => {
     sink.queue.release(5);
     expect(sink.heard.at(-1)).toBe('c {"stream":"S","seq":10}');
     expect(sink.queue.size).toBe(0);
+  });
+
+  test("names a stream with non-ASCII characters as its creator did", () => {
+    const sink = new Sink(byteTextOf("café"));
+    sink.acknowledge(1, 9, "a");
+    sink.queue.refuse(1, encoder.encode("b"), apiErrors.streamSealed);
+    sink.queue.release(1);
+    expect(sink.heard.map((reply) => JSON.parse(reply.slice(2)).stream)).toEqual(["café", "café"]);
   });
 
   test("writes sequences of every length", () => {
