@@ -17,6 +17,8 @@ const maxKeptIds = 65_536;
 const maxChangeBytes: number = maxKeptIds * writtenIdBytes * 2;
 /** The journal is rewritten when it has this many more ids than one and a half times the duplicate window. */
 const maxExpiredIds = 2048;
+/** The same margin once the window is empty, when a rewrite costs little and no later one may follow. */
+const maxIdleIds = 256;
 const syncAfterMillis = 1000;
 const firstIds = 16;
 const markerSequence = 0;
@@ -190,7 +192,8 @@ export class RemovedIds {
 
   get #isOversized(): boolean {
     const ids = (this.#snapshotBytes + (this.#journal?.changeBytes ?? 0)) / writtenIdBytes;
-    return ids > this.#duplicates.size * 1.5 + maxExpiredIds;
+    const { size } = this.#duplicates;
+    return ids > (size === 0 ? maxIdleIds : size * 1.5 + maxExpiredIds);
   }
 
   #marked(ids: Uint8Array): Uint8Array {
