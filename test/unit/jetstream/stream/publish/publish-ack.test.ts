@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { byteTextOf } from "../../../../../src/base/byte-text.ts";
 import type { Answers } from "../../../../../src/base/answers.ts";
+import { byteTextOf } from "../../../../../src/base/byte-text.ts";
 import type { OutgoingMessage } from "../../../../../src/base/outgoing-message.ts";
 import { apiErrors } from "../../../../../src/jetstream/api-error.ts";
 import type { AccountClient } from "../../../../../src/jetstream/client/account-client.ts";
