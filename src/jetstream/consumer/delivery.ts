@@ -73,6 +73,10 @@ export class Delivery {
 
   /** Delivers as many messages as possible in this turn. */
   pump(): void {
+    if (this.isPaused && this.#isRunning) {
+      // A `no_wait` request must not wait for the end of the pause.
+      this.#receiver.ranDry(true, this.#core.now);
+    }
     const isBlocked = this.isPaused || this.#isStalled || this.#retry?.isWaiting === true;
     if (!this.#isRunning || this.#isPumping || isBlocked) {
       return;

@@ -286,6 +286,15 @@ test("a paused consumer delivers nothing until its deadline", () => {
   expect(rig.advice.at(-1)?.event).toMatchObject({ paused: false });
 });
 
+test("a paused consumer ends a no_wait request although it has messages", () => {
+  const rig = new ConsumerRig();
+  rig.start().store(1);
+  const inbox = rig.inbox("in");
+  rig.update({ pauseUntilNanos: rig.time.wallNanos() + seconds(10) });
+  rig.pull(inbox, { batch: 1, no_wait: true });
+  expect(inbox.brief()).toEqual(["404 No Messages"]);
+});
+
 test("a consumer that is created paused publishes a pause advisory", () => {
   const until = new ConsumerRig().time.wallNanos() + seconds(10);
   expect(new ConsumerRig({ pauseUntilNanos: until }).start().advised).toEqual([
