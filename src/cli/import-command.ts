@@ -4,13 +4,13 @@ import { ServerError } from "../base/server-error.ts";
 import { trimEnd } from "../base/trim.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { defaultJetStreamOptions } from "../config/options/options.ts";
-import { namesIn } from "../jetstream/import/nats-files.ts";
 import type { Host } from "../ports/host.ts";
 import {
   describeStream,
   describeTotals,
   type ImportListener,
   StoreImport,
+  type StoreImportDeps,
 } from "../server/store-import.ts";
 
 const importUsage = `Usage: PROGRAM import --check DIR [-c FILE]          report what would be imported; changes nothing
@@ -46,19 +46,7 @@ export async function importCommand(
     stream: (summary) => print(`${describeStream(summary)}\n`),
     problem: ({ severity, subject, text }) => print(`${severity}: ${subject}: ${text}\n`),
   };
-  const path = trimEnd(host.disk.absolute(target), "/");
-  // nats-server logs the `jetstream` directory within its store_dir, so either is accepted.
-  const work = [
-    path,
-    ...(path.endsWith("/jetstream") ? [path.slice(0, path.lastIndexOf("/"))] : []),
-  ]
-    .map((directory) => new StoreImport({ host, options, directory, listener }))
-    .find(({ hasOriginal }) => hasOriginal);
-  if (work === undefined) {
-    // An unreadable store is not recognized. Listing it throws the reason.
-    namesIn(host.disk, `${path}/jetstream`);
-    throw new ServerError("ENOENT", `${target}: no nats-server store found`);
-  }
+  const work = importOf(target, { host, options, listener });
   await (isCheck ? work.check() : work.run(skipsDamaged));
   const { errors, warnings } = work.totals;
   const outcome = isCheck
@@ -70,4 +58,25 @@ export async function importCommand(
     print(`the store is already imported into ${work.imported}, and has not changed since\n`);
   }
   return isCheck && errors > 0 ? 1 : 0;
+}
+
+/** Throws ServerError if `target` has no readable nats-server store. */
+function importOf(target: string, deps: Omit<StoreImportDeps, "directory">): StoreImport {
+  const { disk } = deps.host;
+  const path = trimEnd(disk.absolute(target), "/");
+  // nats-server logs the `jetstream` directory within its store_dir, so either is accepted.
+  const work = [
+    path,
+    ...(path.endsWith("/jetstream") ? [path.slice(0, path.lastIndexOf("/"))] : []),
+  ]
+    .map((directory) => new StoreImport({ ...deps, directory }))
+    .find(({ hasOriginal }) => hasOriginal);
+  if (work !== undefined) {
+    return work;
+  }
+  if (disk.isDirectory(`${path}/jetstream`)) {
+    // An unreadable store is not recognized. Listing it throws the reason.
+    disk.list(`${path}/jetstream`);
+  }
+  throw new ServerError("ENOENT", `${target}: no nats-server store found`);
 }
