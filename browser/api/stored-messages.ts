@@ -27,19 +27,32 @@ export interface MessageQuery {
   readonly whole?: boolean;
 }
 
+interface Listing {
+  readonly messages: readonly EncodedMessage[];
+  readonly hasReachedLimit: boolean;
+}
+
+/** Returns fewer messages than requested only if there are no more. The server limits the work for one response. */
 export async function messagesOf(
   stream: string,
   filter: MessageQuery,
 ): Promise<readonly StoredMessage[]> {
-  const { messages } = await asUser<{ messages: readonly EncodedMessage[] }>("messages", {
-    stream,
-    ...filter,
-  });
-  return messages.map((message) => ({
+  const { messages, hasReachedLimit } = await asUser<Listing>("messages", { stream, ...filter });
+  const decoded = messages.map((message) => ({
     ...message,
     headers: headersIn(textOf(message.headers)),
     bytes: fromBase64(message.data),
   }));
+  const count = (filter.count ?? 1) - messages.length;
+  if (!hasReachedLimit || count <= 0 || filter.last !== undefined) {
+    return decoded;
+  }
+  const last = messages.at(-1)?.seq;
+  if (last === undefined) {
+    throw new Error("The search for messages timed out.");
+  }
+  const rest = filter.before === undefined ? { from: last + 1, since: "" } : { before: last };
+  return [...decoded, ...(await messagesOf(stream, { ...filter, ...rest, count }))];
 }
 
 export function headerOf(message: StoredMessage, name: string): string {

@@ -23,8 +23,15 @@ function base64Url(data: Uint8Array | string): string {
   return toBase64(data).replaceAll("+", "-").replaceAll("/", "_");
 }
 
-export function objectInfoOf(bytes: Uint8Array): ObjectInfo {
-  return JSON.parse(new TextDecoder().decode(bytes)) as ObjectInfo;
+/** Returns null if the message is not an object's metadata. Null fields are dropped: the Rust client writes them for unset values. */
+export function objectInfoOf(bytes: Uint8Array): ObjectInfo | null {
+  try {
+    const text = new TextDecoder().decode(bytes);
+    const info = JSON.parse(text, (_key, value: unknown) => value ?? undefined) as ObjectInfo;
+    return typeof info.name === "string" ? info : null;
+  } catch {
+    return null;
+  }
 }
 
 export class ObjectStore {
@@ -72,8 +79,9 @@ export class ObjectStore {
       chunks: Math.ceil(file.size / chunkBytes),
       digest: `SHA-256=${base64Url(hash.digest())}`,
     });
-    if (previous !== undefined) {
-      await this.#purgeChunks(objectInfoOf(previous.bytes).nuid);
+    const replaced = previous && objectInfoOf(previous.bytes);
+    if (replaced) {
+      await this.#purgeChunks(replaced.nuid);
     }
   }
 

@@ -90,22 +90,14 @@ export function Objects({
   const store = new ObjectStore(stream);
   const cursor = useCursor();
   const before = cursor.position ?? lastSequence + 1;
-  const { value, error } = useFetched(
-    `${stream} ${before} ${lastSequence}`,
-    async (): Promise<readonly Row[]> => {
-      const messages = await messagesOf(stream, {
-        subject: store.metadataSubjects,
-        before,
-        count: pageSize,
-      });
-      return messages.map((message) => ({
-        ...objectInfoOf(message.bytes),
-        time: message.time,
-        seq: message.seq,
-        subject: message.subject,
-      }));
-    },
+  const { value, error } = useFetched(`${stream} ${before} ${lastSequence}`, () =>
+    messagesOf(stream, { subject: store.metadataSubjects, before, count: pageSize }),
   );
+  const rows = (value ?? []).flatMap((message): readonly Row[] => {
+    const { time, seq, subject } = message;
+    const object = objectInfoOf(message.bytes);
+    return object === null || object.deleted ? [] : [{ ...object, time, seq, subject }];
+  });
   return (
     <Panel title="Objects">
       <div class="filters">
@@ -114,11 +106,11 @@ export function Objects({
       <ErrorText text={error} />
       <Table<Row>
         label="Objects"
-        rows={(value ?? []).filter(({ deleted = false }) => !deleted)}
+        rows={rows}
         keyOf={({ seq }) => seq}
         empty={value === null ? "Loading…" : "No objects."}
         columns={[
-          { title: "Name", render: ({ name }) => <Name text={String(name)} /> },
+          { title: "Name", render: ({ name }) => <Name text={name} /> },
           { title: "Size", isNumber: true, render: ({ size = 0 }) => bytes(size) },
           { title: "Modified", isNumber: true, isOptional: true, render: ({ time }) => ago(time) },
           {

@@ -60,10 +60,16 @@ export function Health({ value, error }: Polled<ClusterStatus>): JSX.Element {
     );
   }
   const checked = value.servers.filter(({ stats }) => stats !== undefined).length;
+  const noProblems =
+    checked === value.servers.length ? (
+      <p class="healthy">No problems found.</p>
+    ) : (
+      <p>Some servers could not be checked. No problems were found on the others.</p>
+    );
   const groups = Map.groupBy(value.findings, ({ check }) => check);
   return (
     <Panel title="Health" note={`${checked} of ${plural(value.servers.length, "server")} checked`}>
-      {problemsIn(value).length === 0 ? <p class="healthy">No problems found.</p> : null}
+      {problemsIn(value).length === 0 ? noProblems : null}
       {Array.from(groups, ([check, findings]) => (
         <div key={check}>
           <FindingList findings={findings.slice(0, expandedPerCheck)} />

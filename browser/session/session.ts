@@ -92,7 +92,13 @@ export function textOf(data: string): string {
 }
 
 export function fromBase64(data: string): Uint8Array {
-  return Uint8Array.from(atob(data), (character) => character.charCodeAt(0));
+  // `Uint8Array.from` with a callback is many times slower, which matters for downloads.
+  const characters = atob(data);
+  const bytes = new Uint8Array(characters.length);
+  for (let at = 0; at < bytes.length; at += 1) {
+    bytes[at] = characters.charCodeAt(at);
+  }
+  return bytes;
 }
 
 export function toBase64(data: Uint8Array | string): string {

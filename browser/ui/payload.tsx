@@ -9,6 +9,8 @@ export type Format = "json" | "text" | "bytes";
 const formats: readonly Format[] = ["json", "text", "bytes"];
 const bytesPerRow = 16;
 const maxRows = 512;
+/** The size of indented JSON grows with the square of its depth, so deeper JSON is shown as it is. */
+const maxIndentedDepth = 32;
 const previewBytes = 200;
 
 /** Returns null if the bytes are not valid UTF-8. */
@@ -47,6 +49,9 @@ function indented(json: string): string {
     shown += (isOnNewLine ? `\n${"  ".repeat(depth)}` : "") + (part === ":" ? ": " : part);
     depth += part === "{" || part === "[" ? 1 : 0;
     before = part;
+    if (depth > maxIndentedDepth) {
+      return json;
+    }
   }
   return shown;
 }

@@ -94,6 +94,11 @@ export class StoredMessages {
     return this.#forward(first);
   }
 
+  /** After `read`: whether a listing with fewer messages than requested may have ended before the stream did. */
+  get hasReachedLimit(): boolean {
+    return this.#isOver || this.#bytes >= maxListingBytes;
+  }
+
   get #count(): number {
     return Math.min(Math.max(1, this.#wanted.count), maxMessages);
   }

@@ -1,6 +1,7 @@
 // Checks that one server's dashboard shows the whole cluster, before and after another server is killed.
 
 import type { Page } from "playwright-core";
+import { ServerMesh } from "../support/server-mesh.ts";
 import { runProgram } from "../support/server-process.ts";
 import { type BrowserChecks, ensure, goTo } from "./browser-checks.ts";
 import type { TestCluster } from "./test-cluster.ts";
@@ -69,7 +70,17 @@ async function checkDoctor({ url }: TestCluster, page: Page): Promise<void> {
   }
 }
 
+async function checkUncheckedServer(checks: BrowserChecks): Promise<void> {
+  await using mesh = await ServerMesh.start([{}, { config: "no_system_account: true" }]);
+  await using page = await checks.open(`http://127.0.0.1:${mesh.at(0).monitoringPort}`);
+  await page.getByText("1 of 2 servers checked").waitFor();
+  ensure((await page.locator(".healthy").count()) === 0, "the cluster is shown as healthy");
+}
+
 export async function checkClusterView(checks: BrowserChecks, cluster: TestCluster): Promise<void> {
+  await checks.check("a cluster with an unchecked server is not shown as healthy", () =>
+    checkUncheckedServer(checks),
+  );
   const page = await checks.open(cluster.url);
   await checks.check(
     "a healthy cluster is shown as healthy, under the product's name and version",

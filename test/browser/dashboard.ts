@@ -6,6 +6,7 @@ import { checkCluster } from "./cluster.ts";
 import { launchBrowser } from "./launch-browser.ts";
 import { checkLogins } from "./logins.ts";
 import { checkReading } from "./reading.ts";
+import { checkUnusualContent } from "./unusual-content.ts";
 
 async function countFailures(): Promise<number> {
   await using browser = await launchBrowser();
@@ -15,6 +16,7 @@ async function countFailures(): Promise<number> {
   const checks = new BrowserChecks(browser, process.argv[2]);
   await checkReading(checks);
   await checkLogins(checks);
+  await checkUnusualContent(checks);
   await checkCluster(checks);
   return checks.failed;
 }

@@ -136,7 +136,7 @@ function assignedRow({ account, name, config, servers }: AssignedStream): object
     account,
     name: readableText(name),
     offline: `no report from ${servers().join(", ")}`,
-    subjects: config.subjects,
+    subjects: config.subjects.map(readableText),
     storage: config.storage,
     replicas: config.replicas,
   };
@@ -152,7 +152,7 @@ function localRow(jetStream: JetStreamView, stream: ApiStream): object {
     account: access.account,
     name: readableText(access.name),
     offline: offlineReason,
-    subjects: config.subjects,
+    subjects: config.subjects.map(readableText),
     storage: config.storage,
     replicas: config.replicas,
     cluster: context.cluster?.status.shown(access.account, access.name) ?? {

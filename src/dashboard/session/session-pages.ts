@@ -217,8 +217,11 @@ export class SessionPages implements Disposable {
     ) {
       return refusal(badRequest, fields.problem ?? "invalid stream name or API prefix");
     }
-    const found = await new StoredMessages(client, this.#deps.clock, wanted).read();
-    return found.ok ? jsonResponse({ messages: found.value }) : refusal(badGateway, found.refusal);
+    const listing = new StoredMessages(client, this.#deps.clock, wanted);
+    const found = await listing.read();
+    return found.ok
+      ? jsonResponse({ messages: found.value, hasReachedLimit: listing.hasReachedLimit })
+      : refusal(badGateway, found.refusal);
   }
 }
 

@@ -50,7 +50,12 @@ export function* checkConsumer(
 function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Problem> {
   const { maxAckPending, ackPending, redelivered, pending, deadLetterProblem } = consumer;
   const isFull = maxAckPending > 0 && ackPending >= maxAckPending;
-  if (isFull && wallMillis - consumer.lastAckMillis > stalledMillis) {
+  // After a quiet period, the wait begins with the first deliveries. Redeliveries are not progress.
+  const lastProgress = Math.max(
+    consumer.lastAckMillis,
+    redelivered > 0 ? 0 : consumer.lastDeliveryMillis,
+  );
+  if (isFull && wallMillis - lastProgress > stalledMillis) {
     yield {
       check: "consumer_stalled",
       severity: "error",

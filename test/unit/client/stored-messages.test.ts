@@ -71,6 +71,19 @@ describe("stored messages", () => {
     expect(far.reads).toBeLessThan(60);
   });
 
+  test("say whether a limit has ended the listing early", async () => {
+    const sparse = Array.from({ length: 50 }, (_, index) => 1 + index * 10_000);
+    const isPartial = async (count: number): Promise<boolean> => {
+      const api = apiOf(sparse) as object as Client;
+      const wanted = { ...plain, before: 500_000, count };
+      const messages = new StoredMessages(api, { monotonicMillis: () => 0 }, wanted);
+      await messages.read();
+      return messages.hasReachedLimit;
+    };
+    expect(await isPartial(5)).toBe(false);
+    expect(await isPartial(50)).toBe(true);
+  });
+
   test("are truncated when long, and report their full length", async () => {
     const clock = { monotonicMillis: () => 0 };
     const data = "AAAA".repeat(100_000);

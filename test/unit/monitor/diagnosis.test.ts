@@ -121,8 +121,16 @@ test("a consumer at max_ack_pending is stalled only without recent acknowledgeme
     lastAckMillis: 10_000,
     deadLetterProblem: "",
   };
-  const checksAt = (now: number): readonly string[] =>
-    Array.from(checkConsumer({ account: "A", name: "S" }, full, now), ({ check }) => check);
+  const checksAt = (now: number, changes: Partial<ConsumerSample> = {}): readonly string[] =>
+    Array.from(
+      checkConsumer({ account: "A", name: "S" }, { ...full, ...changes }, now),
+      ({ check }) => check,
+    );
   expect(checksAt(11_000)).toEqual([]);
   expect(checksAt(12_001)).toEqual(["consumer_stalled"]);
+  // After a quiet period, the last acknowledgement is old although the clients have only just received their messages.
+  expect(checksAt(61_000, { lastDeliveryMillis: 60_000 })).toEqual([]);
+  expect(checksAt(61_000, { lastDeliveryMillis: 60_000, redelivered: 1 })).toContain(
+    "consumer_stalled",
+  );
 });
