@@ -71,13 +71,13 @@ const survivesPowerLoss: Observe = async (servers) => {
   return client(pub("$JS.API.STREAM.INFO.S", "", "r"))(servers);
 };
 
-/** Whether one publish to each of many streams is acknowledged within the time of a few syncs. */
+/** Whether the first publish to each of many streams is acknowledged within the time of a few syncs. Later ones would share a sync. */
 const acknowledgedAtOnce: Observe = async (servers) => {
   const names = Array.from({ length: 100 }, (_, index) => `S${index}`);
   const publishes = names.map((name) => pub(name, "x", "r")).join("");
-  await client(names.map((name) => stream(name)).join(""), 3000, publishes, 2000)(servers);
+  await client(names.map((name) => stream(name)).join(""), 3000)(servers);
   const replies = await talk(`${connect()}SUB r 1\r\n`, publishes)(servers);
-  return replies.match(/"seq":2/g)?.length === names.length ? "all" : "some";
+  return replies.match(/"seq":1/g)?.length === names.length ? "all" : "some";
 };
 
 /** The server's turn counts as spent, so that API requests are queued. */
