@@ -2,6 +2,7 @@
 // even if leaders are killed or step down.
 
 import { expect, test } from "bun:test";
+import { byteTextOf } from "../../../src/base/byte-text.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
@@ -245,3 +246,31 @@ test.each([
   },
   60_000,
 );
+
+test("an origin's name and filters may have non-ASCII characters", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    const create = (name: string, config: object): Promise<true> =>
+      cluster.ask(
+        0,
+        byteTextOf(`$JS.API.STREAM.CREATE.${name}`),
+        byteTextOf(JSON.stringify({ name, ...replicated, ...config })),
+        success,
+      );
+    await create("café", { subjects: ["o.*"] });
+    await create("M", { mirror: { name: "café", filter_subject: "o.é" } });
+    const transforms = ["é", "ü"].map((key) => ({ src: `o.${key}`, dest: `s.${key}` }));
+    await create("S", { sources: [{ name: "café", subject_transforms: transforms }] });
+    for (const round of [1, 2]) {
+      for (const key of ["é", "e", "ü"]) {
+        await cluster.ask(0, byteTextOf(`o.${key}`), `${key === "é" ? "a" : "b"}${round}`, success);
+      }
+      await cluster.pause(3000);
+      // The next leader finds its position in the headers of the sourced messages.
+      await cluster.ask(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", success);
+      await cluster.pause(1000);
+    }
+    expect(await bodiesOf(cluster, "S")).toEqual(["a1", "b1", "a2", "b2"]);
+    expect((await infoOf(cluster, "M")).state.messages).toBe(2);
+  });
+});

@@ -136,7 +136,7 @@ export class SourceReader implements Subscriber {
   abandon(): void {
     const { consumerName } = this.#sink;
     // A consumer created before a restart may still exist under the requested name.
-    const consumer = readableText(this.#consumer) || consumerName;
+    const consumer = this.#consumer || consumerName;
     this.stop();
     this.#deleteConsumer(consumer);
   }
@@ -145,7 +145,7 @@ export class SourceReader implements Subscriber {
     const { source } = this.#sink;
     if (source.consumer === null && isRequestable(source)) {
       const { subject, body } = deleteRequest(source, consumer);
-      this.#core.accountClient.request(byteTextOf(subject), body, maxTimeoutMillis, () => {});
+      this.#core.accountClient.request(subject, body, maxTimeoutMillis, () => {});
     }
   }
 
@@ -180,7 +180,7 @@ export class SourceReader implements Subscriber {
     const label = kind === "mirror" ? "mirror" : "src";
     const metadata: Record<string, string> = {
       [`_nats.${label}.acc`]: core.account,
-      [`_nats.${label}.stream`]: core.name,
+      [`_nats.${label}.stream`]: readableText(core.name),
     };
     if (core.settings.domain !== "") {
       metadata[`_nats.${label}.domain`] = core.settings.domain;
@@ -202,7 +202,7 @@ export class SourceReader implements Subscriber {
     const { identity, position } = this.#sink;
     let isAnswered = false;
     const sent = this.#core.accountClient.request(
-      byteTextOf(subject),
+      subject,
       body,
       timeoutMillis,
       (reply) => {
@@ -276,7 +276,7 @@ export class SourceReader implements Subscriber {
     this.#position = this.#sink.opened(consumer, identity);
     this.#lastSeenAt = this.#core.clock.monotonicMillis();
     this.#subscription = this.#core.accountClient.subscribe(
-      byteTextOf(named === null ? consumer.deliverSubject : named.deliverSubject),
+      named === null ? byteTextOf(consumer.deliverSubject) : named.deliverSubject,
       this,
     );
     this.#health ??= this.#core.timers.every(checkMillis, () => this.#checkHealth());

@@ -1,6 +1,7 @@
 // Builds the JetStream API requests with which a mirror or source creates, resets and deletes its consumer on the origin, and
 // parses the responses. The origin may be in another account or domain.
 
+import { readableText } from "../../../base/byte-text.ts";
 import { utf8Text } from "../../../base/bytes.ts";
 import { Fields, parseJsonObject } from "../../../base/decode.ts";
 import { goTime } from "../../../base/go-time.ts";
@@ -21,6 +22,7 @@ const inactiveNanos = 10 * nanosPerSecond;
 const ackWaitNanos = 22 * 3600 * nanosPerSecond;
 
 export interface OriginRequest {
+  /** Byte text, like the names and subjects in the source's configuration. */
   readonly subject: string;
   readonly body: string;
 }
@@ -68,13 +70,13 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
     : `CONSUMER.CREATE.${source.name}`;
   const config = {
     name,
-    deliver_subject: wanted.deliverSubject,
+    deliver_subject: readableText(wanted.deliverSubject),
     ...startOf(source, wanted.position),
     ack_policy: "none",
     ack_wait: ackWaitNanos,
     max_deliver: 1,
-    filter_subject: isExtended ? only : undefined,
-    filter_subjects: filters.length > 1 ? filters : undefined,
+    filter_subject: isExtended ? readableText(only) : undefined,
+    filter_subjects: filters.length > 1 ? filters.map(readableText) : undefined,
     replay_policy: "instant",
     flow_control: true,
     idle_heartbeat: heartbeatNanos,
@@ -86,7 +88,7 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
   };
   return {
     subject: apiSubject(source, subject),
-    body: JSON.stringify({ stream_name: source.name, config, action: "" }),
+    body: JSON.stringify({ stream_name: readableText(source.name), config, action: "" }),
   };
 }
 

@@ -139,7 +139,7 @@ class Source implements OriginSink {
     const draft = this.#draft;
     fillFromOrigin(draft, message, subject);
     const header = sourceHeader(
-      this.#indexName,
+      readableText(this.#indexName),
       delivery.streamSequence,
       readableText(message.shownSubject),
       this.identity,
