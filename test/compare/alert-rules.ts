@@ -46,7 +46,9 @@ async function realSamples(): Promise<readonly [Samples, Samples]> {
   await connection.close();
   mesh.at(2).signal("SIGKILL");
   const isSettled = (samples: Samples): boolean =>
-    hasFinding(samples, "stream_no_quorum") && !hasFinding(samples, "health");
+    hasFinding(samples, "stream_no_quorum") &&
+    hasFinding(samples, "consumer_stalled") &&
+    !hasFinding(samples, "health");
   return [healthy, await until("the failure", isSettled)];
 }
 
