@@ -28,17 +28,13 @@ import { grantedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
 import { Receiver } from "./receiver.ts";
 
-/** A client id is rejected when it has displaced its own connection this many times, each within `flapMillis`. */
-export const maxQuickTakeovers = 10;
-const flapMillis = 1000;
-
 export class AcceptedClient implements Device, ConnectedClient {
   readonly session: AdmittedClient;
   readonly home: MqttAccount;
   readonly clientId: string;
   readonly limits: ClientLimits;
   readonly connectedAtMillis: number;
-  readonly takeovers: number;
+  takeovers = 0;
   stored: StoredSession | null = null;
   /** CONNACK has been sent. */
   isAcknowledged = false;
@@ -58,15 +54,14 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.#expirySeconds = terms.expirySeconds;
     this.#will = terms.will;
     this.connectedAtMillis = Math.round(session.deps.clock.wallMillis());
-    const former = home.clients.get(terms.clientId);
-    this.takeovers =
-      former !== undefined && this.connectedAtMillis - former.connectedAtMillis < flapMillis
-        ? former.takeovers + 1
-        : 0;
   }
 
   get wantsPersistence(): boolean {
     return this.stored !== null || this.#expirySeconds > 0;
+  }
+
+  get isHeld(): boolean {
+    return this.session.connection.isHeld;
   }
 
   get publisher(): Publisher {
@@ -86,12 +81,7 @@ export class AcceptedClient implements Device, ConnectedClient {
   // --- connecting
 
   begin(): void {
-    if (this.takeovers > maxQuickTakeovers) {
-      this.home.warn(
-        `client ID ${goQuote(readableText(this.clientId))} keeps replacing its own connection`,
-      );
-      this.end(reasonCode.connectionRateExceeded);
-    } else if (this.home.store?.writer.isFull) {
+    if (this.home.store?.writer.isFull) {
       this.end(reasonCode.serverUnavailable);
     } else {
       this.session.wait();

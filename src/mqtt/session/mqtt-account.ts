@@ -1,7 +1,7 @@
 // Holds the MQTT state of one account on this server: its connected clients, and its storage, which is opened on first use.
 
 import type { Account } from "../../accounts/account.ts";
-import { byteTextBytes } from "../../base/byte-text.ts";
+import { byteTextBytes, readableText } from "../../base/byte-text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { LogThrottle } from "../../broker/log-throttle.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
@@ -19,22 +19,28 @@ import { retryMillis, StreamClient } from "../store/stream-client.ts";
 import { type OpenedStreams, openStreams } from "../store/streams.ts";
 import { apiTimeoutMillis, grantedExpiry, type MqttDeps, uniqueId } from "./mqtt-deps.ts";
 import { NatsServerPeers } from "./nats-server-peers.ts";
+import { Takeovers } from "./takeovers.ts";
 
 /** The streams are looked up again at most this often while JetStream does not reply. */
 const verifyMillis = 1000;
 /** The most retained messages from NATS publishers that wait for the streams to be opened. */
 export const maxEarlyRetained = 1024;
+/** A client id is rejected when it has displaced its own connection this many times, each within `flapMillis`. */
+export const maxQuickTakeovers = 10;
+const flapMillis = 1000;
 
 /** A connection that has sent CONNECT. */
 export interface ConnectedClient {
   readonly clientId: string;
   readonly connectedAtMillis: number;
   /** How many connections with this client id were displaced in quick succession before this one. */
-  readonly takeovers: number;
+  takeovers: number;
   /** Null for a clean session, and until the session has been attached. */
   readonly stored: StoredSession | null;
   /** The session will be persistent, or is. */
   readonly wantsPersistence: boolean;
+  /** Its input is not being read. */
+  readonly isHeld: boolean;
   /** Called when the storage has been opened, or cannot be. */
   onOpened(isAvailable: boolean): void;
   onStoredChange(): void;
@@ -65,6 +71,7 @@ export class MqttAccount implements Disposable {
   readonly #owned: DisposableStack = new DisposableStack();
   readonly #onReset: () => void;
   readonly #waiting: Set<ConnectedClient> = new Set();
+  readonly #takeovers: Takeovers<ConnectedClient>;
   readonly #earlyRetained: Message[] = [];
   #notices: PeerNotices | null = null;
   /** "" until the streams have been found. */
@@ -90,11 +97,17 @@ export class MqttAccount implements Disposable {
     this.#streams = this.#owned.use(
       new StreamClient({ ...streamDeps, apiPrefix: apiPrefixOf(deps, account) }),
     );
+    this.#takeovers = new Takeovers({
+      clock,
+      timers: this.#streams,
+      holderOf: (clientId) => this.clients.get(clientId),
+      onTurn: (client: ConnectedClient) => this.#register(client),
+    });
   }
 
   /** Disconnects the clients, and sends what remains to be stored if `isStoring`. */
   close(code: ReasonCode, isStoring: boolean): void {
-    for (const client of [...this.clients.values()]) {
+    for (const client of [...this.#takeovers.clients, ...this.clients.values()]) {
       client.end(code);
     }
     if (isStoring) {
@@ -113,7 +126,21 @@ export class MqttAccount implements Disposable {
 
   /** Registers a client in place of any other with its id, and calls its `onOpened`. */
   add(client: ConnectedClient): void {
-    this.clients.get(client.clientId)?.end(reasonCode.sessionTakenOver);
+    this.#takeovers.add(client);
+  }
+
+  #register(client: ConnectedClient): void {
+    const former = this.clients.get(client.clientId);
+    if (former !== undefined && client.connectedAtMillis - former.connectedAtMillis < flapMillis) {
+      client.takeovers = former.takeovers + 1;
+    }
+    if (client.takeovers > maxQuickTakeovers) {
+      const id = goQuote(readableText(client.clientId));
+      this.warn(`client ID ${id} keeps replacing its own connection`);
+      client.end(reasonCode.connectionRateExceeded);
+      return;
+    }
+    former?.end(reasonCode.sessionTakenOver);
     this.clients.set(client.clientId, client);
     this.#waiting.add(client);
     if (this.store === null) {
@@ -124,6 +151,7 @@ export class MqttAccount implements Disposable {
   }
 
   remove(client: ConnectedClient): void {
+    this.#takeovers.remove(client);
     this.#waiting.delete(client);
     if (this.clients.get(client.clientId) === client) {
       this.clients.delete(client.clientId);

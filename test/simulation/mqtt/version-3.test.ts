@@ -8,7 +8,7 @@ import {
   unsubscribePacket,
 } from "../../support/raw-mqtt.ts";
 import type { Received } from "../host/simulated-client.ts";
-import { ack, type Device, MqttWorld, shapes, Wire } from "./mqtt-world.ts";
+import { ack, type Device, hello, MqttWorld, shapes, Wire } from "./mqtt-world.ts";
 
 const [puback, pubrec, pubrel, pubcomp] = [0x40, 0x50, 0x62, 0x70];
 const disconnect = "\xe0\0";
@@ -86,6 +86,20 @@ describe.each([...shapes])("on %s", (shape) => {
     ]);
     await world.say(device, unsubscribePacket("hasty/+"), publish("hasty/a", "", { retain: true }));
     await world.connect("hasty");
+  });
+
+  test("what a client sent before it reconnected is not lost in the takeover", async () => {
+    const watcher = await world.connect("watching");
+    await world.say(watcher, subscribe("last/+"));
+    const at = world.fronts[0] ?? 0;
+    const first = await world.connect("returning", kept, at);
+    const second = new Wire(world.outside, at);
+    await world.run();
+    // The SUBSCRIBE waits for storage, so the packets after it are still unread when the next CONNECT arrives.
+    first.send(subscribe("unused", 1) + publish("last/words", "m"));
+    await world.run(1);
+    expect(await world.say(second, hello("returning"))).toEqual([fresh]);
+    expect([watcher.take(), first.take().at(-1)]).toEqual([[publish("last/words", "m")], "closed"]);
   });
 
   test("a retained message goes to new subscriptions until an empty one deletes it", async () => {
@@ -440,6 +454,21 @@ describe("on one server", () => {
     expect(connacks).toEqual([...Array(11).fill(fresh), "\x20\x02\0\x03"]);
     await world.run(1000);
     expect((await world.connect("flapping")).connack).toBe(fresh);
+  });
+
+  test("a client that closes its connection as it opens the next one is not flapping", async () => {
+    const world = await MqttWorld.start("one server");
+    let last: Wire = await world.connect("hasty", kept);
+    for (let count = 0; count < 15; count++) {
+      const next = new Wire(world.outside, 0);
+      await world.run(20);
+      last.send(subscribe(`a/${count}`, 1) + disconnect);
+      await world.run(1);
+      next.send(hello("hasty", kept));
+      await world.run(100);
+      expect(next.take()).toEqual([resumed]);
+      last = next;
+    }
   });
 
   test("many retained messages are sent as fast as the client acknowledges them", async () => {
