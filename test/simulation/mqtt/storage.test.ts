@@ -232,6 +232,8 @@ test("a server that was just cut off does not acknowledge a message for a subscr
   const world = await MqttWorld.start("a cluster");
   const nats = await world.nats();
   await world.connect("first", {}, 0);
+  // Followers begin to serve direct gets within a second.
+  await world.run(1500);
   const { cluster } = await world.request(nats, "$JS.API.STREAM.INFO.$MQTT_log");
   const leader = Number((cluster as { leader: string }).leader.replace(/\D/g, ""));
   const cut = (leader + 1) % 3;
@@ -239,7 +241,12 @@ test("a server that was just cut off does not acknowledge a message for a subscr
     await world.connect("to", kept, leader),
     await world.connect("from", {}, cut),
   ];
-  expect(await world.say(from, message(1))).toEqual([ack(0x40, 1)]);
+  // The replica has just confirmed that it is up to date, and would serve ordinary direct gets without asking again.
+  for (let count = 0; count < 3; count++) {
+    from.send(message(1));
+    await world.servers.millisUntil(() => from.hasPackets);
+    expect(from.take()).toEqual([ack(0x40, 1)]);
+  }
   for (const other of [leader, (leader + 2) % 3]) {
     world.servers.simulation.network.cut(ip(cut), ip(other));
   }

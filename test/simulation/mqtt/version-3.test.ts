@@ -463,7 +463,6 @@ describe("on one server", () => {
       const next = new Wire(world.outside, 0);
       await world.run(20);
       last.send(subscribe(`a/${count}`, 1) + disconnect);
-      await world.run(1);
       next.send(hello("hasty", kept));
       await world.run(100);
       expect(next.take()).toEqual([resumed]);
