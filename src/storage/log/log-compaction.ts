@@ -418,12 +418,13 @@ export class LogCompaction {
     }
   }
 
-  /** Abandons the current compaction. Its temporary file is removed at the next startup, at the latest. */
+  /** Abandons the current compaction. If its temporary file cannot be removed now, the next startup removes it. */
   #drop(): void {
     const work = this.#work;
     this.#work = null;
     if (work !== null) {
       work.file[Symbol.dispose]();
+      failureOf(() => this.#deps.disk.remove(work.file.path));
     }
   }
 }
