@@ -19,7 +19,10 @@ export class ByteTextCache {
   #bytes: Uint8Array = new Uint8Array(0);
   #view: DataView = new DataView(this.#bytes.buffer);
 
-  at(bytes: Uint8Array, start: number, length: number): string {
+  at(bytes: Uint8Array, offset: number, byteLength: number): string {
+    // A DataView access at a floating-point offset is deoptimized every time.
+    const start = offset | 0;
+    const length = byteLength | 0;
     if (length === 0 || length > longestKept) {
       return byteTextAt(bytes, start, length);
     }

@@ -46,8 +46,16 @@ export class VarintReader {
   }
 
   /**
-   * Most numbers are one byte. Results keep the runtime's integer representation, because they are used as offsets and lengths.
+   * Reads a length, an offset or a count, which must be below 2^31. `number` also reads timestamps, so its compiled code returns
+   * floating-point values, and a DataView access at such an offset is deoptimized every time.
    */
+  size(): number {
+    const value = this.number();
+    const size = value | 0;
+    this.isBroken ||= size !== value;
+    return this.isBroken ? 0 : size;
+  }
+
   number(): number {
     const first = this.byte();
     if (first < 0x80) {
@@ -74,13 +82,13 @@ export class VarintReader {
 
   /** Reads a length-prefixed byte range and returns a view of it, without copying. */
   range(): Uint8Array {
-    const start = this.skip(this.number());
+    const start = this.skip(this.size());
     return this.#bytes.subarray(start, this.#at);
   }
 
   /** Like `range`, but returns a copy. */
   copy(): Uint8Array {
-    const start = this.skip(this.number());
+    const start = this.skip(this.size());
     return this.#bytes.slice(start, this.#at);
   }
 
@@ -90,7 +98,7 @@ export class VarintReader {
     if (length > this.#bytes.length - start) {
       this.isBroken = true;
     } else {
-      this.#at += length;
+      this.#at += length | 0;
     }
     return start;
   }
@@ -112,7 +120,7 @@ export class VarintReader {
         length |= high << 7;
         this.#at += low < 0x80 ? 1 : 2;
       } else {
-        length = this.number();
+        length = this.size();
       }
       if (this.isBroken || length > end - this.#at) {
         this.isBroken = true;
@@ -129,7 +137,7 @@ export class VarintReader {
   /** If the text equals `likely`, that string is returned instead of a new one. */
   text(likely = ""): string {
     const bytes = this.#bytes;
-    const start = this.skip(this.number());
+    const start = this.skip(this.size());
     const length = this.#at - start;
     // Similar texts usually differ at their end.
     let left = length === likely.length ? length : -1;

@@ -130,7 +130,7 @@ class EncodedRun implements LoggedRun {
     this.firstSequence = follows ? this.firstSequence + this.count : reader.number();
     this.firstMicros = follows ? this.firstMicros + this.count : reader.number();
     this.subject = reader.text(this.subject);
-    this.count = reader.number();
+    this.count = reader.size();
     this.hasHeaders = (flags & runFlag.hasHeaders) !== 0;
     this.hasIds = (flags & runFlag.hasIds) !== 0;
     this.replaces = (flags & runFlag.replaces) !== 0;
@@ -172,11 +172,11 @@ class EncodedRun implements LoggedRun {
   }
 
   #readMessage(reader: VarintReader, at: number): void {
-    const idOffset = this.hasIds ? reader.number() : 0;
-    const idLength = this.hasIds ? reader.number() : 0;
-    const headerLength = this.hasHeaders ? reader.number() : 0;
+    const idOffset = this.hasIds ? reader.size() : 0;
+    const idLength = this.hasIds ? reader.size() : 0;
+    const headerLength = this.hasHeaders ? reader.size() : 0;
     const header = reader.skip(headerLength);
-    const bodyLength = reader.number();
+    const bodyLength = reader.size();
     const body = reader.skip(bodyLength);
     if (idOffset + idLength > headerLength || (this.hasHeaders && headerLength === 0)) {
       reader.isBroken = true;

@@ -90,8 +90,9 @@ export interface RecordContent {
   readonly tags: number;
 }
 
+/** The result is an int32 for the JIT compiler too. One floating-point length would slow down all later writes to its block. */
 export function messageLength(content: RecordContent): number {
-  return recordOverhead + content.subject.length + content.headerLength + content.bodyLength;
+  return (recordOverhead + content.subject.length + content.headerLength + content.bodyLength) | 0;
 }
 
 /** Writes an integer from 0 to 2^53 - 1 as eight bytes. */
