@@ -56,8 +56,11 @@ test("the changelog has a section for the current version", () => {
   expect(read("CHANGELOG.md")).toContain(`\n## ${productVersion}\n`);
 });
 
-test("the timeouts of the CI steps add up to less than half an hour", () => {
-  const limits = read(".ci", "run").match(/(?<=^midge )\d+/gm) ?? [];
-  expect(limits.length).toBeGreaterThan(0);
-  expect(limits.reduce((sum, seconds) => sum + Number(seconds) + 10, 0)).toBeLessThan(30 * 60);
+test("the time limit that the CI steps share is less than half an hour", () => {
+  const script = read(".ci", "run");
+  const steps = script.match(/^midge \d+/gm) ?? [];
+  const seconds = Number(script.match(/(?<=^max_seconds=)\d+/m)?.[0]);
+  expect(steps.length).toBeGreaterThan(0);
+  // A step that is over the limit is killed 10 seconds later, and each later one gets a second.
+  expect(seconds + 10 + steps.length).toBeLessThan(30 * 60);
 });
