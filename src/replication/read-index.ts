@@ -24,7 +24,7 @@ export class ReadIndex {
 
   /**
    * Replaces any earlier request. `onIndex` is called at most once, and never while there is no leader with a quorum. With
-   * `allowsEstimate`, the local log stands in for a leader whose release cannot respond.
+   * `allowsEstimate`, the local log's last index is used if the leader runs a release that cannot respond.
    */
   request(allowsEstimate: boolean, onIndex: (index: number) => void): void {
     // A random start keeps a late response to an earlier process from matching.

@@ -178,7 +178,7 @@ export function readConnect(reader: PacketReader, version: Version): Connect {
   };
 }
 
-/** Reads a client identifier or user name. As in nats-server, a 3.1.1 client is told which of them is not valid UTF-8. */
+/** Reads a client identifier or user name. As in nats-server, the return code for 3.1.1 shows which of them is not valid UTF-8. */
 function readNamed(reader: PacketReader, version: Version, code: PacketError["code"]): string {
   const text = version === 5 ? reader.string() : reader.binary();
   if (!isValidString(text)) {

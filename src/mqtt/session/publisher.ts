@@ -20,7 +20,7 @@ import { acknowledgement, pingResponse } from "../packet/server-packets.ts";
 import type { Device } from "./device.ts";
 
 /**
- * The most QoS 2 messages of one client that may await PUBREL. Version 5 clients are told it as the Receive Maximum. Their total
+ * The most QoS 2 messages of one client that may await PUBREL. Version 5 clients receive it as the Receive Maximum. Their total
  * size has the same limit as a queue.
  */
 export const maxUnreleasedMessages = 8192;

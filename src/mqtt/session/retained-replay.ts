@@ -46,7 +46,7 @@ export class RetainedReplay {
     this.#deps = deps;
   }
 
-  /** The device must be waiting. It goes on when the replay has ended or turns out to be longer than a page. */
+  /** The device must be waiting. It continues when the replay has ended or turns out to be longer than a page. */
   add(subscriptions: readonly Subscription[], suback: Uint8Array): void {
     for (const subscription of subscriptions) {
       for (const pattern of patternsOf(subscription.subject)) {

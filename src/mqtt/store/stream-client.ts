@@ -53,7 +53,7 @@ interface Request {
   readonly timer: Disposable;
 }
 
-/** JetStream errors that end without anybody's help: no meta leader, an offline stream, too many requests. */
+/** Transient JetStream errors: no meta leader, an offline stream, too many requests. */
 const temporaryErrors: readonly number[] = [10008, 10009, 10118, 10167];
 
 /** The storage limit of the account or of the server is reached. */

@@ -26,7 +26,7 @@ interface RunningSync {
   readonly sinceMillis: number;
   /** The number of file and directory syncs that are still outstanding. */
   left: number;
-  /** The last file that this sync covers. It is null while the redo log stands in for the file. */
+  /** The last file that this sync covers. It is null while the redo log is synced instead. */
   path: string | null;
 }
 
