@@ -34,12 +34,13 @@ function Content({
   status,
 }: {
   readonly route: Route;
-  readonly varz: Varz;
+  /** Null until the first response. Most pages do not need it, and send their own requests meanwhile. */
+  readonly varz: Varz | null;
   readonly status: Polled<ClusterStatus>;
 }): JSX.Element {
   switch (route.page) {
     case "connections":
-      return <Connections route={route} clients={varz.connections} />;
+      return <Connections route={route} clients={varz?.connections ?? 0} />;
     case "accounts":
       return <Accounts route={route} />;
     case "streams":
@@ -50,10 +51,15 @@ function Content({
       return <Live />;
     case "mqtt":
       return <Mqtt />;
-    case "login":
-      return <Login isOpen={varz.auth_required !== true} />;
     default:
-      return <Overview varz={varz} status={status} />;
+      if (varz === null) {
+        return <p class="quiet">Connecting to the server…</p>;
+      }
+      return route.page === "login" ? (
+        <Login isOpen={varz.auth_required !== true} />
+      ) : (
+        <Overview varz={varz} status={status} />
+      );
   }
 }
 
@@ -117,11 +123,7 @@ function App(): JSX.Element {
       </header>
       <main ref={main} tabIndex={-1}>
         <ErrorText text={error === "" ? "" : `The server is not responding: ${error}`} />
-        {varz === null ? (
-          <p class="quiet">Connecting to the server…</p>
-        ) : (
-          <Content key={path} route={route} varz={varz} status={status} />
-        )}
+        <Content key={path} route={route} varz={varz} status={status} />
       </main>
     </>
   );

@@ -1,6 +1,6 @@
 // Provides a hook that polls a monitoring endpoint while the browser tab is visible.
 
-import { useEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { errorMessage, read } from "./http.ts";
 
 export interface Polled<T> {
@@ -21,7 +21,11 @@ export function usePolled<T>(
     error: "",
     of: null,
   });
-  useEffect(() => {
+  // A new interval applies to the next delay, and does not repeat the request.
+  const delays = useRef({ intervalMillis, maxDelayMillis });
+  delays.current = { intervalMillis, maxDelayMillis };
+  // An ordinary effect would delay the first request until after the next paint.
+  useLayoutEffect(() => {
     if (path === null) {
       return undefined;
     }
@@ -40,7 +44,10 @@ export function usePolled<T>(
         window.clearTimeout(timer);
         timer = window.setTimeout(
           () => void load(),
-          Math.min(Math.max(intervalMillis, took * 10), maxDelayMillis),
+          Math.min(
+            Math.max(delays.current.intervalMillis, took * 10),
+            delays.current.maxDelayMillis,
+          ),
         );
       }
     };
@@ -57,7 +64,7 @@ export function usePolled<T>(
       window.clearTimeout(timer);
       document.removeEventListener("visibilitychange", onShown);
     };
-  }, [path, intervalMillis]);
+  }, [path]);
   return state;
 }
 

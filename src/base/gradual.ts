@@ -29,6 +29,22 @@ export function* mapBy<Key, Item>(
   return map;
 }
 
+/** Visits every item, and yields after each full batch. */
+export function* forEachInBatches<Item>(
+  items: Iterable<Item>,
+  batchSize: number,
+  visit: (item: Item) => void,
+): Gradual<void> {
+  let visited = 0;
+  for (const item of items) {
+    visit(item);
+    visited += 1;
+    if (visited % batchSize === 0) {
+      yield;
+    }
+  }
+}
+
 /** Runs the work for as long as each turn's time budget allows, starting in the current turn. */
 export function inTurns(work: Gradual<void>, turns: TurnWork): void {
   turns.begin(() => {

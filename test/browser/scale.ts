@@ -1,10 +1,13 @@
 // Measures the dashboard of a large cluster: `bun test/browser/scale.ts [streams] [connections] [file|memory]`. It prints how long each page takes
 // to load, and the longest round trip of a client of each server meanwhile. It exits with 1 if a page takes more than a second or a
-// client waits more than 50 ms. Run it on an idle machine.
+// client waits more than 50 ms. Run it on an idle machine: on Linux, it also prints how long the event loop of the viewed server ran, and
+// how long it waited for a CPU.
 
+import { existsSync, readFileSync } from "node:fs";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import type { Page } from "playwright-core";
+import { nanosPerMilli } from "../../src/base/time-units.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { launchBrowser } from "./launch-browser.ts";
 import { retried, startCluster, type TestCluster, waitMillis } from "./test-cluster.ts";
@@ -92,6 +95,34 @@ async function withProbes<T>(
   return [result, longest];
 }
 
+/** Returns the milliseconds that the main thread of a process has run, and has waited for a CPU; null if the kernel does not say. */
+function schedulerTimes(pid: number): readonly [running: number, waiting: number] | null {
+  const path = `/proc/${pid}/schedstat`;
+  if (!existsSync(path)) {
+    return null;
+  }
+  const [running = 0, waiting = 0] = readFileSync(path, "utf8").split(" ").map(Number);
+  return [running / nanosPerMilli, waiting / nanosPerMilli];
+}
+
+/** Returns a function that describes the server's use of the CPU since this call. */
+function watchCpu(pid: number): () => string {
+  const start = performance.now();
+  const before = schedulerTimes(pid);
+  return (): string => {
+    const after = schedulerTimes(pid);
+    if (before === null || after === null) {
+      return "";
+    }
+    const [running, waiting, elapsed] = [
+      after[0] - before[0],
+      after[1] - before[1],
+      performance.now() - start,
+    ].map(Math.round);
+    return `; in ${elapsed} ms, the server ran for ${running} ms and waited ${waiting} ms for a CPU`;
+  };
+}
+
 /** Returns the time from the start of the navigation until the text appears, measured inside the browser. */
 async function load(page: Page, url: string, text: string): Promise<number> {
   await page.goto("about:blank");
@@ -104,8 +135,11 @@ async function load(page: Page, url: string, text: string): Promise<number> {
 
 async function measure({ mesh, url }: TestCluster, page: Page): Promise<boolean> {
   const clients = await Promise.all(mesh.servers.map(({ port }) => connect({ port, ...login })));
+  const idleCpu = watchCpu(mesh.at(0).pid);
   const [, baseline] = await withProbes(clients, () => Bun.sleep(dwellMillis));
-  process.stdout.write(`without a dashboard: longest client wait ${baseline.toFixed(0)} ms\n`);
+  process.stdout.write(
+    `without a dashboard: longest client wait ${baseline.toFixed(0)} ms${idleCpu()}\n`,
+  );
   let isWithinLimits = true;
   for (const [path, text] of [
     ["", "servers checked"],
@@ -117,9 +151,10 @@ async function measure({ mesh, url }: TestCluster, page: Page): Promise<boolean>
     ["connections", "127.0.0.1"],
     ["accounts", "APP"],
   ] as const) {
+    const cpu = watchCpu(mesh.at(0).pid);
     const [millis, wait] = await withProbes(clients, () => load(page, `${url}/#/${path}`, text));
     process.stdout.write(
-      `#/${path}: loaded in ${millis.toFixed(0)} ms, longest client wait ${wait.toFixed(0)} ms\n`,
+      `#/${path}: loaded in ${millis.toFixed(0)} ms, longest client wait ${wait.toFixed(0)} ms${cpu()}\n`,
     );
     isWithinLimits &&= millis <= maxLoadMillis && wait <= maxWaitMillis;
   }

@@ -7,11 +7,10 @@ import { productVersion, serverVersion } from "../../protocol/version.ts";
 import { type ClusterQueries, entriesIn, type Reply } from "./cluster-queries.ts";
 import { clusterStatus } from "./cluster-status.ts";
 import {
-  compareEntries,
-  type IndexEntry,
   type IndexQuery,
   isSortedByName,
   maxRows,
+  mergedIndex,
   rank,
   type StreamQuery,
 } from "./stream-reports.ts";
@@ -52,14 +51,8 @@ export class ClusterPages implements Disposable {
   async streams({ offset, limit, ...filter }: StreamsQuery): Promise<object> {
     const count = offset + Math.min(limit, maxRows);
     const indexes = await this.#indexes({ ...filter, count });
-    const largest = new Map<string, IndexEntry>();
-    for (const entry of indexes.flatMap(entriesIn)) {
-      const key = `${entry[0]} ${entry[1]}`;
-      if (entry[2] >= (largest.get(key)?.[2] ?? 0)) {
-        largest.set(key, entry);
-      }
-    }
-    const entries = [...largest.values()].sort(compareEntries).slice(offset, count);
+    const merged = await this.#queries.inTurns(mergedIndex(indexes.map(entriesIn), count));
+    const entries = merged.slice(offset);
     const replies = successful(await this.#queries.queryAll("rows", { entries }));
     const rows = replies.map((reply) => new Fields(reply).array("rows"));
     return {

@@ -82,6 +82,11 @@ export class ClusterQueries implements Disposable {
     return new Map([[view.identity().name, local], ...(await Promise.all(remote))]);
   }
 
+  /** Runs long work on the replies, within the time budget of the queries. */
+  inTurns<T>(work: Gradual<T>): Promise<T> {
+    return overTurns(work, this.#work);
+  }
+
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     this.#history[Symbol.dispose]();

@@ -52,7 +52,7 @@ export function isSortedByName({ sort }: IndexQuery): boolean {
   return !sortValues.has(sort);
 }
 
-export function compareEntries(one: IndexEntry, other: IndexEntry): number {
+function compareEntries(one: IndexEntry, other: IndexEntry): number {
   if (one[2] !== other[2]) {
     return other[2] - one[2];
   }
@@ -85,6 +85,38 @@ export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradu
     }
   }
   return { total, entries: first.items() };
+}
+
+/** Merges the sorted indexes of several servers into the first `count` entries. A stream is listed once, with its largest value. */
+export function* mergedIndex(
+  indexes: readonly (readonly IndexEntry[])[],
+  count: number,
+): Gradual<readonly IndexEntry[]> {
+  const cursors = indexes.map((entries) => ({ entries, at: 0 }));
+  const merged = new Map<string, IndexEntry>();
+  for (let scanned = 1; merged.size < count; scanned++) {
+    let first: IndexEntry | undefined;
+    let source = { at: 0 };
+    for (const cursor of cursors) {
+      const entry = cursor.entries[cursor.at];
+      if (entry !== undefined && (first === undefined || compareEntries(entry, first) < 0)) {
+        first = entry;
+        source = cursor;
+      }
+    }
+    if (first === undefined) {
+      break;
+    }
+    source.at += 1;
+    const key = `${first[0]} ${first[1]}`;
+    if (!merged.has(key)) {
+      merged.set(key, first);
+    }
+    if (scanned % scanBatchSize === 0) {
+      yield;
+    }
+  }
+  return [...merged.values()];
 }
 
 function* allStreams(jetStream: JetStreamView): Iterable<{ account: string; name: string }> {

@@ -1,5 +1,6 @@
 // Declares the JetStream cluster status that monitoring endpoints and info replies report.
 
+import type { Gradual } from "../../base/gradual.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 
 export interface LaggingReplica {
@@ -82,5 +83,5 @@ export interface ClusterStatus {
   /** The names of the JetStream servers that last reported a lower protocol level. */
   serversKnownBelow(level: number): readonly string[];
   /** The replicas on this server that are not up to date. */
-  lagging(): readonly LaggingReplica[];
+  lagging(): Gradual<readonly LaggingReplica[]>;
 }

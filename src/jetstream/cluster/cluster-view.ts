@@ -3,6 +3,7 @@
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { goDuration, goTime } from "../../base/go-time.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
@@ -358,7 +359,7 @@ export class ClusterView implements ClusterStatus {
     return metaProblem(this.#deps);
   }
 
-  lagging(): readonly LaggingReplica[] {
+  lagging(): Gradual<readonly LaggingReplica[]> {
     return unreadyStreams(this.#deps);
   }
 }

@@ -1,11 +1,14 @@
 // Decides when /healthz may report a clustered server as healthy. The rule is that the next server can then be taken down safely: this
 // server is a caught-up voter of the meta group and of each of its stream groups, and no former identity of it is still counted.
 
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { Replicator } from "../../replication/replicator.ts";
 import type { MetaGroup } from "./meta-group.ts";
 import type { PlacedStream } from "./meta-state.ts";
+
+const scanBatchSize = 100;
 
 export interface ClusterHealthDeps {
   readonly meta: MetaGroup;
@@ -41,15 +44,15 @@ export function metaProblem(deps: ClusterHealthDeps): string | null {
 }
 
 /** The streams with a replica on this server that could not yet tolerate the loss of another replica. */
-export function unreadyStreams(deps: ClusterHealthDeps): readonly UnreadyStream[] {
+export function* unreadyStreams(deps: ClusterHealthDeps): Gradual<readonly UnreadyStream[]> {
   const own = ownPeers(deps);
   const found: UnreadyStream[] = [];
-  for (const placed of deps.meta.state?.streams.values() ?? []) {
+  yield* forEachInBatches(deps.meta.state?.streams.values() ?? [], scanBatchSize, (placed) => {
     const reason = streamProblem(deps, placed, own);
     if (reason !== null) {
       found.push({ account: placed.stream.account, stream: placed.stream.name, reason });
     }
-  }
+  });
   return found;
 }
 

@@ -10,7 +10,7 @@ import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { ApiConsumer, ApiStream, SourceStatus } from "../../jetstream/api/api-context.ts";
 import type { ClusterStatus, ReplicationProgress } from "../../jetstream/api/cluster-status.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { healthz } from "../pages/healthz.ts";
+import { gradualHealthz, type HealthBody } from "../pages/healthz.ts";
 import { varz } from "../pages/varz.ts";
 import type { ServerView, TlsListener } from "../server-view.ts";
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
@@ -85,8 +85,9 @@ export class LocalDiagnosis {
   }
 
   *run(onFinding: (finding: Finding) => void): Gradual<void> {
+    const health = yield* gradualHealthz(this.#view, allHealthErrors);
     let steps = 0;
-    for (const finding of this.#findings()) {
+    for (const finding of this.#findings(health.body)) {
       if (finding !== null) {
         onFinding(finding);
       }
@@ -97,14 +98,14 @@ export class LocalDiagnosis {
     }
   }
 
-  *#findings(): Findings {
+  *#findings(health: HealthBody): Findings {
     const others = this.roster.others();
     const down = others.filter(({ state }) => state === "down");
     const { name } = this.#view.identity();
     const isClustered = others.length > 0 || this.#view.options().cluster !== null;
     const where = isClustered ? ` on ${name}` : "";
     yield* down.map(serverDown);
-    for (const finding of this.#serverFindings()) {
+    for (const finding of this.#serverFindings(health)) {
       yield located(finding, where);
     }
     const jetStream = this.#view.jetStream();
@@ -122,11 +123,11 @@ export class LocalDiagnosis {
     }
   }
 
-  *#serverFindings(): Iterable<Finding> {
+  *#serverFindings(health: HealthBody): Iterable<Finding> {
     const view = this.#view;
     const parsed = parseJsonObject(goJson(varz(view, {})));
     const general = new Fields(parsed.ok ? parsed.value : {});
-    yield* checkHealth(new Fields({ ...healthz(view, allHealthErrors).body }));
+    yield* checkHealth(new Fields({ ...health }));
     yield* checkConnections(general);
     for (const [listener, subject] of certificates) {
       const expiry = view.certificateExpiryMillis(listener);

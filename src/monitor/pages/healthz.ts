@@ -1,10 +1,11 @@
 // Renders /healthz: whether the server accepts clients, and whether its streams and consumers are available and writable.
 
 import { globalAccountName } from "../../accounts/account-registry.ts";
+import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import { hostAndPort } from "../../config/options/link-url.ts";
 import type { AssetFailure } from "../../jetstream/account/account-deps.ts";
-import type { ApiAccount } from "../../jetstream/api/api-context.ts";
+import type { ApiStream } from "../../jetstream/api/api-context.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";
 
 const ok = 200;
@@ -13,6 +14,7 @@ const notFound = 404;
 const internalError = 500;
 const serviceUnavailable = 503;
 const unavailable = "unavailable";
+const scanBatchSize = 100;
 
 export interface HealthzOptions {
   readonly account: string;
@@ -53,14 +55,23 @@ interface Problem {
   readonly error: string;
 }
 
+interface Problems {
+  readonly errors: Problem[];
+  readonly warnings: Problem[];
+}
+
 const well: Health = { code: ok, body: { status: "ok" } };
+
+export function healthz(view: ServerView, options: HealthzOptions): Health {
+  return atOnce(gradualHealthz(view, options));
+}
 
 /**
  * Missing routes and gateways count only with `details`. A probe of plain /healthz would otherwise take both ends of one
  * broken link out of service.
  */
-export function healthz(view: ServerView, options: HealthzOptions): Health {
-  const health = localHealth(view, options);
+export function* gradualHealthz(view: ServerView, options: HealthzOptions): Gradual<Health> {
+  const health = yield* localHealth(view, options);
   const isAboutServer = options.hasDetails && options.account === "" && health.code !== badRequest;
   const links = isAboutServer ? view.missingLinks() : [];
   if (links.length === 0) {
@@ -73,7 +84,7 @@ export function healthz(view: ServerView, options: HealthzOptions): Health {
   };
 }
 
-function localHealth(view: ServerView, options: HealthzOptions): Health {
+function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health> {
   const { account, stream, consumer } = options;
   const misuse = (what: string, checked: string): Health =>
     unhealthy(options, badRequest, "error", [
@@ -103,7 +114,7 @@ function localHealth(view: ServerView, options: HealthzOptions): Health {
       { type: "CONNECTION", error: expiry },
     ]);
   }
-  return options.isServerOnly ? well : jetStreamHealth(view, options);
+  return options.isServerOnly ? well : yield* jetStreamHealth(view, options);
 }
 
 /** Omits user names, passwords and file paths, because /healthz may be public. */
@@ -127,7 +138,7 @@ function jetStreamProblem(options: HealthzOptions, error: string): Health {
   return unhealthy(options, serviceUnavailable, unavailable, [{ type: "JETSTREAM", error }]);
 }
 
-function jetStreamHealth(view: ServerView, options: HealthzOptions): Health {
+function* jetStreamHealth(view: ServerView, options: HealthzOptions): Gradual<Health> {
   if (!view.options().jetStream.isEnabled) {
     return well;
   }
@@ -150,52 +161,42 @@ function jetStreamHealth(view: ServerView, options: HealthzOptions): Health {
   if (absence !== null) {
     return unhealthy(options, notFound, unavailable, [absence]);
   }
-  const problems = [...problemsOf(jetStream, options)];
-  const warnings = [...offlineConsumers(jetStream, options)];
-  for (const { isRepairable, ...loss } of lossesOf(jetStream, options)) {
-    (isRepairable ? problems : warnings).push(loss);
-  }
+  const { errors, warnings } = yield* problemsOf(jetStream, options);
   const { code, body } =
-    problems.length === 0 ? well : unhealthy(options, serviceUnavailable, unavailable, problems);
+    errors.length === 0 ? well : unhealthy(options, serviceUnavailable, unavailable, errors);
   return { code, body: warnings.length === 0 ? body : { ...body, warnings } };
 }
 
 /** A replica that is waiting for lost messages is unhealthy: taking another server down now could take their last copy. */
-function* lossesOf(
-  jetStream: JetStreamView,
-  options: HealthzOptions,
-): Iterable<Problem & { readonly isRepairable: boolean }> {
-  for (const account of jetStream.accounts) {
-    const isAsked = options.account === "" || options.account === account.name;
-    for (const { access } of isAsked ? account.streams() : []) {
-      const { integrity } = access.store;
-      if (integrity?.lost.size && (options.stream === "" || options.stream === access.name)) {
-        const { lost, awaited } = integrity;
-        const isRepairable = awaited.size > 0;
-        const what = isRepairable
-          ? `is fetching ${awaited.size} damaged or missing messages from other replicas`
-          : `has lost ${lost.size} messages to damaged files`;
-        const error = `JetStream stream '${account.name} > ${access.name}' ${what}`;
-        yield { type: "STREAM", account: account.name, stream: access.name, error, isRepairable };
-      }
-    }
+function addLoss(account: string, { access }: ApiStream, { errors, warnings }: Problems): void {
+  const { integrity } = access.store;
+  if (integrity?.lost.size) {
+    const { lost, awaited } = integrity;
+    const isRepairable = awaited.size > 0;
+    const what = isRepairable
+      ? `is fetching ${awaited.size} damaged or missing messages from other replicas`
+      : `has lost ${lost.size} messages to damaged files`;
+    const error = `JetStream stream '${account} > ${access.name}' ${what}`;
+    (isRepairable ? errors : warnings).push({
+      type: "STREAM",
+      account,
+      stream: access.name,
+      error,
+    });
   }
 }
 
 /** A consumer whose files are damaged stays offline while its stream is served. */
-function* offlineConsumers(jetStream: JetStreamView, options: HealthzOptions): Iterable<Problem> {
-  for (const account of jetStream.accounts) {
-    const isAsked = options.account === "" || options.account === account.name;
-    for (const one of isAsked ? account.streams() : []) {
-      const stream = one.access.name;
-      const consumers = options.stream === "" || options.stream === stream ? one.consumers() : [];
-      for (const { name: consumer, offlineReason } of consumers) {
-        if (offlineReason !== "") {
-          const where = `'${account.name} > ${stream} > ${consumer}'`;
-          const error = `JetStream consumer ${where} is offline: ${offlineReason}`;
-          yield { type: "CONSUMER", account: account.name, stream, consumer, error };
-        }
-      }
+function addOffline(account: string, one: ApiStream, { errors, warnings }: Problems): void {
+  const stream = one.access.name;
+  if (one.offlineReason !== "") {
+    const error = `JetStream stream '${account} > ${stream}' could not be recovered: ${one.offlineReason}`;
+    errors.push({ type: "STREAM", account, stream, error });
+  }
+  for (const { name: consumer, offlineReason } of one.consumers()) {
+    if (offlineReason !== "") {
+      const error = `JetStream consumer '${account} > ${stream} > ${consumer}' is offline: ${offlineReason}`;
+      warnings.push({ type: "CONSUMER", account, stream, consumer, error });
     }
   }
 }
@@ -225,27 +226,33 @@ function absenceOf(jetStream: JetStreamView, options: HealthzOptions): Problem |
   return null;
 }
 
-function* problemsOf(jetStream: JetStreamView, options: HealthzOptions): Iterable<Problem> {
+function* problemsOf(jetStream: JetStreamView, options: HealthzOptions): Gradual<Problems> {
   const isAsked = (account: string, stream: string): boolean =>
     (options.account === "" || options.account === account) &&
     (options.stream === "" || options.stream === stream);
+  const found: Problems = { errors: [], warnings: [] };
+  const losses: Problems = { errors: [], warnings: [] };
   for (const account of jetStream.accounts) {
-    if (isAsked(account.name, options.stream)) {
-      yield* problemsOfAccount(account, options.stream);
-    }
+    const streams = isAsked(account.name, options.stream) ? account.streams() : [];
+    yield* forEachInBatches(streams, scanBatchSize, (stream) => {
+      if (isAsked(account.name, stream.access.name)) {
+        addOffline(account.name, stream, found);
+        addLoss(account.name, stream, losses);
+      }
+    });
   }
   const { status = null } = jetStream.context.cluster ?? {};
-  for (const { account, stream, reason } of status?.lagging() ?? []) {
+  for (const { account, stream, reason } of status === null ? [] : yield* status.lagging()) {
     if (isAsked(account, stream)) {
       const error = `JetStream stream '${account} > ${stream}' is not current: ${reason}`;
-      yield { type: "STREAM", account, stream, error };
+      found.errors.push({ type: "STREAM", account, stream, error });
     }
   }
-  for (const failure of jetStream.failures) {
-    if (isAsked(failure.account, failure.stream)) {
-      yield failedAsset(failure);
-    }
-  }
+  const failures = jetStream.failures.filter(({ account, stream }) => isAsked(account, stream));
+  return {
+    errors: [...found.errors, ...failures.map(failedAsset), ...losses.errors],
+    warnings: [...found.warnings, ...losses.warnings],
+  };
 }
 
 function failedAsset({ account, stream, consumer, reason, isOfName }: AssetFailure): Problem {
@@ -256,19 +263,6 @@ function failedAsset({ account, stream, consumer, reason, isOfName }: AssetFailu
   const what = isOfName ? "is not served" : "write error";
   const error = `JetStream stream '${account} > ${stream}' ${what}: ${reason}`;
   return { type: "STREAM", account, stream, error };
-}
-
-function* problemsOfAccount(account: ApiAccount, only: string): Iterable<Problem> {
-  // There may be very many streams, nearly all healthy, so only `offlineReason` is read for those.
-  for (const one of account.streams()) {
-    const { offlineReason } = one;
-    const stream = offlineReason === "" ? "" : one.access.name;
-    if (offlineReason !== "" && (only === "" || only === stream)) {
-      const where = `'${account.name} > ${stream}'`;
-      const error = `JetStream stream ${where} could not be recovered: ${offlineReason}`;
-      yield { type: "STREAM", account: account.name, stream, error };
-    }
-  }
 }
 
 function missing(what: string, checked: string): string {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { atOnce, type Gradual, overTurns } from "../../../src/base/gradual.ts";
+import { atOnce, forEachInBatches, type Gradual, overTurns } from "../../../src/base/gradual.ts";
 import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
 import { Loop } from "./loop.ts";
 
@@ -18,6 +18,13 @@ describe("work that yields between steps", () => {
     expect(atOnce(parts(loop, 100))).toBe("done");
     expect(loop.now).toBe(50);
     expect(loop.turn()).toBe(false);
+  });
+
+  test("visits every item, and pauses after each full batch", () => {
+    const visited: number[] = [];
+    const work = forEachInBatches([1, 2, 3, 4, 5], 2, (item) => visited.push(item));
+    expect(Array.from(work, () => visited.length)).toEqual([2, 4]);
+    expect(visited).toEqual([1, 2, 3, 4, 5]);
   });
 
   test("finishes in the turn in which it started if there is time", () => {
