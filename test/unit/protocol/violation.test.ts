@@ -78,8 +78,8 @@ describe("errors", () => {
   });
 });
 
-test("there are 37 reasons to close, all different", () => {
+test("there are 40 reasons to close, all different", () => {
   const reasons = Object.values(closedReason);
-  expect(reasons.length).toBe(37);
-  expect(new Set(reasons).size).toBe(37);
+  expect(reasons.length).toBe(40);
+  expect(new Set(reasons).size).toBe(40);
 });
