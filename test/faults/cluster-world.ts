@@ -15,6 +15,8 @@ import { RouteProxy, Ways } from "./route-proxy.ts";
 const names = ["one", "two", "three"] as const;
 const stream = "S";
 const consumer = "C";
+/** The wait that docs/upgrading.md prescribes after each server of a rollback. */
+const rollBackPauseMillis = 10_000;
 const timeoutMillis = 60_000;
 const burst = 50;
 
@@ -90,7 +92,7 @@ export class ClusterWorld implements AsyncDisposable {
 
   /** Starts the server under test, and replaces one server after another with this command. */
   rollBackTo(command: readonly string[], publishers: number): Promise<void> {
-    return this.#underLoad(publishers, serverCommand(), () => this.#upgrade(command));
+    return this.#underLoad(publishers, serverCommand(), () => this.#upgrade(command, rollBackPauseMillis));
   }
 
   async #underLoad(
@@ -198,7 +200,7 @@ export class ClusterWorld implements AsyncDisposable {
   }
 
   /** After each step an old and a new server lead in turn, so that each version replicates to the other. */
-  async #upgrade(command?: readonly string[]): Promise<void> {
+  async #upgrade(command?: readonly string[], pauseMillis = 0): Promise<void> {
     await this.#serveFrom(0);
     for (const [at, name] of names.entries()) {
       this.#note(`${name} upgrade`);
@@ -207,6 +209,7 @@ export class ClusterWorld implements AsyncDisposable {
       const isHealthy = async (): Promise<boolean> =>
         (await this.#servers[at]?.page("/healthz"))?.["status"] === "ok";
       await waitUntil(`${name} to be healthy`, isHealthy, timeoutMillis);
+      await Bun.sleep(pauseMillis);
       await this.#serveFrom((at + 1) % names.length);
       await this.#serveFrom(at);
     }
