@@ -46,7 +46,9 @@ test("a stream and a consumer with the longest names survive a kill, whatever th
       await using server = await ServerProcess.start({ config });
       const client = await connect({ servers: server.url, reconnect: false });
       const api = async (subject: string, body: object): Promise<object> =>
-        (await client.request(`$JS.API.${subject}`, JSON.stringify(body), { timeout: 10_000 })).json();
+        (
+          await client.request(`$JS.API.${subject}`, JSON.stringify(body), { timeout: 10_000 })
+        ).json();
       for (const [index, name] of names.entries()) {
         if (isNew) {
           await api(`STREAM.CREATE.${name}`, { name, subjects: [`s${index}`] });

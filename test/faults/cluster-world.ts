@@ -92,7 +92,9 @@ export class ClusterWorld implements AsyncDisposable {
 
   /** Starts the server under test, and replaces one server after another with this command. */
   rollBackTo(command: readonly string[], publishers: number): Promise<void> {
-    return this.#underLoad(publishers, serverCommand(), () => this.#upgrade(command, rollBackPauseMillis));
+    return this.#underLoad(publishers, serverCommand(), () =>
+      this.#upgrade(command, rollBackPauseMillis),
+    );
   }
 
   async #underLoad(
