@@ -89,7 +89,7 @@ export {
 } from "./delivery/answers";
 export { takePassedTo } from "./delivery/gateway-replies";
 export { nameGateway } from "./delivery/gateway-wrap";
-export { alikeBehind, contentBytes, sameSubject } from "./delivery/handoff";
+export { plainRows } from "./delivery/handoff";
 export {
   averageFanout,
   cachedSubjectCount,

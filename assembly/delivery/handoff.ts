@@ -1,6 +1,5 @@
 // Builds the rows that hand messages to internal subscribers. A row names the receiver and locates the parts of the message.
 
-import { equalBytes } from "../memory/copy";
 import { ROW_BYTES, ROW_CAPACITY, rowsBase } from "../memory/layout";
 import { CR } from "../protocol/scan";
 import { Subscription } from "../subject/subscription";
@@ -121,38 +120,13 @@ function isAlike(row: Row, first: Row, longest: u32): bool {
   );
 }
 
-/** Returns how many rows directly after this one can be processed in a batch with it. See HandoffRows. */
-export function alikeBehind(index: u32, longest: u32): u32 {
+/** Returns how many rows, from this one on, a stream can store as one run. See HandoffRows. */
+export function plainRows(index: u32, longest: u32, max: u32): u32 {
   const first = rowAt(index);
-  let next = index + 1;
-  while (next < rows && isAlike(rowAt(next), first, longest)) {
+  const end = index + min(max, rows - index);
+  let next = index;
+  while (next < end && isAlike(rowAt(next), first, longest)) {
     next++;
   }
-  return next - index - 1;
-}
-
-/** Returns how many consecutive rows, starting with this one and at most `max`, have the same subject. */
-export function sameSubject(index: u32, max: u32): u32 {
-  const first = rowAt(index);
-  const subject: usize = first.subject;
-  const subjectLength = first.subjectLength;
-  let count: u32 = 1;
-  while (count < max) {
-    const row = rowAt(index + count);
-    if (row.subjectLength != subjectLength || !equalBytes(row.subject, subject, subjectLength)) {
-      break;
-    }
-    count++;
-  }
-  return count;
-}
-
-/** Returns the total size of the rows' subjects, headers and bodies. It fits an i32, because all are stored below 2 GiB. */
-export function contentBytes(index: u32, count: u32): i32 {
-  let sum: u32 = 0;
-  for (let next = index; next < index + count; next++) {
-    const row = rowAt(next);
-    sum += row.subjectLength + row.headerLength + row.bodyLength;
-  }
-  return <i32>sum;
+  return next - index;
 }

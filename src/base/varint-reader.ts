@@ -50,6 +50,17 @@ export class VarintReader {
    * floating-point values, and a DataView access at such an offset is deoptimized every time.
    */
   size(): number {
+    const bytes = this.#bytes;
+    const at = this.#at;
+    // Most sizes have one or two bytes.
+    if (at + 1 < bytes.length && !this.isBroken) {
+      const low = bytes[at] ?? 0;
+      const high = low < 0x80 ? 0 : (bytes[at + 1] ?? 0);
+      if (high < 0x80) {
+        this.#at = at + 1 + (low >> 7);
+        return (low & 0x7f) | (high << 7);
+      }
+    }
     const value = this.number();
     const size = value | 0;
     this.isBroken ||= size !== value;
@@ -103,48 +114,9 @@ export class VarintReader {
     return start;
   }
 
-  /**
-   * Skips `count` consecutive length-prefixed ranges and stores the offset and length of each in `into`, starting at index
-   * `from`. Returns their total length.
-   */
-  skipRanges(count: number, into: Int32Array, from: number): number {
-    const bytes = this.#bytes;
-    const end = bytes.length;
-    let sum = 0;
-    for (let position = from; position < from + count * 2; position += 2) {
-      // Fast path for lengths of one or two bytes, which are the most common.
-      const low = bytes[this.#at] ?? 0xff;
-      const high = low < 0x80 ? 0 : (bytes[this.#at + 1] ?? 0xff);
-      let length = low & 0x7f;
-      if (high < 0x80) {
-        length |= high << 7;
-        this.#at += low < 0x80 ? 1 : 2;
-      } else {
-        length = this.size();
-      }
-      if (this.isBroken || length > end - this.#at) {
-        this.isBroken = true;
-        return 0;
-      }
-      into[position] = this.#at;
-      into[position + 1] = length;
-      this.#at += length;
-      sum += length;
-    }
-    return sum;
-  }
-
-  /** If the text equals `likely`, that string is returned instead of a new one. */
-  text(likely = ""): string {
-    const bytes = this.#bytes;
+  text(): string {
     const start = this.skip(this.size());
-    const length = this.#at - start;
-    // Similar texts usually differ at their end.
-    let left = length === likely.length ? length : -1;
-    while (left > 0 && bytes[start + left - 1] === likely.charCodeAt(left - 1)) {
-      left--;
-    }
-    return left === 0 ? likely : byteTextAt(bytes, start, length);
+    return byteTextAt(this.#bytes, start, this.#at - start);
   }
 
   #checked(value: number): number {

@@ -1,6 +1,7 @@
 // Encodes integers up to 2^53 as varints (seven bits per byte, least significant first) into a growing buffer.
 
 import { type CopyBytes, copyBytes } from "./bytes.ts";
+import type { TextBytes } from "./text-bytes.ts";
 
 const firstCapacity = 256;
 /** `endRange` pads the length to this many bytes, which hold any 32-bit number. */
@@ -110,6 +111,14 @@ export class VarintWriter {
       this.#bytes[this.#length + at] = byteText.charCodeAt(at);
     }
     this.#length += length;
+  }
+
+  /** Like `text`. */
+  textBytes(text: TextBytes): void {
+    this.number(text.length);
+    this.#reserve(text.length);
+    text.writeTo(this.#bytes, this.#length);
+    this.#length += text.length;
   }
 
   clear(): void {

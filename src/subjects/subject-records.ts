@@ -26,6 +26,9 @@ import {
 
 const byteValues = 256;
 
+/** Holds the bytes of a record while it is rebuilt, because an allocation can move the arena's first page. */
+let scratch: Uint8Array = new Uint8Array(byteValues);
+
 export class SubjectRecords {
   #arena: WordArena = new WordArena();
 
@@ -45,12 +48,6 @@ export class SubjectRecords {
     return lengthOf(this.head(record));
   }
 
-  /** Returns a copy of a record's bytes: the suffix of a leaf, or the prefix of a fork. */
-  bytesOf(record: number): Uint8Array {
-    const start = this.#bytesAt(record);
-    return this.#arena.bytesOf(record).slice(start, start + this.length(record));
-  }
-
   /** Returns the length of the common prefix of the record's bytes and bytes[at, end). */
   sharedLength(record: number, bytes: Uint8Array, at: number, end: number): number {
     const page = this.#arena.bytesOf(record);
@@ -67,25 +64,21 @@ export class SubjectRecords {
     const leaf = this.#arena.allocate(leafSize(end - start));
     const offset = WordArena.offset(leaf);
     const words = this.#arena.wordsOf(leaf);
-    words.fill(0, offset, offset + leafWords);
+    clearWords(words, offset, leafWords);
     words[offset] = leafKind | ((end - start) << lengthShift);
-    const page = this.#arena.bytesOf(leaf);
-    const target = (offset + leafWords) * 4;
-    for (let index = 0; index < end - start; index++) {
-      page[target + index] = bytes[start + index] ?? 0;
-    }
+    copyShort(bytes, start, end - start, this.#arena.bytesOf(leaf), (offset + leafWords) * 4);
     return leaf;
   }
 
-  makeFork(prefix: Uint8Array, capacity: number): number {
-    const size = forkSize(prefix.length, capacity);
-    const fork = this.#arena.allocate(size);
-    const offset = WordArena.offset(fork);
-    const words = this.#arena.wordsOf(fork);
-    words.fill(0, offset, offset + size);
-    words[offset] = forkKind(capacity) | (prefix.length << lengthShift);
-    words[offset + 1] = capacity << 16;
-    this.#arena.bytesOf(fork).set(prefix, (offset + forkWords) * 4);
+  /** Puts a fork above the record, and moves the record's first `shared` bytes to it. Returns the fork. */
+  split(record: number, shared: number): number {
+    const length = this.#load(record, 0);
+    const fork = this.#makeFork(shared, 2);
+    if (shared === length) {
+      this.setTerminal(fork, this.#withBytes(record, length, length));
+    } else {
+      this.addChild(fork, scratch[shared] ?? 0, this.#withBytes(record, shared + 1, length));
+    }
     return fork;
   }
 
@@ -117,8 +110,10 @@ export class SubjectRecords {
     const page = this.#arena.bytesOf(roomy);
     const keys = keysAt(words, offset);
     const position = keyIndexOf(page, keys, count, byte);
-    page.copyWithin(keys + position + 1, keys + position, keys + count);
-    words.copyWithin(children + position + 1, children + position, children + count);
+    for (let at = count; at > position; at--) {
+      page[keys + at] = page[keys + at - 1] ?? 0;
+      words[children + at] = words[children + at - 1] ?? 0;
+    }
     page[keys + position] = byte;
     words[children + position] = child;
     return roomy;
@@ -136,9 +131,10 @@ export class SubjectRecords {
     } else {
       const page = this.#arena.bytesOf(fork);
       const keys = keysAt(words, offset);
-      const position = keyIndexOf(page, keys, count + 1, byte);
-      page.copyWithin(keys + position, keys + position + 1, keys + count + 1);
-      words.copyWithin(children + position, children + position + 1, children + count + 1);
+      for (let at = keyIndexOf(page, keys, count + 1, byte); at < count; at++) {
+        page[keys + at] = page[keys + at + 1] ?? 0;
+        words[children + at] = words[children + at + 1] ?? 0;
+      }
     }
     // Shrink with hysteresis, so that repeatedly adding and removing one subject does not reallocate the fork.
     const wanted = capacityFor(count + (count >>> 2) + 1);
@@ -154,29 +150,52 @@ export class SubjectRecords {
     if (count + (terminal === 0 ? 0 : 1) > 1) {
       return fork;
     }
-    const prefix = this.bytesOf(fork);
+    const length = this.#load(fork, 0);
     if (count === 0) {
       this.free(fork);
-      return this.withBytes(terminal, prefix);
+      return this.#withBytes(terminal, 0, length);
     }
     const byte = this.#onlyKey(fork);
     const child = words[childOffset(words, offset, byte)] ?? 0;
-    const rest = this.bytesOf(child);
-    const whole = new Uint8Array(prefix.length + 1 + rest.length);
-    whole.set(prefix);
-    whole[prefix.length] = byte;
-    whole.set(rest, prefix.length + 1);
+    const end = this.#load(child, length + 1);
+    scratch[length] = byte;
     this.free(fork);
-    return this.withBytes(child, whole);
+    return this.#withBytes(child, 0, end);
   }
 
-  /** Returns a copy of the record with different bytes, and frees the original. */
-  withBytes(record: number, bytes: Uint8Array): number {
+  /** Copies a record's bytes, the suffix of a leaf or the prefix of a fork, to `scratch` at `offset`. Returns their end. */
+  #load(record: number, offset: number): number {
+    const length = this.length(record);
+    if (offset + length > scratch.length) {
+      const longer = new Uint8Array(2 * (offset + length));
+      longer.set(scratch);
+      scratch = longer;
+    }
+    copyShort(this.#arena.bytesOf(record), this.#bytesAt(record), length, scratch, offset);
+    return offset + length;
+  }
+
+  /** Creates a fork whose prefix is the first `length` bytes of `scratch`. */
+  #makeFork(length: number, capacity: number): number {
+    const size = forkSize(length, capacity);
+    const fork = this.#arena.allocate(size);
+    const offset = WordArena.offset(fork);
+    const words = this.#arena.wordsOf(fork);
+    clearWords(words, offset, size);
+    words[offset] = forkKind(capacity) | (length << lengthShift);
+    words[offset + 1] = capacity << 16;
+    copyShort(scratch, 0, length, this.#arena.bytesOf(fork), (offset + forkWords) * 4);
+    return fork;
+  }
+
+  /** Returns a copy of the record with the bytes scratch[start, end), and frees the original. */
+  #withBytes(record: number, start: number, end: number): number {
+    const length = end - start;
     const head = this.head(record);
     const oldSize = this.#sizeOf(record);
     const fixed = kindOf(head) === leafKind ? leafWords : forkWords;
     const tail = oldSize - fixed - wordsFor(lengthOf(head));
-    const size = fixed + wordsFor(bytes.length) + tail;
+    const size = fixed + wordsFor(length) + tail;
     const made = this.#arena.allocate(size);
     const from = this.#arena.wordsOf(record);
     const to = this.#arena.wordsOf(made);
@@ -189,8 +208,8 @@ export class SubjectRecords {
       to[target + size - left] = from[source + oldSize - left] ?? 0;
     }
     const marks = head & ((1 << lengthShift) - 1);
-    to[target] = marks | (bytes.length << lengthShift);
-    this.#arena.bytesOf(made).set(bytes, (target + fixed) * 4);
+    to[target] = marks | (length << lengthShift);
+    copyShort(scratch, start, length, this.#arena.bytesOf(made), (target + fixed) * 4);
     this.#arena.free(record, oldSize);
     return made;
   }
@@ -260,7 +279,7 @@ export class SubjectRecords {
 
   /** Returns a copy of the fork with a different capacity, and frees the original. */
   #withCapacity(fork: number, capacity: number): number {
-    const made = this.makeFork(this.bytesOf(fork), capacity);
+    const made = this.#makeFork(this.#load(fork, 0), capacity);
     const from = this.#arena.wordsOf(fork);
     const source = WordArena.offset(fork);
     this.setTerminal(made, from[source + terminalWord] ?? 0);
@@ -285,4 +304,23 @@ function sizeAt(words: Uint32Array, offset: number): number {
   return kindOf(head) === leafKind
     ? leafSize(lengthOf(head))
     : forkSize(lengthOf(head), capacityOf(words, offset));
+}
+
+// For the few bytes of a record, loops are faster than the typed arrays' own methods, and need no views.
+function copyShort(
+  from: Uint8Array,
+  start: number,
+  length: number,
+  into: Uint8Array,
+  offset: number,
+): void {
+  for (let at = 0; at < length; at++) {
+    into[offset + at] = from[start + at] ?? 0;
+  }
+}
+
+function clearWords(words: Uint32Array, offset: number, count: number): void {
+  for (let at = offset; at < offset + count; at++) {
+    words[at] = 0;
+  }
 }

@@ -1,6 +1,7 @@
 // Maps literal subjects to their message count and their first and last sequence. It is a radix tree in an arena, so that
 // millions of subjects need no heap objects.
 
+import { TextBytes } from "../base/text-bytes.ts";
 import { WordArena } from "../base/word-arena.ts";
 import {
   childOffset,
@@ -36,10 +37,11 @@ export class SubjectTree {
   readonly #records: SubjectRecords = new SubjectRecords();
   #root = 0;
   #size = 0;
-  /** Caches the last subject looked up, its bytes and its entry (0 if unknown), because lookups usually repeat. */
-  #known = "";
-  #key: Uint8Array = new Uint8Array(64);
+  /** Caches the last subject looked up and its entry (0 if unknown), because lookups usually repeat. */
+  #known: TextBytes | null = null;
+  #knownVersion = 0;
   #knownEntry = 0;
+  readonly #key: TextBytes = new TextBytes();
   /** The location of the reference to the current record: the parent record (0 for the root) and a word offset in its page. */
   #linkRecord = 0;
   #linkWord = 0;
@@ -49,39 +51,41 @@ export class SubjectTree {
   }
 
   get memoryBytes(): number {
-    return this.#records.arena.memoryBytes + this.#key.length + 128;
+    return this.#records.arena.memoryBytes + this.#key.bytes.length + 128;
   }
 
   /** Returns the handle of a subject, which is given as byte text. */
   find(subject: string): number {
-    if (this.#knownEntry === 0 || subject !== this.#known) {
-      this.#loadKey(subject);
-      this.#knownEntry = this.#search(this.#key, 0, subject.length);
+    return this.findBytes(this.#key.set(subject));
+  }
+
+  findBytes(subject: TextBytes): number {
+    const isKnown = subject === this.#known && subject.version === this.#knownVersion;
+    if (this.#knownEntry === 0 || !isKnown) {
+      this.#known = subject;
+      this.#knownVersion = subject.version;
+      this.#knownEntry = this.findAt(subject.bytes, subject.start, subject.length);
     }
     return this.#knownEntry;
   }
 
-  findAt(bytes: Uint8Array, start: number, length: number): number {
-    return this.#isKnown(bytes, start, length)
-      ? this.#knownEntry
-      : this.#search(bytes, start, length);
-  }
-
   /** Returns the subject's handle, creating a zeroed entry if there is none. */
   insert(subject: string): number {
-    const found = this.find(subject);
-    if (found !== 0) {
-      return found;
+    return this.insertBytes(this.#key.set(subject));
+  }
+
+  insertBytes(subject: TextBytes): number {
+    if (this.findBytes(subject) === 0) {
+      this.#size++;
+      this.#knownEntry = this.#add(subject.bytes, subject.start, subject.start + subject.length);
     }
-    this.#size++;
-    this.#knownEntry = this.#add(this.#key, 0, subject.length);
     return this.#knownEntry;
   }
 
   /** Returns false if the subject was not present. */
   remove(subject: string): boolean {
-    this.#loadKey(subject);
-    return this.removeAt(this.#key, 0, subject.length);
+    const { bytes, start, length } = this.#key.set(subject);
+    return this.removeAt(bytes, start, length);
   }
 
   removeAt(bytes: Uint8Array, start: number, length: number): boolean {
@@ -140,12 +144,8 @@ export class SubjectTree {
     if (prefix === null || this.#root === 0) {
       return false;
     }
-    const shared = this.#records.bytesOf(this.#root);
-    let same = shared.length < prefix.length ? -1 : 0;
-    while (same >= 0 && same < prefix.length && shared[same] === prefix.charCodeAt(same)) {
-      same++;
-    }
-    return same === prefix.length;
+    const { bytes, length } = this.#key.set(prefix);
+    return this.#records.sharedLength(this.#root, bytes, 0, length) === length;
   }
 
   /**
@@ -189,27 +189,7 @@ export class SubjectTree {
     return true;
   }
 
-  #loadKey(subject: string): void {
-    if (subject.length > this.#key.length) {
-      this.#key = new Uint8Array(subject.length * 2);
-    }
-    const key = this.#key;
-    for (let at = 0; at < subject.length; at++) {
-      key[at] = subject.charCodeAt(at);
-    }
-    this.#known = subject;
-    this.#knownEntry = 0;
-  }
-
-  #isKnown(bytes: Uint8Array, start: number, length: number): boolean {
-    return (
-      this.#knownEntry !== 0 &&
-      length === this.#known.length &&
-      areSame(this.#key, 0, bytes, start, length)
-    );
-  }
-
-  #search(bytes: Uint8Array, start: number, length: number): number {
+  findAt(bytes: Uint8Array, start: number, length: number): number {
     const end = start + length;
     let at = start;
     let record = this.#root;
@@ -296,14 +276,7 @@ export class SubjectTree {
   /** Inserts a fork above `record`, holding the bytes that it shares with the new subject. Returns the new subject's entry. */
   #split(record: number, shared: number, bytes: Uint8Array, at: number, end: number): number {
     const records = this.#records;
-    const known = records.bytesOf(record);
-    const fork = records.makeFork(known.subarray(0, shared), 2);
-    if (shared === known.length) {
-      records.setTerminal(fork, records.withBytes(record, known.subarray(shared)));
-    } else {
-      const rest = records.withBytes(record, known.subarray(shared + 1));
-      records.addChild(fork, known[shared] ?? 0, rest);
-    }
+    const fork = records.split(record, shared);
     const leaf = records.makeLeaf(bytes, Math.min(end, at + shared + 1), end);
     if (at + shared === end) {
       records.setTerminal(fork, leaf);

@@ -1,7 +1,10 @@
 // Validates the syntax of subjects and subject patterns. Permissions and reserved prefixes are checked elsewhere.
 
+import type { TextBytes } from "../base/text-bytes.ts";
 import { anyTail, anyToken, tokenEnd } from "./tokens.ts";
 
+const anyTokenByte = anyToken.charCodeAt(0);
+const anyTailByte = anyTail.charCodeAt(0);
 const space = /[\t\n\f\r ]/;
 
 /** Validates a subject or pattern in the configuration or an API: no empty token, no whitespace, `>` only at the end. */
@@ -39,6 +42,17 @@ export function hasWildcard(subject: string): boolean {
       return true;
     }
     start = end + 1;
+  }
+  return false;
+}
+
+/** Like `hasWildcard`, without creating a string for a subject that contains neither character. */
+export function hasWildcardBytes(subject: TextBytes): boolean {
+  const { bytes, start, length } = subject;
+  for (let at = start; at < start + length; at++) {
+    if (bytes[at] === anyTokenByte || bytes[at] === anyTailByte) {
+      return hasWildcard(subject.text);
+    }
   }
   return false;
 }

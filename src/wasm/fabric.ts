@@ -157,16 +157,12 @@ export interface HandoffRows {
   shownStart(row: number): number;
   shownLength(row: number): number;
   /**
-   * Counts the rows directly after this one that can be batched with it. They belong to the same subscription, have at most
+   * Counts the rows, from this one and up to `max`, that a stream can store as one run. They belong to the same subscription, have at most
    * `longest` bytes of headers and body, and have a plain reply subject (not a fast batch reply, which ends in ".$FI"). If this
    * row has no headers, they have none either; otherwise their only header is a message id, written as
    * "NATS/1.0\r\nNats-Msg-Id: " followed by the id.
    */
-  alikeBehind(row: number, longest: number): number;
-  /** Counts the consecutive rows, from this one and up to `max`, that share its subject. Returns at least 1. */
-  sameSubject(row: number, max: number): number;
-  /** The total length of the subjects, headers and bodies of `count` rows, starting at this one. */
-  contentBytes(row: number, count: number): number;
+  plainRows(row: number, longest: number, max: number): number;
   /**
    * Parses the consecutive rows, from this one and up to `maxBatchMessages`, that are plain acknowledgements on this row's
    * subscription: without a reply subject, with an empty body or "+ACK", and for a stream sequence from 1 up to `below`. The

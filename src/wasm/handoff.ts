@@ -35,16 +35,8 @@ export class WasmRows implements HandoffRows {
     return this.#exports.rowCount();
   }
 
-  alikeBehind(row: number, longest: number): number {
-    return this.#exports.alikeBehind(row, longest);
-  }
-
-  sameSubject(row: number, max: number): number {
-    return this.#exports.sameSubject(row, max);
-  }
-
-  contentBytes(row: number, count: number): number {
-    return this.#exports.contentBytes(row, count);
+  plainRows(row: number, longest: number, max: number): number {
+    return this.#exports.plainRows(row, longest, max);
   }
 
   readAcks(row: number, prefixLength: number, below: number): number {

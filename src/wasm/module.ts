@@ -70,9 +70,7 @@ export interface FabricExports {
   setMaxPending(bytes: number): void;
   takeOverflowed(): number;
   rowCount(): number;
-  alikeBehind(row: number, longest: number): number;
-  sameSubject(row: number, max: number): number;
-  contentBytes(row: number, count: number): number;
+  plainRows(row: number, longest: number, max: number): number;
   clearRows(): void;
   stage(length: number): number;
   unstage(): void;

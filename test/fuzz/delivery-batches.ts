@@ -3,6 +3,7 @@
 
 import { copyBytes } from "../../src/base/bytes.ts";
 import { DeliveryBatch, maxAllowanceBytes, recordLayout } from "../../src/base/delivery-batch.ts";
+import { TextBytes } from "../../src/base/text-bytes.ts";
 import { MemoryBlock } from "../../src/jetstream/store/memory-block.ts";
 import { emptyMessage, type NewMessage } from "../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../src/jetstream/store/message-view.ts";
@@ -106,10 +107,11 @@ function fileRecords({ messages, numbers }: BatchStep): Uint8Array {
     sequence += message.after === "damage" ? 1 : 0;
     const content = newMessage(message, sequence++);
     const at = message.after === "tombstone" ? recordOverhead : 0;
-    const record = new Uint8Array(at + messageLength(content));
+    const subject = new TextBytes().set(content.subject);
+    const record = new Uint8Array(at + messageLength(content, subject));
     const view = new DataView(record.buffer);
     writeChange(record, view, 0, recordOverhead, recordKind.removed, content.sequence, 1);
-    writeMessage(record, view, at, record.length - at, content, 0, 1, copyBytes);
+    writeMessage(record, view, at, content, subject, 0, 1, copyBytes);
     return record;
   });
   return new Uint8Array(Buffer.concat(records));
@@ -119,8 +121,9 @@ function memoryBlock({ messages, numbers }: BatchStep): MemoryBlock {
   const block = new MemoryBlock(numbers.firstSequence, new Uint32Array(0));
   for (const [index, message] of messages.entries()) {
     const content = newMessage(message, numbers.firstSequence + index);
-    block.makeRoom(MemoryBlock.recordBytes(content), 2 ** 30);
-    block.append(content, 0, 1, copyBytes);
+    const subject = new TextBytes().set(content.subject);
+    block.makeRoom(MemoryBlock.recordBytes(content, subject), 2 ** 30);
+    block.append(content, subject, 0, 1, copyBytes);
   }
   return block;
 }

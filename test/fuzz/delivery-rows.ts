@@ -72,9 +72,9 @@ export class DeliveryRows {
     };
     const names = `${receiver} ${isKnown} ${slotName} ${accountName}`;
     this.#transcript.note(`row ${names} [${subject}] [${reply}] [${headers}] [${body}] [${shown}]`);
-    const alike = rows.alikeBehind(index, 50);
-    const same = rows.sameSubject(index, alike + 1);
-    this.#transcript.note(`${alike} ${same} alike, ${rows.contentBytes(index, alike + 1)} bytes`);
+    this.#transcript.note(
+      `${rows.plainRows(index, 50, 1000)} plain, ${rows.plainRows(index, 500, 2)} of two`,
+    );
     return { index, receiver, origin, account, subject, reply };
   }
 

@@ -119,10 +119,10 @@ export class PlainRows implements HandoffRows {
     return this.row(row).shown?.length ?? 0;
   }
 
-  alikeBehind(row: number, longest: number): number {
+  plainRows(row: number, longest: number, max: number): number {
     const first = this.row(row);
-    const behind = this.#rows.slice(row + 1).map((one) => one.row);
-    const other = behind.findIndex(
+    const candidates = this.#rows.slice(row, row + max).map((one) => one.row);
+    const other = candidates.findIndex(
       ({ subscription, headers, body, reply }) =>
         subscription !== first.subscription ||
         !(first.headers === ""
@@ -131,21 +131,7 @@ export class PlainRows implements HandoffRows {
         headers.length + body.length > longest ||
         /.\.\$FI$/s.test(reply),
     );
-    return other < 0 ? behind.length : other;
-  }
-
-  sameSubject(row: number, max: number): number {
-    const subjects = this.#rows.slice(row, row + max).map((one) => one.row.subject);
-    const other = subjects.findIndex((subject) => subject !== subjects[0]);
-    return other < 0 ? subjects.length : other;
-  }
-
-  contentBytes(row: number, count: number): number {
-    const rows = this.#rows.slice(row, row + count).map((one) => one.row);
-    return rows.reduce(
-      (sum, { subject, headers, body }) => sum + subject.length + headers.length + body.length,
-      0,
-    );
+    return other < 0 ? candidates.length : other;
   }
 
   readAcks(row: number, prefixLength: number, below: number): number {

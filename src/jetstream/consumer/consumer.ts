@@ -335,7 +335,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#pumpInTime();
   }
 
-  onRemoved(sequence: number, _subject: string, isPurged = false): void {
+  onRemoved(sequence: number, isPurged = false): void {
     const core = this.#core;
     core.cursor.removed(sequence);
     this.#order?.onRemoved(sequence, isPurged);

@@ -2,13 +2,13 @@
 // proposed, and these bytes are what the journal, the followers and the leader's own store receive.
 
 import type { CopyBytes } from "../../base/bytes.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import { VarintWriter } from "../../base/varint-writer.ts";
-import { messageTag, type NewMessage } from "../store/message-store.ts";
+import { type MessageContent, messageTag } from "../store/message-store.ts";
 import { isFastBatchReplyAt } from "../stream/batch/fast-batch-reply.ts";
 import type { DraftRun } from "../stream/publish/draft-run.ts";
 import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import { natsHeader } from "../stream/publish/nats-headers.ts";
-import { idEnd, idStart } from "../stream/publish/run-ids.ts";
 import type { PurgeEntry, RemoveEntry, StreamEntry } from "../stream/stream-entry.ts";
 import { changeKind, entryKind, entryVersion, runFlag } from "./entry-layout.ts";
 
@@ -54,6 +54,7 @@ export class ChangesWriter {
   /** The sequence and time of a message that directly follows the last one written. */
   #nextSequence = 0;
   #nextMicros = 0;
+  readonly #subject: TextBytes = new TextBytes();
 
   constructor(copy?: CopyBytes) {
     this.#writer = new VarintWriter(copy);
@@ -123,7 +124,7 @@ export class ChangesWriter {
     const hasId = draft.messageId !== "";
     const headerFlags =
       (draft.headerLength > 0 ? runFlag.hasHeaders : 0) | (hasId ? runFlag.hasIds : 0);
-    this.#beginRun(flags | headerFlags, draft, 1);
+    this.#beginRun(flags | headerFlags, draft, this.#subject.set(draft.subject), 1);
     if (hasId) {
       this.#writer.number(draft.headers.startOf(natsHeader.messageId) - draft.headerStart);
       this.#writer.number(draft.messageId.length);
@@ -132,23 +133,27 @@ export class ChangesWriter {
   }
 
   #run(run: DraftRun, flags: number): void {
-    const { hasHeaders } = run;
-    const headerFlags = hasHeaders ? runFlag.hasHeaders | runFlag.hasIds : 0;
-    while (run.next()) {
-      this.#beginRun(flags | headerFlags, run.select(0), run.count);
-      for (let index = 0; index < run.count; index++) {
-        const message = run.select(index);
-        if (hasHeaders) {
-          this.#writer.number(idStart);
-          this.#writer.number(message.headerLength - idStart - idEnd);
+    const { hasHeaders, hasIds } = run;
+    const headerFlags = (hasHeaders ? runFlag.hasHeaders : 0) | (hasIds ? runFlag.hasIds : 0);
+    run.rewind();
+    for (let row = 0; run.next(); ) {
+      this.#beginRun(flags | headerFlags, run.select(0), run.subject, run.count);
+      for (let index = 0; index < run.count; index++, row++) {
+        if (hasIds) {
+          this.#writer.number(run.idOffset(row));
+          this.#writer.number(run.idLength(row));
         }
-        this.#content(message);
+        this.#content(run.select(index));
       }
     }
-    run.rewind();
   }
 
-  #beginRun(flags: number, { sequence, timeMicros, subject }: NewMessage, count: number): void {
+  #beginRun(
+    flags: number,
+    { sequence, timeMicros }: MessageContent,
+    subject: TextBytes,
+    count: number,
+  ): void {
     const writer = this.#writer;
     const follows = sequence === this.#nextSequence && timeMicros === this.#nextMicros;
     this.#begin(changeKind.run);
@@ -157,13 +162,13 @@ export class ChangesWriter {
       writer.number(sequence);
       writer.number(timeMicros);
     }
-    writer.text(subject);
+    writer.textBytes(subject);
     writer.number(count);
     this.#nextSequence = sequence + count;
     this.#nextMicros = timeMicros + count;
   }
 
-  #content(message: NewMessage): void {
+  #content(message: MessageContent): void {
     if (message.headerLength > 0) {
       this.#writer.range(message.headerBytes, message.headerStart, message.headerLength);
     }

@@ -89,7 +89,7 @@ export class ConsumerReplica implements StreamListener {
     // A replica delivers nothing, so new messages need no action.
   }
 
-  onRemoved(sequence: number, _subject: string, isPurged = false): void {
+  onRemoved(sequence: number, isPurged = false): void {
     const { ledger } = this;
     const index = ledger.pending.find(sequence);
     if (index !== -1) {

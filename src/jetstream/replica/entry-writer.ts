@@ -3,7 +3,7 @@
 import { unreachable } from "../../base/assert.ts";
 import { type CopyBytes, copyBytes, utf8Bytes } from "../../base/bytes.ts";
 import { VarintWriter } from "../../base/varint-writer.ts";
-import type { NewMessage } from "../store/message-store.ts";
+import type { MessageContent } from "../store/message-store.ts";
 import { isFastBatchReplyAt } from "../stream/batch/fast-batch-reply.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import type { DraftRun } from "../stream/publish/draft-run.ts";
@@ -52,8 +52,6 @@ export class EntryWriter {
           writeRun(writer, entry);
         }
         break;
-      case "logged":
-        throw new TypeError("a run from the log cannot be proposed again");
       case "skip":
         writer.byte(entryKind.skip);
         writer.number(entry.next);
@@ -120,7 +118,7 @@ export class EntryWriter {
       (rollup === "" ? 0 : rollupFlag) |
       (purgesSchedule === "" ? 0 : messageFlag.endsSchedule) |
       (isOfBatch ? messageFlag.isOfFastBatch : 0);
-    this.#message(draft, flags);
+    this.#message(draft, draft.subject, flags);
     if (purgesSchedule !== "") {
       writer.text(purgesSchedule);
     }
@@ -136,17 +134,17 @@ export class EntryWriter {
 
   #run(run: DraftRun): void {
     this.#begin(run.total);
+    run.rewind();
     while (run.next()) {
       for (let index = 0; index < run.count; index++) {
         const message = run.select(index);
-        this.#message(message, index === 0 ? 0 : messageFlag.follows);
+        this.#message(message, run.subject.text, index === 0 ? 0 : messageFlag.follows);
         this.#content(message);
       }
     }
-    run.rewind();
   }
 
-  #message(message: NewMessage, flags: number): void {
+  #message(message: MessageContent, subject: string, flags: number): void {
     const writer = this.#writer;
     const { headerLength, expiresMicros } = message;
     writer.byte(
@@ -158,7 +156,7 @@ export class EntryWriter {
       writer.number(message.sequence);
       writer.number(message.timeMicros);
       writer.number(message.restNanos);
-      writer.text(message.subject);
+      writer.text(subject);
     }
     if (expiresMicros > 0) {
       writer.number(expiresMicros);
@@ -166,7 +164,7 @@ export class EntryWriter {
     writer.number(message.tags);
   }
 
-  #content(message: NewMessage): void {
+  #content(message: MessageContent): void {
     const writer = this.#writer;
     if (message.headerLength > 0) {
       writer.range(message.headerBytes, message.headerStart, message.headerLength);

@@ -2,7 +2,8 @@
 // the stream's rules see them through `inFlight`. The frequent changes of a turn share one log entry; any other change gets its own.
 
 import type { CopyBytes } from "../../base/bytes.ts";
-import { hasWildcard } from "../../subjects/subject.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
+import { hasWildcard, hasWildcardBytes } from "../../subjects/subject.ts";
 import { unavailableOrRethrow } from "../store/unreadable.ts";
 import type { CommitRefusal, CommitTarget, Committer, OnCommitted } from "../stream/committer.ts";
 import type { DraftRun } from "../stream/publish/draft-run.ts";
@@ -129,20 +130,18 @@ export class LogCommitter implements Committer {
     return this.#log.hasLease(nowMillis);
   }
 
-  evict(sequence: number, knownSubject: string | null): boolean {
-    const subject = this.#view.evict(sequence, knownSubject);
-    if (subject !== null) {
+  evict(sequence: number, subject: TextBytes | null): boolean {
+    const isEvicted = this.#view.evict(sequence, subject);
+    if (isEvicted) {
       this.#evictions.add(sequence, subject);
     }
-    return subject !== null;
+    return isEvicted;
   }
 
   endEvictions(): void {
     if (!this.#evictions.isEmpty) {
       const cause = this.proposed;
-      for (const entry of this.#evictions.take(this.#firstSequence())) {
-        this.propose(entry);
-      }
+      this.#evictions.take(this.#firstSequence(), (entry) => this.propose(entry));
       if (cause > this.settled && cause <= this.#appended) {
         this.#commitTogetherFrom(cause);
       }
@@ -330,10 +329,10 @@ function hasWildcardSubject(entry: MessageDraft | DraftRun): boolean {
     return hasWildcard(entry.subject);
   }
   let isFound = false;
-  while (!isFound && entry.next()) {
-    isFound = hasWildcard(entry.subject);
-  }
   entry.rewind();
+  while (!isFound && entry.next()) {
+    isFound = hasWildcardBytes(entry.subject);
+  }
   return isFound;
 }
 

@@ -19,7 +19,7 @@ export function lastSequenceIn(entries: readonly CommittedEntry[]): number {
       case "batch":
         return entry.drafts.at(-1)?.sequence ?? 0;
       case "run":
-        return entry.firstSequence + entry.total - 1;
+        return entry.endSequence;
       case "skip":
         return entry.next - 1;
       default:
@@ -32,7 +32,7 @@ function lastSequenceOfChanges(entry: Uint8Array): number {
   const reader = new ChangesReader().open(entry);
   let last = 0;
   for (let change = reader.next(); change !== null; change = reader.next()) {
-    last = change.kind === "logged" ? change.firstSequence + change.count - 1 : last;
+    last = change.kind === "run" ? change.endSequence : last;
   }
   return last;
 }

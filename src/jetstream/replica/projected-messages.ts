@@ -2,31 +2,21 @@
 // overlay stays valid while those entries are applied, because the store then only gains messages that the overlay lists as
 // proposed and loses messages that it lists as removed. Methods that read from the store throw UnreadableError.
 
+import { TextBytes } from "../../base/text-bytes.ts";
 import { matches } from "../../subjects/overlap.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { type CostKind, messageCost } from "../store/message-cost.ts";
-import type { MessageRun, MessageStore, NewMessage } from "../store/message-store.ts";
+import type { MessageContent, MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { DraftRun } from "../stream/publish/draft-run.ts";
 import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
-
-/** The messages of one subject that a proposed entry touches. */
-interface ProjectedSubject {
-  /** Stored messages that remain. */
-  stored: number;
-  /** No stored message of the subject remains below this sequence. */
-  storedFrom: number;
-  /** Sequences of the proposed messages that remain, ascending. */
-  readonly proposed: number[];
-}
+import { none, ProposedRows } from "./proposed-rows.ts";
 
 export class ProjectedMessages {
   /** Whether `messagesOf` and `firstOf` work. Counting needs the subject of every removed message. */
   readonly countsSubjects: boolean;
-  /** The subject of the message that `remove` took last, if subjects are counted. */
-  removedSubject = "";
   readonly #store: MessageStore;
   readonly #costKind: CostKind;
   readonly #message: MessageView = new MessageView();
@@ -38,16 +28,18 @@ export class ProjectedMessages {
   #floor: number;
   /** Removed messages above the floor. */
   readonly #removed: Set<number> = new Set();
-  // The proposed messages in order of sequence, as columns.
-  readonly #sequences: number[] = [];
-  readonly #costs: number[] = [];
-  readonly #subjectNames: string[] = [];
+  readonly #rows: ProposedRows = new ProposedRows(
+    (sequence) => this.#isRemoved(sequence),
+    (subject) => this.#addSubject(subject),
+  );
+  /** By subject number: the stored messages that remain, and a sequence below which none does. */
+  readonly #storedCounts: number[] = [];
+  readonly #storedFrom: number[] = [];
+  readonly #key: TextBytes = new TextBytes();
+  readonly #removedSubject: TextBytes = new TextBytes();
   #proposedMessages = 0;
   #proposedBytes = 0;
   readonly #drafts: Map<number, MessageDraft> = new Map();
-  readonly #subjects: Map<string, ProjectedSubject> = new Map();
-  /** How many rows of the columns `#subjects` includes. */
-  #indexedRows = 0;
 
   constructor(store: MessageStore, costKind: CostKind, countsSubjects: boolean) {
     const { messages, bytes, firstSequence, lastSequence } = store.state;
@@ -85,7 +77,7 @@ export class ProjectedMessages {
     }
     return sequence <= this.#lastStored
       ? this.#store.isPresent(sequence)
-      : this.#sequences[this.#rowFrom(sequence)] === sequence;
+      : this.#rows.sequences[this.#rows.rowFrom(sequence)] === sequence;
   }
 
   /** A proposed message that has its own log entry or is part of an atomic batch. Other messages have no draft. */
@@ -96,7 +88,7 @@ export class ProjectedMessages {
   /** The cost of a message that is present; 0 if it turns out to be damaged. */
   costOf(sequence: number): number {
     if (sequence > this.#lastStored) {
-      return this.#costs[this.#rowFrom(sequence)] ?? 0;
+      return this.#rows.costs[this.#rows.rowFrom(sequence)] ?? 0;
     }
     const message = this.#message;
     return this.#store.read(sequence, message)
@@ -106,24 +98,25 @@ export class ProjectedMessages {
 
   /** The subjects that have proposed messages. */
   get proposedSubjects(): Iterable<string> {
-    return new Set(this.#subjectNames);
+    return new Set(this.#rows.sequences.map((_, row) => this.#rows.nameOf(row).text));
   }
 
-  messagesOf(subject: string): number {
-    const { stored, proposed } = this.#subject(subject);
-    return stored + proposed.length;
+  messagesOf(name: TextBytes): number {
+    const subject = this.#rows.subjectOf(name);
+    return (this.#storedCounts[subject] ?? 0) + this.#rows.countOf(subject);
   }
 
   /** 0 if the subject has no message. */
-  firstOf(subject: string): number {
-    const found = this.#subject(subject);
-    if (found.stored === 0) {
-      return found.proposed[0] ?? 0;
+  firstOf(name: TextBytes): number {
+    const rows = this.#rows;
+    const subject = rows.subjectOf(name);
+    if (this.#storedCounts[subject] === 0) {
+      return rows.countOf(subject) === 0 ? 0 : (rows.sequences[rows.firstRowOf(subject)] ?? 0);
     }
-    if (!this.isPresent(found.storedFrom)) {
-      found.storedFrom = this.#nextStoredOf(subject, found.storedFrom) || found.storedFrom;
-    }
-    return this.isPresent(found.storedFrom) ? found.storedFrom : 0;
+    const from = this.#storedFrom[subject] ?? 0;
+    const first = this.isPresent(from) ? from : this.#nextStoredOf(name, from);
+    this.#storedFrom[subject] = first || from;
+    return first;
   }
 
   /** The last remaining message that matches the filter, given the last one in the store; 0 if there is none. */
@@ -149,7 +142,7 @@ export class ProjectedMessages {
       case "append":
         this.#addDraft(entry, isKept);
         if (replaces) {
-          this.#purge(entry.subject, 0, entry.sequence);
+          this.#purgeSubject(this.#key.set(entry.subject), 0, entry.sequence);
         }
         break;
       case "batch":
@@ -158,10 +151,7 @@ export class ProjectedMessages {
         }
         break;
       case "run":
-        this.#addRun(entry, replaces);
-        break;
-      case "logged":
-        this.#addMessages(entry, entry.replaces);
+        this.#addRun(entry, replaces || entry.replaces);
         break;
       case "remove":
         this.remove(entry.sequence);
@@ -176,14 +166,16 @@ export class ProjectedMessages {
     }
   }
 
-  /** Returns false if the message is not present or is damaged. `knownSubject` saves decoding its subject into a string. */
-  remove(sequence: number, knownSubject: string | null = null): boolean {
+  /** Returns false if the message is not present or is damaged. `knownSubject` saves looking its subject up again. */
+  remove(sequence: number, knownSubject: TextBytes | null = null): boolean {
     const cost = this.isPresent(sequence) ? this.costOf(sequence) : 0;
     if (cost === 0) {
       return false;
     }
     if (sequence > this.#lastStored) {
-      this.#uncountProposed(sequence, cost);
+      this.#rows.removed(this.#rows.rowFrom(sequence));
+      this.#proposedMessages--;
+      this.#proposedBytes -= cost;
     } else {
       this.#uncountStored(cost, knownSubject);
     }
@@ -196,28 +188,15 @@ export class ProjectedMessages {
   }
 
   /** Subtracts the stored message that `costOf` has just read from the totals. */
-  #uncountStored(cost: number, knownSubject: string | null): void {
+  #uncountStored(cost: number, knownSubject: TextBytes | null): void {
     if (this.countsSubjects) {
-      this.removedSubject = knownSubject ?? this.#message.subject;
-      this.#subject(this.removedSubject).stored--;
+      const { bytes, subjectStart, subjectLength } = this.#message;
+      const name = knownSubject ?? this.#removedSubject.copy(bytes, subjectStart, subjectLength);
+      const subject = this.#rows.subjectOf(name);
+      this.#storedCounts[subject] = (this.#storedCounts[subject] ?? 0) - 1;
     }
     this.#storedMessages--;
     this.#storedBytes -= cost;
-  }
-
-  #uncountProposed(sequence: number, cost: number): void {
-    const row = this.#rowFrom(sequence);
-    this.removedSubject = this.#subjectNames[row] ?? "";
-    if (row < this.#indexedRows) {
-      const { proposed } = this.#subject(this.removedSubject);
-      if (proposed[0] === sequence) {
-        proposed.shift();
-      } else {
-        proposed.splice(proposed.lastIndexOf(sequence), 1);
-      }
-    }
-    this.#proposedMessages--;
-    this.#proposedBytes -= cost;
   }
 
   #addDraft(draft: MessageDraft, isKept: boolean): void {
@@ -226,7 +205,7 @@ export class ProjectedMessages {
       this.#purge(rollup === "sub" ? subject : "", 0, sequence);
     }
     if (!draft.isUnwanted) {
-      this.#addMessage(draft);
+      this.#addMessage(draft, this.#key.set(subject));
       if (isKept) {
         this.#drafts.set(sequence, draft);
       }
@@ -238,60 +217,67 @@ export class ProjectedMessages {
 
   #addRun(run: DraftRun, replaces: boolean): void {
     run.rewind();
-    try {
-      while (run.next()) {
-        this.#addMessages(run, replaces);
+    while (run.next()) {
+      for (let index = 0; index < run.count; index++) {
+        this.#addMessage(run.select(index), run.subject);
       }
-    } finally {
-      // The same run is applied later, from its current position.
-      run.rewind();
+      if (replaces) {
+        this.#purgeSubject(run.subject, 0, run.firstSequence + run.count - 1);
+      }
     }
   }
 
-  #addMessages(run: MessageRun, replaces: boolean): void {
-    for (let index = 0; index < run.count; index++) {
-      this.#addMessage(run.select(index));
-    }
-    if (replaces) {
-      this.#purge(run.subject, 0, run.firstSequence + run.count - 1);
-    }
-  }
-
-  #addMessage({ sequence, subject, headerLength, bodyLength }: NewMessage): void {
+  #addMessage({ sequence, headerLength, bodyLength }: MessageContent, subject: TextBytes): void {
     if (sequence <= this.#lastStored) {
       // The overlay was created while this message's entry was being applied.
       return;
     }
     const cost = messageCost(this.#costKind, subject.length, headerLength, bodyLength);
-    this.#sequences.push(sequence);
-    this.#costs.push(cost);
-    this.#subjectNames.push(subject);
+    this.#rows.add(sequence, cost, subject);
     this.#proposedMessages++;
     this.#proposedBytes += cost;
     if (this.countsSubjects) {
       // The stored count must be taken before this message is applied.
-      this.#indexSubjects();
+      this.#rows.link();
     }
   }
 
   #purge(filter: string, from: number, below: number): void {
     if (filter === "" || filter === ">") {
       this.#purgeAll(below);
-      return;
+    } else if (hasWildcard(filter)) {
+      this.#purgeMatching(filter, from, below);
+    } else {
+      this.#purgeSubject(this.#key.set(filter), from, below);
     }
-    const isPattern = hasWildcard(filter);
-    const wanted = isPattern ? new SubjectFilter([filter]) : null;
-    for (let next = from; ; next++) {
-      next = wanted === null ? this.#nextStoredOf(filter, next) : this.#nextStored(wanted, next);
-      if (next === 0 || next >= below || !this.remove(next, isPattern ? null : filter)) {
-        break;
+  }
+
+  #purgeMatching(pattern: string, from: number, below: number): void {
+    const filter = new SubjectFilter([pattern]);
+    let next = this.#nextStored(filter, from);
+    while (next > 0 && next < below && this.remove(next)) {
+      next = this.#nextStored(filter, next + 1);
+    }
+    const rows = this.#rows;
+    for (let row = rows.rowFrom(from); (rows.sequences[row] ?? below) < below; row++) {
+      if (matches(pattern, rows.nameOf(row).text)) {
+        this.remove(rows.sequences[row] ?? 0);
       }
     }
-    const candidates = isPattern
-      ? this.#sequences.filter((_, row) => matches(filter, this.#subjectNames[row] ?? ""))
-      : [...this.#subject(filter).proposed];
-    for (const sequence of candidates) {
-      if (sequence >= from && sequence < below) {
+  }
+
+  #purgeSubject(name: TextBytes, from: number, below: number): void {
+    let next = this.#nextStoredOf(name, from);
+    while (next > 0 && next < below && this.remove(next, name)) {
+      next = this.#nextStoredOf(name, next + 1);
+    }
+    const rows = this.#rows;
+    for (let row = rows.firstRowOf(rows.subjectOf(name)); row !== none; row = rows.nextRow(row)) {
+      const sequence = rows.sequences[row] ?? 0;
+      if (sequence >= below) {
+        break;
+      }
+      if (sequence >= from) {
         this.remove(sequence);
       }
     }
@@ -302,9 +288,7 @@ export class ProjectedMessages {
       this.#storedMessages = 0;
       this.#storedBytes = 0;
       this.#floor = this.#lastStored + 1;
-      for (const found of this.#subjects.values()) {
-        found.stored = 0;
-      }
+      this.#storedCounts.fill(0);
     }
     let first = this.firstSequence;
     while (first > 0 && first < below && this.remove(first)) {
@@ -329,21 +313,19 @@ export class ProjectedMessages {
     return 0;
   }
 
-  /** Like `#nextStored` for one literal subject. Reads only the index where that is enough. */
-  #nextStoredOf(subject: string, from: number): number {
-    const totals = this.#store.subjectTotals(subject);
-    if (totals === null || totals.last < from) {
-      return 0;
-    }
-    const { first } = totals;
-    return first >= from && first <= this.#lastStored && !this.#isRemoved(first)
-      ? first
-      : this.#nextStored(new SubjectFilter([subject]), Math.max(from, first));
+  /** Like `#nextStored` for one literal subject. */
+  #nextStoredOf(subject: TextBytes, from: number): number {
+    let next = Math.max(from, this.#floor) - 1;
+    do {
+      next = next < this.#lastStored ? this.#store.nextOf(subject, next + 1) : 0;
+    } while (next > 0 && this.#isRemoved(next));
+    return next <= this.#lastStored ? next : 0;
   }
 
   #nextProposed(from: number): number {
-    for (let row = this.#rowFrom(from); row < this.#sequences.length; row++) {
-      const sequence = this.#sequences[row] ?? 0;
+    const { sequences } = this.#rows;
+    for (let row = this.#rows.rowFrom(from); row < sequences.length; row++) {
+      const sequence = sequences[row] ?? 0;
       if (!this.#isRemoved(sequence)) {
         return sequence;
       }
@@ -352,58 +334,19 @@ export class ProjectedMessages {
   }
 
   #lastProposedOf(filter: string): number {
+    const rows = this.#rows;
     if (!hasWildcard(filter)) {
-      return this.#subject(filter).proposed.at(-1) ?? 0;
+      return rows.lastSequenceOf(rows.subjectOf(this.#key.set(filter)));
     }
-    this.#indexSubjects();
-    let last = 0;
-    for (const [subject, { proposed }] of this.#subjects) {
-      const found = proposed.at(-1) ?? 0;
-      last = found > last && matches(filter, subject) ? found : last;
-    }
-    return last;
+    const isWanted = (sequence: number, row: number): boolean =>
+      !this.#isRemoved(sequence) && matches(filter, rows.nameOf(row).text);
+    return rows.sequences.findLast(isWanted) ?? 0;
   }
 
-  /** The first row whose sequence is at least `sequence`. */
-  #rowFrom(sequence: number): number {
-    const sequences = this.#sequences;
-    // Proposed sequences are usually consecutive.
-    const guess = sequence - (sequences[0] ?? 0);
-    if (guess >= 0 && guess < sequences.length && sequences[guess] === sequence) {
-      return guess;
-    }
-    let low = 0;
-    for (let high = sequences.length; low < high; ) {
-      const middle = (low + high) >>> 1;
-      if ((sequences[middle] ?? 0) < sequence) {
-        low = middle + 1;
-      } else {
-        high = middle;
-      }
-    }
-    return low;
-  }
-
-  #subject(subject: string): ProjectedSubject {
-    this.#indexSubjects();
-    return this.#subjects.get(subject) ?? this.#touch(subject);
-  }
-
-  #indexSubjects(): void {
-    for (; this.#indexedRows < this.#sequences.length; this.#indexedRows++) {
-      const sequence = this.#sequences[this.#indexedRows] ?? 0;
-      const subject = this.#subjectNames[this.#indexedRows] ?? "";
-      if (!this.#isRemoved(sequence)) {
-        (this.#subjects.get(subject) ?? this.#touch(subject)).proposed.push(sequence);
-      }
-    }
-  }
-
-  #touch(subject: string): ProjectedSubject {
+  /** Notes what the store has on a subject, before any of its proposed messages is applied. */
+  #addSubject(subject: TextBytes): void {
     const isCounted = this.countsSubjects && this.#floor <= this.#lastStored;
-    const totals = isCounted ? this.#store.subjectTotals(subject) : null;
-    const found = { stored: totals?.messages ?? 0, storedFrom: totals?.first ?? 0, proposed: [] };
-    this.#subjects.set(subject, found);
-    return found;
+    this.#storedCounts.push(isCounted ? this.#store.messagesOf(subject) : 0);
+    this.#storedFrom.push(0);
   }
 }

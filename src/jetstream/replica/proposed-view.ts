@@ -1,8 +1,8 @@
 // Shows a replicated stream as it will be after its proposed entries are applied. Admission rules and the retention planner see
 // this view, so they decide exactly as they would on a stream that applies entries at once.
 
+import { TextBytes } from "../../base/text-bytes.ts";
 import { type CostKind, messageCost, runCost } from "../store/message-cost.ts";
-import type { NewMessage } from "../store/message-store.ts";
 import { unavailableOrRethrow } from "../store/unreadable.ts";
 import type { StagedView } from "../stream/batch/batch-view.ts";
 import type { CommitTarget } from "../stream/committer.ts";
@@ -42,7 +42,10 @@ export class ProposedView implements StagedView, RetentionView {
   #listedBytes = 0;
   #listedChanges = 0;
   #lastSequence = 0;
-  #lastMessageId = "";
+  /** False if no message was proposed since the view was last empty. */
+  #hasOwnLastId = false;
+  readonly #lastId: TextBytes = new TextBytes();
+  readonly #key: TextBytes = new TextBytes();
   readonly #target: CommitTarget;
   readonly #stored: RetentionView;
   readonly #costKind: CostKind;
@@ -129,17 +132,13 @@ export class ProposedView implements StagedView, RetentionView {
     this.#rest();
   }
 
-  /**
-   * Takes a message out of the view before its entry is proposed. Returns its subject, "" if that was not needed so far,
-   * or null if the message does not exist. Throws UnreadableError.
-   */
-  evict(sequence: number, knownSubject: string | null): string | null {
+  /** Takes a message out of the view before its entry is proposed. Returns false if it does not exist. Throws UnreadableError. */
+  evict(sequence: number, knownSubject: TextBytes | null): boolean {
     this.#wake();
     this.#isEvicting = true;
     const projection = this.#project();
-    projection.removedSubject = "";
     this.#hasEvicted = true;
-    return projection.remove(sequence, knownSubject) ? projection.removedSubject : null;
+    return projection.remove(sequence, knownSubject);
   }
 
   /** Called after the entries for the evicted messages have been added. */
@@ -160,7 +159,7 @@ export class ProposedView implements StagedView, RetentionView {
   }
 
   get lastMessageId(): string {
-    return this.#lastMessageId;
+    return this.#hasOwnLastId ? this.#lastId.text : this.#stored.lastMessageId;
   }
 
   /** Subtracting replaced messages needs the projection, so that is done only when the storage budget is nearly used up. */
@@ -214,24 +213,24 @@ export class ProposedView implements StagedView, RetentionView {
   }
 
   messagesOf(subject: string): number {
-    return this.#projectWithSubjects().messagesOf(subject);
+    return this.#projectWithSubjects().messagesOf(this.#key.set(subject));
   }
 
-  firstAbove(subject: string, max: number): number {
+  firstAbove(subject: TextBytes, max: number): number {
     const projection = this.#projectWithSubjects();
     return projection.messagesOf(subject) > max ? projection.firstOf(subject) : 0;
   }
 
   oldestCostOf(subject: string): number {
     const projection = this.#projectWithSubjects();
-    const first = projection.firstOf(subject);
+    const first = projection.firstOf(this.#key.set(subject));
     return first === 0 ? 0 : projection.costOf(first);
   }
 
   #wake(): void {
     if (this.isEmpty) {
       this.#lastSequence = this.#stored.lastSequence;
-      this.#lastMessageId = this.#stored.lastMessageId;
+      this.#hasOwnLastId = false;
     }
   }
 
@@ -265,7 +264,8 @@ export class ProposedView implements StagedView, RetentionView {
     const { subject, sequence, messageId, headerLength, bodyLength } = draft;
     this.proposedMessages++;
     this.#lastSequence = sequence;
-    this.#lastMessageId = messageId;
+    this.#lastId.set(messageId);
+    this.#hasOwnLastId = true;
     if (messageId !== "") {
       this.#ids.add(messageId, sequence, sequence);
       this.#lastIdSequence = sequence;
@@ -276,14 +276,15 @@ export class ProposedView implements StagedView, RetentionView {
   }
 
   #addRun(run: DraftRun): void {
-    const { total, firstSequence } = run;
+    const { total, startSequence } = run;
     this.proposedMessages += total;
-    this.#lastSequence = firstSequence + total - 1;
-    this.#lastMessageId = run.lastMessageId;
-    this.#proposedBytes += runCost(this.#costKind, run.totals);
-    for (let index = 0; run.hasHeaders && index < total; index++) {
-      this.#lastIdSequence = firstSequence + index;
-      run.ids.read(index, this.#id);
+    this.#lastSequence = run.endSequence;
+    run.copyLastId(this.#lastId);
+    this.#hasOwnLastId = true;
+    this.#proposedBytes += runCost(this.#costKind, run.hasHeaders, total, run.totalBytes);
+    for (let index = 0; run.hasIds && index < total; index++) {
+      this.#lastIdSequence = startSequence + index;
+      run.hashId(index, this.#id);
       this.#ids.addHashed(this.#id, this.#lastIdSequence, this.#lastIdSequence);
     }
   }
@@ -337,11 +338,12 @@ export class ProposedView implements StagedView, RetentionView {
     let found: MessageDraft | null = null;
     if (sequence > this.#stored.lastSequence && this.isPresent(sequence)) {
       this.#eachChange((change) => {
-        if (change.kind === "run") {
-          found ??= change.draftAt(sequence);
-        } else if (change.kind === "logged") {
-          const index = sequence - change.firstSequence;
-          found ??= index >= 0 && index < change.count ? draftOf(change.select(index)) : null;
+        if (
+          change.kind === "run" &&
+          sequence >= change.startSequence &&
+          sequence <= change.endSequence
+        ) {
+          found = draftIn(change, sequence);
         }
       });
     }
@@ -373,12 +375,18 @@ export class ProposedView implements StagedView, RetentionView {
   }
 }
 
-function draftOf(message: NewMessage): MessageDraft {
+/** Copies a message of the run. */
+function draftIn(run: DraftRun, sequence: number): MessageDraft {
+  run.rewind();
+  do {
+    run.next();
+  } while (sequence >= run.firstSequence + run.count);
+  const message = run.select(sequence - run.firstSequence);
   const { headerBytes, headerStart, headerLength, bodyBytes, bodyStart, bodyLength } = message;
   const draft = new MessageDraft();
   draft.sequence = message.sequence;
   draft.timeMicros = message.timeMicros;
-  draft.subject = message.subject;
+  draft.subject = run.subject.text;
   draft.setHeaders(headerBytes.slice(headerStart, headerStart + headerLength));
   draft.setBody(bodyBytes.slice(bodyStart, bodyStart + bodyLength));
   return draft;

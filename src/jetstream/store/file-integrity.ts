@@ -4,6 +4,7 @@
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import type { Block } from "../../storage/block/block.ts";
 import { backUnknown, messageLength, writeMessage } from "../../storage/log/record.ts";
 import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
@@ -259,7 +260,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   restore(message: NewMessage): boolean {
     const { log } = this;
     const { deps, cost } = this.#context;
-    const { sequence, subject, headerLength, bodyLength } = message;
+    const { sequence, headerLength, bodyLength } = message;
     if (!this.#lost.all.has(sequence) || log.failure !== null) {
       return false;
     }
@@ -268,10 +269,11 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       return false;
     }
     const segment = log.list.segmentOf(sequence) ?? log.list.segments[0] ?? log.active;
-    const record = new Uint8Array(messageLength(message));
+    const subject = new TextBytes().set(message.subject);
+    const record = new Uint8Array(messageLength(message, subject));
     const view = new DataView(record.buffer);
     // The checksum is added when the segment is rewritten.
-    writeMessage(record, view, 0, record.length, message, 0, backUnknown, deps.copyBytes);
+    writeMessage(record, view, 0, message, subject, 0, backUnknown, deps.copyBytes);
     this.#putBack(segment, sequence, record);
     segment.live++;
     if (!this.#index.miscounted.has(sequence)) {

@@ -3,6 +3,7 @@
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import { readCheckpoint } from "../../storage/log/checkpoint-file.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
@@ -260,6 +261,7 @@ class Replay implements RecoveryVisitor {
   readonly #record: MessageView = new MessageView();
   /** Has only the fields that the index needs. */
   readonly #message: NewMessage = emptyMessage();
+  readonly #subject: TextBytes = new TextBytes();
 
   constructor(index: MessageIndex, cost: CostKind) {
     this.#cost = cost;
@@ -273,11 +275,15 @@ class Replay implements RecoveryVisitor {
     message.sequence = record.sequence;
     message.timeMicros = record.timeMicros;
     message.restNanos = record.restNanos;
-    message.subject = record.subject;
     message.expiresMicros = record.expiresMicros;
     message.tags = bytes[at + fieldOffset.tags] ?? 0;
     const { subjectLength, headerLength, bodyLength } = record;
-    this.#index.added(message, messageCost(this.#cost, subjectLength, headerLength, bodyLength));
+    const subject = this.#subject.copy(bytes, record.subjectStart, subjectLength);
+    this.#index.added(
+      message,
+      subject,
+      messageCost(this.#cost, subjectLength, headerLength, bodyLength),
+    );
   }
 
   skipped(next: number, timeMicros: number, restNanos: number): void {

@@ -1,8 +1,8 @@
 // Stores a stream's messages in files, as an in-memory index over a segmented log. The store decides which messages are live, and
 // the log handles the disk layout. Messages are read through a bounded cache; the store itself holds none.
 
-import { byteTextAt } from "../../base/byte-text.ts";
 import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import type { Block } from "../../storage/block/block.ts";
 import type { Records } from "../../storage/block/single-record.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
@@ -52,6 +52,7 @@ export class FileStore implements MessageStore {
   readonly #syncs: WaitingSyncs;
   /** A scratch view for internal reads. */
   readonly #own: MessageView = new MessageView();
+  readonly #subject: TextBytes = new TextBytes();
 
   /** Unreadable files do not throw; they leave the store in the failed state. */
   constructor(context: FileStoreContext) {
@@ -184,19 +185,22 @@ export class FileStore implements MessageStore {
       return;
     }
     const { headerLength, bodyLength } = message;
-    const cost = messageCost(this.#cost, message.subject.length, headerLength, bodyLength);
-    const previous = this.index.added(message, cost);
-    this.#log.append(message, previous);
+    const subject = this.#subject.set(message.subject);
+    const cost = messageCost(this.#cost, subject.length, headerLength, bodyLength);
+    const previous = this.index.added(message, subject, cost);
+    this.#log.append(message, subject, previous);
   }
 
   appendRun(run: MessageRun): void {
     if (this.#log.failure !== null) {
       return;
     }
-    let previous = this.index.added(run.select(0), runCost(this.#cost, run), run.count);
+    const { subject } = run;
+    const cost = runCost(this.#cost, run.hasHeaders, run.count, run.contentBytes);
+    let previous = this.index.added(run.select(0), subject, cost, run.count);
     for (let index = 0; index < run.count; index++) {
       const message = run.select(index);
-      this.#log.append(message, previous, index > 0);
+      this.#log.append(message, subject, previous, index > 0);
       previous = message.sequence;
     }
   }
@@ -260,7 +264,7 @@ export class FileStore implements MessageStore {
     return this.index.nextAbsent(from);
   }
 
-  messagesOf(subject: string): number {
+  messagesOf(subject: TextBytes): number {
     return this.index.messagesOf(subject);
   }
 
@@ -307,7 +311,11 @@ export class FileStore implements MessageStore {
     return this.index.totals(subject);
   }
 
-  firstAbove(subject: string, max: number): number {
+  nextOf(subject: TextBytes, from: number): number {
+    return this.#search.nextOf(subject, from);
+  }
+
+  firstAbove(subject: TextBytes, max: number): number {
     return this.index.firstAbove(subject, max);
   }
 
@@ -366,7 +374,7 @@ export class FileStore implements MessageStore {
     return isRead;
   }
 
-  backLink(subject: string, sequence: number): number {
+  backLink(subject: TextBytes, sequence: number): number {
     const block = this.#blockOf(sequence);
     const at = block?.find(sequence) ?? -1;
     if (block === null || at < 0) {
@@ -374,8 +382,7 @@ export class FileStore implements MessageStore {
     }
     const { bytes, view } = block;
     const length = view.getUint16(at + fieldOffset.subjectLength, true);
-    const isSame =
-      length === subject.length && byteTextAt(bytes, at + fieldOffset.content, length) === subject;
+    const isSame = subject.equalsAt(bytes, at + fieldOffset.content, length);
     return isSame ? backPointer(view, at, sequence) : noRecord;
   }
 

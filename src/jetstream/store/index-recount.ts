@@ -1,6 +1,7 @@
 // Corrects the subject totals and the byte count of an index after messages were permanently lost. The subject and size of an unreadable
 // message are unknown, so the index still includes them. All remaining messages are counted again, a few in each step.
 
+import { TextBytes } from "../../base/text-bytes.ts";
 import { type CostKind, messageCost } from "./message-cost.ts";
 import { type IndexedStore, MessageIndex } from "./message-index.ts";
 import { emptyMessage } from "./message-store.ts";
@@ -25,6 +26,7 @@ export function recountStep(
   const { recount } = index;
   const view = new MessageView();
   const message = emptyMessage();
+  const subject = new TextBytes();
   let bytes = 0;
   for (let count = 0; count < maxStepMessages && bytes < maxStepBytes; count++) {
     const sequence = source.nextPresent(recount.state.lastSequence + 1);
@@ -37,8 +39,7 @@ export function recountStep(
     }
     const size = messageCost(cost, view.subjectLength, view.headerLength, view.bodyLength);
     message.sequence = sequence;
-    message.subject = view.subject;
-    recount.added(message, size);
+    recount.added(message, subject.copy(view.bytes, view.subjectStart, view.subjectLength), size);
     bytes += size;
   }
   return "more";

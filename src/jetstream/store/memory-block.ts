@@ -9,8 +9,9 @@
 
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 import { isOfSlab } from "./block-slabs.ts";
-import type { NewMessage } from "./message-store.ts";
+import type { MessageContent } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 
 /** The link value for a neighbour that is unknown or too far away to encode. */
@@ -55,8 +56,8 @@ export class MemoryBlock {
   }
 
   /** The size of the message's record in a block. */
-  static recordBytes(message: NewMessage): number {
-    return recordWords(message) * 4;
+  static recordBytes(message: MessageContent, subject: TextBytes): number {
+    return recordWords(message, subject) * 4;
   }
 
   /** The current buffer, which is replaced when the block is resized. */
@@ -100,8 +101,14 @@ export class MemoryBlock {
    * Appends a message, for which there must be space. `previous` is the previous sequence on its subject: 0 if none, -1 if
    * unknown. `next` is the distance to the next one, or 0 if unknown.
    */
-  append(message: NewMessage, previous: number, next: number, copy: CopyBytes): void {
-    const { sequence, subject, headerLength, bodyBytes, bodyStart, bodyLength } = message;
+  append(
+    message: MessageContent,
+    subject: TextBytes,
+    previous: number,
+    next: number,
+    copy: CopyBytes,
+  ): void {
+    const { sequence, headerLength, bodyBytes, bodyStart, bodyLength } = message;
     assert(
       subject.length <= maxUint16 && headerLength <= maxUint16,
       "the subject and the headers of a message are each limited to 65,535 bytes",
@@ -124,9 +131,7 @@ export class MemoryBlock {
       start += expiryWords * 4;
     }
     const bytes = this.#bytes;
-    for (let index = 0; index < subject.length; index++) {
-      bytes[start + index] = subject.charCodeAt(index);
-    }
+    subject.writeTo(bytes, start);
     start += subject.length;
     if (headerLength > 0) {
       const { headerBytes, headerStart } = message;
@@ -338,9 +343,9 @@ export class MemoryBlock {
   }
 }
 
-function recordWords(message: NewMessage): number {
+function recordWords(message: MessageContent, subject: TextBytes): number {
   const fixed = fixedWords + (message.expiresMicros > 0 ? expiryWords : 0);
-  const content = message.subject.length + message.headerLength + message.bodyLength;
+  const content = subject.length + message.headerLength + message.bodyLength;
   return fixed + ((content + 3) >>> 2);
 }
 

@@ -3,9 +3,10 @@
 
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 import { type BlockSlabs, fullBlockBytes } from "./block-slabs.ts";
 import { MemoryBlock } from "./memory-block.ts";
-import type { NewMessage } from "./message-store.ts";
+import type { MessageContent } from "./message-store.ts";
 
 /** The first block starts small, because most streams are small. */
 const firstBlockBytes = 1024;
@@ -44,8 +45,8 @@ export class MemoryBlocks {
   }
 
   /** See `MemoryBlock.append` for `previous` and `next`. */
-  append(message: NewMessage, previous: number, next: number): void {
-    this.#blockFor(message).append(message, previous, next, this.#copyBytes);
+  append(message: MessageContent, subject: TextBytes, previous: number, next: number): void {
+    this.#blockFor(message, subject).append(message, subject, previous, next, this.#copyBytes);
   }
 
   /** Returns the only block that can contain the sequence, or null if there is none. */
@@ -97,8 +98,8 @@ export class MemoryBlocks {
     return index === 0 && this.#blocks.length > 1 && block.isTail(firstPresent);
   }
 
-  #blockFor(message: NewMessage): MemoryBlock {
-    const size = MemoryBlock.recordBytes(message);
+  #blockFor(message: MessageContent, subject: TextBytes): MemoryBlock {
+    const size = MemoryBlock.recordBytes(message, subject);
     const tail = this.#blocks.at(-1);
     const isNear = tail !== undefined && message.sequence - tail.end < maxSkippedSequences;
     return isNear && size < largeMessageBytes && tail.makeRoom(size, fullBlockBytes)

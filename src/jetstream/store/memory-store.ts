@@ -3,6 +3,7 @@
 
 import { type CopyBytes, copyBytes } from "../../base/bytes.ts";
 import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import { BlockSlabs, type Pages } from "./block-slabs.ts";
 import { farAway } from "./memory-block.ts";
 import { MemoryBlocks } from "./memory-blocks.ts";
@@ -49,6 +50,7 @@ export class MemoryStore implements MessageStore {
   readonly #options: MemoryStoreOptions;
   /** A scratch view for internal reads. */
   readonly #own: MessageView = new MessageView();
+  readonly #subject: TextBytes = new TextBytes();
   readonly #waiting: (() => void)[] = [];
   #written = 0;
   #durable = 0;
@@ -98,25 +100,27 @@ export class MemoryStore implements MessageStore {
   append(message: NewMessage): void {
     const { cost: kind } = this.#options;
     const { headerLength, bodyLength } = message;
-    const cost = messageCost(kind, message.subject.length, headerLength, bodyLength);
-    const previous = this.index.added(message, cost);
+    const subject = this.#subject.set(message.subject);
+    const cost = messageCost(kind, subject.length, headerLength, bodyLength);
+    const previous = this.index.added(message, subject, cost);
     if (previous > 0) {
       this.#link(previous, message.sequence);
     }
-    this.#blocks.append(message, previous, 0);
+    this.#blocks.append(message, subject, previous, 0);
     this.#note();
   }
 
   appendRun(run: MessageRun): void {
-    const cost = runCost(this.#options.cost, run);
-    let previous = this.index.added(run.select(0), cost, run.count);
+    const cost = runCost(this.#options.cost, run.hasHeaders, run.count, run.contentBytes);
+    const { subject } = run;
+    let previous = this.index.added(run.select(0), subject, cost, run.count);
     if (previous > 0) {
       this.#link(previous, run.firstSequence);
     }
     const last = run.count - 1;
     for (let index = 0; index <= last; index++) {
       const message = run.select(index);
-      this.#blocks.append(message, previous, index === last ? 0 : 1);
+      this.#blocks.append(message, subject, previous, index === last ? 0 : 1);
       previous = message.sequence;
     }
     this.#note();
@@ -169,7 +173,7 @@ export class MemoryStore implements MessageStore {
     return this.index.nextAbsent(from);
   }
 
-  messagesOf(subject: string): number {
+  messagesOf(subject: TextBytes): number {
     return this.index.messagesOf(subject);
   }
 
@@ -230,7 +234,11 @@ export class MemoryStore implements MessageStore {
     return this.index.totals(subject);
   }
 
-  firstAbove(subject: string, max: number): number {
+  nextOf(subject: TextBytes, from: number): number {
+    return this.#search.nextOf(subject, from);
+  }
+
+  firstAbove(subject: TextBytes, max: number): number {
     return this.index.firstAbove(subject, max);
   }
 
@@ -275,7 +283,7 @@ export class MemoryStore implements MessageStore {
     return true;
   }
 
-  backLink(_subject: string, sequence: number): number {
+  backLink(_subject: TextBytes, sequence: number): number {
     const block = this.#blocks.blockOf(sequence);
     const distance = block?.previousAt(block.find(sequence)) ?? farAway;
     return distance === farAway ? unknownNeighbour : distance && sequence - distance;
@@ -348,12 +356,13 @@ export class MemoryStore implements MessageStore {
         return before + distance;
       }
     }
-    const first = index.firstAbove(subject, 0);
-    return first >= from ? first : this.#backFrom(subject, last, from);
+    const key = this.#subject.set(subject);
+    const first = index.firstAbove(key, 0);
+    return first >= from ? first : this.#backFrom(key, last, from);
   }
 
   /** Follows the links from a subject's last message back to its first one at or after `from`, for at most `stepsBack` steps. */
-  #backFrom(subject: string, last: number, from: number): number {
+  #backFrom(subject: TextBytes, last: number, from: number): number {
     let sequence = last;
     for (let left = stepsBack; left > 0; left--) {
       const previous = this.backLink(subject, sequence);

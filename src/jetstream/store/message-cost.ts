@@ -1,8 +1,6 @@
 // Computes the size that a message contributes to a stream's byte count and limits. It matches nats-server, so that limits and
 // reports mean the same, and is not the message's actual size on disk or in memory.
 
-import type { MessageRun } from "./message-store.ts";
-
 /** The overhead of a nats-server file record: length, sequence, time, subject length and checksum. */
 const fileRecordBytes = 30;
 const fileHeaderLengthBytes = 4;
@@ -25,11 +23,13 @@ export function messageCost(
   return fileRecordBytes + (headerLength > 0 ? fileHeaderLengthBytes : 0) + content;
 }
 
-/** The total cost of the messages in a run. */
+/** The total cost of `count` messages whose subjects, headers and bodies have `contentBytes` together. */
 export function runCost(
   kind: CostKind,
-  run: Pick<MessageRun, "count" | "hasHeaders" | "contentBytes">,
+  hasHeaders: boolean,
+  count: number,
+  contentBytes: number,
 ): number {
-  const minHeaders = run.hasHeaders ? 1 : 0;
-  return (messageCost(kind, 0, minHeaders, 0) - minHeaders) * run.count + run.contentBytes;
+  const minHeaders = hasHeaders ? 1 : 0;
+  return (messageCost(kind, 0, minHeaders, 0) - minHeaders) * count + contentBytes;
 }

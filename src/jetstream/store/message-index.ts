@@ -2,14 +2,19 @@
 // and the memory store use it. It holds no messages, and asks the store when one must be read.
 
 import { assert } from "../../base/assert.ts";
-import { byteTextAt } from "../../base/byte-text.ts";
 import { DeadlineQueue } from "../../base/deadline-queue.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import { SubjectTree } from "../../subjects/subject-tree.ts";
 import { CountCache } from "./count-cache.ts";
 import { type IndexSource, readIndex, writeIndex } from "./index-dump.ts";
 import { IndexState } from "./index-state.ts";
-import { messageTag, type NewMessage, type SubjectTotals } from "./message-store.ts";
+import {
+  type MessageContent,
+  messageTag,
+  type NewMessage,
+  type SubjectTotals,
+} from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 import { addRestored, firstPossible, lastPossible } from "./subject-bounds.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
@@ -22,17 +27,17 @@ export const maxRemoved: number = 64;
 
 /** The queries that the index makes to its store. */
 export interface IndexedStore {
-  /** The first message on a literal subject (a byte string) from `from` to its last one, `to`; 0 if there is none. */
-  firstOf(subject: string, from: number, to: number): number;
+  /** The first message on a literal subject from `from` to its last one, `to`; 0 if there is none. */
+  firstOf(subject: TextBytes, from: number, to: number): number;
   /** The last message on a literal subject from `from` to `to`; 0 if there is none. */
-  lastOf(subject: string, from: number, to: number): number;
+  lastOf(subject: TextBytes, from: number, to: number): number;
   /** Counts the messages from `from` to `to` that match the filter. */
   countOf(filter: SubjectFilter, from: number, to: number): number;
   /**
    * Counts a subject's messages from `from` to its last one, `last`, by following at most `max` back links. Returns -1 if that
    * fails.
    */
-  countFrom(subject: string, last: number, from: number, max: number): number;
+  countFrom(subject: TextBytes, last: number, from: number, max: number): number;
 }
 
 /** Stands for a neighbouring message on the same subject whose sequence the store does not know. */
@@ -51,6 +56,7 @@ export class MessageIndex {
   readonly #store: IndexedStore;
   #deletes: SequenceSet = new SequenceSet();
   #subjects: SubjectTree = new SubjectTree();
+  readonly #key: TextBytes = new TextBytes();
   #counted: CountCache | null = null;
   /** The number of interior deletes and restored messages so far. */
   #gaps = 0;
@@ -104,7 +110,7 @@ export class MessageIndex {
    * Adds a run of `count` messages that starts with `message` and costs `cost` in total. Returns the previous sequence on its
    * subject: 0 if there is none, or `unknownNeighbour`.
    */
-  added(message: NewMessage, cost: number, count = 1): number {
+  added(message: MessageContent, subject: TextBytes, cost: number, count = 1): number {
     const { state } = this;
     const { sequence } = message;
     assert(sequence > state.lastSequence, "the message's sequence is not after the last sequence");
@@ -124,7 +130,7 @@ export class MessageIndex {
     if (message.tags !== 0) {
       this.#tag(sequence, state.lastSequence, message.tags);
     }
-    return this.#count(message.subject, sequence, count);
+    return this.#count(subject, sequence, count);
   }
 
   /** Ensures that the next message has a sequence of at least `next`. */
@@ -240,22 +246,24 @@ export class MessageIndex {
   /** Returns null if no message has the subject. */
   totals(subject: string): SubjectTotals | null {
     const subjects = this.#subjects;
-    const entry = subjects.find(subject);
+    const key = this.#key.set(subject);
+    const entry = subjects.findBytes(key);
     if (entry === 0) {
       return null;
     }
-    this.#settle(entry, subject);
+    this.#settle(entry, key);
     const messages = subjects.messages(entry);
     return { messages, first: subjects.first(entry), last: subjects.last(entry) };
   }
 
   /** Like `totals(...).last` without allocating; 0 if no message has the subject. */
   lastOf(subject: string): number {
-    const entry = this.#subjects.find(subject);
+    const key = this.#key.set(subject);
+    const entry = this.#subjects.findBytes(key);
     if (entry === 0) {
       return 0;
     }
-    this.#settle(entry, subject);
+    this.#settle(entry, key);
     return this.#subjects.last(entry);
   }
 
@@ -263,20 +271,20 @@ export class MessageIndex {
   lastAt(bytes: Uint8Array, start: number, length: number): number {
     const entry = this.#subjects.findAt(bytes, start, length);
     if (entry !== 0 && this.#subjects.isLastStale(entry)) {
-      this.#settle(entry, byteTextAt(bytes, start, length));
+      this.#settle(entry, this.#key.copy(bytes, start, length));
     }
     return entry === 0 ? 0 : this.#subjects.last(entry);
   }
 
   /** Like `totals(...).messages` without allocating; 0 if no message has the subject. */
-  messagesOf(subject: string): number {
-    const entry = this.#subjects.find(subject);
+  messagesOf(subject: TextBytes): number {
+    const entry = this.#subjects.findBytes(subject);
     return entry === 0 ? 0 : this.#subjects.messages(entry);
   }
 
   /** Returns the subject's first sequence if it has more than `max` messages, and otherwise 0. Does not allocate. */
-  firstAbove(subject: string, max: number): number {
-    const entry = this.#subjects.find(subject);
+  firstAbove(subject: TextBytes, max: number): number {
+    const entry = this.#subjects.findBytes(subject);
     if (entry === 0 || this.#subjects.messages(entry) <= max) {
       return 0;
     }
@@ -289,7 +297,9 @@ export class MessageIndex {
     visit: (subject: string, totals: SubjectTotals) => boolean | undefined,
     after = "",
   ): void {
-    const totals = new VisitedTotals(this.#subjects, (entry, text) => this.#settle(entry, text));
+    const totals = new VisitedTotals(this.#subjects, (entry, text) =>
+      this.#settle(entry, this.#key.set(text)),
+    );
     this.#eachEntry(filter, (entry, { text }) => visit(text, totals.visit(entry, text)), after);
   }
 
@@ -441,9 +451,9 @@ export class MessageIndex {
   }
 
   /** Updates a subject's totals. Returns its previous last sequence, or `unknownNeighbour` if that was stale. */
-  #count(subject: string, sequence: number, count: number): number {
+  #count(subject: TextBytes, sequence: number, count: number): number {
     const subjects = this.#subjects;
-    const entry = subjects.insert(subject);
+    const entry = subjects.insertBytes(subject);
     const messages = subjects.messages(entry);
     const last = sequence + count - 1;
     if (messages === 0) {
@@ -495,7 +505,7 @@ export class MessageIndex {
   /**
    * Makes a subject's stale first and last sequences exact. They are lower and upper bounds, so the store searches between them.
    */
-  #settle(entry: number, subject: string): void {
+  #settle(entry: number, subject: TextBytes): void {
     const subjects = this.#subjects;
     const isFirstStale = subjects.isFirstStale(entry);
     const isLastStale = subjects.isLastStale(entry);
@@ -585,8 +595,9 @@ export class MessageIndex {
     let count = 0;
     for (const subject of followed) {
       const last = this.lastOf(subject);
-      const max = this.messagesOf(subject) * 2 + maxRemoved;
-      const found = last < from ? 0 : this.#store.countFrom(subject, last, from, max);
+      const key = this.#key.set(subject);
+      const max = this.messagesOf(key) * 2 + maxRemoved;
+      const found = last < from ? 0 : this.#store.countFrom(key, last, from, max);
       if (found < 0) {
         return -1;
       }

@@ -1,9 +1,10 @@
 // Searches a store's messages by subject and time, using the index and a source that reads single messages. It holds no messages.
 
+import { TextBytes } from "../../base/text-bytes.ts";
 import { type IndexedStore, type MessageIndex, maxRemoved } from "./message-index.ts";
 import { MessageView } from "./message-view.ts";
-import { type ChainSource, messageBefore, walkChain } from "./subject-chains.ts";
-import type { SubjectFilter } from "./subject-filter.ts";
+import { type ChainSource, firstLinked, messageBefore, walkChain } from "./subject-chains.ts";
+import { SubjectFilter } from "./subject-filter.ts";
 import { PositionRing, SubjectPositions } from "./subject-positions.ts";
 
 export interface MessageSource extends ChainSource {
@@ -28,6 +29,7 @@ export class MessageSearch implements IndexedStore {
   readonly #backScanLimit: number;
   readonly #positions: SubjectPositions = new SubjectPositions();
   readonly #view: MessageView = new MessageView();
+  readonly #key: TextBytes = new TextBytes();
 
   /** `backScanLimit` is the number of messages that a backward search scans before it uses the index to skip some. */
   constructor(source: MessageSource, backScanLimit: number = scanLimit) {
@@ -64,6 +66,41 @@ export class MessageSearch implements IndexedStore {
     }
     into.sequence = 0;
     return false;
+  }
+
+  /** Returns the literal subject's first sequence at or after `from`, or 0. It allocates only for a long search in a long history. */
+  nextOf(subject: TextBytes, from: number): number {
+    const { index } = this.#source;
+    const first = index.firstAbove(subject, 0);
+    if (first === 0 || first >= from) {
+      return first;
+    }
+    const last = index.lastAt(subject.bytes, subject.start, subject.length);
+    let next = index.nextPresent(from);
+    for (let left = singleSubjectScanLimit; left > 0 && next <= last; left--) {
+      if (this.#hasSubject(next, subject)) {
+        return next;
+      }
+      next = index.nextPresent(next + 1);
+    }
+    if (next > last) {
+      return 0;
+    }
+    const isShort = index.messagesOf(subject) < maxHops;
+    const linked = isShort ? firstLinked(this.#source, subject, last, next, 2 * maxHops) : 0;
+    if (linked > 0 && index.isPresent(linked)) {
+      return linked;
+    }
+    const view = this.#view;
+    const filter = new SubjectFilter([subject.text]);
+    // A client may publish to a subject with a literal "*", which a filter takes for a pattern.
+    while (this.next(filter, next, view)) {
+      if (subject.equalsAt(view.bytes, view.subjectStart, view.subjectLength)) {
+        return view.sequence;
+      }
+      next = view.sequence + 1;
+    }
+    return 0;
   }
 
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean {
@@ -125,12 +162,12 @@ export class MessageSearch implements IndexedStore {
     return count;
   }
 
-  countFrom(subject: string, last: number, from: number, max: number): number {
+  countFrom(subject: TextBytes, last: number, from: number, max: number): number {
     let count = 0;
     return walkChain(this.#source, subject, last, from, max, () => count++) ? count : -1;
   }
 
-  firstOf(subject: string, from: number, to: number): number {
+  firstOf(subject: TextBytes, from: number, to: number): number {
     const { index } = this.#source;
     const hops = index.messagesOf(subject) - 1;
     const isShorter = hops < maxHops && hops * maxHops < to - from;
@@ -146,7 +183,7 @@ export class MessageSearch implements IndexedStore {
     return 0;
   }
 
-  lastOf(subject: string, from: number, to: number): number {
+  lastOf(subject: TextBytes, from: number, to: number): number {
     const { index } = this.#source;
     const lowest = Math.max(from, index.state.firstSequence);
     for (let at = index.previousPresent(to); at >= lowest; at = index.previousPresent(at - 1)) {
@@ -186,13 +223,14 @@ export class MessageSearch implements IndexedStore {
       return known;
     }
     const last = index.lastPossible(filter, index.state.lastSequence);
-    const messages = index.messagesOf(subject);
+    const key = this.#key.set(subject);
+    const messages = index.messagesOf(key);
     if (!this.#positions.isWorthIt(messages, (last - from) / messages)) {
       return 0;
     }
     const ring = new PositionRing();
     const add = (sequence: number): void => ring.add(sequence);
-    const isComplete = walkChain(this.#source, subject, last, from, messages * 2 + maxRemoved, add);
+    const isComplete = walkChain(this.#source, key, last, from, messages * 2 + maxRemoved, add);
     return isComplete ? this.#positions.learn(subject, from, ring.sequences) : 0;
   }
 
@@ -212,21 +250,12 @@ export class MessageSearch implements IndexedStore {
         first >= from
           ? first
           : isPossible
-            ? this.#firstLinked(subject, last, from, messages + 1)
+            ? firstLinked(this.#source, this.#key.set(subject), last, from, messages + 1)
             : 0;
       lowest = next === 0 ? from : Math.min(lowest, next);
       return isPossible && next > 0;
     });
     return subjects > 0 && steps > 0 && lowest < Number.MAX_SAFE_INTEGER ? lowest : from;
-  }
-
-  /** Returns the subject's first message at or after `from`, or 0 if the chain from `last` is broken or longer than `max`. */
-  #firstLinked(subject: string, last: number, from: number, max: number): number {
-    let first = last;
-    const visit = (sequence: number): void => {
-      first = sequence;
-    };
-    return walkChain(this.#source, subject, last, from, max, visit) ? first : 0;
   }
 
   #isWanted(filter: SubjectFilter, sequence: number, into: MessageView): boolean {
@@ -236,12 +265,11 @@ export class MessageSearch implements IndexedStore {
     );
   }
 
-  #hasSubject(sequence: number, subject: string): boolean {
+  #hasSubject(sequence: number, subject: TextBytes): boolean {
     const view = this.#view;
     return (
       this.#source.readPresent(sequence, view) &&
-      view.subjectLength === subject.length &&
-      view.subject === subject
+      subject.equalsAt(view.bytes, view.subjectStart, view.subjectLength)
     );
   }
 }

@@ -3,18 +3,17 @@
 // tickets.
 
 import type { RecordRange } from "../../base/delivery-batch.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageView } from "./message-view.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 
-/** A message to be stored. The caller reuses the object and its buffers, so the store copies the bytes and keeps no reference. */
-export interface NewMessage {
+/** A message without its subject. The caller reuses the object and its buffers, so the store copies the bytes and keeps no reference. */
+export interface MessageContent {
   /** Must be above the store's last sequence. Skipped sequences count as deleted. */
   sequence: number;
   timeMicros: number;
   restNanos: number;
-  /** A byte string, with one byte per character. */
-  subject: string;
   headerBytes: Uint8Array;
   headerStart: number;
   headerLength: number;
@@ -27,6 +26,11 @@ export interface NewMessage {
   tags: number;
 }
 
+export interface NewMessage extends MessageContent {
+  /** A byte string, with one byte per character. */
+  subject: string;
+}
+
 /**
  * Consecutive messages on one subject. Their sequences and timestamps increase by one, and otherwise only their headers and
  * bodies differ. Either all of them have headers or none does.
@@ -34,13 +38,13 @@ export interface NewMessage {
 export interface MessageRun {
   /** The number of messages; at least one. */
   readonly count: number;
-  readonly subject: string;
+  readonly subject: TextBytes;
   readonly firstSequence: number;
   readonly hasHeaders: boolean;
   /** The total size of all subjects, headers and bodies. */
   readonly contentBytes: number;
   /** Returns one message of the run, valid until the next call. */
-  select(index: number): NewMessage;
+  select(index: number): MessageContent;
 }
 
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -161,7 +165,7 @@ export interface MessageStore {
   /** Returns the first sequence at or after `from` that holds no message. */
   nextAbsent(from: number): number;
   /** Returns the number of messages on a literal subject. */
-  messagesOf(subject: string): number;
+  messagesOf(subject: TextBytes): number;
   /** Visits the ranges of deleted sequences between the first and the last, in order. */
   eachGap(visit: (first: number, last: number) => boolean | undefined): void;
   /** Visits the messages with the tag in order, from `from` on. Used during recovery. */
@@ -190,7 +194,9 @@ export interface MessageStore {
   /** Returns null if no message has the literal subject. */
   subjectTotals(subject: string): SubjectTotals | null;
   /** Returns the literal subject's first sequence if it has more than `max` messages, and otherwise 0. */
-  firstAbove(subject: string, max: number): number;
+  firstAbove(subject: TextBytes, max: number): number;
+  /** Returns the literal subject's first sequence at or after `from`, or 0 if there is none. */
+  nextOf(subject: TextBytes, from: number): number;
   /**
    * Visits the matching subjects in byte order, starting after `after` if it is given, until `visit` returns false. The totals
    * are valid only during that call. Only their `first` and `last` may read from disk.

@@ -1,19 +1,21 @@
 // Follows the back links in stored records, each of which points to the previous message with the same subject. In a file, removed
 // messages still link the chain while their records exist. If the chain is broken, the caller has to scan.
 
+import type { TextBytes } from "../../base/text-bytes.ts";
+
 /** The result of `backLink` if the record is missing or has another subject. */
 export const noRecord: number = -2;
 
 export interface ChainSource {
   /** Returns the previous sequence on the record's subject: 0 if there is none, `unknownNeighbour` or `noRecord`. */
-  backLink(subject: string, sequence: number): number;
+  backLink(subject: TextBytes, sequence: number): number;
   isPresent(sequence: number): boolean;
 }
 
 /** Returns the message that is `count` messages before `last` on the subject, or 0 if the chain is broken. */
 export function messageBefore(
   source: ChainSource,
-  subject: string,
+  subject: TextBytes,
   last: number,
   count: number,
 ): number {
@@ -27,13 +29,33 @@ export function messageBefore(
   return source.backLink(subject, sequence) === noRecord ? 0 : sequence;
 }
 
+/** Returns the subject's first message at or after `from`, or 0 if the chain from `last` is broken or longer than `maxSteps`. */
+export function firstLinked(
+  source: ChainSource,
+  subject: TextBytes,
+  last: number,
+  from: number,
+  maxSteps: number,
+): number {
+  let first = last;
+  for (let sequence = last, left = maxSteps; sequence >= from; left--) {
+    const previous = left > 0 ? source.backLink(subject, sequence) : noRecord;
+    if (previous < 0) {
+      return 0;
+    }
+    first = source.isPresent(sequence) ? sequence : first;
+    sequence = previous;
+  }
+  return first;
+}
+
 /**
  * Visits the subject's messages from `last` down to `from`. Returns false if the chain is broken or longer than `maxSteps`; the
  * visited messages are then incomplete.
  */
 export function walkChain(
   source: ChainSource,
-  subject: string,
+  subject: TextBytes,
   last: number,
   from: number,
   maxSteps: number,

@@ -41,7 +41,22 @@ export class SubjectFilter {
     if (this.isAll) {
       return true;
     }
+    const { literal, prefix } = this;
+    if (literal !== null) {
+      return length === literal.length && startsWith(bytes, start, literal);
+    }
+    if (prefix !== null) {
+      return length > prefix.length && startsWith(bytes, start, prefix);
+    }
     this.#steps ??= new PatternSteps(this.patterns);
     return this.#steps.matchesAt(bytes, start, length);
   }
+}
+
+function startsWith(bytes: Uint8Array, start: number, byteText: string): boolean {
+  let left = byteText.length;
+  while (left > 0 && bytes[start + left - 1] === byteText.charCodeAt(left - 1)) {
+    left--;
+  }
+  return left === 0;
 }

@@ -3,12 +3,8 @@
 // already has are skipped.
 
 import { unreachable } from "../../base/assert.ts";
-import {
-  emptyMessage,
-  type MessageRun,
-  type MessageStore,
-  type NewMessage,
-} from "../store/message-store.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
+import { emptyMessage, type MessageStore, type NewMessage } from "../store/message-store.ts";
 import type { FilterGroups } from "./filter-groups.ts";
 import type { DraftRun } from "./publish/draft-run.ts";
 import { IdHash } from "./publish/id-hash.ts";
@@ -17,7 +13,7 @@ import type { Removal } from "./removal.ts";
 import type { Origins } from "./source/source-origins.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { StorageBudget } from "./stream-deps.ts";
-import type { LoggedRun, Removed, StreamEntry } from "./stream-entry.ts";
+import type { Removed, StreamEntry } from "./stream-entry.ts";
 import type { Visibility } from "./visibility.ts";
 
 export interface ApplyDeps {
@@ -37,6 +33,7 @@ export class Apply {
   readonly #store: MessageStore;
   readonly #message: NewMessage = emptyMessage();
   readonly #id: IdHash = new IdHash();
+  readonly #subject: TextBytes = new TextBytes();
   #messages: number;
   #bytes: number;
 
@@ -62,9 +59,6 @@ export class Apply {
         return 0;
       case "run":
         this.#appendRun(entry);
-        return 0;
-      case "logged":
-        this.#appendLogged(entry);
         return 0;
       case "batch":
         for (const draft of entry.drafts) {
@@ -118,7 +112,7 @@ export class Apply {
     if (!draft.isUnwanted) {
       this.#deps.removal.schedules?.stored(draft);
     }
-    view.lastMessageId = draft.messageId;
+    view.lastId.set(draft.messageId);
   }
 
   /**
@@ -136,7 +130,7 @@ export class Apply {
     }
     this.#rollUp(draft);
     if (sequence === this.#store.state.lastSequence) {
-      view.lastMessageId = messageId;
+      view.lastId.set(messageId);
     }
   }
 
@@ -159,92 +153,60 @@ export class Apply {
     message.tags = draft.tags;
     store.append(message);
     visibility.stored(store.written, draft.sequence, store.state.bytes - before);
-    groups.stored(draft.subject, draft.sequence);
+    groups.stored(this.#subject.set(draft.subject), draft.sequence);
   }
 
   #appendRun(run: DraftRun): void {
-    const { groups, visibility, view } = this.#deps;
-    const store = this.#store;
-    const { state } = store;
-    const { firstSequence, firstMicros } = run;
-    if (firstSequence <= state.lastSequence) {
-      this.#appendRest(run);
-      return;
-    }
-    let cost = 0;
-    while (run.next()) {
-      const before = state.bytes;
-      store.appendRun(run);
-      cost += state.bytes - before;
-      groups.stored(run.subject, run.lastSequence, run.count);
-    }
-    visibility.stored(store.written, state.lastSequence, cost, run.total);
-    if (run.hasHeaders) {
-      this.#rememberAll(run, firstSequence, firstMicros);
-    }
-    view.lastMessageId = run.lastMessageId;
-  }
-
-  #appendLogged(run: LoggedRun): void {
     const { groups, visibility, view, removal } = this.#deps;
     const store = this.#store;
     const { state } = store;
-    const { subject, count, firstSequence } = run;
-    const last = firstSequence + count - 1;
-    const isNew = firstSequence > state.lastSequence;
-    if (isNew) {
-      const before = state.bytes;
-      store.appendRun(run);
-      groups.stored(subject, last, count);
-      visibility.stored(store.written, last, state.bytes - before, count);
-    } else {
-      this.#appendMissing(run);
+    // The IDs come first, because the run may replace its own messages.
+    for (let row = 0; run.hasIds && row < run.total && view.windowMicros > 0; row++) {
+      run.hashId(row, this.#id);
+      view.duplicates.addHashed(this.#id, run.startSequence + row, run.startMicros + row);
     }
-    for (let index = 0; run.hasIds && index < count && view.windowMicros > 0; index++) {
-      run.hashId(index, this.#id);
-      view.duplicates.addHashed(this.#id, firstSequence + index, run.firstMicros + index);
-    }
-    if (last === state.lastSequence && !run.isFollowed) {
-      view.lastMessageId = run.lastMessageId;
-    }
-    if (run.replaces) {
-      removal.replace(subject, last, isNew);
-    }
-  }
-
-  /** Reapplies a run of which some messages are already stored. */
-  #appendRest(run: DraftRun): void {
+    let messages = 0;
+    let cost = 0;
+    run.rewind();
     while (run.next()) {
-      this.#appendMissing(run);
+      const { subject, firstSequence, count } = run;
+      const last = firstSequence + count - 1;
+      const isNew = firstSequence > state.lastSequence;
+      if (isNew) {
+        const before = state.bytes;
+        store.appendRun(run);
+        messages += count;
+        cost += state.bytes - before;
+        groups.stored(subject, last, count);
+      } else {
+        this.#appendMissing(run);
+      }
+      if (run.replaces) {
+        removal.replace(subject, last, isNew);
+      }
     }
-    if (run.firstSequence > this.#store.state.lastSequence) {
-      this.#deps.view.lastMessageId = run.lastMessageId;
+    if (messages > 0) {
+      visibility.stored(store.written, state.lastSequence, cost, messages);
+    }
+    if (run.endSequence === state.lastSequence) {
+      run.copyLastId(view.lastId);
     }
   }
 
-  #appendMissing(run: MessageRun): void {
+  /** Reapplies a group of messages of which some are already stored. */
+  #appendMissing(run: DraftRun): void {
     const { groups, visibility } = this.#deps;
     const store = this.#store;
     for (let index = 0; index < run.count; index++) {
-      const message = run.select(index);
-      const { sequence } = message;
+      const sequence = run.firstSequence + index;
       if (sequence > store.state.lastSequence) {
         const before = store.state.bytes;
-        store.append(message);
+        store.append({ ...run.select(index), subject: run.subject.text });
         visibility.stored(store.written, sequence, store.state.bytes - before);
         groups.stored(run.subject, sequence);
-      } else {
-        store.restore?.(message);
+      } else if (store.lost !== null) {
+        store.restore?.({ ...run.select(index), subject: run.subject.text });
       }
-    }
-  }
-
-  #rememberAll({ ids, total }: DraftRun, firstSequence: number, firstMicros: number): void {
-    const { view } = this.#deps;
-    const id = this.#id;
-    for (let index = 0; index < total && view.windowMicros > 0; index++) {
-      ids.read(index, id);
-      view.duplicates.addHashed(id, firstSequence + index, firstMicros + index);
     }
   }
 

@@ -2,6 +2,7 @@
 // a replicated stream (replica/log-committer.ts) waits until a quorum has them.
 
 import { assert } from "../../base/assert.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { UnreadableError } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
@@ -31,7 +32,7 @@ export interface Committer {
    * UnreadableError if it cannot be read. `subject` is null if the caller does not know it.
    * `endEvictions` must follow before anything else is proposed.
    */
-  evict(sequence: number, subject: string | null): boolean;
+  evict(sequence: number, subject: TextBytes | null): boolean;
   /** The evictions since the last call commit together with the entry that was proposed before them. */
   endEvictions(): void;
   /** Calls back when everything proposed so far has been applied or abandoned, at once if it already is. */

@@ -3,6 +3,7 @@
 
 import { utf8Text } from "../../base/bytes.ts";
 import { goDuration } from "../../base/go-time.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -14,6 +15,7 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { Committer, OnCommitted } from "./committer.ts";
 import type { HeldMessages } from "./held-messages.ts";
+import type { DraftRun } from "./publish/draft-run.ts";
 import type { MessageClock } from "./publish/message-clock.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
 import { neverExpires, parseTtl } from "./publish/message-ttl.ts";
@@ -129,14 +131,23 @@ export class Expiry {
 
   /** Sets the timer for a message that was just stored. */
   stored(draft: MessageDraft): void {
-    if (this.#maxAgeMicros > 0) {
-      this.#arm(draft.timeMicros + this.#maxAgeMicros);
-    }
+    this.#armFor(draft.timeMicros, draft.messageId !== "");
     if (draft.expiresMicros > 0) {
       this.#arm(draft.expiresMicros);
     }
-    if (draft.messageId !== "") {
-      this.#arm(this.#deps.view.dropTimeOf(draft.timeMicros));
+  }
+
+  /** Like `stored`, for a run. Its first message is the first to expire. */
+  storedRun({ startMicros, hasIds }: DraftRun): void {
+    this.#armFor(startMicros, hasIds);
+  }
+
+  #armFor(timeMicros: number, hasId: boolean): void {
+    if (this.#maxAgeMicros > 0) {
+      this.#arm(timeMicros + this.#maxAgeMicros);
+    }
+    if (hasId) {
+      this.#arm(this.#deps.view.dropTimeOf(timeMicros));
     }
   }
 
@@ -383,7 +394,9 @@ export class Expiry {
     const message = this.#message;
     if (
       !store.read(sequence, message) ||
-      store.messagesOf(message.subject) !== 1 ||
+      store.messagesOf(
+        new TextBytes().point(message.bytes, message.subjectStart, message.subjectLength),
+      ) !== 1 ||
       this.#proposedView.lastSequenceOf(message.subject) !== sequence
     ) {
       return false;

@@ -2,6 +2,8 @@
 // subject, so the cost of a message depends on the filters that match it, not on how many exist. An idle listener costs only a
 // list element.
 
+import { ByteTextCache } from "../../base/byte-text-cache.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { PatternSet } from "../../subjects/pattern-set.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -13,7 +15,12 @@ export const rememberedSubjects = 4096;
 /** Removed groups stay in the pattern index until they outnumber the live groups by more than this. */
 const toleratedGone = 64;
 
+/** Up to this many patterns, a subject is compared with each filter, which needs no string for it. */
+const maxComparedPatterns = 6;
+
 const noGroups: readonly FilterGroup[] = [];
+/** Gives repeated subjects the same string. It is created on first use, because only streams with many filters need it. */
+let subjectTexts: ByteTextCache | null = null;
 
 export class FilterGroup {
   readonly filter: SubjectFilter;
@@ -52,6 +59,10 @@ export class FilterGroups {
   #old: Map<string, readonly FilterGroup[]> = new Map();
   /** All groups, if none of them has a filter. Otherwise null. */
   #unfiltered: readonly FilterGroup[] | null = noGroups;
+  /** All groups, if they have few patterns together. Otherwise null. */
+  #few: readonly FilterGroup[] | null = null;
+  /** The subsets of `#few` that were needed so far, by a bit for each group. */
+  #subsets: (readonly FilterGroup[] | undefined)[] = [];
   #waking: FilterGroup[] = [];
 
   get listenerCount(): number {
@@ -141,8 +152,8 @@ export class FilterGroups {
   }
 
   /** Counts `messages` messages, ending at `sequence`, for each matching group. Listeners are woken when they become visible. */
-  stored(subject: string, sequence: number, messages = 1): void {
-    const groups = this.#unfiltered ?? this.matching(subject);
+  stored(subject: TextBytes, sequence: number, messages = 1): void {
+    const groups = this.matchingBytes(subject);
     for (let at = 0; at < groups.length; at++) {
       const group = groups[at];
       if (group !== undefined) {
@@ -188,6 +199,28 @@ export class FilterGroups {
     }
     const known = this.#young.get(subject) ?? this.#remembered(subject);
     return known ?? this.#remember(subject, this.#match(subject));
+  }
+
+  matchingBytes({ bytes, start, length }: TextBytes): readonly FilterGroup[] {
+    const few = this.#few;
+    if (this.#unfiltered !== null) {
+      return this.#unfiltered;
+    }
+    if (few === null) {
+      subjectTexts ??= new ByteTextCache();
+      return this.matching(subjectTexts.at(bytes, start, length));
+    }
+    let bits = 0;
+    for (let at = 0; at < few.length; at++) {
+      bits |= few[at]?.filter.matchesAt(bytes, start, length) === true ? 1 << at : 0;
+    }
+    return this.#subsets[bits] ?? this.#addSubset(few, bits);
+  }
+
+  #addSubset(few: readonly FilterGroup[], bits: number): readonly FilterGroup[] {
+    const subset = few.filter((_, at) => (bits & (1 << at)) !== 0);
+    this.#subsets[bits] = subset;
+    return subset;
   }
 
   isWanted(subject: string): boolean {
@@ -263,6 +296,10 @@ export class FilterGroups {
       }
     }
     this.#unfiltered = isUnfiltered ? [...this.#byFilter.values()] : null;
+    const few = this.#byFilter.size <= maxComparedPatterns ? [...this.#byFilter.values()] : null;
+    const patterns = few?.reduce((sum, group) => sum + patternsOf(group).length, 0) ?? 0;
+    this.#few = patterns <= maxComparedPatterns ? few : null;
+    this.#subsets = [];
   }
 
   #match(subject: string): readonly FilterGroup[] {

@@ -2,6 +2,7 @@
 // a view that includes the entries in flight, so a replicated stream keeps exactly what an unreplicated one keeps. The
 // evictions that a publish causes are proposed directly after it, and its acknowledgement waits for them.
 
+import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageStore, SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
@@ -30,6 +31,7 @@ export class LimitPlanner {
   readonly #deps: LimitPlannerDeps;
   readonly #store: MessageStore;
   readonly #committer: Committer;
+  readonly #key: TextBytes = new TextBytes();
   #config: StreamConfig;
   /** Whether a publish can push out other messages. */
   #hasLimits = false;
@@ -131,7 +133,7 @@ export class LimitPlanner {
       if (subject === undefined) {
         break;
       }
-      left -= Math.max(this.#evictOldest(subject, left), 1);
+      left -= Math.max(this.#evictOldest(this.#key.set(subject), left), 1);
       if (left > 0 && !this.#isUnreadable) {
         this.#subjectsOver.pop();
       }
@@ -149,10 +151,10 @@ export class LimitPlanner {
 
   #enforceSubjectsOf(entry: StreamEntry, extra: number): void {
     if (entry.kind === "append") {
-      this.#enforceSubject(entry.subject, 1 + extra);
+      this.#enforceSubject(this.#key.set(entry.subject), 1 + extra);
     } else if (entry.kind === "batch") {
       for (const { subject } of entry.drafts) {
-        this.#enforceSubject(subject, 1 + extra);
+        this.#enforceSubject(this.#key.set(subject), 1 + extra);
       }
     } else if (entry.kind === "run") {
       entry.rewind();
@@ -162,15 +164,15 @@ export class LimitPlanner {
     }
   }
 
-  #enforceSubject(subject: string, maxEvictions: number): void {
+  #enforceSubject(subject: TextBytes, maxEvictions: number): void {
     this.#evictOldest(subject, maxEvictions);
-    if (this.#isUnreadable && this.#subjectsOver.at(-1) !== subject) {
-      this.#subjectsOver.push(subject);
+    if (this.#isUnreadable && this.#subjectsOver.at(-1) !== subject.text) {
+      this.#subjectsOver.push(subject.text);
     }
   }
 
   /** Evicts the oldest messages while the subject has too many or, without a subject, the stream is too large. Returns how many. */
-  #evictOldest(subject: string | null, maxEvictions: number): number {
+  #evictOldest(subject: TextBytes | null, maxEvictions: number): number {
     let evicted = 0;
     try {
       for (; evicted < maxEvictions && !this.#isUnreadable; evicted++) {
@@ -187,7 +189,7 @@ export class LimitPlanner {
   }
 
   /** Returns 0 if the limit is kept. */
-  #nextToEvict(subject: string | null): number {
+  #nextToEvict(subject: TextBytes | null): number {
     if (subject !== null) {
       return this.#view.firstAbove(subject, this.#config.maxMessagesPerSubject);
     }

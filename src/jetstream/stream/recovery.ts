@@ -75,7 +75,7 @@ function recoverIds(
       view.duplicates.add(id, message.sequence, message.timeMicros);
     }
     if (message.sequence === lastSequence) {
-      view.lastMessageId = id;
+      view.lastId.set(id);
     }
     return true;
   };

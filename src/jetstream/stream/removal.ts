@@ -1,12 +1,13 @@
 // Removes messages from a stream and notifies the schedules and the consumers whose filter matches. Only apply.ts calls it.
 // A removal that fails to read a message does not throw. It is handed to `onUnfinished`, to be applied again later.
 
+import { TextBytes } from "../../base/text-bytes.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, UnreadableError, unavailableOrRethrow } from "../store/unreadable.ts";
-import type { FilterGroups } from "./filter-groups.ts";
+import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
 import type { RemovedIds } from "./publish/removed-ids.ts";
 import type { ScheduleTable } from "./schedule/schedule-table.ts";
 import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "./stream-entry.ts";
@@ -22,6 +23,7 @@ export class Removal {
   readonly #gone: RemovedIds | null;
   readonly #onUnfinished: (entry: PurgeEntry | RemoveEntry) => void;
   readonly #message: MessageView = new MessageView();
+  readonly #subject: TextBytes = new TextBytes();
   /** True while messages are being removed by a purge. */
   #isPurging = false;
 
@@ -81,7 +83,7 @@ export class Removal {
   /** Removes the earlier messages that a rollup message replaces. */
   rollUp(filter: string, below: number): void {
     const { messages } = this.#store.state;
-    const found = isAll(filter) ? messages - 1 : this.#store.messagesOf(filter);
+    const found = isAll(filter) ? messages - 1 : this.#store.messagesOf(this.#subject.set(filter));
     this.purge(filter, below, found <= maxIndividualNotifications);
   }
 
@@ -89,7 +91,7 @@ export class Removal {
    * Evicts the messages of a literal subject that are older than `sequence`. `isLast` means that this message is the subject's last
    * one, which is not certain when a log is replayed.
    */
-  replace(subject: string, sequence: number, isLast: boolean): void {
+  replace(subject: TextBytes, sequence: number, isLast: boolean): void {
     const store = this.#store;
     const { messages } = store.state;
     const kept = isLast ? 1 : 0;
@@ -102,7 +104,7 @@ export class Removal {
     } catch (failure) {
       this.#interrupted(
         failure,
-        { kind: "purge", filter: subject, below: sequence, isFew: false },
+        { kind: "purge", filter: subject.text, below: sequence, isFew: false },
         messages,
       );
     }
@@ -152,8 +154,13 @@ export class Removal {
     if (!this.#hasListeners) {
       return this.#take(sequence, erases);
     }
-    const isRead = this.#store.read(sequence, this.#message);
-    const subject = isRead ? this.#message.subject : "";
+    const message = this.#message;
+    const isRead = this.#store.read(sequence, message);
+    const subject = this.#subject.copy(
+      message.bytes,
+      message.subjectStart,
+      isRead ? message.subjectLength : 0,
+    );
     if (!this.#take(sequence, erases)) {
       return false;
     }
@@ -242,7 +249,7 @@ export class Removal {
       }
       removed++;
       if (shouldNotify) {
-        this.#notify(sequence, subject);
+        this.#notify(sequence, this.#subject.set(subject));
       }
       totals = this.#store.subjectTotals(subject);
     }
@@ -265,15 +272,21 @@ export class Removal {
     return removed;
   }
 
-  #notify(sequence: number, subject: string): void {
-    this.schedules?.removed(sequence, subject);
-    if (this.#groups.listenerCount === 0) {
+  #notify(sequence: number, subject: TextBytes): void {
+    this.schedules?.removed(sequence, subject.text);
+    for (const group of this.#groups.matchingBytes(subject)) {
+      this.#notifyGroup(group, sequence);
+    }
+  }
+
+  #notifyGroup({ listeners }: FilterGroup, sequence: number): void {
+    if (listeners.length === 1) {
+      listeners[0]?.onRemoved(sequence, this.#isPurging);
       return;
     }
-    for (const group of this.#groups.matching(subject)) {
-      for (const listener of [...group.listeners]) {
-        listener.onRemoved(sequence, subject, this.#isPurging);
-      }
+    // The list is copied because a listener may remove itself or another.
+    for (const listener of [...listeners]) {
+      listener.onRemoved(sequence, this.#isPurging);
     }
   }
 }

@@ -1,5 +1,6 @@
 // Implements the view of a stream's applied state. An unreplicated stream has no entries in flight, so this is its only view.
 
+import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro, microsPerMilli, microsPerSecond } from "../../base/time-units.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -23,7 +24,7 @@ type StoredViewDeps = Pick<StreamDeps, "store" | "config" | "timers" | "openIds"
 
 export class StoredView implements RetentionView {
   /** Only apply.ts sets this field and the configuration. */
-  lastMessageId = "";
+  readonly lastId: TextBytes = new TextBytes();
   #config: StreamConfig;
   readonly bytesInLine = 0;
   readonly proposedSubjects: Iterable<string> = [];
@@ -35,6 +36,7 @@ export class StoredView implements RetentionView {
   readonly #clock: MessageClock;
   readonly #timers: Timers;
   readonly #message: MessageView = new MessageView();
+  readonly #key: TextBytes = new TextBytes();
   #sweep: Disposable | null = null;
 
   constructor({ store, config, timers, openIds }: StoredViewDeps, clock: MessageClock) {
@@ -63,11 +65,15 @@ export class StoredView implements RetentionView {
     return this.#store.state.lastSequence;
   }
 
+  get lastMessageId(): string {
+    return this.lastId.text;
+  }
+
   get firstSequence(): number {
     return this.#store.state.firstSequence;
   }
 
-  firstAbove(subject: string, max: number): number {
+  firstAbove(subject: TextBytes, max: number): number {
     return this.#store.firstAbove(subject, max);
   }
 
@@ -144,7 +150,8 @@ export class StoredView implements RetentionView {
 
   #lastFoundOf(subject: string): number {
     if (!hasWildcard(subject)) {
-      return this.#store.subjectTotals(subject)?.last ?? 0;
+      const { bytes, start, length } = this.#key.set(subject);
+      return this.#store.lastAt(bytes, start, length);
     }
     const isFound = this.#store.previous(
       new SubjectFilter([subject]),
@@ -155,7 +162,7 @@ export class StoredView implements RetentionView {
   }
 
   messagesOf(subject: string): number {
-    return this.#store.messagesOf(subject);
+    return this.#store.messagesOf(this.#key.set(subject));
   }
 
   oldestCostOf(subject: string): number {

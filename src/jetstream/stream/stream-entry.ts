@@ -2,16 +2,13 @@
 // records all decisions, including sequences and timestamps, so applying it again to a stream that has since advanced changes
 // nothing.
 
-import type { MessageRun } from "../store/message-store.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { DraftRun } from "./publish/draft-run.ts";
-import type { IdHash } from "./publish/id-hash.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 
 export type StreamEntry =
   | MessageDraft
   | DraftRun
-  | LoggedRun
   | BatchEntry
   | SkipEntry
   | RemoveEntry
@@ -20,20 +17,6 @@ export type StreamEntry =
   | PurgedEntry
   | ConfigureEntry
   | OriginsEntry;
-
-/** Consecutive messages on one subject, as they are read from a replicated stream's log. The object is reused. */
-export interface LoggedRun extends MessageRun {
-  readonly kind: "logged";
-  readonly firstMicros: number;
-  /** Whether each message has a message ID. */
-  readonly hasIds: boolean;
-  /** The last message removes all earlier messages on the subject. */
-  readonly replaces: boolean;
-  /** Another run is applied directly after this one, so this one's last message ID is never observed. */
-  readonly isFollowed: boolean;
-  readonly lastMessageId: string;
-  hashId(index: number, into: IdHash): void;
-}
 
 /** Messages that are stored atomically. */
 export interface BatchEntry {

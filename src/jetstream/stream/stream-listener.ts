@@ -11,7 +11,7 @@ export interface StreamListener {
    */
   onStored(lastSequence: number): void;
   /** A message was removed by something other than this listener's acknowledgement. `isPurged` is true if a purge removed it. */
-  onRemoved(sequence: number, subject: string, isPurged?: boolean): void;
+  onRemoved(sequence: number, isPurged?: boolean): void;
   /** Many messages were removed, so the listener must recount its pending messages. `isPrefix` means that all were before the first remaining one. */
   onPurged(isPrefix?: boolean): void;
   /** Whether the listener still needs this message, which matches its filter. Used by interest and work-queue retention. */

@@ -1,6 +1,7 @@
 // Defines the read-only view of a stream that the admission rules use. It covers stored messages and those still in flight.
 // All members except `lastSequence`, `lastMessageId`, `sequenceOfMessageId` and `bytesInLine` may throw UnreadableError.
 
+import type { TextBytes } from "../../base/text-bytes.ts";
 import type { IdHash } from "./publish/id-hash.ts";
 
 export interface StreamView {
@@ -27,7 +28,7 @@ export interface RetentionView extends StreamView {
   /** `lastSequence + 1` if the stream is empty. */
   readonly firstSequence: number;
   /** The oldest message of a literal subject if it has more than `max`, otherwise 0. */
-  firstAbove(subject: string, max: number): number;
+  firstAbove(subject: TextBytes, max: number): number;
   /** Whether the ID with this hash is in the duplicate window. */
   knowsId(hash: IdHash): boolean;
   isPresent(sequence: number): boolean;

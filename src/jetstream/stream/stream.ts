@@ -168,7 +168,7 @@ export class Stream implements StreamCore {
     };
     this.publishing = new Publishing(publishing);
     this.publishing.configure(config, deps.random);
-    this.ingest = new Ingest(this.publishing, new PublishRuns(publishing, view));
+    this.ingest = new Ingest(this.publishing, new PublishRuns(publishing, view, groups));
     this.direct = new DirectGet(this, this.#queue);
     this.#openSchedules();
     this.#recover();

@@ -2,6 +2,7 @@
 // in the segment; `SegmentedLog` decides when they are written and synced.
 
 import type { CopyBytes } from "../../base/bytes.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 import { Block } from "../block/block.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import type { RewrittenTail } from "../log-tail.ts";
@@ -114,14 +115,14 @@ export class LogWriter {
   /**
    * Adds a message and returns its record length. `previous` is the previous sequence on its subject: 0 if none, -1 if unknown.
    */
-  message(content: RecordContent, previous: number): number {
-    const length = messageLength(content);
+  message(content: RecordContent, subject: TextBytes, previous: number): number {
+    const length = messageLength(content, subject);
     const back = backTo(previous, content.sequence);
     const place = this.#place(length);
     const block = this.#tail;
     if (block !== null) {
       const leftOut = Math.min(content.sequence - this.nextSequence, maxSkippedSequences);
-      writeMessage(block.bytes, block.view, place, length, content, leftOut, back, this.#copy);
+      writeMessage(block.bytes, block.view, place, content, subject, leftOut, back, this.#copy);
       if (block.isLarge) {
         // Compute the checksum while the data is still in the CPU cache.
         this.#sum(block);

@@ -11,6 +11,7 @@
 //    +---------+--------+------+----------+   preceding bytes, XORed with the log's salt. All integers are little-endian.
 
 import type { CopyBytes } from "../../base/bytes.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 
 export const recordKind = {
   message: 1,
@@ -73,13 +74,11 @@ export const maxRecordLength = 0x7fff_ffff;
 
 const span32 = 0x1_0000_0000;
 
-/** A message to be written. The caller reuses the object and its buffers, so no reference to them is kept. */
+/** A message to be written, without its subject. The caller reuses the object and its buffers, so no reference to them is kept. */
 export interface RecordContent {
   readonly sequence: number;
   readonly timeMicros: number;
   readonly restNanos: number;
-  /** A byte string, with one byte per character. */
-  readonly subject: string;
   readonly headerBytes: Uint8Array;
   readonly headerStart: number;
   readonly headerLength: number;
@@ -91,8 +90,8 @@ export interface RecordContent {
 }
 
 /** The result is an int32 for the JIT compiler too. One floating-point length would slow down all later writes to its block. */
-export function messageLength(content: RecordContent): number {
-  return (recordOverhead + content.subject.length + content.headerLength + content.bodyLength) | 0;
+export function messageLength(content: RecordContent, subject: TextBytes): number {
+  return (recordOverhead + subject.length + content.headerLength + content.bodyLength) | 0;
 }
 
 /** Writes an integer from 0 to 2^53 - 1 as eight bytes. */
@@ -134,15 +133,15 @@ export function writeMessage(
   bytes: Uint8Array,
   view: DataView,
   at: number,
-  length: number,
   content: RecordContent,
+  subject: TextBytes,
   leftOut: number,
   back: number,
   copy: CopyBytes,
 ): void {
-  const { subject, headerLength, bodyBytes, bodyStart, bodyLength } = content;
+  const { headerLength, bodyBytes, bodyStart, bodyLength } = content;
   const subjectLength = subject.length;
-  view.setUint32(at, length, true);
+  view.setUint32(at, messageLength(content, subject), true);
   bytes[at + fieldOffset.kind] = recordKind.message;
   bytes[at + fieldOffset.tags] = content.tags;
   view.setUint16(at + fieldOffset.restNanos, content.restNanos, true);
@@ -154,9 +153,7 @@ export function writeMessage(
   view.setUint16(at + fieldOffset.leftOut, leftOut, true);
   view.setUint32(at + fieldOffset.back, back, true);
   let place = at + fieldOffset.content;
-  for (let index = 0; index < subjectLength; index++) {
-    bytes[place + index] = subject.charCodeAt(index);
-  }
+  subject.writeTo(bytes, place);
   place += subjectLength;
   if (headerLength > 0) {
     const { headerBytes, headerStart } = content;

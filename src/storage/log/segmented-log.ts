@@ -3,6 +3,7 @@
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf, type ServerError } from "../../base/server-error.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import { type Committed, maxWriteDelayMillis } from "../file/group-commit.ts";
 import { maxSharedWriteBytes, type RedoBatch } from "../redo/redo.ts";
@@ -219,11 +220,11 @@ export class SegmentedLog implements Committed, CompactedLog {
   /**
    * `previous` is the previous sequence on the subject: 0 if none, -1 if unknown. `isSameChange` reuses the last change's ticket.
    */
-  append(content: RecordContent, previous: number, isSameChange = false): void {
+  append(content: RecordContent, subject: TextBytes, previous: number, isSameChange = false): void {
     if (!isSameChange) {
       this.#change();
     }
-    const length = this.#writer.message(content, previous);
+    const length = this.#writer.message(content, subject, previous);
     const active = this.#active;
     active.live++;
     active.liveBytes += length;

@@ -2,6 +2,7 @@
 // tests for durability tickets and expiry.
 
 import { describe, expect, test } from "bun:test";
+import { TextBytes } from "../../../src/base/text-bytes.ts";
 import { messageCost } from "../../../src/jetstream/store/message-cost.ts";
 import {
   emptyMessage,
@@ -161,6 +162,10 @@ class Pair {
     expect(found ? shown(this.#view) : null).toEqual(withoutTags(this.plain.read(near)));
     const next = this.store.next(filter, near, this.#view);
     expect(next ? shown(this.#view) : null).toEqual(withoutTags(this.plain.next(filter, near)));
+    const subject = dice.pick(subjects);
+    expect(this.store.nextOf(new TextBytes().set(subject), near)).toBe(
+      this.plain.next(new SubjectFilter([subject]), near)?.sequence ?? 0,
+    );
     const previous = this.store.previous(filter, near, this.#view);
     expect(previous ? shown(this.#view) : null).toEqual(
       withoutTags(this.plain.previous(filter, near)),
@@ -257,7 +262,14 @@ class Pair {
     const count = bodies.length;
     const contentBytes = subject.length * count + [...headers, ...bodies].join("").length;
     const ticket = this.store.written + 1;
-    this.store.appendRun({ count, subject, firstSequence, hasHeaders, contentBytes, select });
+    this.store.appendRun({
+      count,
+      subject: new TextBytes().set(subject),
+      firstSequence,
+      hasHeaders,
+      contentBytes,
+      select,
+    });
     expect(this.store.written).toBe(ticket);
     for (let index = 0; index < count; index++) {
       this.plain.append(select(index));

@@ -4,6 +4,7 @@
 import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { TextBytes } from "../../../src/base/text-bytes.ts";
 import { SilentLog } from "../../../src/host/silent-log.ts";
 import { openFileStores } from "../../../src/jetstream/store/file-stores.ts";
 import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
@@ -190,7 +191,14 @@ export class StoreStage {
     };
     const count = lengths.length;
     const contentBytes = lengths.reduce((sum, length) => sum + subject.length + length, 0);
-    store.appendRun({ count, subject, firstSequence, hasHeaders: false, contentBytes, select });
+    store.appendRun({
+      count,
+      subject: new TextBytes().set(subject),
+      firstSequence,
+      hasHeaders: false,
+      contentBytes,
+      select,
+    });
     this.#lastTimeMicros = firstMicros + count;
     for (const [index, length] of lengths.entries()) {
       this.#messages.set(firstSequence + index, {

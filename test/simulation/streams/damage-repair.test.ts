@@ -417,7 +417,7 @@ test("a message with a valid checksum but different contents is replaced", async
   spyOn(FileStore.prototype, "appendRun").mockImplementation(function (this: FileStore, run) {
     const message = run.select(0);
     if (message.sequence === 7 && ++appends === 2) {
-      this.append({ ...message, bodyStart: message.bodyStart - 1 });
+      this.append({ ...message, subject: run.subject.text, bodyStart: message.bodyStart - 1 });
     } else {
       appendRun.call(this, run);
     }

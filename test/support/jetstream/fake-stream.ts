@@ -82,7 +82,7 @@ export class FakeStream implements StreamAccess {
     this.store.remove(sequence, false);
     for (const listener of [...this.#listeners.keys()]) {
       if (listener.filter.matches(subject)) {
-        listener.onRemoved(sequence, subject);
+        listener.onRemoved(sequence);
       }
     }
     return true;

@@ -56,7 +56,6 @@ export function contentOf(fields: Partial<RecordContent>): RecordContent {
     sequence: 1,
     timeMicros: 1_700_000_000_000_000,
     restNanos: 0,
-    subject: "a.b",
     headerBytes: new Uint8Array(0),
     headerStart: 0,
     headerLength: 0,

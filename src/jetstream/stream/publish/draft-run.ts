@@ -1,157 +1,213 @@
-// Represents a run: consecutive publishes that are stored as one entry. Either none has headers or each has only a message ID.
-// Adjacent messages on one subject form a group that shares its fields, and no bytes are copied. Like a draft, a run is mutable
-// and reused.
+// Represents a run: consecutive publishes that are proposed and stored as one entry. It locates each message in the buffer that it
+// arrived in, a client's or the Raft log's, so a message needs no copy, string or object. Adjacent messages on one subject form a
+// group. Like a draft, a run is mutable and reused.
 
-import { byteTextAt } from "../../../base/byte-text.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
 import {
   emptyMessage,
+  type MessageContent,
   type MessageRun,
   messageTag,
-  type NewMessage,
 } from "../../store/message-store.ts";
-import { MessageDraft } from "./message-draft.ts";
-import { idEnd, idStart, RunIds } from "./run-ids.ts";
+import type { IdHash } from "./id-hash.ts";
+import type { RunIds } from "./run-ids.ts";
 
-/** Locates the parts of received messages in their buffer. */
-export interface PublishRows {
-  readonly bytes: Uint8Array;
-  headerStart(row: number): number;
-  headerLength(row: number): number;
-  bodyStart(row: number): number;
-  bodyLength(row: number): number;
-  contentBytes(row: number, count: number): number;
-  sameSubject(row: number, max: number): number;
-}
+/** A run is not extended beyond this many messages. */
+export const maxRunMessages = 256;
+
+const column = {
+  /** The messages of a group have the same offset here. */
+  subject: 0,
+  subjectLength: 1,
+  header: 2,
+  headerLength: 3,
+  body: 4,
+  bodyLength: 5,
+  id: 6,
+  idLength: 7,
+} as const;
+const columns = 8;
+/** An idle run keeps space for this many messages. */
+const keptMessages = 4;
+
+const noBytes: Uint8Array = new Uint8Array(0);
+const noRows: Int32Array = new Int32Array(0);
+/** The rows of an earlier long run. All streams share them, because few runs are in use at the same time. */
+let spareRows: Int32Array = noRows;
 
 export class DraftRun implements MessageRun {
   readonly kind = "run" as const;
-  /** The number of messages in the whole run. */
+  /** The number of messages in the whole run, and the size of their subjects, headers and bodies. */
   total = 0;
-  /** True if each message has a message ID and no other header. `ids` then holds the IDs in order. */
+  totalBytes = 0;
+  /** The sequence and time of the first message. Each further one has the next sequence and is one microsecond later. */
+  startSequence = 0;
+  startMicros = 0;
+  /** Either all messages have headers or none does, and the same goes for message IDs. */
   hasHeaders = false;
-  #ids: RunIds | null = null;
-  // These fields describe the same-subject group that `next` last advanced to.
+  hasIds = false;
+  /** The last message of each group removes all earlier messages on its subject. */
+  replaces = false;
+  /** The hashes of the message IDs, if they are already known. */
+  ids: RunIds | null = null;
+  // These fields describe the group that `next` last advanced to.
+  readonly subject: TextBytes = new TextBytes();
   count = 0;
   contentBytes = 0;
   firstSequence = 0;
-  firstMicros = 0;
-  readonly #rows: PublishRows;
-  readonly #subjectAt: (row: number) => string;
   #firstRow = 0;
-  #lastRow = 0;
-  #left = 0;
-  readonly #message: NewMessage = emptyMessage();
+  #rows: Int32Array = noRows;
+  #subjects: Uint8Array = noBytes;
+  readonly #message: MessageContent = emptyMessage();
 
-  constructor(rows: PublishRows, subjectAt: (row: number) => string) {
-    this.#rows = rows;
-    this.#subjectAt = subjectAt;
+  /** The sequence of the last message of the whole run. */
+  get endSequence(): number {
+    return this.startSequence + this.total - 1;
   }
 
-  /** Only meaningful if the run has headers. */
-  get ids(): RunIds {
-    this.#ids ??= new RunIds();
-    return this.#ids;
-  }
-
-  /** The size of the whole run. */
-  get totals(): Pick<MessageRun, "count" | "hasHeaders" | "contentBytes"> {
-    const { total, hasHeaders } = this;
-    const contentBytes = this.#rows.contentBytes(this.#lastRow - total + 1, total);
-    return { count: total, hasHeaders, contentBytes };
-  }
-
-  get subject(): string {
-    return this.#message.subject;
-  }
-
-  get lastSequence(): number {
-    return this.firstSequence + this.count - 1;
-  }
-
-  /** The ID of the last message, or "" if it has none. */
-  get lastMessageId(): string {
-    return this.hasHeaders ? this.#rowId(this.#lastRow) : "";
-  }
-
-  /**
-   * Starts a run at this sequence and time. Each further message gets the next sequence and a timestamp one microsecond later.
-   */
-  begin(firstRow: number, total: number, firstSequence: number, firstMicros: number): void {
-    this.total = total;
-    this.hasHeaders = this.#rows.headerLength(firstRow) > 0;
-    this.#lastRow = firstRow + total - 1;
-    this.count = 0;
-    this.firstSequence = firstSequence;
-    this.#firstRow = firstRow;
-    this.firstMicros = firstMicros;
-    this.#left = total;
-    const message = this.#message;
-    message.headerBytes = this.#rows.bytes;
-    message.headerLength = 0;
-    message.bodyBytes = this.#rows.bytes;
-    message.tags = this.hasHeaders ? messageTag.messageId : 0;
-  }
-
-  /** Starts again at the first message. */
-  rewind(): void {
-    const firstRow = this.#lastRow - this.total + 1;
-    const passed = this.#firstRow - firstRow;
-    this.begin(firstRow, this.total, this.firstSequence - passed, this.firstMicros - passed);
-  }
-
-  /** A copy of one message of a run without headers; null if the sequence is not in the run. The run must be rewound. */
-  draftAt(sequence: number): MessageDraft | null {
-    let draft: MessageDraft | null = null;
-    while (draft === null && sequence >= this.firstSequence && this.next()) {
-      if (sequence <= this.lastSequence) {
-        const { timeMicros, bodyBytes, bodyStart, bodyLength } = this.select(
-          sequence - this.firstSequence,
-        );
-        draft = new MessageDraft();
-        draft.sequence = sequence;
-        draft.timeMicros = timeMicros;
-        draft.subject = this.subject;
-        draft.setBody(bodyBytes.subarray(bodyStart, bodyStart + bodyLength));
-      }
-    }
+  /** Starts an empty run. Offsets refer to `bytes`, and those of subjects to `subjects`. */
+  begin(
+    bytes: Uint8Array,
+    hasHeaders: boolean,
+    hasIds: boolean,
+    subjects: Uint8Array = bytes,
+  ): void {
+    this.total = 0;
+    this.totalBytes = 0;
+    this.hasHeaders = hasHeaders;
+    this.hasIds = hasIds;
+    this.replaces = false;
+    this.ids = null;
+    this.#subjects = subjects;
+    this.#message.headerBytes = bytes;
+    this.#message.bodyBytes = bytes;
+    this.#message.tags = hasIds ? messageTag.messageId : 0;
     this.rewind();
-    return draft;
   }
 
-  /** Advances to the next group of messages on one subject. Returns false at the end of the run. */
+  /** Adds a message. It joins the group of the previous one if `subject` is the same offset. */
+  add(
+    subject: number,
+    subjectLength: number,
+    header: number,
+    headerLength: number,
+    body: number,
+    bodyLength: number,
+  ): void {
+    const at = this.total * columns;
+    if (at === this.#rows.length) {
+      this.#grow();
+    }
+    const rows = this.#rows;
+    rows[at + column.subject] = subject;
+    rows[at + column.subjectLength] = subjectLength;
+    rows[at + column.header] = header;
+    rows[at + column.headerLength] = headerLength;
+    rows[at + column.body] = body;
+    rows[at + column.bodyLength] = bodyLength;
+    this.total++;
+    this.totalBytes += subjectLength + headerLength + bodyLength;
+  }
+
+  /** Locates the ID of the message that was added last. `offset` counts from the start of its headers. */
+  addId(offset: number, length: number): void {
+    const at = (this.total - 1) * columns;
+    this.#rows[at + column.id] = offset;
+    this.#rows[at + column.idLength] = length;
+  }
+
+  /** Empties the run and lets go of its buffers. */
+  end(): void {
+    this.begin(noBytes, false, false);
+    this.subject.point(noBytes, 0, 0);
+    const { length } = this.#rows;
+    if (length > keptMessages * columns) {
+      spareRows = length <= 2 * maxRunMessages * columns ? this.#rows : spareRows;
+      this.#rows = noRows;
+    }
+  }
+
+  /** Goes back to before the first group. */
+  rewind(): void {
+    this.#firstRow = 0;
+    this.count = 0;
+  }
+
+  /** Advances to the next group. Returns false at the end of the run. */
   next(): boolean {
-    const { count } = this;
-    this.firstSequence += count;
-    this.#firstRow += count;
-    this.firstMicros += count;
-    if (this.#left === 0) {
-      this.count = 0;
+    const rows = this.#rows;
+    const first = this.#firstRow + this.count;
+    this.#firstRow = first;
+    this.count = 0;
+    if (first >= this.total) {
       return false;
     }
-    this.count = this.#rows.sameSubject(this.#firstRow, this.#left);
-    this.#left -= this.count;
-    this.contentBytes = this.#rows.contentBytes(this.#firstRow, this.count);
-    this.#message.subject = this.#subjectAt(this.#firstRow);
+    const subject = rows[first * columns + column.subject] ?? 0;
+    const subjectLength = rows[first * columns + column.subjectLength] ?? 0;
+    let row = first;
+    let bytes = 0;
+    for (; row < this.total && rows[row * columns + column.subject] === subject; row++) {
+      const at = row * columns;
+      bytes +=
+        subjectLength + (rows[at + column.headerLength] ?? 0) + (rows[at + column.bodyLength] ?? 0);
+    }
+    this.count = row - first;
+    this.contentBytes = bytes;
+    this.firstSequence = this.startSequence + first;
+    this.subject.point(this.#subjects, subject, subjectLength);
     return true;
   }
 
-  select(index: number): NewMessage {
+  select(index: number): MessageContent {
     const message = this.#message;
+    const rows = this.#rows;
     const row = this.#firstRow + index;
-    message.sequence = this.firstSequence + index;
-    message.timeMicros = this.firstMicros + index;
-    if (this.hasHeaders) {
-      message.headerStart = this.#rows.headerStart(row);
-      message.headerLength = this.#rows.headerLength(row);
-    }
-    message.bodyStart = this.#rows.bodyStart(row);
-    message.bodyLength = this.#rows.bodyLength(row);
+    const at = row * columns;
+    message.sequence = this.startSequence + row;
+    message.timeMicros = this.startMicros + row;
+    message.headerStart = rows[at + column.header] ?? 0;
+    message.headerLength = rows[at + column.headerLength] ?? 0;
+    message.bodyStart = rows[at + column.body] ?? 0;
+    message.bodyLength = rows[at + column.bodyLength] ?? 0;
     return message;
   }
 
-  #rowId(row: number): string {
-    const rows = this.#rows;
-    const length = rows.headerLength(row) - idStart - idEnd;
-    return byteTextAt(rows.bytes, rows.headerStart(row) + idStart, length);
+  // --- message IDs. `row` counts from the start of the whole run.
+
+  idOffset(row: number): number {
+    return this.#rows[row * columns + column.id] ?? 0;
+  }
+
+  idLength(row: number): number {
+    return this.#rows[row * columns + column.idLength] ?? 0;
+  }
+
+  hashId(row: number, into: IdHash): void {
+    if (this.ids === null) {
+      into.ofBytes(this.#message.headerBytes, this.#idStart(row), this.idLength(row));
+    } else {
+      this.ids.read(row, into);
+    }
+  }
+
+  /** Copies the ID of the last message, which is empty if the run has no IDs. */
+  copyLastId(into: TextBytes): void {
+    const row = this.total - 1;
+    into.copy(this.#message.headerBytes, this.#idStart(row), this.hasIds ? this.idLength(row) : 0);
+  }
+
+  #idStart(row: number): number {
+    return (this.#rows[row * columns + column.header] ?? 0) + this.idOffset(row);
+  }
+
+  #grow(): void {
+    const old = this.#rows;
+    if (old.length > 0 && spareRows.length > old.length) {
+      this.#rows = spareRows;
+      spareRows = noRows;
+    } else {
+      this.#rows = new Int32Array(Math.max(2 * old.length, keptMessages * columns));
+    }
+    this.#rows.set(old);
   }
 }

@@ -1,5 +1,5 @@
-// Receives the publishes of a stream, as one internal subscriber on all of its subjects. It points the stream's draft at each
-// message, without copying it, and passes the draft to Publishing.
+// Receives the publishes of a stream, as one internal subscriber on all of its subjects. Plain messages go to PublishRuns.
+// For any other, it points the stream's draft at the message, without copying it, and passes the draft to Publishing.
 
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { Fields, parseJsonObject } from "../../../base/decode.ts";
@@ -84,8 +84,9 @@ export class Ingest implements Subscriber {
   }
 
   deliver(message: PassingMessage): void {
-    this.#publish(message);
-    this.#publishRuns.take(this.#draft, message);
+    if (!this.#publishRuns.take(message)) {
+      this.#publish(message);
+    }
   }
 
   /** Publishes a message that arrived while the stream was not subscribed. */

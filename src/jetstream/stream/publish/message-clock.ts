@@ -22,22 +22,13 @@ export class MessageClock {
   }
 
   /**
-   * Returns the timestamp for a message. A round is a set of messages that arrived together. The clock is read for the first of
+   * Reserves the timestamps of `count` messages and returns the first. A round is a set of messages that arrived together. The clock is read for the first of
    * them, and each later one is stamped one microsecond after the previous. For round 0 the clock is always read.
    */
-  stamp(round: number): number {
-    if (round !== 0 && round === this.#round) {
-      this.#lastMicros += 1;
-      return this.#lastMicros;
-    }
+  stamp(round: number, count = 1): number {
+    const first = round !== 0 && round === this.#round ? this.#lastMicros + 1 : this.nowMicros();
     this.#round = round;
-    return this.nowMicros();
-  }
-
-  /** Reserves `count` consecutive timestamps after the last one issued, and returns the first. */
-  stampRun(count: number): number {
-    const first = this.#lastMicros + 1;
-    this.#lastMicros += count;
+    this.#lastMicros = first + count - 1;
     return first;
   }
 

@@ -1,149 +1,182 @@
-// Stores consecutive publishes from one client as a single entry (a run), without repeating the admission checks that the
-// preceding publish passed. The messages must have no headers, or each only a new message ID. A message that differs, or that
-// might reach a limit, takes the normal publish path.
+// Stores plain publishes as runs, without a draft and the admission rules for each. A message is plain if it has no headers or only
+// a new message ID, and is certain to be admitted. Any other message, and one that might reach a limit, takes the path of
+// publishing.ts.
 
-import type { ReplyRows } from "../../../base/answers.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { maxSubjectLength } from "../../../storage/log/record.ts";
 import { messageCost } from "../../store/message-cost.ts";
+import { unavailableOrRethrow } from "../../store/unreadable.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
+import type { FilterGroups } from "../filter-groups.ts";
 import type { StoredView } from "../stored-view.ts";
-import { DraftRun } from "./draft-run.ts";
+import { DraftRun, maxRunMessages } from "./draft-run.ts";
 import { IdHash } from "./id-hash.ts";
-import type { MessageDraft } from "./message-draft.ts";
-import { natsHeader } from "./nats-headers.ts";
 import type { PublishingDeps } from "./publishing.ts";
+import { maxHeaderBytes } from "./rules/headers.ts";
 import { largestJump } from "./rules/limits.ts";
-import { idEnd, idStart, RunIds } from "./run-ids.ts";
+import { RunIds } from "./run-ids.ts";
 
-/** Larger messages cost so much individually that a run gains nothing. */
-const maxRunMessageBytes = 64 * 1024;
+/** Larger messages cost so much individually that a run gains nothing. They could also have headers that are too long. */
+const maxRunMessageBytes = maxHeaderBytes;
+/** The offset of the ID in a header block that HandoffRows.plainRows accepts: the length of the version line and "Nats-Msg-Id: ". */
+const idOffset = 23;
+/** The length of the two CRLFs after the ID. */
+const idEnd = 4;
+
+// All streams share these, because the router delivers to one stream at a time.
+const run: DraftRun = new DraftRun();
+const ids: RunIds = new RunIds(maxRunMessages);
+const id: IdHash = new IdHash();
+/** The current subject as it was published, and as a stream import has renamed it. */
+const published: TextBytes = new TextBytes();
+const renamed: TextBytes = new TextBytes();
 
 export class PublishRuns {
   readonly #deps: PublishingDeps;
   readonly #view: StoredView;
-  readonly #id: IdHash = new IdHash();
-  #run: DraftRun | null = null;
-  /** The configuration last examined, and whether it allows runs. */
+  readonly #groups: FilterGroups;
+  /** The configuration last examined, and what it says about runs. */
   #validated: StreamConfig | null = null;
-  #isPlain = false;
+  #rules: RunRules = "none";
 
-  constructor(deps: PublishingDeps, view: StoredView) {
+  constructor(deps: PublishingDeps, view: StoredView, groups: FilterGroups) {
     this.#deps = deps;
     this.#view = view;
+    this.#groups = groups;
   }
 
-  /** Stores the messages that follow `message`, which has just been published as `draft`. */
-  take(draft: MessageDraft, message: PassingMessage): void {
-    const { rows, row } = message;
-    const { failure } = this.#deps.stream;
-    const isStored = draft.sequence > 0 && !draft.isUnwanted && failure === null;
-    const hasHeaders = rows.headerLength(row) > 0;
-    const isPlain = !hasHeaders || draft.headers.hasOnly(natsHeader.messageId);
-    if (!isStored || !isPlain || !this.#hasPlainRules) {
-      return;
-    }
-    const max = Math.min(this.#alikeBehind(message), this.#maxMessages);
-    const run = max > 0 ? this.#runOver(message) : null;
-    if (run === null) {
-      return;
-    }
-    const count = hasHeaders ? this.#takeIds(run.ids, rows, row + 1, max) : max;
-    if (count > 0 && this.#costOf(rows.contentBytes(row + 1, count), count) <= this.#maxBytes) {
-      this.#store(run, rows, row + 1, count);
-      message.take(count);
-    }
-  }
-
-  #runOver(message: PassingMessage): DraftRun {
-    this.#run ??= new DraftRun(message.rows, (at) => message.subjectAt(at));
-    return this.#run;
-  }
-
-  /** Returns the number of leading rows whose message ID is new. */
-  #takeIds(ids: RunIds, rows: PassingMessage["rows"], firstRow: number, max: number): number {
-    const view = this.#deps.stream.committer.inFlight ?? this.#view;
-    const id = this.#id;
-    const end = firstRow + Math.min(max, RunIds.capacity);
-    const isAsked = this.#view.windowMicros > 0;
-    ids.clear();
-    let row = firstRow;
-    for (; row < end; row++) {
-      const length = rows.headerLength(row) - idStart - idEnd;
-      id.ofBytes(rows.bytes, rows.headerStart(row) + idStart, length);
-      if ((isAsked && view.knowsId(id)) || !ids.add(id)) {
-        break;
-      }
-    }
-    return row - firstRow;
-  }
-
-  #alikeBehind({ rows, row, isShown }: PassingMessage): number {
-    const { maxMessageSize, retention } = this.#deps.stream.config;
-    const max =
-      maxMessageSize < 0 ? maxRunMessageBytes : Math.min(maxMessageSize, maxRunMessageBytes);
-    let count = rows.alikeBehind(row, max);
-    // The run ends before a subject that is too long to store, so that admission rejects that message.
-    const mayHaveOne = count > 0 && rows.contentBytes(row + 1, count) > maxSubjectLength;
-    for (let later = mayHaveOne ? count : 0; later > 0; later--) {
-      count = rows.subjectLength(row + later) > maxSubjectLength ? later - 1 : count;
-    }
-    // A different subject would need its own check for import renaming or consumer interest, so the run keeps to one subject.
-    const hasSubjectRules = isShown || retention === "interest";
-    return hasSubjectRules && count > 0 ? rows.sameSubject(row, count + 1) - 1 : count;
-  }
-
-  #costOf(contentBytes: number, count: number): number {
-    return messageCost(this.#deps.stream.config.storage, 0, 1, 0) * count + contentBytes;
-  }
-
-  get #hasPlainRules(): boolean {
-    const { config } = this.#deps.stream;
+  /** Stores the message and the plain ones that directly follow it. Returns false, and stores nothing, if it is not plain. */
+  take(message: PassingMessage): boolean {
+    const { config, failure, committer } = this.#deps.stream;
     if (config !== this.#validated) {
       this.#validated = config;
-      this.#isPlain = hasPlainRules(config);
+      this.#rules = runRulesOf(config);
     }
-    return this.#isPlain;
+    if (this.#rules === "none" || failure !== null || committer.refusal !== null) {
+      return false;
+    }
+    try {
+      if (!this.#collect(message)) {
+        return false;
+      }
+    } catch (error) {
+      unavailableOrRethrow(error);
+      return false;
+    }
+    this.#store(message);
+    message.take(run.total - 1);
+    run.end();
+    return true;
   }
 
-  /** The number of further messages that fit within the buffering limit. */
+  /** Fills the run with the leading messages that are certain to be admitted. Returns false if there is none. Throws UnreadableError. */
+  #collect(message: PassingMessage): boolean {
+    const { rows, row: firstRow, isShown } = message;
+    const { bytes } = rows;
+    const { storage, maxMessageSize } = this.#deps.stream.config;
+    const longest =
+      maxMessageSize < 0 ? maxRunMessageBytes : Math.min(maxMessageSize, maxRunMessageBytes);
+    const max = this.#maxMessages;
+    let left = max > 0 ? this.#maxCost : 0;
+    const end = firstRow + (left > message.bodyLength ? rows.plainRows(firstRow, longest, max) : 0);
+    const hasIds = message.headerLength > 0;
+    run.begin(bytes, hasIds, hasIds, isShown ? renamed.set(message.subject).bytes : bytes);
+    run.ids = ids;
+    ids.clear();
+    for (let row = firstRow; row < end && this.#takesSubject(message, row); row++) {
+      const { start, length } = isShown ? renamed : published;
+      const header = rows.headerStart(row);
+      const headerLength = rows.headerLength(row);
+      const bodyLength = rows.bodyLength(row);
+      left -= messageCost(storage, length, headerLength, bodyLength);
+      if (left < 0 || (hasIds && !this.#addId(bytes, header, headerLength))) {
+        break;
+      }
+      run.add(start, length, header, headerLength, rows.bodyStart(row), bodyLength);
+      run.addId(idOffset, headerLength - idOffset - idEnd);
+    }
+    return run.total > 0;
+  }
+
+  /** Moves `published` to the row's subject, unless it is the same. Returns false if the run must end before the row. */
+  #takesSubject({ rows, row: firstRow, isShown }: PassingMessage, row: number): boolean {
+    const start = rows.subjectStart(row);
+    const length = rows.subjectLength(row);
+    if (row > firstRow && published.equalsAt(rows.bytes, start, length)) {
+      return true;
+    }
+    published.point(rows.bytes, start, length);
+    const subject = isShown ? renamed : published;
+    const needsInterest = this.#deps.stream.config.retention === "interest";
+    // An import has renamed only the first subject.
+    return (
+      (row === firstRow || !isShown) &&
+      subject.length <= maxSubjectLength &&
+      (!needsInterest || this.#groups.matchingBytes(subject).length > 0)
+    );
+  }
+
+  /** Returns false if the ID is a duplicate. */
+  #addId(bytes: Uint8Array, headerStart: number, headerLength: number): boolean {
+    const view = this.#deps.stream.committer.inFlight ?? this.#view;
+    id.ofBytes(bytes, headerStart + idOffset, headerLength - idOffset - idEnd);
+    return !view.knowsId(id) && ids.add(id);
+  }
+
+  /** The number of messages that fit within the limits. Throws UnreadableError. */
   get #maxMessages(): number {
     const { stream, visibility, queue } = this.#deps;
-    const isNearEnd = stream.store.state.lastSequence > largestJump;
+    if (stream.store.state.lastSequence > largestJump) {
+      return 0;
+    }
+    const { maxMessages } = stream.config;
     const { waitingMessages } = stream.committer;
     const waiting = Math.max(visibility.waitingMessages + waitingMessages, queue.size);
-    return isNearEnd ? 0 : stream.settings.maxBufferedMessages - waiting;
+    const max = Math.min(stream.settings.maxBufferedMessages - waiting, maxRunMessages);
+    return this.#rules === "belowLimits" && maxMessages > 0
+      ? Math.min(max, maxMessages - stream.view.messages)
+      : max;
   }
 
-  get #maxBytes(): number {
+  /** The size, as limits count it, that fits within the limits. Throws UnreadableError. */
+  get #maxCost(): number {
     const { stream, visibility } = this.#deps;
-    const { maxBufferedBytes } = stream.settings;
+    const { maxBytes } = stream.config;
     const room = stream.budget.room() - stream.view.bytesInLine;
-    return Math.min(maxBufferedBytes - visibility.waitingBytes, room);
+    const max = Math.min(stream.settings.maxBufferedBytes - visibility.waitingBytes, room);
+    return this.#rules === "belowLimits" && maxBytes > 0
+      ? Math.min(max, maxBytes - stream.view.bytes)
+      : max;
   }
 
-  #store(run: DraftRun, rows: ReplyRows, firstRow: number, count: number): void {
-    const { stream, clock, queue } = this.#deps;
-    const firstSequence = stream.view.lastSequence + 1;
-    run.begin(firstRow, count, firstSequence, clock.stampRun(count));
+  #store({ rows, row, round }: PassingMessage): void {
+    const { stream, clock, queue, expiry } = this.#deps;
+    const { total } = run;
+    run.startSequence = stream.view.lastSequence + 1;
+    run.startMicros = clock.stamp(round, total);
     stream.propose(run);
+    expiry.storedRun(run);
     if (!stream.config.noAck) {
-      queue.acknowledgeRows(stream.committer.proposed, firstSequence, rows, firstRow, count);
+      queue.acknowledgeRows(stream.committer.proposed, run.startSequence, rows, row, total);
     }
   }
 }
 
-/** Whether the admission result for one message also holds for the next, apart from sizes and message IDs. */
-function hasPlainRules(config: StreamConfig): boolean {
-  const { discard, maxMessages, maxBytes, maxMessagesPerSubject } = config;
-  const isLimited = maxMessages > 0 || maxBytes > 0;
+/** "belowLimits": only messages that leave the stream within `max_msgs` and `max_bytes` may form a run. */
+type RunRules = "none" | "belowLimits" | "any";
+
+function runRulesOf(config: StreamConfig): RunRules {
+  const hasOwnRules =
+    config.sealed ||
+    config.discardNewPerSubject ||
+    config.allowCounter ||
+    config.allowSchedules ||
+    config.subjectTransform !== null ||
+    config.republish !== null;
+  if (hasOwnRules) {
+    return "none";
+  }
   // If both a stream limit and a per-subject limit evict messages, they must be enforced after each message.
-  const mayKeepUp = discard === "old" ? !(isLimited && maxMessagesPerSubject > 0) : !isLimited;
-  return (
-    mayKeepUp &&
-    !config.discardNewPerSubject &&
-    !config.allowSchedules &&
-    config.subjectTransform === null &&
-    config.republish === null
-  );
+  return config.discard === "old" && config.maxMessagesPerSubject <= 0 ? "any" : "belowLimits";
 }

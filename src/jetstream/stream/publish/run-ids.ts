@@ -2,63 +2,63 @@
 
 import type { IdHash } from "./id-hash.ts";
 
-/**
- * The offset of the ID in a header block that HandoffRows.alikeBehind accepts: the length of the version line and "Nats-Msg-Id:
- * ".
- */
-export const idStart = 23;
-/** The length of the two CRLFs after the ID. */
-export const idEnd = 4;
-
-const partsPerId = 3;
-/** The size of the hash table. It is a power of two and much larger than the capacity, so that collisions are rare. */
-const placeCount = 1024;
+/** An ID has three hash words and its position in the table. */
+const wordsPerId = 4;
+/** The hash table is much larger than the capacity, so that collisions are rare. */
+const positionsPerId = 4;
 
 export class RunIds {
-  /** The most IDs that may be added. */
-  static readonly capacity = 256;
   #count = 0;
-  readonly #parts: Int32Array = new Int32Array(RunIds.capacity * partsPerId);
+  readonly #words: Int32Array;
   /** An open-addressing hash table of ID numbers, which start at 1. An empty position holds 0. */
-  readonly #places: Int32Array = new Int32Array(placeCount);
+  readonly #table: Int32Array;
+
+  /** `capacity` is the most IDs that may be added, and a power of two. */
+  constructor(capacity: number) {
+    this.#words = new Int32Array(capacity * wordsPerId);
+    this.#table = new Int32Array(capacity * positionsPerId);
+  }
 
   clear(): void {
-    this.#count = 0;
-    this.#places.fill(0);
+    for (; this.#count > 0; this.#count--) {
+      this.#table[this.#words[this.#count * wordsPerId - 1] ?? 0] = 0;
+    }
   }
 
   /** Returns false if the ID has already been added. */
   add(hash: IdHash): boolean {
-    const place = this.#placeOf(hash);
-    if (this.#places[place] !== 0) {
+    const position = this.#positionOf(hash);
+    if (this.#table[position] !== 0) {
       return false;
     }
-    const at = this.#count * partsPerId;
-    this.#parts[at] = hash.one;
-    this.#parts[at + 1] = hash.two;
-    this.#parts[at + 2] = hash.three;
+    const at = this.#count * wordsPerId;
+    this.#words[at] = hash.one;
+    this.#words[at + 1] = hash.two;
+    this.#words[at + 2] = hash.three;
+    this.#words[at + 3] = position;
     this.#count++;
-    this.#places[place] = this.#count;
+    this.#table[position] = this.#count;
     return true;
   }
 
   read(index: number, into: IdHash): void {
-    const at = index * partsPerId;
-    into.set(this.#parts[at] ?? 0, this.#parts[at + 1] ?? 0, this.#parts[at + 2] ?? 0);
+    const at = index * wordsPerId;
+    into.set(this.#words[at] ?? 0, this.#words[at + 1] ?? 0, this.#words[at + 2] ?? 0);
   }
 
   /** Returns the table position that holds the ID, or the empty position where it belongs. */
-  #placeOf({ one, two, three }: IdHash): number {
-    const mask = placeCount - 1;
-    let place = one & mask;
-    for (let number = this.#places[place] ?? 0; number !== 0; number = this.#places[place] ?? 0) {
-      const at = (number - 1) * partsPerId;
-      const parts = this.#parts;
-      if (parts[at] === one && parts[at + 1] === two && parts[at + 2] === three) {
+  #positionOf({ one, two, three }: IdHash): number {
+    const table = this.#table;
+    const words = this.#words;
+    const mask = table.length - 1;
+    let position = one & mask;
+    for (let number = table[position] ?? 0; number !== 0; number = table[position] ?? 0) {
+      const at = (number - 1) * wordsPerId;
+      if (words[at] === one && words[at + 1] === two && words[at + 2] === three) {
         break;
       }
-      place = (place + 1) & mask;
+      position = (position + 1) & mask;
     }
-    return place;
+    return position;
   }
 }

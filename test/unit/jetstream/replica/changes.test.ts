@@ -55,7 +55,7 @@ test("a put with a history of one looks nothing up before it is committed", () =
   const rig = new HeldRig({ maxMessagesPerSubject: 1 });
   rig.askTogether(puts(10));
   rig.commit();
-  const reads = [spyOn(rig.store, "read"), spyOn(rig.store, "subjectTotals")];
+  const reads = [spyOn(rig.store, "read"), spyOn(rig.store, "nextOf")];
   rig.askTogether(puts(10));
   expect(reads.map(({ mock }) => mock.calls.length)).toEqual([0, 0]);
   rig.commit();
@@ -115,8 +115,11 @@ test("reading a damaged entry never throws and never points outside the entry", 
     const bytes = random.isOne(4) ? damaged.subarray(0, random.below(whole.length)) : damaged;
     reader.open(bytes);
     for (let change = reader.next(); change !== null; change = reader.next()) {
-      const last = change.kind === "logged" ? change.select(change.count - 1) : null;
-      outside += last !== null && last.bodyStart + last.bodyLength > bytes.length ? 1 : 0;
+      while (change.kind === "run" && change.next()) {
+        const { bodyStart, bodyLength } = change.select(change.count - 1);
+        const { start, length } = change.subject;
+        outside += Math.max(bodyStart + bodyLength, start + length) > bytes.length ? 1 : 0;
+      }
     }
     broken += reader.isBroken ? 1 : 0;
   }

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { concatBytes } from "../../../../src/base/bytes.ts";
 import { readEntry } from "../../../../src/jetstream/replica/entry-reader.ts";
 import { EntryWriter } from "../../../../src/jetstream/replica/entry-writer.ts";
-import { DraftRun, type PublishRows } from "../../../../src/jetstream/stream/publish/draft-run.ts";
+import { DraftRun } from "../../../../src/jetstream/stream/publish/draft-run.ts";
 import { MessageDraft } from "../../../../src/jetstream/stream/publish/message-draft.ts";
 import type { StreamEntry } from "../../../../src/jetstream/stream/stream-entry.ts";
 import { headerBlock } from "../../../../src/protocol/headers.ts";
@@ -74,18 +74,13 @@ test("a run of messages keeps bodies of any length, and truncation is reported",
   const lengths = [0, 1, 127, 128, 300, 16_383, 16_384, 70_000];
   const bodies = lengths.map((length, at) => new Uint8Array(length).fill(at + 1));
   const starts = lengths.map((_, at) => lengths.slice(0, at).reduce((sum, one) => sum + one, 0));
-  const rows: PublishRows = {
-    bytes: concatBytes(bodies),
-    headerStart: () => 0,
-    headerLength: () => 0,
-    bodyStart: (row) => starts[row] ?? 0,
-    bodyLength: (row) => lengths[row] ?? 0,
-    contentBytes: () => 0,
-    // The first three are on one subject.
-    sameSubject: (row, max) => Math.min(row === 0 ? 3 : lengths.length - 3, max),
-  };
-  const run = new DraftRun(rows, (row) => (row === 0 ? "s.a" : "s.b"));
-  run.begin(0, lengths.length, 41, 1_795_390_341_000_123);
+  const run = new DraftRun();
+  run.begin(concatBytes(bodies), false, false, new TextEncoder().encode("s.as.b"));
+  for (const [at, length] of lengths.entries()) {
+    run.add(at < 3 ? 0 : 3, 3, 0, 0, starts[at] ?? 0, length);
+  }
+  run.startSequence = 41;
+  run.startMicros = 1_795_390_341_000_123;
   const bytes = bytesOf(run);
   const read = readEntry(bytes);
   if (read?.kind !== "run") {
@@ -97,7 +92,7 @@ test("a run of messages keeps bodies of any length, and truncation is reported",
     contents.push(read.contentBytes);
     for (let index = 0; index < read.count; index++) {
       const { sequence, bodyBytes, bodyStart, bodyLength } = read.select(index);
-      found.push([read.subject, sequence, bodyBytes.slice(bodyStart, bodyStart + bodyLength)]);
+      found.push([read.subject.text, sequence, bodyBytes.slice(bodyStart, bodyStart + bodyLength)]);
     }
   }
   expect(found).toEqual(bodies.map((body, at) => [at < 3 ? "s.a" : "s.b", 41 + at, body]));

@@ -1,6 +1,7 @@
 // Read errors at random moments: none escapes as an exception, and the stream keeps its limits once the disk has recovered.
 
 import { expect, test } from "bun:test";
+import { TextBytes } from "../../../../src/base/text-bytes.ts";
 import type { ApiError } from "../../../../src/jetstream/api-error.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
@@ -83,7 +84,9 @@ for (const kind of ["an unreplicated", "a replicated"]) {
         rig.time.advance(retryMillis);
       }
       const { maxMessages, maxMessagesPerSubject, maxAgeNanos } = rig.stream.config;
-      const counts = rig.stored().map(({ subject }) => store.messagesOf(subject));
+      const counts = rig
+        .stored()
+        .map(({ subject }) => store.messagesOf(new TextBytes().set(subject)));
       expect(store.readErrors).toBeGreaterThan(0);
       expect(counts.length).toBeLessThanOrEqual(maxAgeNanos > 0n ? 0 : maxMessages);
       expect(Math.max(0, ...counts)).toBeLessThanOrEqual(maxMessagesPerSubject);

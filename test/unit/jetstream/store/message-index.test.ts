@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { TextBytes } from "../../../../src/base/text-bytes.ts";
 import type { IndexSource } from "../../../../src/jetstream/store/index-dump.ts";
 import { type IndexedStore, MessageIndex } from "../../../../src/jetstream/store/message-index.ts";
 import { messageTag } from "../../../../src/jetstream/store/message-store.ts";
@@ -15,7 +16,11 @@ class Listed implements IndexedStore {
   add(sequence: number, subject: string, fields: { expires?: number; tags?: number } = {}): void {
     this.subjects.set(sequence, subject);
     const { expires = 0, tags = 0 } = fields;
-    this.index.added(newMessage({ sequence, subject, expiresMicros: expires, tags }), 10);
+    this.index.added(
+      newMessage({ sequence, expiresMicros: expires, tags }),
+      new TextBytes().set(subject),
+      10,
+    );
   }
 
   remove(sequence: number): void {
@@ -28,12 +33,12 @@ class Listed implements IndexedStore {
     this.index.removed(view, 10);
   }
 
-  firstOf(subject: string, from: number, to: number): number {
+  firstOf({ text: subject }: TextBytes, from: number, to: number): number {
     this.asked++;
     return this.#of(subject, from, to)[0] ?? 0;
   }
 
-  lastOf(subject: string, from: number, to: number): number {
+  lastOf({ text: subject }: TextBytes, from: number, to: number): number {
     this.asked++;
     return this.#of(subject, from, to).at(-1) ?? 0;
   }
@@ -168,7 +173,7 @@ describe("an index on disk", () => {
       return true;
     });
     expect(tagged).toEqual([2985, 2990, 3000]);
-    other.index.added(newMessage({ sequence: 3001, subject: "s.new" }), 10);
+    other.index.added(newMessage({ sequence: 3001 }), new TextBytes().set("s.new"), 10);
     expect(other.index.state.messages).toBe(index.state.messages + 1);
   });
 

@@ -1,10 +1,13 @@
 import { describe, expect, test } from "bun:test";
+import { TextBytes } from "../../../../src/base/text-bytes.ts";
 import {
   FilterGroups,
   rememberedSubjects,
 } from "../../../../src/jetstream/stream/filter-groups.ts";
 import { matches } from "../../../../src/subjects/overlap.ts";
 import { TestListener } from "./stream-rig.ts";
+
+const bytesOf = (subject: string): TextBytes => new TextBytes().set(subject);
 
 describe("groups of listeners", () => {
   test("are one per distinct filter, whatever the order of its patterns", () => {
@@ -30,10 +33,10 @@ describe("groups of listeners", () => {
     const early = new TestListener("a.*");
     const late = new TestListener("a.*");
     groups.add(early);
-    groups.stored("a.x", 1);
+    groups.stored(bytesOf("a.x"), 1);
     groups.add(late);
-    groups.stored("a.y", 2);
-    groups.stored("b", 3);
+    groups.stored(bytesOf("a.y"), 2);
+    groups.stored(bytesOf("b"), 3);
     expect([groups.storedFor(early), groups.storedFor(late)]).toEqual([2, 1]);
     groups.remove(early);
     expect(groups.storedFor(early)).toBe(0);
@@ -46,10 +49,10 @@ describe("groups of listeners", () => {
     groups.add(listener, 4);
     expect(groups.earliestFor(listener, 5)).toBe(Number.POSITIVE_INFINITY);
     expect(groups.earliestFor(listener, 3)).toBe(3);
-    groups.stored("a.x", 5);
-    groups.stored("b", 6);
-    groups.stored("c", 7);
-    groups.stored("b", 8);
+    groups.stored(bytesOf("a.x"), 5);
+    groups.stored(bytesOf("b"), 6);
+    groups.stored(bytesOf("c"), 7);
+    groups.stored(bytesOf("b"), 8);
     expect([3, 5, 6, 7].map((from) => groups.earliestFor(listener, from))).toEqual([3, 5, 7, 7]);
     expect(groups.earliestFor(listener, 8)).toBe(Number.POSITIVE_INFINITY);
     expect(groups.earliestFor(new TestListener(), 8)).toBe(8);
@@ -72,10 +75,10 @@ describe("groups of listeners", () => {
     }
     groups.setAwake(restless, true, 0);
     groups.setAwake(other, true, 0);
-    groups.stored("a", 1);
-    groups.stored("a", 2);
+    groups.stored(bytesOf("a"), 1);
+    groups.stored(bytesOf("a"), 2);
     groups.wake(2);
-    groups.stored("a", 3);
+    groups.stored(bytesOf("a"), 3);
     groups.wake(3);
     expect(restless.heard).toEqual(["stored 2"]);
     expect(other.heard).toEqual(["stored 2", "stored 3"]);
@@ -104,7 +107,7 @@ describe("groups of listeners", () => {
     const listener = new TestListener("a");
     groups.add(listener);
     groups.setAwake(listener, true, 0);
-    groups.stored("a", 5);
+    groups.stored(bytesOf("a"), 5);
     groups.wake(4);
     expect(listener.heard).toEqual([]);
     groups.wake(5);
@@ -134,6 +137,9 @@ describe("groups of listeners", () => {
       const wanted = [...here].filter(([each]) => matches(each, subject)).map(([, each]) => each);
       expect(new Set(found)).toEqual(new Set(wanted));
       expect(found).toHaveLength(wanted.length);
+      expect(new Set(groups.matchingBytes(bytesOf(subject)))).toEqual(
+        new Set(groups.matching(subject)),
+      );
       expect(groups.isWanted(subject)).toBe(wanted.length > 0);
     }
   });
@@ -158,8 +164,8 @@ describe("groups of listeners", () => {
     groups.add(listener);
     const count = rememberedSubjects * 3;
     for (let at = 0; at < count; at++) {
-      groups.stored(`a.${at}`, at + 1);
-      groups.stored("b", at + 1);
+      groups.stored(bytesOf(`a.${at}`), at + 1);
+      groups.stored(bytesOf("b"), at + 1);
     }
     expect(groups.storedFor(listener)).toBe(count);
   });

@@ -2,6 +2,7 @@
 // The test advances the time and controls when the memory store reports durability.
 
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
+import type { TextBytes } from "../../../../src/base/text-bytes.ts";
 import { TurnWork } from "../../../../src/base/turn-work.ts";
 import { InterestFeed } from "../../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../../src/broker/internal-client.ts";
@@ -139,9 +140,19 @@ export class BreakableStore extends MemoryStore {
     return super.subjectTotals(subject);
   }
 
-  override firstAbove(subject: string, max: number): number {
+  override firstAbove(subject: TextBytes, max: number): number {
     this.#failIf(this.failsQueries);
     return super.firstAbove(subject, max);
+  }
+
+  override nextOf(subject: TextBytes, from: number): number {
+    this.#failIf(this.failsQueries);
+    return super.nextOf(subject, from);
+  }
+
+  override lastAt(bytes: Uint8Array, start: number, length: number): number {
+    this.#failIf(this.failsQueries);
+    return super.lastAt(bytes, start, length);
   }
 
   override count(filter: SubjectFilter, from: number): number {
@@ -242,7 +253,7 @@ export class StreamRig {
           this.usage.bytes + bytes > this.maxBytes
             ? apiErrors.accountResourcesExceeded
             : this.overBudget,
-        room: () => this.maxBytes - this.usage.bytes,
+        room: () => (this.overBudget === null ? this.maxBytes - this.usage.bytes : 0),
         changed: (messages, bytes) => {
           this.usage.messages += messages;
           this.usage.bytes += bytes;
@@ -359,8 +370,8 @@ export class TestListener implements StreamListener {
     this.heard.push(`stored ${lastSequence}`);
   }
 
-  onRemoved(sequence: number, subject: string): void {
-    this.heard.push(`removed ${sequence} ${subject}`);
+  onRemoved(sequence: number): void {
+    this.heard.push(`removed ${sequence}`);
   }
 
   onPurged(): void {

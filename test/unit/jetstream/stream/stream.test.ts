@@ -240,8 +240,8 @@ describe("listeners", () => {
     rig.publish("s.b");
     rig.publish("s.c");
     rig.stream.removeMessage(2, false, () => {});
-    expect(all.heard).toEqual(["removed 1 s.a", "removed 2 s.b"]);
-    expect(some.heard).toEqual(["removed 2 s.b"]);
+    expect(all.heard).toEqual(["removed 1", "removed 2"]);
+    expect(some.heard).toEqual(["removed 2"]);
     listening[Symbol.dispose]();
     rig.stream.purge({ filter: "", sequence: 0, keep: 0 }, () => {});
     expect(some.heard).toHaveLength(1);
@@ -393,7 +393,7 @@ test("a small purge of a large stream notifies the affected listeners", () => {
   expect(rig.stream.purgeNow({ filter: "s.b", sequence: 3, keep: 0 })).toBe(2);
   expect(rig.stream.purgeNow({ filter: "s.b", sequence: 0, keep: 27 })).toBe(1);
   expect(rig.stream.purgeNow({ filter: "s.*", sequence: 0, keep: 26 })).toBe(1);
-  expect(some.heard).toEqual(["purged", "purged", "removed 4 s.b"]);
+  expect(some.heard).toEqual(["purged", "purged", "removed 4"]);
 });
 
 test("a purge cannot advance the sequence beyond the range of exact integers", () => {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { copyBytes } from "../../../../src/base/bytes.ts";
+import { TextBytes } from "../../../../src/base/text-bytes.ts";
 import {
   eraseMessage,
   fieldOffset,
@@ -20,7 +21,6 @@ const { checksum } = storageRig().deps;
 function written(subject: string, headers: string, body: string): Uint8Array {
   const bytes = new TextEncoder().encode(`..${headers}${body}`);
   const content = contentOf({
-    subject,
     headerBytes: bytes,
     headerStart: 2,
     headerLength: headers.length,
@@ -29,8 +29,9 @@ function written(subject: string, headers: string, body: string): Uint8Array {
     bodyLength: body.length,
     sequence: 2 ** 40 + 7,
   });
-  const record = new Uint8Array(messageLength(content));
-  writeMessage(record, new DataView(record.buffer), 0, record.length, content, 3, 9, copyBytes);
+  const name = new TextBytes().set(subject);
+  const record = new Uint8Array(messageLength(content, name));
+  writeMessage(record, new DataView(record.buffer), 0, content, name, 3, 9, copyBytes);
   checksum.seal(record, new DataView(record.buffer), 0, record.length, 5n);
   return record;
 }

@@ -150,6 +150,6 @@ test("consecutive publishes on one subject share a ticket", () => {
   const { rig } = new World({});
   const message = { subject: "s.a", body: "x", reply: "inbox.1" };
   rig.askTogether(Array.from({ length: 20 }, () => message));
-  expect(rig.store.written).toBe(2);
+  expect(rig.store.written).toBe(1);
   expect(rig.store.state.messages).toBe(20);
 });
