@@ -69,6 +69,11 @@ export class SubjectTree {
     return this.#knownEntry;
   }
 
+  /** The handle that `find` or `insert` returned last, or 0 if it is no longer valid. */
+  get lastFound(): number {
+    return this.#knownEntry;
+  }
+
   /** Returns the subject's handle, creating a zeroed entry if there is none. */
   insert(subject: string): number {
     return this.insertBytes(this.#key.set(subject));

@@ -38,22 +38,28 @@ export class Checksum {
 
   /** XXH64 with seed 0, from 0 to 2^64 - 1. */
   of(bytes: Uint8Array): bigint {
+    return bytes.buffer === this.#buffer
+      ? BigInt.asUintN(64, this.#exports.checksum(bytes.byteOffset, bytes.length))
+      : this.ofParts([bytes]);
+  }
+
+  /** The checksum of the parts as if they were concatenated. */
+  ofParts(parts: readonly Uint8Array[]): bigint {
     const window = this.#window;
-    if (bytes.buffer === this.#buffer) {
-      return BigInt.asUintN(64, this.#exports.checksum(bytes.byteOffset, bytes.length));
-    }
-    if (bytes.length <= window.length) {
-      window.set(bytes);
-      return BigInt.asUintN(64, this.#exports.checksum(this.#windowStart, bytes.length));
-    }
+    let filled = 0;
     this.#exports.begin();
-    let offset = 0;
-    for (; offset + window.length <= bytes.length; offset += window.length) {
-      window.set(bytes.subarray(offset, offset + window.length));
-      this.#exports.addWindow();
+    for (const part of parts) {
+      let rest = part;
+      while (filled + rest.length >= window.length) {
+        window.set(rest.subarray(0, window.length - filled), filled);
+        this.#exports.addWindow();
+        rest = rest.subarray(window.length - filled);
+        filled = 0;
+      }
+      window.set(rest, filled);
+      filled += rest.length;
     }
-    window.set(bytes.subarray(offset));
-    return BigInt.asUintN(64, this.#exports.finish(bytes.length - offset));
+    return BigInt.asUintN(64, this.#exports.finish(filled));
   }
 
   /**

@@ -472,7 +472,11 @@ export class MessageIndex {
   #uncount(view: MessageView, previous: number, next: number): void {
     const subjects = this.#subjects;
     const { bytes, subjectStart, subjectLength, sequence } = view;
-    const entry = subjects.findAt(bytes, subjectStart, subjectLength);
+    // A limit on a subject removes the first message of the subject that was just looked up.
+    const found = subjects.lastFound;
+    const isFound =
+      found !== 0 && subjects.first(found) === sequence && !subjects.isFirstStale(found);
+    const entry = isFound ? found : subjects.findAt(bytes, subjectStart, subjectLength);
     assert(entry !== 0, "the subject of a message is not in the index");
     const messages = subjects.messages(entry) - 1;
     if (messages === 0) {

@@ -29,6 +29,8 @@ const fixedBytes = 8;
 const firstCapacity = 4096;
 const fillerByte = 0xa5;
 const trialUnit = 2 ** 24;
+/** The bytes of an entry of this size are written from the log itself, and not copied into the batch. */
+const minBorrowedBytes = 16 * 1024;
 
 export interface BatchHead {
   readonly length: number;
@@ -65,19 +67,28 @@ export class BatchWriter {
   #bytes: Uint8Array<ArrayBuffer> = new Uint8Array(firstCapacity);
   #view: DataView = new DataView(this.#bytes.buffer);
   #length = 0;
+  /** The payloads that the buffer omits, each with the offset at which it belongs. */
+  readonly #borrowed: { readonly at: number; readonly bytes: Uint8Array }[] = [];
+  #borrowedBytes = 0;
+  /** The records before this offset have their checksum. */
+  #sealed = 0;
+  #salt = 0n;
 
   constructor(checksum: RecordChecksum, sealer: Sealer | null) {
     this.#checksum = checksum;
     this.#sealer = sealer;
   }
 
-  /** Encodes a batch that will be written at file offset `place`. The result is valid until the next call. */
+  /** Encodes a batch that will be written at file offset `place`, as consecutive parts. They are valid until the next call. */
   write(
     number: number,
     parts: readonly GroupPart[],
     { place, salt }: { readonly place: number; readonly salt: bigint },
-  ): Uint8Array {
+  ): readonly Uint8Array[] {
     this.#length = 0;
+    this.#borrowedBytes = 0;
+    this.#sealed = 0;
+    this.#salt = salt;
     const writer = this.#writer;
     writer.clear();
     writer.number(number);
@@ -97,21 +108,22 @@ export class BatchWriter {
     this.#fill(place, headEnd);
     const tailAt = this.#length;
     this.#record(batchKind.tail, head);
-    this.#checksum.seal(this.#bytes, this.#view, 0, this.#length, salt);
-    const empty = countEmptySectors(this.#bytes, 0, this.#length, place);
+    this.#checksum.seal(this.#bytes, this.#view, this.#sealed, this.#length, salt);
+    const batch = this.#takeParts();
+    const empty = countEmptySectors(batch, place);
     let trial = 0;
     do {
       for (const [at, end] of [
         [0, headEnd],
         [tailAt, this.#length],
       ] as const) {
-        this.#view.setUint32(at + contentAt, this.#length, true);
+        this.#view.setUint32(at + contentAt, this.#length + this.#borrowedBytes, true);
         this.#view.setUint32(at + contentAt + 4, empty + trial * trialUnit, true);
         this.#checksum.seal(this.#bytes, this.#view, at, end, salt);
       }
       trial++;
     } while (this.#bytes[this.#length - 1] === 0);
-    return this.#bytes.subarray(0, this.#length);
+    return batch;
   }
 
   /** Releases the buffer if it is larger than `max` bytes. */
@@ -133,15 +145,44 @@ export class BatchWriter {
       writer.number(before);
       writer.byte(entry.kind);
       const bytes = this.#sealer === null ? entry.bytes : this.#sealer.seal(entry.bytes);
-      this.#record(batchKind.entry, writer.bytes, bytes);
+      if (bytes.length < minBorrowedBytes) {
+        this.#record(batchKind.entry, writer.bytes, bytes);
+      } else {
+        this.#borrow(writer.bytes, bytes);
+      }
       before = entry.term;
     }
+  }
+
+  /** Adds an entry record whose payload stays where it is. */
+  #borrow(content: Uint8Array, bytes: Uint8Array): void {
+    const start = this.#length;
+    this.#checksum.seal(this.#bytes, this.#view, this.#sealed, start, this.#salt);
+    this.#record(batchKind.entry, content);
+    this.#view.setUint32(start, this.#length - start + bytes.length, true);
+    const at = this.#length - checksumBytes;
+    const sum = this.#checksum.ofParts([this.#bytes.subarray(start, at), bytes]);
+    this.#view.setBigUint64(at, sum ^ this.#salt, true);
+    this.#borrowed.push({ at, bytes });
+    this.#borrowedBytes += bytes.length;
+    this.#sealed = this.#length;
+  }
+
+  #takeParts(): readonly Uint8Array[] {
+    const parts: Uint8Array[] = [];
+    let start = 0;
+    for (const { at, bytes } of this.#borrowed.splice(0)) {
+      parts.push(this.#bytes.subarray(start, at), bytes);
+      start = at;
+    }
+    parts.push(this.#bytes.subarray(start, this.#length));
+    return parts;
   }
 
   /** Adds padding so that the tail starts in a later sector than the one in which the head ends. */
   #fill(place: number, headEnd: number): void {
     const free = Math.ceil((place + headEnd) / sectorBytes) * sectorBytes;
-    const missing = free - (place + this.#length);
+    const missing = free - (place + this.#length + this.#borrowedBytes);
     if (missing > 0) {
       this.#record(batchKind.filler, new Uint8Array(missing).fill(fillerByte));
     }

@@ -390,17 +390,17 @@ export class Journal {
       this.#ahead = new WriteAhead();
       this.#reservedBytes = 0;
       this.#sync.makeDirectory();
-      deps.files.file(path, "create").writeAll([...head, batch], 0);
+      deps.files.file(path, "create").writeAll([...head, ...batch], 0);
       this.#sync.madeFile();
       this.#endedBytes.set(this.#segments.at(-1) ?? 0, this.#end);
       this.#segments.push(number);
       this.#nextSegment++;
       this.#isEnded = false;
     } else {
-      this.#ahead.write(deps.files.file(path), [batch], start, deps.clock.monotonicMillis());
+      this.#ahead.write(deps.files.file(path), batch, start, deps.clock.monotonicMillis());
     }
-    this.#sync.wrote(path, number, start + batch.length, false);
-    this.#end = start + batch.length;
+    this.#end = batch.reduce((sum, part) => sum + part.length, start);
+    this.#sync.wrote(path, number, this.#end, false);
     this.#reserve(path, segmentBytes);
     this.#nextBatch++;
     this.#writer.trim(maxBusyBytes);

@@ -3,23 +3,26 @@
 
 export const sectorBytes = 512;
 
-/** Counts the sectors whose part of bytes[from, to) is all zeros. `origin` is the file offset of `bytes`. */
-export function countEmptySectors(
-  bytes: Uint8Array,
-  from: number,
-  to: number,
-  origin: number,
-): number {
+/** Counts the sectors whose share of the concatenated parts is all zeros. `origin` is the file offset of the first part. */
+export function countEmptySectors(parts: readonly Uint8Array[], origin: number): number {
   let count = 0;
-  for (let at = from; at < to; ) {
-    const end = Math.min(to, (Math.floor((origin + at) / sectorBytes) + 1) * sectorBytes - origin);
-    while (at < end && bytes[at] === 0) {
-      at++;
+  let left = sectorBytes - (origin % sectorBytes);
+  // Null while no byte of the current sector has been seen.
+  let isZero: boolean | null = null;
+  for (const part of parts) {
+    for (let at = 0; at < part.length; ) {
+      const length = Math.min(left, part.length - at) | 0;
+      isZero = isZero !== false && isEmpty(part, at, at + length);
+      at += length;
+      left -= length;
+      if (left === 0) {
+        count += isZero ? 1 : 0;
+        isZero = null;
+        left = sectorBytes;
+      }
     }
-    count += at === end ? 1 : 0;
-    at = end;
   }
-  return count;
+  return count + (isZero === true ? 1 : 0);
 }
 
 export function isEmpty(bytes: Uint8Array, from: number, to: number): boolean {

@@ -110,7 +110,7 @@ export class SegmentWalk {
   }
 
   #emptyIn(start: number, length: number): number {
-    return countEmptySectors(this.#bytes, start, start + length, 0);
+    return countEmptySectors([this.#bytes.subarray(start, start + length)], start);
   }
 
   /** The offset after the last non-zero byte. */

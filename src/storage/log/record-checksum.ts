@@ -15,6 +15,10 @@ export class RecordChecksum {
     return this.#checksum.of(bytes);
   }
 
+  ofParts(parts: readonly Uint8Array[]): bigint {
+    return this.#checksum.ofParts(parts);
+  }
+
   /** Writes the checksums of the records that fill bytes[start, end). */
   seal(bytes: Uint8Array, view: DataView, start: number, end: number, salt: bigint): void {
     const reach = this.#checksum.reachIn(bytes);

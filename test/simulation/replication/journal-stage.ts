@@ -190,7 +190,11 @@ export class JournalStage {
   #payload(): Uint8Array {
     const bytes = this.random.bytes(this.random.below(30));
     return this.random.isOne(5)
-      ? concatBytes([bytes, new Uint8Array(this.random.below(3000)), bytes])
+      ? concatBytes([
+          bytes,
+          new Uint8Array(this.random.below(this.random.isOne(8) ? 40_000 : 3000)),
+          bytes,
+        ])
       : bytes;
   }
 }
