@@ -22,6 +22,10 @@ import { Reads } from "./reads.ts";
 const maxMessageBytes = 256 * 1024;
 /** New proposals are rejected while more than this many proposed bytes are not yet applied. */
 const maxProposedBytes = 64 * 1024 * 1024;
+/** Entries of this size show a stream of batches, for which throughput matters more than the latency of one entry. */
+const minDeferredEntryBytes = 4 * 1024;
+/** With more uncommitted entries than this, the followers that form the quorum are too slow, and no other is deferred. */
+const maxDeferredUncommitted = 4;
 /** A learner can be promoted to voter if it is at most this many entries behind. */
 const maxLag = 1000;
 /** A leadership transfer, during which proposals are rejected, times out after this many ticks. */
@@ -44,6 +48,8 @@ export class Leadership {
   isServing = false;
   /** True once a membership change that removes the leader from the voters is committed. */
   isOver = false;
+  /** True if the last `replicate` left entries unsent that the quorum does not need. */
+  isDeferring = false;
   /** The commit index at the last tick. */
   #tickCommitted = 0;
   readonly #firstIndex: number;
@@ -192,16 +198,20 @@ export class Leadership {
   /**
    * Sends entries up to `maxSendableIndex` before they are locally durable, so that followers write in parallel with the leader.
    * A new commit index is piggybacked on the next append, and is sent immediately only if the whole log is committed and
-   * `holdsCommit` is false.
+   * `mayDefer` is false. With `mayDefer`, the caller must call again without it soon.
    */
-  replicate(maxSendableIndex: number, holdsCommit: boolean): void {
+  replicate(maxSendableIndex: number, mayDefer: boolean): void {
     const { log, committed } = this.#store;
     this.#reads.beginRound();
     const { round } = this.#reads;
     const last = Math.min(log.lastIndex, maxSendableIndex);
-    const sent = committed === log.lastIndex && !holdsCommit ? committed : this.#tickCommitted;
+    const sent = committed === log.lastIndex && !mayDefer ? committed : this.#tickCommitted;
+    const needed = mayDefer ? this.#neededFollowers() : null;
+    this.isDeferring = false;
     for (const [id, progress] of this.#progress) {
-      while (!this.#silent.has(id) && progress.isDue(last, sent, round)) {
+      const isDeferred = needed?.includes(id) === false && this.#fitsOneMessage(progress);
+      this.isDeferring ||= isDeferred;
+      while (!this.#silent.has(id) && progress.isDue(isDeferred ? 0 : last, sent, round)) {
         this.#sendNext(id, progress, round);
       }
     }
@@ -212,6 +222,34 @@ export class Leadership {
       this.#hasAskedTransferee = true;
       this.#outbox.sendStored(this.#transferee, { kind: "takeOver", term: this.term });
     }
+  }
+
+  /**
+   * The most up-to-date followers that form a quorum with the leader. The others get several entries in one message, which saves them
+   * and the leader socket writes and syncs. Returns null if every follower must get each entry at once.
+   */
+  #neededFollowers(): readonly MemberId[] | null {
+    const { log, committed } = this.#store;
+    const { voters, leaving, learners } = log.members;
+    const isSteady =
+      (log.at(log.lastIndex)?.bytes.length ?? 0) >= minDeferredEntryBytes &&
+      log.lastIndex - committed <= maxDeferredUncommitted &&
+      log.membersIndex <= committed &&
+      leaving.length + learners.length === 0;
+    if (!isSteady) {
+      return null;
+    }
+    const count = Math.floor(voters.length / 2);
+    const able = voters.filter((id) => this.#progress.get(id)?.mode === "replicating" && !this.#silent.has(id));
+    return able.length > count
+      ? able.sort((one, other) => this.matchOf(other) - this.matchOf(one)).slice(0, count)
+      : null;
+  }
+
+  /** Whether the follower has unsent entries, and they do not fill a message yet. */
+  #fitsOneMessage({ next }: Progress): boolean {
+    const { log } = this.#store;
+    return next <= log.lastIndex && log.indexBefore(maxMessageBytes) < next;
   }
 
   #sendNext(to: MemberId, progress: Progress, round: number): void {

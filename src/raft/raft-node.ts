@@ -141,7 +141,7 @@ export class RaftNode {
   /** The leader's view of its followers, or null if this node is not the leader. */
   get followers(): Pick<
     Leadership,
-    "matchOf" | "isAppliedByAll" | "transfereeOf" | "commitTogether"
+    "matchOf" | "isDeferring" | "isAppliedByAll" | "transfereeOf" | "commitTogether"
   > | null {
     return this.#leadership;
   }
@@ -308,13 +308,14 @@ export class RaftNode {
 
   /**
    * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are held back for batching. With
-   * `holdsCommit`, a new commit index waits for the next entries or the next tick.
+   * `mayDefer`, a new commit index waits for the next entries or the next tick, and followers that the quorum does not need get
+   * entries in larger batches.
    */
   takeActions(
     maxSendableIndex: number = Number.POSITIVE_INFINITY,
-    holdsCommit = false,
+    mayDefer = false,
   ): readonly Action[] {
-    this.#leadership?.replicate(maxSendableIndex, holdsCommit);
+    this.#leadership?.replicate(maxSendableIndex, mayDefer);
     if (this.#leadership?.isOver) {
       this.#follow(noMember);
     }

@@ -467,9 +467,12 @@ export class ReplicaGroup {
     if (due > Math.max(this.#purgeIndex, this.log.marker.index)) {
       this.purge(due);
     }
-    const holdsCommit = mayWait && state.needsCommitAtOnce !== true;
-    for (const action of this.#node.takeActions(this.#maxSendableIndex, holdsCommit)) {
+    const mayDefer = mayWait && state.needsCommitAtOnce !== true;
+    for (const action of this.#node.takeActions(this.#maxSendableIndex, mayDefer)) {
       this.#do(action);
+    }
+    if (this.#node.followers?.isDeferring === true) {
+      linger.wait(this.#owner.monotonicMillis);
     }
     if (this.isServed) {
       this.#leaderlessTicks = 0;
