@@ -121,10 +121,30 @@ export function addRangeTo(piece: SequencePiece, first: number, last: number): v
 
 /** Removes an offset. The offset must be present and the piece must not be full. */
 export function takeFrom(piece: SequencePiece, low: number): void {
-  piece.bits ??= bitsOf(piece);
-  piece.runs = null;
-  piece.bits[low >>> 5] = (piece.bits[low >>> 5] ?? 0) & ~(1 << (low & 31));
   piece.count--;
+  if (piece.runs === null || !shortenRun(piece, piece.runs, low)) {
+    piece.bits ??= bitsOf(piece);
+    piece.runs = null;
+    piece.bits[low >>> 5] = (piece.bits[low >>> 5] ?? 0) & ~(1 << (low & 31));
+  }
+}
+
+/** Removes an offset at either end of its run, as a queue does. Returns false if it is in the middle. */
+function shortenRun(piece: SequencePiece, runs: Uint16Array, low: number): boolean {
+  const at = 2 * runAt(piece, runs, low);
+  const isFirst = runs[at] === low;
+  const isLast = runs[at + 1] === low;
+  if (isFirst && isLast) {
+    piece.runCount--;
+    for (let word = at; word < 2 * piece.runCount; word++) {
+      runs[word] = runs[word + 2] ?? 0;
+    }
+  } else if (isFirst) {
+    runs[at] = low + 1;
+  } else if (isLast) {
+    runs[at + 1] = low - 1;
+  }
+  return isFirst || isLast;
 }
 
 /** Removes all offsets below `low`. The piece must not be full. */

@@ -1,6 +1,7 @@
 #!/usr/bin/env bun
 // This is the executable's entry point. It parses the command line, runs the server or a subcommand, and sets the exit code.
 
+import "./prepare-runtime.ts";
 import type { Gradual } from "../base/gradual.ts";
 import { failureOf, ServerError } from "../base/server-error.ts";
 import type { Flags } from "../config/flags.ts";

@@ -13,7 +13,7 @@ interface Opened {
 export class OpenFiles {
   readonly limit: number;
   readonly #disk: Disk;
-  /** Ordered from least to most recently used. */
+  /** Ordered from least to most recently used. Uses are not recorded while the cache is less than half full. */
   readonly #opened: Map<string, Opened> = new Map();
   /** Files that their owners closed while they were pinned. */
   readonly #leaving: Opened[] = [];
@@ -41,8 +41,10 @@ export class OpenFiles {
     }
     const found = this.#opened.get(path);
     if (found !== undefined) {
-      this.#opened.delete(path);
-      this.#opened.set(path, found);
+      if (2 * this.#opened.size >= this.limit) {
+        this.#opened.delete(path);
+        this.#opened.set(path, found);
+      }
       this.#last = found;
       return found.file;
     }
