@@ -6,9 +6,8 @@ import { Slot } from "../connection/slot";
 import { cursor, OUTCOME_NEXT, reportStall } from "../protocol/op";
 import { CR } from "../protocol/scan";
 import { Account } from "../subject/account";
-import { findMatch } from "../subject/match";
+import { findPublished } from "../subject/match";
 import { listsAllow } from "../subject/permission";
-import { isAcknowledgement } from "../subject/prefix-match";
 import { deliver } from "./deliver";
 import { hasGateways } from "./gateway-wrap";
 import { MSG_WORD, message } from "./message";
@@ -153,8 +152,7 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
   }
   cursor.position = payload + <usize>size + 2;
   countIn(slot, slot.account, size);
-  const isOnce = isAcknowledgement(subject, subjectLength);
-  const match = findMatch(slot.account, subject, subjectLength, isOnce);
+  const match = findPublished(slot.account, subject, subjectLength);
   if (match != 0) {
     fillMessage(slot, slot.account, subject, subjectLength, subjectStop, payload);
     message.reply = reply;

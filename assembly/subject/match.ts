@@ -4,13 +4,15 @@
 import { alloc, free } from "../memory/arena";
 import { DOORKEEPER_BITS, DOORKEEPER_LIMIT, doorkeeperBase } from "../memory/layout";
 import { Account } from "./account";
-import { matchOfPrefix, rememberPrefix } from "./prefix-match";
+import { isAcknowledgement, matchOfPrefix, rememberPrefix } from "./prefix-match";
 import {
   dropMatch,
   findEntry,
   keepMatch,
   Match,
   makeEntry,
+  rememberEntry,
+  repeatedEntry,
   SubjectEntry,
   subjectHash,
 } from "./subject-table";
@@ -341,11 +343,22 @@ export function findMatch(account: Account, start: usize, length: usize, isOnce:
   // The compiler inlines only functions with a single caller, and the call costs a small publish several per cent.
   const entry = inline.always(findEntry(account, start, length, hash));
   if (entry != null && isFresh(account, entry)) {
+    rememberEntry(entry);
     return use(entry);
   }
   return entry == null && account.wildcards == 0
     ? 0
     : matchUncached(account, start, length, hash, entry, isOnce);
+}
+
+/** Like `findMatch`, for a client's publish. A publisher often repeats its subject, which then needs no hash and no call. */
+export function findPublished(account: Account, start: usize, length: usize): usize {
+  const entry = repeatedEntry(account, start, length);
+  if (entry != null && isFresh(account, entry)) {
+    matches++;
+    return use(entry);
+  }
+  return findMatch(account, start, length, isAcknowledgement(start, length));
 }
 
 /**

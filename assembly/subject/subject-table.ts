@@ -49,6 +49,8 @@ const entries: Buckets = makeBuckets(memory.data(offsetof<Buckets>()));
 let ringHand: u32 = 0;
 let cachedEntries: u32 = 0;
 let cachedBytes: usize = 0;
+/** The entry whose cached match was used last, or 0. */
+let remembered: usize = 0;
 
 export function cachedSubjects(): u32 {
   return cachedEntries;
@@ -64,6 +66,21 @@ export function entryList(entry: SubjectEntry): usize {
 
 export function subjectHash(account: Account, start: usize, length: usize): u32 {
   return hashBytes(start, length, account.id);
+}
+
+export function rememberEntry(entry: SubjectEntry): void {
+  remembered = changetype<usize>(entry);
+}
+
+/** Returns the remembered entry if it is that of this subject. */
+export function repeatedEntry(account: Account, start: usize, length: usize): SubjectEntry | null {
+  const entry = changetype<SubjectEntry>(remembered);
+  const isSame =
+    remembered != 0 &&
+    <usize>entry.length == length &&
+    entry.account == account &&
+    inline.always(equalBytes(subjectBytes(entry), start, length));
+  return isSame ? entry : null;
 }
 
 export function findEntry(
@@ -142,6 +159,7 @@ function uncache(entry: SubjectEntry): void {
 }
 
 export function dropEntry(entry: SubjectEntry): void {
+  remembered = 0;
   uncache(entry);
   unlink(entries, entry.hash, changetype<usize>(entry), offsetof<SubjectEntry>("next"));
   free(changetype<usize>(entry), offsetof<SubjectEntry>() + <usize>entry.length);
