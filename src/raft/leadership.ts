@@ -198,19 +198,19 @@ export class Leadership {
   /**
    * Sends entries up to `maxSendableIndex` before they are locally durable, so that followers write in parallel with the leader.
    * A new commit index is piggybacked on the next append, and is sent immediately only if the whole log is committed and
-   * `mayDefer` is false. With `mayDefer`, the caller must call again without it soon.
+   * `holdsCommit` is false. If the call sets `isDeferring`, the caller must soon call again without `mayDefer`.
    */
-  replicate(maxSendableIndex: number, mayDefer: boolean): void {
+  replicate(maxSendableIndex: number, holdsCommit: boolean, mayDefer: boolean): void {
     const { log, committed } = this.#store;
     this.#reads.beginRound();
     const { round } = this.#reads;
     const last = Math.min(log.lastIndex, maxSendableIndex);
-    const sent = committed === log.lastIndex && !mayDefer ? committed : this.#tickCommitted;
-    const needed = mayDefer ? this.#neededFollowers() : null;
+    const sent = committed === log.lastIndex && !holdsCommit ? committed : this.#tickCommitted;
+    const minMatch = mayDefer ? this.#quorumMatch() : 0;
     this.isDeferring = false;
     for (const [id, progress] of this.#progress) {
-      const isDeferred = needed?.includes(id) === false && this.#fitsOneMessage(progress);
-      this.isDeferring ||= isDeferred;
+      const isDeferred = progress.match < minMatch && this.#mayWait(progress);
+      this.isDeferring ||= isDeferred && !this.#silent.has(id);
       while (!this.#silent.has(id) && progress.isDue(isDeferred ? 0 : last, sent, round)) {
         this.#sendNext(id, progress, round);
       }
@@ -225,10 +225,10 @@ export class Leadership {
   }
 
   /**
-   * The most up-to-date followers that form a quorum with the leader. The others get several entries in one message, which saves them
-   * and the leader socket writes and syncs. Returns null if every follower must get each entry at once.
+   * The match index of the most up-to-date followers that form a quorum with the leader. Followers below it get several entries in one
+   * message, which saves socket writes and syncs. Returns 0 if every follower must get each entry at once.
    */
-  #neededFollowers(): readonly MemberId[] | null {
+  #quorumMatch(): number {
     const { log, committed } = this.#store;
     const { voters, leaving, learners } = log.members;
     const isSteady =
@@ -237,19 +237,21 @@ export class Leadership {
       log.membersIndex <= committed &&
       leaving.length + learners.length === 0;
     if (!isSteady) {
-      return null;
+      return 0;
     }
-    const count = Math.floor(voters.length / 2);
-    const able = voters.filter((id) => this.#progress.get(id)?.mode === "replicating" && !this.#silent.has(id));
-    return able.length > count
-      ? able.sort((one, other) => this.matchOf(other) - this.matchOf(one)).slice(0, count)
-      : null;
+    const matches = [...this.#progress]
+      .filter(([id, { mode }]) => mode === "replicating" && !this.#silent.has(id))
+      .map(([, { match }]) => match)
+      .sort((one, other) => other - one);
+    return matches[Math.floor(voters.length / 2) - 1] ?? 0;
   }
 
-  /** Whether the follower has unsent entries, and they do not fill a message yet. */
-  #fitsOneMessage({ next }: Progress): boolean {
+  /** Whether the follower has unsent entries that do not fill a message yet. */
+  #mayWait({ mode, next }: Progress): boolean {
     const { log } = this.#store;
-    return next <= log.lastIndex && log.indexBefore(maxMessageBytes) < next;
+    return (
+      mode === "replicating" && next <= log.lastIndex && log.indexBefore(maxMessageBytes) < next
+    );
   }
 
   #sendNext(to: MemberId, progress: Progress, round: number): void {

@@ -308,14 +308,15 @@ export class RaftNode {
 
   /**
    * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are held back for batching. With
-   * `mayDefer`, a new commit index waits for the next entries or the next tick, and followers that the quorum does not need get
-   * entries in larger batches.
+   * `holdsCommit`, a new commit index waits for the next entries or the next tick. With `mayDefer`, followers that the quorum does not
+   * need get entries in larger batches.
    */
   takeActions(
     maxSendableIndex: number = Number.POSITIVE_INFINITY,
+    holdsCommit = false,
     mayDefer = false,
   ): readonly Action[] {
-    this.#leadership?.replicate(maxSendableIndex, mayDefer);
+    this.#leadership?.replicate(maxSendableIndex, holdsCommit, mayDefer);
     if (this.#leadership?.isOver) {
       this.#follow(noMember);
     }

@@ -1,5 +1,6 @@
-// Decides when a busy leader lets work that no reply depends on wait for its next entry: a new commit index, and changes such as
-// unconfirmed acknowledgements. Each would otherwise cost a round of messages of its own. A group with little traffic never waits.
+// Decides when a busy leader lets work that no reply depends on wait for its next entry: a new commit index, changes such as
+// unconfirmed acknowledgements, and entries for a follower outside the quorum. Each would otherwise cost a round of messages of its
+// own. A group with little traffic never waits.
 
 /** A group is busy after this many commits, each within `maxGapMillis` of the previous one. */
 const minCommits = 32;
@@ -7,15 +8,24 @@ const maxGapMillis = 50;
 /** The replicator looks at waiting groups at this interval, and releases those that have waited for half as long. */
 export const lingerMillis = 10;
 
+/** The weight of the latest gap between commits in their moving average. */
+const gapWeight = 1 / 8;
+
 export class Linger {
   #commits = 0;
   #lastCommitMillis = 0;
+  #meanGapMillis = maxGapMillis;
   /** When the oldest waiting work arose, or null if there is none. */
   #sinceMillis: number | null = null;
   #isDue = false;
 
   get isWaiting(): boolean {
     return this.#sinceMillis !== null;
+  }
+
+  /** Whether the next entry usually comes before a wait expires. Otherwise entries that wait are only delayed, and not batched. */
+  get isRapid(): boolean {
+    return this.#meanGapMillis < lingerMillis / 2;
   }
 
   /** Called before each round of work. Returns whether work may wait in that round. */
@@ -33,7 +43,9 @@ export class Linger {
     if (this.#commits >= minCommits) {
       this.wait(nowMillis);
     }
-    this.#commits = nowMillis - this.#lastCommitMillis > maxGapMillis ? 0 : this.#commits + 1;
+    const gapMillis = nowMillis - this.#lastCommitMillis;
+    this.#commits = gapMillis > maxGapMillis ? 0 : this.#commits + 1;
+    this.#meanGapMillis += (Math.min(gapMillis, maxGapMillis) - this.#meanGapMillis) * gapWeight;
     this.#lastCommitMillis = nowMillis;
   }
 

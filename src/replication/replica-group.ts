@@ -467,8 +467,9 @@ export class ReplicaGroup {
     if (due > Math.max(this.#purgeIndex, this.log.marker.index)) {
       this.purge(due);
     }
-    const mayDefer = mayWait && state.needsCommitAtOnce !== true;
-    for (const action of this.#node.takeActions(this.#maxSendableIndex, mayDefer)) {
+    const holdsCommit = mayWait && state.needsCommitAtOnce !== true;
+    const mayDefer = holdsCommit && linger.isRapid;
+    for (const action of this.#node.takeActions(this.#maxSendableIndex, holdsCommit, mayDefer)) {
       this.#do(action);
     }
     if (this.#node.followers?.isDeferring === true) {

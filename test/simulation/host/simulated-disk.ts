@@ -31,7 +31,6 @@ const words: Readonly<Record<string, string>> = {
   EWOULDBLOCK: "held by another process",
 };
 const encoder: TextEncoder = new TextEncoder();
-const slowestSyncMillis = 20;
 
 export interface SimulatedDiskOptions {
   readonly random: SimulatedRandom;
@@ -42,6 +41,8 @@ export interface SimulatedDiskOptions {
 
 export class SimulatedDisk implements Disk {
   syncsReachDisk = true;
+  /** A sync takes a random time below this. */
+  maxSyncMillis = 20;
   /** Called before every operation that can fail. */
   fault: Fault = () => null;
   capacity: number;
@@ -344,7 +345,7 @@ export class SimulatedDisk implements Disk {
   /** Completes a sync after a random delay, unless power is lost first. */
   #later(path: string, onDone: OnSynced, work: () => void, onFailed?: () => void): void {
     this.#alive(path);
-    this.#timers.after(this.#random.below(slowestSyncMillis), () => {
+    this.#timers.after(this.#random.below(this.maxSyncMillis), () => {
       if (this.#isDead) {
         return;
       }

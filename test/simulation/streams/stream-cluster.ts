@@ -129,6 +129,18 @@ export class StreamCluster {
     }
   }
 
+  /** Makes every sync of the running servers take less than this. */
+  limitSyncs(millis: number): void {
+    for (const at of this.alive) {
+      this.machine(at).disk.maxSyncMillis = millis;
+    }
+  }
+
+  /** Sets the latency from one server to another. */
+  delayFrom(from: number, to: number, millis: number): void {
+    this.simulation.network.link(addressOf(from), addressOf(to)).delayMillis = millis;
+  }
+
   /** Sets the one-way latency between all servers. */
   delayAll(millis: number): void {
     for (const from of names.keys()) {
