@@ -240,3 +240,27 @@ test("a damaged stream is offline without affecting others, and healthz reports 
     await first[Symbol.asyncDispose]();
   });
 });
+
+test("a burst through a stream import is stored under the importer's subjects", async () => {
+  const config = `jetstream { store_dir: "js" }
+    accounts {
+      A { users: [{ user: a, password: a }], exports: [{ stream: "out.>" }] }
+      B {
+        jetstream: enabled
+        users: [{ user: b, password: b }]
+        imports: [{ stream: { account: A, subject: "out.>" }, prefix: in }]
+      }
+    }`;
+  await using server = await ServerProcess.start({ config });
+  const exporter = await connect({ servers: server.url, user: "a", pass: "a" });
+  const importer = await connect({ servers: server.url, user: "b", pass: "b" });
+  const { streams } = await jetstreamManager(importer);
+  await streams.add({ name: "S", subjects: ["in.out.>"] });
+  for (const name of "aaabbbba") {
+    exporter.publish(`out.${name}`, name);
+  }
+  await exporter.flush();
+  const { state } = await streams.info("S", { subjects_filter: ">" });
+  expect(state.subjects).toEqual({ "in.out.a": 4, "in.out.b": 4 });
+  await Promise.all([exporter.close(), importer.close()]);
+});

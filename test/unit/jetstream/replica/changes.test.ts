@@ -5,7 +5,7 @@ import { ChangesReader, isChanges } from "../../../../src/jetstream/replica/chan
 import { lastSequenceIn } from "../../../../src/jetstream/replica/log-coverage.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import { ConsumerRig } from "../consumer/consumer-rig.ts";
-import type { Headers, TogetherPublished } from "../stream/stream-rig.ts";
+import { type Headers, TestListener, type TogetherPublished } from "../stream/stream-rig.ts";
 import { HeldRig } from "./held-rig.ts";
 
 function puts(count: number, headersOf: (at: number) => Headers = () => ({})): TogetherPublished[] {
@@ -60,6 +60,32 @@ test("a put with a history of one looks nothing up before it is committed", () =
   expect(reads.map(({ mock }) => mock.calls.length)).toEqual([0, 0]);
   rig.commit();
   expect(rig.sequences).toEqual([11, 12, 13, 14, 15, 16, 17, 18, 19, 20]);
+});
+
+test.each([
+  ["no limits", {}],
+  ["a history of one", { maxMessagesPerSubject: 1 }],
+  ["a history of three", { maxMessagesPerSubject: 3 }],
+  ["a bucket's size limit", { maxMessagesPerSubject: 2, discard: "new", maxBytes: 1e6 }],
+  ["a message limit", { maxMessages: 25 }],
+] as const)("ids and changing subjects need no string on any replica, with %s", (_, limits) => {
+  const rig = new HeldRig(limits);
+  const listener = new TestListener("s.*");
+  rig.stream.listen(listener);
+  // Every string that is made from a message's bytes comes from this method.
+  using decoded = spyOn(TextDecoder.prototype, "decode");
+  for (let turn = 0; turn < 6; turn++) {
+    rig.askTogether(puts(50, (at) => ({ "Nats-Msg-Id": `${turn}-${at}` })));
+    rig.committer.appendChanges();
+    rig.committer.committed(turn);
+  }
+  rig.committer.committed(rig.entries.length);
+  expect(rig.store.state.lastSequence).toBe(300);
+  // An entry's eviction of the oldest messages has an empty filter.
+  const countTexts = (): number => decoded.mock.results.filter(({ value }) => value !== "").length;
+  expect(countTexts()).toBe(0);
+  expect(rig.stream.view.lastMessageId).toBe("5-49");
+  expect(countTexts()).toBe(1);
 });
 
 test("a subject with a literal wildcard replaces only its own message", () => {

@@ -1,11 +1,12 @@
 // Tests that storing consecutive publishes as a batch is not observable. Under any limits and settings, a stream that receives
-// them together must match one that receives them singly.
+// them together must match one that receives them singly, through the admission rules.
 
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { utf8Text } from "../../../../../src/base/bytes.ts";
 import type { KeptMessage } from "../../../../../src/broker/message.ts";
 import { apiErrors } from "../../../../../src/jetstream/api-error.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
+import { PublishRuns } from "../../../../../src/jetstream/stream/publish/publish-runs.ts";
 import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-deps.ts";
 import { StreamRig, TestListener, type TogetherPublished } from "../stream-rig.ts";
 
@@ -31,6 +32,10 @@ const cases: Readonly<Record<string, Case>> = {
     config: { discard: "new", maxMessagesPerSubject: 4, discardNewPerSubject: true },
   },
   "as key-value buckets are": { config: { discard: "new", maxMessagesPerSubject: 2 } },
+  "as key-value buckets with a size limit are": {
+    config: { discard: "new", maxMessagesPerSubject: 2, maxBytes: 450 },
+  },
+  "of counters": { config: { allowCounter: true } },
   "of small messages": { config: { maxMessageSize: 20 } },
   "that answers nobody": { config: { noAck: true } },
   "that is sealed": { config: { sealed: true } },
@@ -126,8 +131,11 @@ function compare(described: Case, seed: number): void {
     }
     const messages = messagesOf(turn);
     together.rig.askTogether(messages);
-    for (const message of messages) {
-      alone.rig.askTogether([message]);
+    {
+      using _ = spyOn(PublishRuns.prototype, "take").mockReturnValue(false);
+      for (const message of messages) {
+        alone.rig.askTogether([message]);
+      }
     }
     expect(together.told).toEqual(alone.told);
     together.endTurn();

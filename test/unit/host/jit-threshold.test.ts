@@ -1,0 +1,73 @@
+// Compiles a small executable that restarts itself as the server does, and checks that only the threshold differs afterwards.
+
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { jitThreshold } from "../../../src/host/jit-threshold.ts";
+
+const root = join(import.meta.dir, "../../..");
+const { name, value } = jitThreshold;
+
+test("the commands that run the server from source set the same threshold", () => {
+  for (const file of ["package.json", "src/node/bun.sh"]) {
+    expect(readFileSync(join(root, file), "utf8")).toContain(`\${${name}:-${value}}`);
+  }
+});
+
+describe.skipIf(process.platform !== "linux")("the executable", () => {
+  let directory = "";
+
+  beforeAll(() => {
+    directory = mkdtempSync(join(tmpdir(), "midge-jit-"));
+    const source = `import ${JSON.stringify(join(root, "src/cli/prepare-runtime.ts"))};
+      import { readFileSync } from "node:fs";
+      const { pid, argv0, argv, env } = process;
+      const name = readFileSync("/proc/self/comm", "utf8").trim();
+      const input = readFileSync(env.INPUT ?? 0, "utf8");
+      console.log(JSON.stringify({ pid, argv0, args: argv.slice(2), name, input, env }));`;
+    writeFileSync(join(directory, "main.ts"), source);
+    const build = [process.execPath, "build", "--compile", "main.ts", "--outfile", "midge"];
+    expect(Bun.spawnSync(build, { cwd: directory }).exitCode).toBe(0);
+    symlinkSync("midge", join(directory, "nats-server"));
+  });
+
+  afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+  function run(command: string[], env: Record<string, string>): Record<string, unknown> {
+    const stdin = new TextEncoder().encode("piped");
+    const done = Bun.spawnSync(command, { cwd: directory, env, stdin });
+    expect(done.stderr.toString()).toBe("");
+    const { pid, ...seen } = JSON.parse(done.stdout.toString());
+    expect(pid).toBe(done.pid);
+    return seen;
+  }
+
+  test.each(["midge", "nats-server"])(
+    "keeps its name %s, arguments, environment and input",
+    (file) => {
+      const args = ["-c", "a b", "", "grüße"];
+      const env = { PATH: directory, EMPTY: "", PAIR: "a=b=c" };
+      for (const argv0 of [file, `./${file}`, join(directory, file)]) {
+        const expected = {
+          argv0,
+          args,
+          name: file,
+          input: "piped",
+          env: { ...env, [name]: value },
+        };
+        expect(run([argv0, ...args], env)).toEqual(expected);
+      }
+    },
+  );
+
+  test("keeps a threshold that the operator has set", () => {
+    expect(run(["./midge"], { [name]: "5000" })).toMatchObject({ env: { [name]: "5000" } });
+  });
+
+  test("does not restart if that would close an inherited file", () => {
+    const seen = run(["/bin/sh", "-c", "exec ./midge 7<main.ts"], { INPUT: "/dev/fd/7" });
+    expect(seen["input"]).toContain("prepare-runtime.ts");
+    expect(seen["env"]).not.toHaveProperty(name);
+  });
+});
