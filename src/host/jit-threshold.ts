@@ -2,6 +2,7 @@
 // setting only from the environment at startup, so the executable replaces itself once, with the same process ID. It does so only
 // where nothing else about the process would change. See docs/decisions/0032-the-top-jit-tier-starts-late.md.
 
+import { dlopen, FFIType, ptr } from "bun:ffi";
 import { readdirSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
 import { basename } from "node:path";
 
@@ -13,6 +14,8 @@ export const jitThreshold = {
 
 /** Linux shortens the name of a process to this many bytes. */
 const processNameLength = 15;
+/** F_SETFD. */
+const setDescriptorFlags = 2;
 /** The descriptors that the runtime opens for itself. */
 const runtimeFile = /^(?:anon_inode:|\/dev\/urandom$|\/proc\/\d+\/)/;
 
@@ -27,13 +30,8 @@ export function restartWithJitThreshold(): void {
   }
   try {
     const path = invokedPath();
-    if (path !== undefined && !hasInheritedFiles()) {
-      const pairs = wordsOf("/proc/self/environ").map((word) => {
-        const [name = "", ...value] = word.split("=");
-        return [name, value.join("=")];
-      });
-      const environment = Object.fromEntries([...pairs, [jitThreshold.name, jitThreshold.value]]);
-      process.execve?.(path, wordsOf("/proc/self/cmdline"), environment);
+    if (path !== undefined) {
+      replaceProcess(path, `${jitThreshold.name}=${jitThreshold.value}`);
     }
   } catch {
     // /proc may be missing, or a sandbox may forbid the call. The server then only warms up more slowly.
@@ -50,24 +48,50 @@ function invokedPath(): string | undefined {
   );
 }
 
-/** The restart would close them, and they may hold a lock or the configuration, as in `-c <(...)`. */
-function hasInheritedFiles(): boolean {
-  return readdirSync("/proc/self/fd").some((descriptor) => {
-    try {
-      return (
-        Number(descriptor) > 2 && !runtimeFile.test(readlinkSync(`/proc/self/fd/${descriptor}`))
-      );
-    } catch {
-      // This was the descriptor that listed the directory.
-      return false;
-    }
-  });
+function inheritedDescriptors(): number[] {
+  return readdirSync("/proc/self/fd")
+    .map(Number)
+    .filter((descriptor) => {
+      try {
+        return descriptor > 2 && !runtimeFile.test(readlinkSync(`/proc/self/fd/${descriptor}`));
+      } catch {
+        // This was the descriptor that listed the directory.
+        return false;
+      }
+    });
 }
 
-/** Throws if a word is not UTF-8, because it could not be passed on unchanged. */
-function wordsOf(path: string): string[] {
-  const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(
-    readFileSync(path),
-  );
-  return text.split("\0").slice(0, -1);
+/** Calls the C library, because `process.execve` closes inherited descriptors. They may hold a lock, or the file of `-c <(...)`. */
+function replaceProcess(path: string, variable: string): void {
+  const { i32, ptr: pointer } = FFIType;
+  const { fcntl, execve } = dlopen("libc.so.6", {
+    fcntl: { args: [i32, i32, i32], returns: i32 },
+    execve: { args: [pointer, pointer, pointer], returns: i32 },
+  }).symbols;
+  // The runtime has marked them as close-on-exec.
+  if (
+    inheritedDescriptors().every((descriptor) => fcntl(descriptor, setDescriptorFlags, 0) === 0)
+  ) {
+    const environment = [readFileSync("/proc/self/environ"), Buffer.from(`${variable}\0`)];
+    execve(
+      Buffer.from(`${path}\0`),
+      wordList(readFileSync("/proc/self/cmdline")),
+      wordList(Buffer.concat(environment)),
+    );
+  }
+}
+
+/** Turns null-terminated words into a null-terminated array of pointers. The words follow it in the same buffer, which keeps them alive. */
+function wordList(words: Uint8Array): Uint8Array {
+  const starts: number[] = [];
+  for (let at = 0; at < words.length; at = words.indexOf(0, at) + 1 || words.length) {
+    starts.push(at);
+  }
+  const wordsAt = (starts.length + 1) * BigUint64Array.BYTES_PER_ELEMENT;
+  const buffer = new ArrayBuffer(wordsAt + words.length + 1);
+  const list = new Uint8Array(buffer);
+  list.set(words, wordsAt);
+  const address = ptr(list) + wordsAt;
+  new BigUint64Array(buffer, 0, starts.length).set(starts.map((start) => BigInt(address + start)));
+  return list;
 }

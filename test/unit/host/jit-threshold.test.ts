@@ -65,9 +65,11 @@ describe.skipIf(process.platform !== "linux")("the executable", () => {
     expect(run(["./midge"], { [name]: "5000" })).toMatchObject({ env: { [name]: "5000" } });
   });
 
-  test("does not restart if that would close an inherited file", () => {
-    const seen = run(["/bin/sh", "-c", "exec ./midge 7<main.ts"], { INPUT: "/dev/fd/7" });
-    expect(seen["input"]).toContain("prepare-runtime.ts");
-    expect(seen["env"]).not.toHaveProperty(name);
+  test.each([3, 7])("keeps the inherited descriptor %i", (descriptor) => {
+    const command = ["/bin/sh", "-c", `exec ./midge ${descriptor}<main.ts`];
+    expect(run(command, { INPUT: `/dev/fd/${descriptor}` })).toMatchObject({
+      input: expect.stringContaining("prepare-runtime.ts"),
+      env: { [name]: value },
+    });
   });
 });
