@@ -27,7 +27,7 @@ export const syncMillisBounds: readonly number[] = [
 ];
 
 /** The longest delay of a write that was scheduled with `markLater`. */
-export const maxWriteDelayMillis = 200;
+export const maxWriteDelayMillis = 100;
 
 export class GroupCommit {
   readonly syncTimes: Histogram = new Histogram(syncMillisBounds);

@@ -4,6 +4,7 @@
 import { expect, test } from "bun:test";
 import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";
 import { MessageDraft } from "../../../src/jetstream/stream/publish/message-draft.ts";
+import { maxWriteDelayMillis } from "../../../src/storage/file/group-commit.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
@@ -78,7 +79,7 @@ test("a busy replica's store writes several turns together, unless they are larg
   expect(isWrittenAfter(() => append(store, 100))).toBe(true);
   expect(isWrittenAfter(() => append(store, 100))).toBe(false);
   expect(isWrittenAfter(() => append(store, 100))).toBe(false);
-  expect(isWrittenAfter(() => time.advance(25))).toBe(true);
+  expect(isWrittenAfter(() => time.advance(maxWriteDelayMillis))).toBe(true);
   expect(isWrittenAfter(() => append(store, 300_000))).toBe(true);
   expect(isWrittenAfter(() => append(store, 100))).toBe(false);
   expect(isWrittenAfter(() => store.whenSynced(() => undefined))).toBe(true);

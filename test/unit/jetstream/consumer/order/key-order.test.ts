@@ -282,17 +282,17 @@ describe("held-back messages", () => {
   test("at 16 MiB the consumer reads no further and reports that, until messages leave", () => {
     const workers = new Workers().publish("a");
     const { stream, store } = workers.rig.rig;
-    // A span of 65,536 sequences takes 8 KiB once one of its messages has left.
+    // A span of 65,536 sequences takes 8 KiB once a message has left from between two others.
     for (let span = 1; span <= 2048; span++) {
       stream.skipTo(span * 65_536);
-      workers.publish("aa").rig.time.advance(1);
-      stream.removeMessage(store.state.lastSequence, false, () => undefined);
+      workers.publish("aaa").rig.time.advance(1);
+      stream.removeMessage(store.state.lastSequence - 1, false, () => undefined);
     }
     expect(workers.take()).toEqual([1]);
     const last = store.state.lastSequence + 4098;
     expect(workers.publish(`${"a".repeat(4097)}b`).take()).toEqual([]);
     expect(workers.status.keyOrder?.limit).toContain("held-back messages takes 16777216 bytes");
-    expect(workers.status.pending).toBe(2048 + 4098);
+    expect(workers.status.pending).toBe(2 * 2048 + 4098);
     expect(workers.reply(1)).toEqual([65_536]);
 
     stream.purge({ filter: "", sequence: 64 * 65_536, keep: 0 }, () => undefined);
