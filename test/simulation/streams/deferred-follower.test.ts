@@ -121,3 +121,34 @@ test.each([
     });
   },
 );
+
+test.each([107, 111, 115])(
+  "a deferred follower gets its entries within 15 ms if the other one stalls after %i",
+  async (count) => {
+    const cluster = new StreamCluster(4);
+    await cluster.play(async () => {
+      const [leader = 0, fast = 0] = await prepare(cluster, 1);
+      await publish(cluster, leader, count);
+      cluster.delayFrom(fast, leader, 1000);
+      const [wait] = await publish(cluster, leader, 1);
+      // The round trip to the slower follower takes 4 ms.
+      expect(wait).toBeLessThanOrEqual(4 + 15);
+    });
+  },
+);
+
+test("a group whose commits are more than 5 ms apart defers no follower", async () => {
+  const cluster = new StreamCluster(5);
+  await cluster.play(async () => {
+    const [leader = 0, fast = 0, slow = 0] = await prepare(cluster, 0);
+    cluster.delayFrom(fast, leader, 6);
+    cluster.delayFrom(slow, leader, 12);
+    await publish(cluster, leader, warmUp);
+    using sent = spyOn(Replicator.prototype, "send");
+    await publish(cluster, leader, warmUp);
+    const sizes = sent.mock.calls.map(([, , message]) =>
+      message.kind === "append" ? message.entries.length : 0,
+    );
+    expect(sizes.filter((size) => size > 0)).toEqual(Array.from({ length: 2 * warmUp }, () => 1));
+  });
+});
