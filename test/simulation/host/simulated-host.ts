@@ -23,6 +23,7 @@ import type { SimulatedDisk } from "./simulated-disk.ts";
 import { SimulatedHttp } from "./simulated-http.ts";
 import type { ProcessNetwork, SimulatedNetwork } from "./simulated-network.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
+import type { SimulatedScheduler } from "./simulated-scheduler.ts";
 import type { SimulatedTime } from "./simulated-time.ts";
 
 const pageBytes = 4096;
@@ -34,11 +35,13 @@ const noHttpClient: HttpClient = {
 /** The clock and timers of one process. The timers end with the process, and the wall clock is that of the machine. */
 export class ProcessTime implements Clock, Timers {
   readonly #time: SimulatedTime;
+  readonly #scheduler: SimulatedScheduler;
   readonly #wallOffset: () => number;
   #isOver = false;
 
-  constructor(time: SimulatedTime, wallOffset: () => number) {
+  constructor(time: SimulatedTime, scheduler: SimulatedScheduler, wallOffset: () => number) {
     this.#time = time;
+    this.#scheduler = scheduler;
     this.#wallOffset = wallOffset;
   }
 
@@ -55,15 +58,15 @@ export class ProcessTime implements Clock, Timers {
   }
 
   monotonicMillis(): number {
-    return this.#time.monotonicMillis();
+    return this.#scheduler.monotonicMillis();
   }
 
   after(millis: number, action: () => void): Disposable {
-    return this.#time.after(millis, () => this.#do(action));
+    return this.#scheduler.after(millis, () => this.#do(action));
   }
 
   every(millis: number, action: () => void): Disposable {
-    const repeated = this.#time.every(millis, () => {
+    const repeated = this.#scheduler.every(millis, () => {
       if (this.#isOver) {
         repeated[Symbol.dispose]();
       } else {
@@ -74,7 +77,7 @@ export class ProcessTime implements Clock, Timers {
   }
 
   endOfTurn(action: () => void): void {
-    this.#time.endOfTurn(() => this.#do(action));
+    this.#scheduler.endOfTurn(() => this.#do(action));
   }
 
   #do(action: () => void): void {
@@ -162,7 +165,7 @@ export class SimulatedHost implements Host {
 
   constructor(deps: SimulatedHostDeps) {
     const { address, pid, time, environment } = deps;
-    this.clock = new ProcessTime(time, deps.wallOffset);
+    this.clock = new ProcessTime(time, deps.network.station(address).scheduler, deps.wallOffset);
     this.timers = this.clock;
     this.random = deps.random;
     this.network = deps.network.portOf(address, this.timers);

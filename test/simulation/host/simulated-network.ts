@@ -11,6 +11,7 @@ import type { DialAddress, ListenAddress, Listener, Network } from "../../../src
 import type { Timers } from "../../../src/ports/timers.ts";
 import { SimulatedFlow, SimulatedLink } from "./simulated-link.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
+import { SimulatedScheduler } from "./simulated-scheduler.ts";
 import {
   type Accept,
   SimulatedSocket,
@@ -36,13 +37,15 @@ type Answer = (
 /** The network state of one machine's operating system. */
 class Station {
   readonly address: string;
+  readonly scheduler: SimulatedScheduler;
   hasPower = true;
   readonly accepting: Map<number, Answer> = new Map();
   readonly sockets: Set<SimulatedSocket> = new Set();
   #nextPort = firstFreePort;
 
-  constructor(address: string) {
+  constructor(address: string, scheduler: SimulatedScheduler) {
     this.address = address;
+    this.scheduler = scheduler;
   }
 
   freePort(): number {
@@ -112,6 +115,19 @@ export class SimulatedNetwork {
     }
   }
 
+  /**
+   * Cuts the links between two machines and resets their connections at `notified` only. `unaware` sees nothing but silence until
+   * the links are healed; its next segment is then answered with a reset.
+   */
+  resetOneSide(unaware: string, notified: string): void {
+    this.cut(unaware, notified);
+    for (const socket of [...this.station(notified).sockets]) {
+      if (socket.remoteAddress === unaware) {
+        socket.resetLocally();
+      }
+    }
+  }
+
   /** Creates the network interface for one process on this machine. */
   portOf(address: string, timers: Timers = this.time): ProcessNetwork {
     return new ProcessNetwork(this, this.station(address), timers);
@@ -124,7 +140,7 @@ export class SimulatedNetwork {
   station(address: string): Station {
     let station = this.#stations.get(address);
     if (station === undefined) {
-      station = new Station(address);
+      station = new Station(address, new SimulatedScheduler(this.time, this.#random));
       this.#stations.set(address, station);
     }
     return station;
@@ -244,7 +260,7 @@ export class ProcessNetwork implements Network {
     port: number,
     tell: (socket: SimulatedSocket | null) => void,
   ): () => void {
-    const { address } = this.#station;
+    const { address, scheduler } = this.#station;
     const there = new SimulatedFlow(this.#network.link(address, target.address));
     const back = new SimulatedFlow(this.#network.link(target.address, address));
     // Within one machine, both ends use the loopback address.
@@ -260,10 +276,10 @@ export class ProcessNetwork implements Network {
       if (answer === undefined) {
         client.forget(false);
         this.#closed(client);
-        back.send(() => tell(null));
+        back.send(() => scheduler.run(client, () => tell(null)));
         return;
       }
-      back.send(() => tell(client));
+      back.send(() => scheduler.run(client, () => tell(client)));
       answer(client, back, remote, local);
     });
     return () => {
@@ -280,6 +296,7 @@ export class ProcessNetwork implements Network {
       get hasPower(): boolean {
         return station.hasPower;
       },
+      scheduler: station.scheduler,
       after: (millis, action) => this.#network.time.after(millis, action),
       heard: (bytes) => this.#network.onBytes(bytes, local, remote),
       closed: (gone) => this.#closed(gone),

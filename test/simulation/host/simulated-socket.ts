@@ -4,6 +4,7 @@
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import { type SimulatedFlow, timeoutMillis } from "./simulated-link.ts";
+import type { SimulatedScheduler } from "./simulated-scheduler.ts";
 
 export type Accept = (socket: Socket) => SocketHandlers;
 
@@ -15,6 +16,7 @@ export interface SocketAddress {
 /** The process that owns a socket, and its machine. */
 export interface SocketOwner {
   readonly hasPower: boolean;
+  readonly scheduler: SimulatedScheduler;
   after(millis: number, action: () => void): Disposable;
   heard(bytes: Uint8Array): void;
   closed(socket: SimulatedSocket): void;
@@ -76,6 +78,10 @@ export class SimulatedSocket implements Socket {
 
   /** Hands the socket to its owner, then delivers any data that has already arrived. */
   answer(accept: Accept): void {
+    if (this.#owner.scheduler.isFrozen) {
+      this.#owner.scheduler.run(this, () => this.answer(accept));
+      return;
+    }
     if (this.#isForgotten) {
       return;
     }
@@ -146,6 +152,14 @@ export class SimulatedSocket implements Socket {
   /** Breaks the connection and reports the error to this end. */
   fail(code: string, text: string): void {
     this.#close(new NetworkError(code, text));
+  }
+
+  /** Resets an established connection at this end, and sends nothing to the peer. */
+  resetLocally(): void {
+    if (this.#handlers !== unanswered) {
+      this.fail("ECONNRESET", "connection reset by peer");
+      this.#isForgotten = true;
+    }
   }
 
   /**
@@ -220,6 +234,10 @@ export class SimulatedSocket implements Socket {
     if (this.#handlers === unanswered && !this.#isClosed) {
       return;
     }
+    if (this.#owner.scheduler.isFrozen) {
+      this.#owner.scheduler.run(this, () => this.#read());
+      return;
+    }
     while (!this.#isPaused && !this.#isClosed) {
       const chunk = this.#unread.shift();
       if (chunk === undefined) {
@@ -250,7 +268,7 @@ export class SimulatedSocket implements Socket {
     this.#outstanding -= bytes;
     if (this.#wantsDrain && !this.#isClosed) {
       this.#wantsDrain = false;
-      this.#handlers.drain();
+      this.#owner.scheduler.run(this, () => this.#handlers.drain());
     }
   }
 
@@ -262,7 +280,7 @@ export class SimulatedSocket implements Socket {
       this.#owner.closed(this);
       const handlers = this.#handlers;
       this.#handlers = unanswered;
-      handlers.close(failure);
+      this.#owner.scheduler.run(this, () => handlers.close(failure));
     }
   }
 }

@@ -111,6 +111,61 @@ test("lost connections are reported at both ends", async () => {
   expect(pair.server.failure).toMatchObject({ code: "ECONNRESET" });
 });
 
+test("a one-sided reset closes one end at once, and the other only after the network is healed", async () => {
+  const pair = new Pair();
+  pair.dial();
+  await pair.run(40);
+  pair.simulation.network.resetOneSide(east, west);
+  pair.server.send("lost");
+  await pair.run(5000);
+  expect([pair.client.closes, pair.server.closes]).toEqual([1, 0]);
+  pair.simulation.network.healAll();
+  await pair.run(100);
+  expect(pair.client.received()).toBe("");
+  expect(pair.server.failure).toMatchObject({ code: "ECONNRESET" });
+});
+
+test("a frozen process gets its connections, data and disconnects only after the thaw", async () => {
+  const pair = new Pair();
+  const machine = pair.simulation.machine(east);
+  machine.freeze();
+  pair.dial();
+  await pair.run(40);
+  pair.client.send("one ");
+  pair.client.send("two");
+  await pair.run(100);
+  pair.simulation.machine(west).kill();
+  await pair.run(5000);
+  expect([pair.failures, pair.server.received(), pair.server.closes]).toEqual([[], "", 0]);
+  machine.thaw();
+  await pair.run(0);
+  expect([pair.server.received(), pair.server.closes]).toEqual(["one two", 1]);
+});
+
+test.each([
+  ["running", ["synced", "1050 once", "1050 tick", "1150 tick"]],
+  ["stopped", ["synced", "80 once", "100 tick"]],
+] as const)("timers and syncs wait for the thaw, with the clock %s", async (clock, expected) => {
+  const simulation = new Simulation(1);
+  const machine = simulation.machine(east);
+  const { timers, disk } = machine.begin();
+  const began = timers.monotonicMillis();
+  const events: string[] = [];
+  const note = (name: string) => () => events.push(`${timers.monotonicMillis() - began} ${name}`);
+  timers.every(100, note("tick"));
+  timers.after(80, note("once"));
+  const cancelled = timers.after(90, note("cancelled"));
+  await simulation.time.run(50);
+  disk.openFile("/file", "create").sync(() => events.push("synced"));
+  machine.freeze(clock);
+  await simulation.time.run(1000);
+  expect(events).toEqual([]);
+  cancelled[Symbol.dispose]();
+  machine.thaw();
+  await simulation.time.run(120);
+  expect(events).toEqual([...expected]);
+});
+
 /** Runs two servers with JetStream that lose power in turn. */
 async function cluster(seed: number): Promise<string> {
   const simulation = new Simulation(seed);

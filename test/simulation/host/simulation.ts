@@ -6,6 +6,7 @@ import { SimulatedDisk } from "./simulated-disk.ts";
 import { SimulatedHost } from "./simulated-host.ts";
 import { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedRandom } from "./simulated-random.ts";
+import type { FrozenClock, SimulatedScheduler } from "./simulated-scheduler.ts";
 import { SimulatedTime } from "./simulated-time.ts";
 
 /** The initial disk capacity of a machine. */
@@ -55,6 +56,7 @@ export class SimulatedMachine {
   wallOffsetMillis = 0;
   readonly environment: Record<string, string> = {};
   readonly #simulation: Simulation;
+  readonly #scheduler: SimulatedScheduler;
   #disk: SimulatedDisk;
   readonly #running: SimulatedHost[] = [];
   #lastPid = 0;
@@ -62,8 +64,9 @@ export class SimulatedMachine {
   constructor(simulation: Simulation, address: string) {
     this.#simulation = simulation;
     this.address = address;
-    const { random, time: timers } = simulation;
-    this.#disk = new SimulatedDisk({ random, timers, capacity: diskBytes });
+    const { random, network } = simulation;
+    this.#scheduler = network.station(address).scheduler;
+    this.#disk = new SimulatedDisk({ random, timers: this.#scheduler, capacity: diskBytes });
   }
 
   /** The current disk. It is a new instance after each kill or power loss. */
@@ -90,16 +93,28 @@ export class SimulatedMachine {
     return host;
   }
 
+  /**
+   * Stops all processes: no timer, socket or disk callback runs until `thaw`. The operating system still accepts connections and
+   * buffers data, so peers notice only the silence. The wall clock keeps running.
+   */
+  freeze(clock: FrozenClock = "running"): void {
+    this.#scheduler.freeze(clock);
+  }
+
+  thaw(): void {
+    this.#scheduler.thaw();
+  }
+
   /** Kills all processes without a clean shutdown. No written data is lost. */
   kill(): void {
     this.#end(true);
-    this.#disk = this.#disk.killProcess(this.#simulation.time);
+    this.#disk = this.#disk.killProcess(this.#scheduler);
   }
 
   /** Cuts the power. Any part of the unsynced data may be lost, and peers are not notified. */
   losePower(): void {
     this.#end(false);
-    this.#disk = this.#disk.losePower(this.#simulation.time);
+    this.#disk = this.#disk.losePower(this.#scheduler);
   }
 
   #end(hasPower: boolean): void {
@@ -107,5 +122,6 @@ export class SimulatedMachine {
     for (const host of this.#running.splice(0)) {
       host.end(hasPower);
     }
+    this.#scheduler.reset();
   }
 }

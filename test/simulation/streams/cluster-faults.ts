@@ -75,6 +75,38 @@ export class ClusterFaults {
     await this.#heal();
   }
 
+  /** The other servers see the connections of one server reset, while that server sees only silence. */
+  async oneSidedReset(): Promise<void> {
+    const at = await this.#likelyLeader();
+    this.note(`reset the connections to ${at}, which does not notice`);
+    this.#load.burst(1500);
+    this.#cluster.cutOffUnaware(at);
+    await this.#heal();
+  }
+
+  /** A server is frozen. Its connections may be reset meanwhile, so that it resumes without news from the others. */
+  async freeze(): Promise<void> {
+    const at = await this.#likelyLeader();
+    const { random } = this.#cluster.simulation;
+    const clock = random.pick(["running", "stopped"] as const);
+    const isCutOff = random.isOne(2);
+    this.note(
+      `freeze ${at} with its clock ${clock}${isCutOff ? ", and reset its connections" : ""}`,
+    );
+    this.#cluster.machine(at).freeze(clock);
+    if (isCutOff) {
+      this.#cluster.cutOffUnaware(at);
+    }
+    await this.#pause(3000);
+    await this.#run(1500);
+    this.note(`thaw ${at}`);
+    this.#cluster.machine(at).thaw();
+    await this.#run(1000);
+    if (isCutOff) {
+      await this.#heal();
+    }
+  }
+
   /** One direction between two servers fails or becomes slow. */
   async badLink(): Promise<void> {
     const [from = 0, to = 0] = this.#shuffled(initialMembers);
@@ -156,7 +188,7 @@ export class ClusterFaults {
 
   /** The operator follows the manual: frees disk space, then restarts the server. */
   async fullDisk(): Promise<void> {
-    const at = this.#below(3) === 0 ? this.#anyServer() : await this.#leader();
+    const at = await this.#likelyLeader();
     const machine = this.#cluster.machine(at);
     const { capacity } = machine.disk;
     if (this.#below(2) === 0) {
@@ -331,6 +363,10 @@ export class ClusterFaults {
       await this.stepdown();
       await this.#cluster.pause(500);
     }
+  }
+
+  async #likelyLeader(): Promise<number> {
+    return this.#below(3) === 0 ? this.#anyServer() : await this.#leader();
   }
 
   /** The stream's leader, or any server if there is none. */

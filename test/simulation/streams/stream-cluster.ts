@@ -122,6 +122,15 @@ export class StreamCluster {
     }
   }
 
+  /** Like `cutOff`, but the other servers see their connections reset at once, while this one sees only silence. */
+  cutOffUnaware(at: number): void {
+    for (const other of names.keys()) {
+      if (other !== at) {
+        this.simulation.network.resetOneSide(addressOf(at), addressOf(other));
+      }
+    }
+  }
+
   /** Sets the one-way latency between clusters. */
   delay(millis: number): void {
     for (const [from, to] of this.#crossings) {
