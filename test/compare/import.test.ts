@@ -1,5 +1,5 @@
 // Tests that seeded random stores written by nats-server read the same through Midge's import as through nats-server itself after
-// a restart, which is also the way back. MIDGE_SEEDS and MIDGE_FIRST_SEED select more seeds.
+// a restart, which is also the way back.
 
 import { describe, expect, test } from "bun:test";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
@@ -8,15 +8,10 @@ import { Deployment, type Layout } from "../support/nats-stores/deployment.ts";
 import { temporaryDirectory } from "../support/nats-stores/kept-stores.ts";
 import { fillDeployment } from "../support/nats-stores/random-store.ts";
 import { viewOf } from "../support/nats-stores/store-view.ts";
+import { seeds } from "../support/seeds.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { TestOperator } from "../support/tokens.ts";
 import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
-
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
-const seeds: readonly number[] = Array.from(
-  { length: Number(process.env["MIDGE_SEEDS"] ?? 1) },
-  (_, index) => firstSeed + index,
-);
 
 const cases: readonly (readonly [string, Layout, "SIGTERM" | "SIGKILL"])[] = [
   ["standalone, stopped", { servers: 1 }, "SIGTERM"],
@@ -29,7 +24,7 @@ const cases: readonly (readonly [string, Layout, "SIGTERM" | "SIGKILL"])[] = [
 
 describe.skipIf(!hasReference)(`a store of nats-server${skipNote}`, () => {
   for (const [index, [name, layout, signal]] of cases.entries()) {
-    test.each([...seeds])(
+    test.each(seeds(1))(
       `${name}: seed %d reads the same`,
       async (seed) => {
         using root = temporaryDirectory();

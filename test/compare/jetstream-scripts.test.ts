@@ -1,5 +1,4 @@
 // The generated API scripts of test/simulation/api give the same replies, stream state and /jsz on Midge and on nats-server.
-// MIDGE_SEEDS sets the number of scripts and MIDGE_FIRST_SEED the first.
 
 import { describe, test } from "bun:test";
 import { BunTimers } from "../../src/host/bun-clock.ts";
@@ -13,14 +12,9 @@ import {
   withoutStreamPositions,
 } from "../simulation/api/script-player.ts";
 import { SimulatedClient } from "../simulation/host/simulated-client.ts";
+import { seeds } from "../support/seeds.ts";
 import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
-
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
-const seeds = Array.from(
-  { length: Number(process.env["MIDGE_SEEDS"] ?? 10) },
-  (_, at) => firstSeed + at,
-);
 
 async function transcriptOf(
   command: readonly string[],
@@ -64,7 +58,7 @@ function withoutListedDifferences(transcript: readonly Recorded[]): Recorded[] {
 }
 
 describe.skipIf(!hasReference)(`generated API scripts${skipNote}`, () => {
-  test.each(seeds)(
+  test.each(seeds(10))(
     "seed %i",
     async (seed) => {
       const script = new ScriptGenerator(seed, true).script(70);

@@ -1,11 +1,12 @@
 // Tests a cluster whose servers fail under load, one at a time. No acknowledged message may be lost, duplicated or reordered.
-// For longer runs: MIDGE_FAULT_SECONDS=600 MIDGE_SEED=7 bun run test test/faults/cluster-kill.test.ts
+// For longer runs: MIDGE_SCALE=75 MIDGE_SEED=7 bun run test test/faults/cluster-kill.test.ts
 
 import { expect, test } from "bun:test";
+import { scaled, seedOr } from "../support/seeds.ts";
 import { ClusterWorld } from "./cluster-world.ts";
 
-const seconds = Number(process.env["MIDGE_FAULT_SECONDS"] ?? 8);
-const seed = Number(process.env["MIDGE_SEED"] ?? 1);
+const seconds = scaled(8, 8);
+const seed = seedOr(1);
 
 test(
   "a cluster keeps acknowledged messages when servers are killed, paused or restarted",

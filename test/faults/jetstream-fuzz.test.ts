@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Dice } from "../fuzz/delivery-dice.ts";
 import { RawClient } from "../support/raw-client.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import {
   acknowledgement,
@@ -17,8 +18,8 @@ import {
   streamCount,
 } from "./jetstream-fuzz-makers.ts";
 
-const seed: number = Number(process.env["FUZZ_SEED"] ?? 20_261);
-const rounds: number = Number(process.env["FUZZ_ROUNDS"] ?? 40);
+const seed: number = seedOr(20_261);
+const rounds: number = scaled(40);
 const perRound = 100;
 const mebibyte = 1024 * 1024;
 

@@ -6,12 +6,13 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { RawJetStream } from "../support/jetstream-raw.ts";
+import { scaled } from "../support/seeds.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 const mebibyte = 1024 * 1024;
 const marginMebibytes = 32;
-const rounds: number = Number(process.env["SOAK_ROUNDS"] ?? 40);
+const rounds: number = scaled(40, 40);
 const messages = 200;
 
 function descriptors(server: ServerProcess): number {

@@ -7,9 +7,10 @@ import { type ConfigPorts, loadOptions } from "../../src/config/load.ts";
 import { checkConfig } from "../../src/config/report/check.ts";
 import { formatConfig } from "../../src/config/report/show.ts";
 import { validateOptions } from "../../src/config/validate.ts";
+import { scaled } from "../support/seeds.ts";
 import { fileName, memoryPorts } from "../unit/config/loading.ts";
 
-const runs: number = Number(process.env["MIDGE_FUZZ_RUNS"] ?? "1500");
+const runs: number = scaled(1500);
 
 const environment: Readonly<Record<string, string>> = {
   NUM: "12",

@@ -1,17 +1,17 @@
-// Compares the WASM fabric with its plain twin byte by byte, on random sequences of all operations. FUZZ_SEED selects another
-// run, and test/fuzz/long.ts runs for a given time.
+// Compares the WASM fabric with its plain twin byte by byte, on random sequences of all operations.
+// test/fuzz/long.ts runs for a given time.
 
 import { describe, expect, test } from "bun:test";
 import {
   plainImplementation,
   wasmImplementationsFound,
 } from "../contract/fabric/fabric-implementations.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 import { compareMany, difference, type MakePair, saidBy, sequenceOf } from "./delivery-compare.ts";
 import { foundByFuzz } from "./delivery-found.ts";
 import { deliverySequence } from "./delivery-step.ts";
 
-const { FUZZ_SEED } = process.env;
-const seed: number = Number(FUZZ_SEED ?? 20_260);
+const seed: number = seedOr(20_260);
 const makeSequence = deliverySequence;
 
 /** Events that the sequences must cover for the test to be meaningful. */
@@ -103,7 +103,7 @@ describe("the twin against itself", () => {
 
 for (const { name, create } of wasmImplementationsFound) {
   // The debug build checks itself and is slower; the release build has most of the sequences.
-  const enough = name.includes("debug") ? 3_000 : 10_000;
+  const enough = scaled(name.includes("debug") ? 3_000 : 10_000);
   const makePair: MakePair = () => ({ plain: plainImplementation.create(7), other: create(7) });
 
   describe(`${name} against the twin`, () => {

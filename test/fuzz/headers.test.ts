@@ -12,8 +12,9 @@ import {
   withOnlyHeader,
   withoutHeader,
 } from "../../src/protocol/headers.ts";
+import { scaled } from "../support/seeds.ts";
 
-const rounds = { numRuns: 3000 };
+const rounds = { numRuns: scaled(3000) };
 
 /** Generates bytes that often resemble headers, with frequent line endings, colons and spaces. */
 const headerBytes = fc

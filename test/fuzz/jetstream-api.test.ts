@@ -2,9 +2,10 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { scaled, seedOr } from "../support/seeds.ts";
 import { Stage } from "../unit/jetstream/api/api-stage.ts";
 
-const rounds = { numRuns: 1500, seed: 20_260_701 };
+const rounds = { numRuns: scaled(1500), seed: seedOr(20_260_701) };
 
 const requests = [
   "INFO",

@@ -1,5 +1,5 @@
 // Feeds damaged packets to the MQTT decoder. It must throw nothing but PacketError, give the same result however the input is cut,
-// and read what it accepts as mqtt-packet does. FUZZ_SEED selects another run, and FUZZ_ROUNDS a longer one.
+// and read what it accepts as mqtt-packet does.
 
 import { expect, test } from "bun:test";
 import { type Packet, parser } from "mqtt-packet";
@@ -19,10 +19,11 @@ import { PacketError, packetType } from "../../src/mqtt/packet/codes.ts";
 import { PacketReader } from "../../src/mqtt/packet/packet-reader.ts";
 import { damaged, sampleConnect, samplePackets } from "../support/mqtt-samples.ts";
 import { type Level, packet } from "../support/raw-mqtt.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 import { Dice } from "./delivery-dice.ts";
 
-const seed = Number(process.env["FUZZ_SEED"] ?? 1);
-const rounds = Number(process.env["FUZZ_ROUNDS"] ?? 10_000);
+const seed = seedOr(1);
+const rounds = scaled(10_000);
 
 /** The fields that are compared, or why there are none. */
 type Result = readonly unknown[] | string;

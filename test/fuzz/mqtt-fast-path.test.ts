@@ -1,5 +1,4 @@
-// Compares the MQTT fast path of the WASM fabric with its twin, on random runs of common, unusual and damaged packets. FUZZ_SEED
-// selects another run, and FUZZ_ROUNDS a longer one.
+// Compares the MQTT fast path of the WASM fabric with its twin, on random runs of common, unusual and damaged packets.
 
 import { expect, test } from "bun:test";
 import { type Fabric, opKind, outcome, type PermissionsRef } from "../../src/wasm/fabric.ts";
@@ -9,10 +8,11 @@ import {
 } from "../contract/fabric/fabric-implementations.ts";
 import { bytes, type Client, opText, Stage } from "../contract/fabric/fabric-stage.ts";
 import { type Level, publishPacket } from "../support/raw-mqtt.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 import { Dice } from "./delivery-dice.ts";
 
-const seed = Number(process.env["FUZZ_SEED"] ?? 1);
-const rounds = Number(process.env["FUZZ_ROUNDS"] ?? 150);
+const seed = seedOr(1);
+const rounds = scaled(150);
 
 const oddLevels = ["", "", "a.b", ".", "a b", "20", "2A", "*", ">", "+", "#", "$x"] as const;
 const rareLevels = ["\xc3\xa9", "\0", "\t", "\x7f", "~", "spBv1.0", "x".repeat(255)] as const;

@@ -1,5 +1,5 @@
 // Fuzzes the reader of nats-server stores. It damages one file of a real store, in half of the cases with the
-// checksums made valid again, and then checks or imports the store. FUZZ_SEED and FUZZ_ROUNDS select other and longer runs.
+// checksums made valid again, and then checks or imports the store.
 
 import { expect, test } from "bun:test";
 import { dirname } from "node:path";
@@ -10,9 +10,10 @@ import { StoreImport } from "../../src/server/store-import.ts";
 import { SimulatedRandom } from "../simulation/host/simulated-random.ts";
 import { natsHashOf } from "../support/nats-hash.ts";
 import { readKeptStore, temporaryDirectory, unpack } from "../support/nats-stores/kept-stores.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 
-const seed = Number(process.env["FUZZ_SEED"] ?? 1);
-const rounds = Number(process.env["FUZZ_ROUNDS"] ?? 60);
+const seed = seedOr(1);
+const rounds = scaled(60);
 const realHost: Host = new BunHost("midge");
 
 function damage(original: Buffer, random: SimulatedRandom): Buffer {

@@ -1,21 +1,21 @@
-// Compares both parsers on 30 million bytes of protocol edge cases, and on sessions split at every byte. FUZZ_SEED selects
-// another run, and test/fuzz/long.ts runs for a given time.
+// Compares both parsers on 30 million bytes of protocol edge cases, and on sessions split at every byte.
+// test/fuzz/long.ts runs for a given time.
 
 import { describe, expect, test } from "bun:test";
 import {
   plainImplementation,
   wasmImplementationsFound,
 } from "../contract/fabric/fabric-implementations.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 import { compareMany, firstDifference, type MakePair, saidBy } from "./delivery-compare.ts";
 import { Dice } from "./delivery-dice.ts";
 import type { Step } from "./delivery-step.ts";
 import { conversation, parserSequence } from "./parser-step.ts";
 
-const { FUZZ_SEED } = process.env;
-const seed: number = Number(FUZZ_SEED ?? 40_404);
+const seed: number = seedOr(40_404);
 
 for (const { name, create } of wasmImplementationsFound) {
-  const enough = name.includes("debug") ? 3_000_000 : 30_000_000;
+  const enough = scaled(name.includes("debug") ? 3_000_000 : 30_000_000);
   const makePair: MakePair = () => ({ plain: plainImplementation.create(9), other: create(9) });
 
   describe(`reading (${name} against the twin)`, () => {
@@ -32,7 +32,7 @@ for (const { name, create } of [plainImplementation, ...wasmImplementationsFound
     test("give the same result in one chunk and split at any byte", () => {
       const dice = new Dice(seed);
       const fabric = create(3);
-      for (let round = 0; round < 60; round += 1) {
+      for (let round = 0; round < scaled(60); round += 1) {
         const bytes = conversation(dice);
         const steps = (cuts: readonly number[]): Step[] => [
           { kind: "open", client: 0, options: {} },

@@ -11,9 +11,10 @@ import type { Message } from "../../src/raft/message.ts";
 import { readMessage, writeMessage } from "../../src/raft/message-layout.ts";
 import { RaftNode } from "../../src/raft/raft-node.ts";
 import { SimulatedRandom } from "../simulation/host/simulated-random.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 
-const rounds = Number(process.env["MIDGE_FUZZ_RUNS"] ?? 5000);
-const seed = Number(process.env["FUZZ_SEED"] ?? 1);
+const rounds = scaled(5000);
+const seed = seedOr(1);
 const maxLetter = 20;
 
 function bytesOf(message: Message): Uint8Array {

@@ -11,9 +11,10 @@ import { makeStorage } from "../../src/storage/make-storage.ts";
 import { SimulatedRandom } from "../simulation/host/simulated-random.ts";
 import { Simulation } from "../simulation/host/simulation.ts";
 import { KeyValueState } from "../simulation/replication/key-value-state.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 
-const rounds = Number(process.env["MIDGE_FUZZ_RUNS"] ?? 3000);
-const seed = Number(process.env["FUZZ_SEED"] ?? 1);
+const rounds = scaled(3000);
+const seed = seedOr(1);
 const other = "other-1" as MemberId;
 
 function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {

@@ -10,6 +10,7 @@ import { definitionAt } from "../../src/auth/jwt/account-definition.ts";
 import { decodeJwt, type Jwt } from "../../src/auth/jwt/jwt.ts";
 import { encodeNkeySeed } from "../../src/auth/nkey.ts";
 import type { AccountOptions } from "../../src/config/options/options.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 import { signToken } from "../support/tokens.ts";
 import { TestCrypto } from "../unit/auth/test-crypto.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../unit/broker/broker-rig.ts";
@@ -193,7 +194,7 @@ test.each(fabrics)(
       expect(leaks).toEqual([]);
       return true;
     };
-    fc.assert(fc.property(world, isSound), { seed: 18, numRuns: 20 });
+    fc.assert(fc.property(world, isSound), { seed: seedOr(18), numRuns: scaled(20) });
     expect(crossed).toBeGreaterThan(50);
   },
   60_000,

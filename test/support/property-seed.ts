@@ -1,5 +1,6 @@
-// Gives the property tests a fixed seed, so that a test run can be repeated exactly. FUZZ_SEED selects another one.
+// Gives the property tests a fixed seed, so that a test run can be repeated exactly. MIDGE_SEED selects another one.
 
 import { configureGlobal } from "fast-check";
+import { seedOr } from "./seeds.ts";
 
-configureGlobal({ seed: Number(process.env["FUZZ_SEED"] ?? 1) });
+configureGlobal({ seed: seedOr(1) });

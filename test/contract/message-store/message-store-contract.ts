@@ -12,6 +12,7 @@ import {
 } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
+import { seeds } from "../../support/seeds.ts";
 import { type PlainMessage, PlainStore } from "./plain-store.ts";
 
 /** One store, opened for a test. */
@@ -39,7 +40,6 @@ const filters: readonly SubjectFilter[] = [
   new SubjectFilter(["c", "none", "b.1.x"]),
   new SubjectFilter(["a", ">"]),
 ];
-const seeds = 25;
 const stepsPerSeed = 120;
 
 /** A small portable random generator, so that a seed always gives the same run. */
@@ -286,7 +286,7 @@ class Pair {
 export function messageStoreContract(name: string, open: OpenStore): void {
   describe(`a message store (${name})`, () => {
     test("agrees with a plain list after any calls", async () => {
-      for (let seed = 1; seed <= seeds; seed++) {
+      for (const seed of seeds(25)) {
         const dice = new Dice(seed);
         const first = dice.pick([1, 1, 7, 65_530]);
         const opened = await open(first);

@@ -63,7 +63,7 @@ export async function fuzz({ name, paths, workload }: Reader, seed: number): Pro
     await world.check();
     return world.mutator.count;
   } catch (cause) {
-    const repeat = `FUZZ_SEED=${seed} bun run test test/fuzz/readers.test.ts -t ${name}`;
+    const repeat = `MIDGE_SEED=${seed} bun run test test/fuzz/readers.test.ts -t ${name}`;
     throw new Error(`${repeat}\nlatest damaged input: ${world.mutator.latest}`, { cause });
   }
 }

@@ -2,10 +2,10 @@
 // must take effect once and get exactly one reply.
 
 import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
 
-const seeds = Array.from({ length: Number(process.env["MIDGE_SEEDS"] ?? 1) }, (_, at) => at + 1);
 const clusters = { east: [0, 1, 2], west: [3, 4] };
 const [eastLeaf, westLeaf] = [5, 6];
 const settleMillis = 5000;
@@ -166,7 +166,7 @@ const leafnodeCases = [
 ];
 
 for (const { name, hub, leaf, prefix } of leafnodeCases) {
-  test.each(seeds)(
+  test.each(seeds(1))(
     `requests through a leaf node ${name} get one reply, and place streams near it (seed %d)`,
     async (seed) => {
       const servers = supercluster(seed, hub, hub);
@@ -186,7 +186,7 @@ for (const [name, west, westCluster] of [
   ["with", withDomain(""), "west"],
   ["without", "", "east"],
 ] as const) {
-  test.each(seeds)(
+  test.each(seeds(1))(
     `requests through a service import, from a cluster ${name} JetStream, get one reply (seed %d)`,
     async (seed) => {
       const servers = supercluster(seed, withDomain(""), west);

@@ -1,18 +1,13 @@
 // The same API script must give the same replies, stream state and /jsz on a standalone server, in a cluster with one
 // replica, and with three. Concurrent requests must give the result of some serial order, with one reply each.
-// MIDGE_SEEDS sets the number of scripts and MIDGE_FIRST_SEED the first.
 
 import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
 import { ConfiguredServers, ip, monitorPort } from "../cluster/configured-servers.ts";
 import { type AccountLimits, ScriptGenerator } from "./api-script.ts";
 import { accountConfig } from "./script-account.ts";
 import { differingPaths, firstDifference, ScriptPlayer } from "./script-player.ts";
 
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
-const seeds = Array.from(
-  { length: Number(process.env["MIDGE_SEEDS"] ?? 8) },
-  (_, at) => firstSeed + at,
-);
 const maxSimulatedMillis = 600_000;
 const serialOrders = [
   [0, 1, 2],
@@ -73,7 +68,7 @@ async function runOn<Result>(
   return result;
 }
 
-test.each(seeds)(
+test.each(seeds(8))(
   "a script gives the same result standalone, with R1 and with R3: seed %i",
   async (seed) => {
     const { limits, steps } = new ScriptGenerator(seed).script(70);
@@ -95,28 +90,31 @@ test.each(seeds)(
   60_000,
 );
 
-test.each(seeds)("concurrent requests give the result of a serial order: seed %i", async (seed) => {
-  const generator = new ScriptGenerator(seed);
-  const script = generator.script(6);
-  const racing = generator.race(script);
-  const play = (variant: Variant, order: readonly number[] | null) =>
-    runOn(variant, seed, script.limits, async (player) => {
-      await player.play(script.steps);
-      return {
-        racing,
-        replies: await player.race(racing, order),
-        state: await player.finalState(),
-      };
-    });
-  const serial: unknown[] = [];
-  for (const order of serialOrders) {
-    serial.push(await play(standalone, order));
-  }
-  for (const variant of [standalone, ...clustered]) {
-    const result = await play(variant, null);
-    const [nearest] = serial
-      .map((expected) => differingPaths(expected, result))
-      .toSorted((one, other) => one.length - other.length);
-    expect(nearest, `${variant.name}: ${JSON.stringify([script.limits, racing])}`).toEqual([]);
-  }
-});
+test.each(seeds(8))(
+  "concurrent requests give the result of a serial order: seed %i",
+  async (seed) => {
+    const generator = new ScriptGenerator(seed);
+    const script = generator.script(6);
+    const racing = generator.race(script);
+    const play = (variant: Variant, order: readonly number[] | null) =>
+      runOn(variant, seed, script.limits, async (player) => {
+        await player.play(script.steps);
+        return {
+          racing,
+          replies: await player.race(racing, order),
+          state: await player.finalState(),
+        };
+      });
+    const serial: unknown[] = [];
+    for (const order of serialOrders) {
+      serial.push(await play(standalone, order));
+    }
+    for (const variant of [standalone, ...clustered]) {
+      const result = await play(variant, null);
+      const [nearest] = serial
+        .map((expected) => differingPaths(expected, result))
+        .toSorted((one, other) => one.length - other.length);
+      expect(nearest, `${variant.name}: ${JSON.stringify([script.limits, racing])}`).toEqual([]);
+    }
+  },
+);

@@ -1,19 +1,18 @@
-// Runs seeded simulations of a JetStream server that restarts and loses power. To repeat a failed run:
-// SIMULATION_SEED=<seed> bun run test test/simulation/jetstream
+// Runs seeded simulations of a JetStream server that restarts and loses power.
 
 import { expect, test } from "bun:test";
+import { pickedSeeds } from "../../support/seeds.ts";
 import { StreamRun } from "./stream-run.ts";
 
-const asked = process.env["SIMULATION_SEED"];
 /** The first four cover push consumers of each kind, queue groups and memory streams. */
-const seeds = asked === undefined ? [4, 13, 15, 28, 101, 102, 103] : [Number(asked)];
+const picked = [4, 13, 15, 28, 101, 102, 103];
 const longestMillis = 300_000;
 
-test.each(seeds)(
-  "streams keep their guarantees across restarts and power failures (SIMULATION_SEED=%p)",
+test.each(pickedSeeds(picked))(
+  "streams keep their guarantees across restarts and power failures (MIDGE_SEED=%p)",
   async (seed) => {
     // Print the seed first, because a failing run may never end.
-    process.stdout.write(`SIMULATION_SEED=${seed}\n`);
+    process.stdout.write(`MIDGE_SEED=${seed}\n`);
     const run = new StreamRun(seed);
     expect(await run.broken()).toBeNull();
     const { published, batches, consumed, lives } = run.counts;

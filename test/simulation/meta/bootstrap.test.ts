@@ -10,10 +10,9 @@ import {
   type SavedBootstrap,
 } from "../../../src/jetstream/meta/bootstrap.ts";
 import type { PeerId, ReplicaId } from "../../../src/replication/replica-id.ts";
+import { seeds } from "../../support/seeds.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 500);
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 const healedTicks = 400;
 
 interface Letter {
@@ -163,7 +162,7 @@ class BootstrapRun {
 }
 
 test("servers that start for the first time form one cluster", () => {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  for (const seed of seeds(500)) {
     try {
       new BootstrapRun(seed).play();
     } catch (failure) {

@@ -2,13 +2,11 @@
 // with exactly its assigned replicas.
 
 import { test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
 import { MetaRun } from "./meta-run.ts";
 
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 8);
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
-
 test("servers follow the meta group's assignments under random faults", () => {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  for (const seed of seeds(8)) {
     const run = new MetaRun(seed);
     try {
       run.play();

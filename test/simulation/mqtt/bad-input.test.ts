@@ -13,6 +13,7 @@ import {
   publishPacket,
   subscribePacket,
 } from "../../support/raw-mqtt.ts";
+import { scaled, seedOr } from "../../support/seeds.ts";
 import { ack, hello, MqttWorld, Wire } from "./mqtt-world.ts";
 
 const levels: Level[] = [4, 5];
@@ -184,8 +185,8 @@ test.each([0, 1])(
 test("damaged conversations cause no internal error", async () => {
   const world = await MqttWorld.start("one server");
   const isUndisturbed = await bystander(world);
-  const dice = new Dice(Number(process.env["FUZZ_SEED"] ?? 1));
-  for (let round = Number(process.env["FUZZ_ROUNDS"] ?? 300); round > 0; round--) {
+  const dice = new Dice(seedOr(1));
+  for (let round = scaled(300); round > 0; round--) {
     const level = dice.pick<Level>([4, 5]);
     const packets = [
       sampleConnect(level),

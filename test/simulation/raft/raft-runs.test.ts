@@ -3,13 +3,11 @@
 // end.
 
 import { test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
 import { RaftRun } from "./raft-run.ts";
 
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 200);
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
-
 test("a Raft group stays safe under random faults and makes progress when it can", () => {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  for (const seed of seeds(200)) {
     const run = new RaftRun(seed);
     try {
       run.play();

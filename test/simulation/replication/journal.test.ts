@@ -5,10 +5,8 @@ import { expect, test } from "bun:test";
 import { entryKind } from "../../../src/raft/entry.ts";
 import { batchKind } from "../../../src/replication/journal/batch-layout.ts";
 import { segmentHeadBytes } from "../../../src/replication/journal/journal-segment.ts";
+import { seeds } from "../../support/seeds.ts";
 import { JournalStage, journalDirectory, pictureOf, pictureOfEntry } from "./journal-stage.ts";
-
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 40);
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
 function live(stage: JournalStage): void {
   for (let left = 10 + stage.random.below(60); left > 0; left--) {
@@ -61,7 +59,7 @@ function checkDamaged(stage: JournalStage): number {
 }
 
 function runAll(play: (stage: JournalStage) => void): void {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  for (const seed of seeds(40)) {
     const stage = new JournalStage(seed);
     try {
       play(stage);

@@ -3,13 +3,11 @@
 // recover fully.
 
 import { test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
 import { ReplicatedRun } from "./replicated-run.ts";
 
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 15);
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
-
 test("a cluster loses no committed entry under random faults", () => {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  for (const seed of seeds(15)) {
     const run = new ReplicatedRun(seed);
     try {
       run.play();

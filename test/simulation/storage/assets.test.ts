@@ -5,13 +5,12 @@ import { expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
 import type { Stores, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import { KeyedSealers } from "../../../src/storage/crypto/keyed-sealers.ts";
+import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
 import { openStores, type StoreVariety } from "./store-stage.ts";
 
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 400);
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
 
@@ -194,7 +193,7 @@ function note(found: Map<string, string>, key: string, description: Uint8Array |
 }
 
 test("acknowledged changes to streams and consumers survive any power failure", async () => {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  for (const seed of seeds(400)) {
     try {
       const stage = new AssetStage(seed);
       for (let life = 0; life < 4; life++) {

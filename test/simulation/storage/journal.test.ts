@@ -4,13 +4,12 @@
 import { describe, expect, test } from "bun:test";
 import type { StateJournal } from "../../../src/jetstream/store/state-journal.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
+import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
 import { openStores, place, type StoreVariety, storeDirectory } from "./store-stage.ts";
 
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 400);
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
 const consumerDirectory: string = `${storeDirectory}/A/streams/S/consumers/C`;
@@ -143,7 +142,7 @@ async function live(stage: JournalStage): Promise<void> {
 }
 
 test("a journal recovers to its last durable state or a later one", async () => {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  for (const seed of seeds(400)) {
     try {
       const stage = new JournalStage(seed);
       for (let life = 0; life < 5; life++) {
@@ -159,7 +158,7 @@ test("a journal recovers to its last durable state or a later one", async () => 
 }, 600_000);
 
 test("a journal whose sync failed is written again at the next start", async () => {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  for (const seed of seeds(400)) {
     const stage = new JournalStage(seed);
     for (let steps = stage.random.below(40); steps >= 0; steps--) {
       await live(stage);

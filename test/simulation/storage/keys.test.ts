@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
 import { KeyedSealers } from "../../../src/storage/crypto/keyed-sealers.ts";
+import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
@@ -11,7 +12,7 @@ import { openStores, place } from "./store-stage.ts";
 const description: Uint8Array = new TextEncoder().encode("{}");
 
 test("a stream opens with the server's new key, even after the old key is removed", async () => {
-  for (let seed = 1; seed <= 40; seed++) {
+  for (const seed of seeds(40)) {
     const random = new SimulatedRandom(seed);
     let time = new SimulatedTime();
     let disk = new SimulatedDisk({ random, timers: time });

@@ -3,12 +3,12 @@
 
 import { expect, test } from "bun:test";
 import { messageTag } from "../../../src/jetstream/store/message-store.ts";
+import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
 import { messagesDirectory, StoreStage, type StoreVariety } from "./store-stage.ts";
 
-const seeds = 20;
 const relaxed: StoreVariety = { syncIntervalMillis: 2 };
 const longEnoughMillis = 500;
 const firstSegment = `${messagesDirectory}/0000000001.log`;
@@ -34,7 +34,7 @@ async function appendBatch(stage: StoreStage, length: number): Promise<void> {
 test.each([{}, relaxed])(
   "a batch is recovered without its last message if that message was erased",
   async (variety) => {
-    for (let seed = 1; seed <= seeds; seed++) {
+    for (const seed of seeds(20)) {
       const stage = stageOf(seed, variety);
       await appendBatch(stage, 4);
       const { lastSequence } = stage.store.state;
@@ -50,7 +50,7 @@ test.each([{}, relaxed])(
 );
 
 test("a half-overwritten erased message does not lose later messages when two syncs overlap", async () => {
-  for (let seed = 1; seed <= 10 * seeds; seed++) {
+  for (const seed of seeds(200)) {
     const stage = stageOf(seed, { secondSyncBytes: 1 });
     appendMany(stage, 6);
     stage.stores.commitTurn();
@@ -70,7 +70,7 @@ test("a half-overwritten erased message does not lose later messages when two sy
 });
 
 test("data written during a sync is synced too, even if no caller waits for it", async () => {
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (const seed of seeds(20)) {
     const stage = stageOf(seed, relaxed);
     for (let count = 0; count < 5; count++) {
       stage.append();
@@ -109,7 +109,7 @@ function appendMany(stage: StoreStage, count: number): void {
 }
 
 test("a segment that is still waiting for its footer is not rewritten", async () => {
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (const seed of seeds(20)) {
     const segmentLimits = { minBytes: 4000, maxBytes: 4000, minMillis: 0 };
     const stage = stageOf(seed, { ...relaxed, segmentLimits, blockCacheBytes: 0 });
     appendMany(stage, 60);

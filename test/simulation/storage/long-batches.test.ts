@@ -2,12 +2,11 @@
 // written.
 
 import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
 import { StoreStage } from "./store-stage.ts";
-
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 30);
 
 function stageOf(seed: number, longBatchBytes: number): StoreStage {
   const random = new SimulatedRandom(seed);
@@ -62,7 +61,7 @@ async function turn(stage: StoreStage): Promise<void> {
 }
 
 test("durable messages survive when batches are written before the turn ends", async () => {
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (const seed of seeds(30)) {
     const stage = stageOf(seed, 100 + (seed % 7) * 200);
     try {
       for (let life = 0; life < 3; life++) {

@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";
 import { emptyMessage } from "../../../src/jetstream/store/message-store.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
+import { seeds } from "../../support/seeds.ts";
 import { KeepingLog } from "../host/keeping-log.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -89,7 +90,7 @@ test("a new stream's messages are not acknowledged if it is closed before its co
 });
 
 test("a power failure during stream creation leaves no damaged stream", async () => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (const seed of seeds(60)) {
     const { disk, time, random, stores, store } = begin(seed, 0);
     let isDescribed = false;
     stores.describeStream(place, description, () => {

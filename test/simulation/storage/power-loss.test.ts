@@ -4,13 +4,11 @@
 import { expect, test } from "bun:test";
 import type { SegmentLimits } from "../../../src/storage/segment/segment-size.ts";
 import { collectWhenGrown } from "../../support/collector.ts";
+import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
 import { messagesDirectory, StoreStage, type StoreVariety } from "./store-stage.ts";
-
-const strictSeeds = Number(process.env["MIDGE_SEEDS"] ?? 500);
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
 async function live(stage: StoreStage, hasRuns: boolean): Promise<void> {
   const { random } = stage;
@@ -103,20 +101,14 @@ async function run(seed: number, manner: Manner): Promise<void> {
   await stage.end();
 }
 
-async function runAll(seeds: Iterable<number>, manner: Manner): Promise<void> {
-  for (const seed of seeds) {
+async function runAll(chosen: readonly number[], manner: Manner): Promise<void> {
+  for (const seed of chosen) {
     try {
       await run(seed, manner);
       collectWhenGrown();
     } catch (failure) {
       throw new Error(`seed ${seed}, ${JSON.stringify(manner)}`, { cause: failure });
     }
-  }
-}
-
-function* range(first: number, count: number): Iterable<number> {
-  for (let seed = first; seed < first + count; seed++) {
-    yield seed;
   }
 }
 
@@ -130,29 +122,26 @@ const strict: Manner = { syncIntervalMillis: 0 };
 const relaxed: Manner = { syncIntervalMillis: 30 };
 
 test("durable messages survive every power failure", async () => {
-  await runAll(range(firstSeed, strictSeeds), strict);
+  await runAll(seeds(500), strict);
   await runAll(telling.strict, strict);
 }, 600_000);
 
 test("a store that syncs periodically recovers only messages that were stored", async () => {
-  await runAll(range(firstSeed, Math.ceil(strictSeeds / 5)), relaxed);
+  await runAll(seeds(100), relaxed);
   await runAll(telling.relaxed, relaxed);
 }, 600_000);
 
 test("messages stored in runs are as durable as messages stored singly", async () => {
-  const count = Math.ceil(strictSeeds / 5);
-  await runAll(range(firstSeed, count), { ...strict, hasRuns: true });
-  await runAll(range(firstSeed, count), { ...relaxed, hasRuns: true });
+  await runAll(seeds(100), { ...strict, hasRuns: true });
+  await runAll(seeds(100), { ...relaxed, hasRuns: true });
 }, 600_000);
 
 test("two overlapping syncs are as safe as one", async () => {
-  const count = Math.ceil(strictSeeds / 2);
-  await runAll(range(firstSeed, count), { ...strict, secondSyncBytes: 1 });
-  await runAll(range(firstSeed, count), { ...strict, secondSyncBytes: 500, hasRuns: true });
+  await runAll(seeds(250), { ...strict, secondSyncBytes: 1 });
+  await runAll(seeds(250), { ...strict, secondSyncBytes: 500, hasRuns: true });
 }, 600_000);
 
 test("a sync of the redo log is as safe as a sync of the stream's own file", async () => {
-  const count = Math.ceil(strictSeeds / 10);
-  await runAll(range(firstSeed, count), { ...strict, redoFileBytes: 1 << 20 });
-  await runAll(range(firstSeed, count), { ...strict, redoFileBytes: 3000, secondSyncBytes: 500 });
+  await runAll(seeds(50), { ...strict, redoFileBytes: 1 << 20 });
+  await runAll(seeds(50), { ...strict, redoFileBytes: 3000, secondSyncBytes: 500 });
 }, 600_000);

@@ -1,11 +1,9 @@
 // Tests the redo log, through which many streams and journals share one sync, under power failures and disk errors.
 
 import { describe, expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
 import { RedoStage, type StagedStream } from "./redo-stage.ts";
 import { storeDirectory } from "./store-stage.ts";
-
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 40);
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
 /** Returns streams whose files exist, and whose latest changes are durable only in the redo log. */
 async function sharing(...args: ConstructorParameters<typeof RedoStage>): Promise<RedoStage> {
@@ -239,7 +237,7 @@ test.each([
 ])(
   "acknowledged changes of many streams survive %s",
   async (_name, isFailing) => {
-    for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+    for (const seed of seeds(40)) {
       try {
         await live(seed, isFailing);
       } catch (failure) {

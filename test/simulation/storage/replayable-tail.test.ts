@@ -5,12 +5,12 @@ import { expect, test } from "bun:test";
 import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";
 import { MessageDraft } from "../../../src/jetstream/stream/publish/message-draft.ts";
 import { maxWriteDelayMillis } from "../../../src/storage/file/group-commit.ts";
+import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
 import { openStores, place } from "./store-stage.ts";
 
-const seeds = 40;
 const segmentLimits = { minBytes: 4000, maxBytes: 4000, minMillis: 0 };
 
 function append(store: MessageStore, bytes: number): void {
@@ -24,7 +24,7 @@ function append(store: MessageStore, bytes: number): void {
 
 test("after a power failure a replica's store ends before the first missing message, and reports no loss", () => {
   let cut = 0;
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (const seed of seeds(40)) {
     const random = new SimulatedRandom(seed);
     const time = new SimulatedTime();
     let disk = new SimulatedDisk({ random, timers: time });
@@ -60,7 +60,7 @@ test("after a power failure a replica's store ends before the first missing mess
       disk = disk.killProcess(time);
     }
   }
-  expect(cut).toBeGreaterThan(seeds / 2);
+  expect(cut).toBeGreaterThan(seeds(40).length / 2);
 });
 
 test("a busy replica's store writes several turns together, unless they are large or a sync is wanted", () => {

@@ -1,16 +1,15 @@
 // Tests all stream features while leaders step down, are killed, or lose power or their disk.
 
 import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
 import { fastBatches } from "./fast-batch-story.ts";
 import { allStories, World } from "./feature-stories.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 1);
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 2);
 const only = process.env["MIDGE_STORY"];
 /** Half of the simulated clusters use encryption and a domain. */
 const special = { key: "secret", domain: "hub" };
-const rounds = Number(process.env["MIDGE_ROUNDS"] ?? 2);
+const rounds = 2;
 
 async function play(cluster: StreamCluster, history: string[]): Promise<void> {
   const world = new World(cluster);
@@ -65,7 +64,7 @@ async function play(cluster: StreamCluster, history: string[]): Promise<void> {
 }
 
 test("stream features keep working across leader changes", async () => {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  for (const seed of seeds(1, 2)) {
     const isSpecial = seed % 2 === 0;
     const cluster = new StreamCluster(seed, undefined, isSpecial ? special : {});
     const history: string[] = [];

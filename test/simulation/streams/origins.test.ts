@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { byteTextOf } from "../../../src/base/byte-text.ts";
+import { seeds } from "../../support/seeds.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
@@ -32,7 +33,7 @@ async function bodiesOf(cluster: StreamCluster, stream: string): Promise<readonl
   return bodies;
 }
 
-test.each(Array.from({ length: Number(process.env["MIDGE_SEEDS"] ?? 2) }, (_, at) => at + 1))(
+test.each(seeds(2))(
   "mirrors and sources have no missing or duplicate messages (seed %d)",
   async (seed) => {
     const cluster = new StreamCluster(seed);

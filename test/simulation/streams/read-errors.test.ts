@@ -1,5 +1,5 @@
 // Whole servers run a workload while reads of their message files fail at random. An exception that escapes from a server fails the
-// test. READ_ERROR_SEEDS=FIRST,COUNT runs other seeds.
+// test.
 
 import { expect, spyOn, test } from "bun:test";
 import { unexpectedErrorText } from "../../../src/base/input-guard.ts";
@@ -7,6 +7,7 @@ import { DiskError } from "../../../src/base/server-error.ts";
 import { defaultOptions } from "../../../src/config/options/options.ts";
 import type { Block } from "../../../src/storage/block/block.ts";
 import { SegmentList } from "../../../src/storage/segment/segment-list.ts";
+import { seeds } from "../../support/seeds.ts";
 import { get } from "../host/simulated-http.ts";
 import { idOf, ReadErrorWorkload, streams } from "./read-error-workload.ts";
 import { localReplicas, type StoredMessage, untilReplicasAgree } from "./replica-comparison.ts";
@@ -226,12 +227,10 @@ class ReadErrorRun {
 }
 
 function chosenRuns(): readonly (readonly [Topology, number])[] {
-  const [first = 0, count = 0] = process.env["READ_ERROR_SEEDS"]?.split(",").map(Number) ?? [];
   const topologies = ["standalone", "R1", "R3"] as const;
-  const seeds = count > 0 ? Array.from({ length: count }, (_, index) => first + index) : null;
-  const defaults = { standalone: [3], R1: [4], R3: [2] };
+  const firstSeeds = { standalone: 3, R1: 4, R3: 2 };
   return topologies.flatMap((topology) =>
-    (seeds ?? defaults[topology]).map((seed) => [topology, seed] as const),
+    seeds(1, firstSeeds[topology]).map((seed) => [topology, seed] as const),
   );
 }
 

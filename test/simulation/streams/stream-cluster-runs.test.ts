@@ -1,12 +1,10 @@
-// Runs a few seeds of each story of stream-cluster-run.ts. MIDGE_SEEDS sets their number, and MIDGE_FIRST_SEED the first one.
+// Runs a few seeds of each story of stream-cluster-run.ts.
 
 import { expect, spyOn, test } from "bun:test";
 import { ChangesWriter } from "../../../src/jetstream/replica/changes-writer.ts";
 import { Linger } from "../../../src/replication/linger.ts";
+import { seeds } from "../../support/seeds.ts";
 import { ClusterRun } from "./stream-cluster-run.ts";
-
-const seeds = process.env["MIDGE_SEEDS"];
-const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
 test.each([
   ["crashes and partitions", "faults", 3],
@@ -20,9 +18,8 @@ test.each([
   ["faults between a hub and its leaf nodes", "leafnodes", 1],
 ] as const)(
   "acknowledged messages survive %s, and all replicas agree",
-  async (_what, story, usual) => {
-    const end = firstSeed + Number(seeds ?? usual);
-    for (let seed = firstSeed; seed < end; seed++) {
+  async (_what, story, count) => {
+    for (const seed of seeds(count)) {
       const run = new ClusterRun(seed, story);
       try {
         await run.run();
@@ -38,7 +35,7 @@ test.each([
 test("acknowledged messages survive faults of a busy leader that batches and delays changes", async () => {
   using taken = spyOn(ChangesWriter.prototype, "take");
   using expired = spyOn(Linger.prototype, "expire");
-  for (let seed = firstSeed; seed < firstSeed + Number(seeds ?? 2); seed++) {
+  for (const seed of seeds(2)) {
     await new ClusterRun(seed, "busy").run();
   }
   expect(taken.mock.calls.length).toBeGreaterThan(100);

@@ -2,10 +2,10 @@
 // clients of both clusters can use it.
 
 import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { noRoutes, StreamCluster } from "./stream-cluster.ts";
 
-const seeds = Array.from({ length: Number(process.env["MIDGE_SEEDS"] ?? 1) }, (_, at) => at + 1);
 const regions = ["east", "east", "east", "west", "west", "west"];
 const farMillis = 50;
 
@@ -28,7 +28,7 @@ function regionsOf(servers: StreamCluster, { cluster }: Info): readonly string[]
   return [...new Set(names.map((name) => regions[servers.at(name)] ?? "?"))];
 }
 
-test.each(seeds)(
+test.each(seeds(1))(
   "a stream is placed in its client's cluster or in the requested one (seed %d)",
   async (seed) => {
     const servers = new StreamCluster(seed, [0, 1, 2, 3, 4, 5], {}, regions);
@@ -72,7 +72,7 @@ async function publish(
   }
 }
 
-test.each(seeds)(
+test.each(seeds(1))(
   "a stream moves to another cluster while it is written to (seed %d)",
   async (seed) => {
     const servers = new StreamCluster(seed, [0, 1, 2, 3, 4, 5], {}, regions);
@@ -99,7 +99,7 @@ test.each(seeds)(
   },
 );
 
-test.each(seeds)(
+test.each(seeds(1))(
   "a mirror in another cluster answers for its origin there (seed %d)",
   async (seed) => {
     const servers = new StreamCluster(seed, [0, 1, 2, 3, 4, 5], {}, regions);
@@ -130,7 +130,7 @@ test.each(seeds)(
   },
 );
 
-test.each(seeds)(
+test.each(seeds(1))(
   "a partitioned cluster does not block the others, and its own streams keep working (seed %d)",
   async (seed) => {
     const three = ["east", "east", "west", "west", "south", "south"];
@@ -208,7 +208,7 @@ test("the only server of a cluster keeps its streams when it joins a supercluste
   });
 });
 
-test.each(seeds)(
+test.each(seeds(1))(
   "clusters that start together form one meta group although their first servers have no routes (seed %d)",
   async (seed) => {
     const servers = new StreamCluster(seed, [], {}, regions);

@@ -1,5 +1,5 @@
 // Compares pull consumers with a simple model, and with a replica, over random sequences of publishes, pulls, acknowledgements,
-// timeouts, removals and restarts. A failure reports its seed, and CONSUMER_SEED=n runs only that seed.
+// timeouts, removals and restarts. A failure reports its seed.
 
 import { expect, test } from "bun:test";
 import { nanosPerMilli } from "../../../../src/base/time-units.ts";
@@ -21,13 +21,12 @@ import { consumerDifference } from "../../../support/jetstream/consumer-differen
 import { FakeAccountClient, type Heard } from "../../../support/jetstream/fake-account-client.ts";
 import { FakeStream } from "../../../support/jetstream/fake-stream.ts";
 import { journalAndLog } from "../../../support/jetstream/followed-consumer-store.ts";
+import { seeds } from "../../../support/seeds.ts";
 import { CountingRandom, KeptLog } from "../../broker/broker-rig.ts";
 import { plainConfig } from "../stream/stream-rig.ts";
 import { ConsumerModel, type ModelRules } from "./consumer-model.ts";
 import { askedConfig } from "./consumer-rig.ts";
 
-/** CONSUMER_SEEDS sets the number of seeds. */
-const seeds = Number(process.env["CONSUMER_SEEDS"] ?? 600);
 const steps = 60;
 /** The number of steps between comparisons with the replica. */
 const replicaSteps = 20;
@@ -327,9 +326,7 @@ function differenceOf(seed: number): string | null {
 }
 
 test("a consumer behaves like its model", () => {
-  const only = Number(process.env["CONSUMER_SEED"] ?? 0);
-  const [first, last] = only > 0 ? [only, only] : [1, seeds];
-  for (let seed = first; seed <= last; seed++) {
+  for (const seed of seeds(600)) {
     expect(differenceOf(seed)).toBeNull();
   }
 }, 120_000);

@@ -4,10 +4,9 @@ import { expect, test } from "bun:test";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
+import { seeds } from "../../../support/seeds.ts";
 import { type Headers, StreamRig, type TogetherPublished } from "../stream/stream-rig.ts";
 import { HeldRig } from "./held-rig.ts";
-
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 64);
 
 /** The low five bits of the seed select the limits, so every combination is drawn. */
 function limitsOf(seed: number, random: SimulatedRandom): Partial<StreamConfig> {
@@ -39,7 +38,7 @@ function publishesOf(random: SimulatedRandom, keys: number): TogetherPublished[]
   }));
 }
 
-test.each(Array.from({ length: seeds }, (_, seed) => seed))(
+test.each(seeds(64, 0))(
   "a replicated stream acknowledges and keeps what an unreplicated one does: seed %i",
   (seed) => {
     const random = new SimulatedRandom(seed + 1);

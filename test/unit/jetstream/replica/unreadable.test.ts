@@ -6,10 +6,10 @@ import type { ApiError } from "../../../../src/jetstream/api-error.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import { endFollowing } from "../../../support/jetstream/replica-gate.ts";
+import { seeds } from "../../../support/seeds.ts";
 import { type Headers, StreamRig } from "../stream/stream-rig.ts";
 import { HeldRig } from "./held-rig.ts";
 
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 12);
 const second = 1_000_000_000n;
 const retryMillis = 15_000;
 
@@ -62,7 +62,7 @@ function act(rig: StreamRig, random: SimulatedRandom): void {
 
 for (const kind of ["an unreplicated", "a replicated"]) {
   test(`${kind} stream survives read errors and is within its limits afterwards`, () => {
-    for (let seed = 1; seed <= seeds; seed++) {
+    for (const seed of seeds(12)) {
       const random = new SimulatedRandom(seed);
       const config = configOf(random);
       const held = kind === "a replicated" ? new HeldRig(config) : null;

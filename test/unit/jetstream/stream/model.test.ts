@@ -2,11 +2,10 @@ import { expect, test } from "bun:test";
 import { messageCost } from "../../../../src/jetstream/store/message-cost.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { headerBlock } from "../../../../src/protocol/headers.ts";
+import { seeds } from "../../../support/seeds.ts";
 import { type PlainConfig, type PlainPublish, PlainStream } from "./plain-stream.ts";
 import { type Headers, StreamRig, TestListener } from "./stream-rig.ts";
 
-const seeds = Number(process.env["STREAM_MODEL_SEEDS"] ?? 120);
-const firstSeed = Number(process.env["STREAM_MODEL_FIRST"] ?? 1);
 const steps = 60;
 /** A timer of a stream waits at least 25 ms. */
 const latestMillis = 30;
@@ -189,14 +188,14 @@ function outcomeOf(answer: string): string {
   return duplicate === true ? `duplicate ${seq}` : `ok ${seq}`;
 }
 
-test(`random publishes, removals, purges, limits, restarts and time: ${seeds} seeds`, () => {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+test("a stream matches its model through random publishes, removals, purges, limits and restarts", () => {
+  for (const seed of seeds(120)) {
     const comparison = new Comparison(seed);
     for (let step = 0; step < steps; step++) {
       try {
         comparison.step();
       } catch (fault) {
-        const where = `STREAM_MODEL_FIRST=${seed} STREAM_MODEL_SEEDS=1, step ${step}: ${fault}`;
+        const where = `seed ${seed}, step ${step}: ${fault}`;
         throw new Error(where, { cause: fault });
       }
     }

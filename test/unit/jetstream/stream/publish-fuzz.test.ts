@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
 import { natsHeaderNames } from "../../../../src/jetstream/stream/publish/nats-headers.ts";
+import { scaled } from "../../../support/seeds.ts";
 import { FeatureRig } from "./feature-rig.ts";
 
-const rounds = Number(process.env["STREAM_FUZZ_ROUNDS"] ?? 3000);
+const rounds = scaled(3000);
 const values = [
   "",
   " ",

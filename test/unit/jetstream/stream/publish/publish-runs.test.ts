@@ -8,6 +8,7 @@ import { apiErrors } from "../../../../../src/jetstream/api-error.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import { PublishRuns } from "../../../../../src/jetstream/stream/publish/publish-runs.ts";
 import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-deps.ts";
+import { seeds } from "../../../../support/seeds.ts";
 import { StreamRig, TestListener, type TogetherPublished } from "../stream-rig.ts";
 
 interface Case {
@@ -147,7 +148,7 @@ function compare(described: Case, seed: number): void {
 describe("publishes that arrive together are stored as if each arrived alone", () => {
   for (const [name, described] of Object.entries(cases)) {
     test(`in a stream ${name}`, () => {
-      for (let seed = 1; seed <= 40; seed++) {
+      for (const seed of seeds(40)) {
         compare(described, seed);
       }
     });

@@ -1,0 +1,40 @@
+// Decides how much of each simulation and fuzzer runs. A test states the amount for the full suite, and MIDGE_SCALE multiplies
+// it. MIDGE_SEED repeats a single seed, and MIDGE_FIRST_SEED starts from another seed than the usual one.
+
+function setting(name: string): number | null {
+  const text = process.env[name] ?? "";
+  if (text === "") {
+    return null;
+  }
+  const value = Number(text);
+  if (!Number.isFinite(value) || value < 0) {
+    throw new Error(`${name} must be a number that is not negative, but it is "${text}"`);
+  }
+  return value;
+}
+
+const scale: number = setting("MIDGE_SCALE") ?? 1;
+const onlySeed: number | null = setting("MIDGE_SEED");
+const chosenSeed: number | null = onlySeed ?? setting("MIDGE_FIRST_SEED");
+
+/** Scales a number of rounds, bytes or seconds. The result is a whole number and at least `min`. */
+export function scaled(count: number, min = 1): number {
+  return Math.max(min, Math.round(count * scale));
+}
+
+/** The seed of a test that draws all of its rounds from one generator. */
+export function seedOr(usual: number): number {
+  return chosenSeed ?? usual;
+}
+
+/** The seeds of a test that runs once per seed: `count` consecutive ones in the full suite, and always at least one. */
+export function seeds(count: number, first = 1): number[] {
+  const length = onlySeed === null ? scaled(count) : 1;
+  return Array.from({ length }, (_, at) => seedOr(first) + at);
+}
+
+/** Like `seeds`, for a list that was picked by hand. A longer run continues after the last seed of the list. */
+export function pickedSeeds(picked: readonly number[]): number[] {
+  const all = seeds(picked.length, (picked.at(-1) ?? 0) + 1 - picked.length);
+  return chosenSeed === null ? all.map((seed, at) => picked[at] ?? seed) : all;
+}
