@@ -1,5 +1,6 @@
 // Compiles the exports of an account and decides which accounts may import them.
 
+import { minOf } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import type {
   ActivationOptions,
@@ -8,7 +9,7 @@ import type {
   LatencyOptions,
 } from "../config/options/options.ts";
 import { isSubset } from "../subjects/overlap.ts";
-import { PatternSet } from "../subjects/pattern-set.ts";
+import { PatternTrie } from "../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../subjects/subject.ts";
 import { anyToken, tokenAt } from "../subjects/tokens.ts";
 
@@ -108,11 +109,11 @@ export function findExport<Kind extends Export>(
 ): Kind | null {
   const positions = indexOf(exports).covering(subject);
   const same = positions.find((exportIndex) => exports[exportIndex]?.subject === subject);
-  return exports[same ?? Math.min(...positions)] ?? null;
+  return exports[same ?? minOf(positions)] ?? null;
 }
 
 interface ExportIndex {
-  readonly positions: PatternSet<number>;
+  readonly positions: PatternTrie<number>;
   count: number;
 }
 
@@ -122,10 +123,10 @@ const indexes: WeakMap<readonly Export[], ExportIndex> = new WeakMap();
  * Maps subjects to positions in the list. The index is cached, which is safe because a list only grows or has an export replaced
  * by one with the same subject.
  */
-function indexOf(exports: readonly Export[]): PatternSet<number> {
+function indexOf(exports: readonly Export[]): PatternTrie<number> {
   let index = indexes.get(exports);
   if (index === undefined) {
-    index = { positions: new PatternSet(), count: 0 };
+    index = { positions: new PatternTrie(), count: 0 };
     indexes.set(exports, index);
   }
   for (const { subject } of exports.slice(index.count)) {

@@ -1,11 +1,12 @@
 // Implements an account's weighted subject mappings: it selects the destination subject for each publish. The caller delivers the
 // message and supplies the random source and the cluster name.
 
+import { minOf } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { MappingDestination, MappingOptions } from "../config/options/options.ts";
 import type { Random } from "../ports/random.ts";
 import { collide, isSubset } from "../subjects/overlap.ts";
-import { PatternSet } from "../subjects/pattern-set.ts";
+import { PatternTrie } from "../subjects/pattern-trie.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { SubjectTransform, withPlaceholders } from "../subjects/transform.ts";
 
@@ -31,7 +32,7 @@ export class Mappings {
   /**
    * Maps sources to positions in the list, so that lookup cost depends on the subject's tokens, not on the number of mappings.
    */
-  readonly #positions: PatternSet<number> = new PatternSet();
+  readonly #positions: PatternTrie<number> = new PatternTrie();
   readonly #random: Random;
 
   private constructor(mappings: readonly Mapping[], random: Random) {
@@ -66,13 +67,13 @@ export class Mappings {
 
   /** Whether any mapping matches the subject, even one that maps it to itself. */
   maps(subject: string): boolean {
-    return this.#positions.matchesAny(subject);
+    return this.#positions.match(subject).length > 0;
   }
 
   /** The subject to publish to instead, the same subject when no mapping matches, or `lost`. */
   select(subject: string, cluster = ""): string | typeof lost {
     // If several mappings match, the first one configured wins.
-    const mapping = this.#mappings[Math.min(...this.#positions.match(subject))];
+    const mapping = this.#mappings[minOf(this.#positions.match(subject))];
     return mapping === undefined
       ? subject
       : this.#choose(mapping.inCluster.get(cluster) ?? mapping.everywhere, subject);

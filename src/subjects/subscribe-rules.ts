@@ -2,7 +2,7 @@
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { isSubset } from "./overlap.ts";
-import { PatternSet } from "./pattern-set.ts";
+import { PatternTrie } from "./pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "./subject.ts";
 
 /**
@@ -23,8 +23,8 @@ export function parseQueuePattern(text: string): Result<QueuePattern, string> {
 
 export class SubscribeRules {
   /** Null allows everything that is not denied. The values are queue patterns, or null for entries without one. */
-  readonly #allow: PatternSet<string | null> | null;
-  readonly #deny: PatternSet<string | null>;
+  readonly #allow: PatternTrie<string | null> | null;
+  readonly #deny: PatternTrie<string | null>;
   readonly #denied: readonly QueuePattern[];
 
   /** Invalid entries are ignored, because the configuration rejects them earlier. An empty allow list allows everything. */
@@ -91,8 +91,8 @@ function parsedOf(entries: readonly string[]): readonly QueuePattern[] {
   });
 }
 
-function setOf(entries: readonly QueuePattern[]): PatternSet<string | null> {
-  const set = new PatternSet<string | null>();
+function setOf(entries: readonly QueuePattern[]): PatternTrie<string | null> {
+  const set = new PatternTrie<string | null>();
   for (const entry of entries) {
     set.add(entry.subject, entry.queue);
   }

@@ -10,7 +10,7 @@ import type {
   MessageTraceOptions,
 } from "../../config/options/options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
-import { PatternSet } from "../../subjects/pattern-set.ts";
+import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidLiteral } from "../../subjects/subject.ts";
 import { withoutPlaceholders } from "../../subjects/transform.ts";
 import { isPublicNkey } from "../nkey.ts";
@@ -283,7 +283,7 @@ function checkOverlaps(
 
 /** Returns the first subject that another subject in the list covers. */
 function coveredAmong(subjects: readonly string[]): string | null {
-  const positions = new PatternSet<number>();
+  const positions = new PatternTrie<number>();
   subjects.forEach((subject, at) => {
     positions.add(subject, at);
   });

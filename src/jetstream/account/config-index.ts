@@ -1,7 +1,7 @@
 // Indexes the stream configurations of one account by name and by subject, and keeps their totals. The cost of a change or a
 // lookup does not grow with the number of streams.
 
-import { PatternTree } from "../../subjects/pattern-tree.ts";
+import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 
 /** A number of streams, and the bytes of each storage type that one replica of each reserves. */
@@ -15,19 +15,15 @@ export class ConfigIndex {
   readonly configs: Map<string, StreamConfig> = new Map();
   /** Keyed by replica count. */
   readonly totals: Map<number, StreamTotals> = new Map();
-  readonly #subjects: PatternTree = new PatternTree();
   /** Stream names, keyed by subject. */
-  readonly #owners: Map<string, string> = new Map();
+  readonly #subjects: PatternTrie<string> = new PatternTrie();
 
   /** Null removes the stream. */
   set(name: string, config: StreamConfig | null): void {
     const former = this.configs.get(name);
     if (former !== undefined) {
       this.#count(former, -1);
-      this.#subjects.remove(former.subjects);
-      for (const subject of former.subjects) {
-        this.#owners.delete(subject);
-      }
+      this.#release(former);
     }
     if (config === null) {
       this.configs.delete(name);
@@ -35,24 +31,33 @@ export class ConfigIndex {
     }
     this.configs.set(name, config);
     this.#count(config, 1);
-    this.#subjects.add(config.subjects);
-    for (const subject of config.subjects) {
-      this.#owners.set(subject, name);
-    }
+    this.#claim(config);
   }
 
   /** Whether a stream with another name has one of these subjects. */
   overlaps({ name, subjects }: StreamConfig): boolean {
-    const own = this.configs.get(name)?.subjects ?? [];
-    this.#subjects.remove(own);
+    const own = this.configs.get(name) ?? { name, subjects: [] };
+    this.#release(own);
     const collides = this.#subjects.collides(subjects);
-    this.#subjects.add(own);
+    this.#claim(own);
     return collides;
   }
 
   /** The name of the stream that stores messages published on this subject; "" if there is none. */
   ownerOf(subject: string): string {
-    return this.#owners.get(this.#subjects.patternFor(subject) ?? "") ?? "";
+    return this.#subjects.match(subject)[0] ?? "";
+  }
+
+  #claim({ name, subjects }: Pick<StreamConfig, "name" | "subjects">): void {
+    for (const subject of subjects) {
+      this.#subjects.add(subject, name);
+    }
+  }
+
+  #release({ name, subjects }: Pick<StreamConfig, "name" | "subjects">): void {
+    for (const subject of subjects) {
+      this.#subjects.remove(subject, name);
+    }
   }
 
   #count({ replicas, storage, maxBytes }: StreamConfig, change: 1 | -1): void {

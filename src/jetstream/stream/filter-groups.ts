@@ -5,15 +5,13 @@
 import { ByteTextCache } from "../../base/byte-text-cache.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { collide } from "../../subjects/overlap.ts";
-import { PatternSet } from "../../subjects/pattern-set.ts";
+import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
 /** The number of subjects in each of the two generations of the subject-to-groups cache. */
 export const rememberedSubjects = 4096;
-/** Removed groups stay in the pattern index until they outnumber the live groups by more than this. */
-const toleratedGone = 64;
 
 /** Up to this many patterns, a subject is compared with each filter, which needs no string for it. */
 const maxComparedPatterns = 6;
@@ -52,9 +50,8 @@ interface Membership {
 export class FilterGroups {
   readonly #members: Map<StreamListener, Membership> = new Map();
   readonly #byFilter: Map<string, FilterGroup> = new Map();
-  #literals: Map<string, readonly FilterGroup[]> = new Map();
-  #patterns: PatternSet<FilterGroup> = new PatternSet();
-  #gone = 0;
+  readonly #literals: Map<string, readonly FilterGroup[]> = new Map();
+  readonly #patterns: PatternTrie<FilterGroup> = new PatternTrie();
   #young: Map<string, readonly FilterGroup[]> = new Map();
   #old: Map<string, readonly FilterGroup[]> = new Map();
   /** All groups, if none of them has a filter. Otherwise null. */
@@ -194,7 +191,7 @@ export class FilterGroups {
     if (this.#unfiltered !== null) {
       return this.#unfiltered;
     }
-    if (this.#patterns.size === 0) {
+    if (this.#patterns.isEmpty) {
       return this.#literals.get(subject) ?? noGroups;
     }
     const known = this.#young.get(subject) ?? this.#remembered(subject);
@@ -264,22 +261,15 @@ export class FilterGroups {
 
   #unindex(group: FilterGroup): void {
     for (const pattern of patternsOf(group)) {
-      if (!hasWildcard(pattern)) {
+      if (hasWildcard(pattern)) {
+        this.#patterns.remove(pattern, group);
+      } else {
         const left = (this.#literals.get(pattern) ?? noGroups).filter((other) => other !== group);
         if (left.length === 0) {
           this.#literals.delete(pattern);
         } else {
           this.#literals.set(pattern, left);
         }
-      }
-    }
-    this.#gone += 1;
-    if (this.#gone > toleratedGone + this.#byFilter.size) {
-      this.#gone = 0;
-      this.#literals = new Map();
-      this.#patterns = new PatternSet();
-      for (const living of this.#byFilter.values()) {
-        this.#index(living);
       }
     }
   }
@@ -308,13 +298,7 @@ export class FilterGroups {
     if (found.length === 0) {
       return literal;
     }
-    const groups = new Set<FilterGroup>(literal);
-    for (const group of found) {
-      if (group.listeners.length > 0) {
-        groups.add(group);
-      }
-    }
-    return groups.size === 0 ? noGroups : [...groups];
+    return [...new Set(literal.concat(found))];
   }
 
   #remembered(subject: string): readonly FilterGroup[] | undefined {

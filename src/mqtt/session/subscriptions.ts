@@ -5,9 +5,9 @@ import type { PassingMessage } from "../../broker/message.ts";
 import { denials, maySubscribe } from "../../broker/session/subscription-rules.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 import { collide } from "../../subjects/overlap.ts";
+import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { SubscriptionRef } from "../../wasm/fabric.ts";
-import { FilterIndex } from "../message/filter-index.ts";
 import type { Message } from "../message/message.ts";
 import { SmallMap } from "../message/small-map.ts";
 import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
@@ -35,7 +35,7 @@ export class Subscriptions {
   readonly #byFilter: SmallMap<string, Active> = new SmallMap();
   readonly #byRef: SmallMap<SubscriptionRef, Active> = new SmallMap();
   /** The subscriptions that are not shared. Null as long as no message can match two of them. */
-  #overlapping: FilterIndex<Active> | null = null;
+  #overlapping: PatternTrie<Active> | null = null;
   #hasWildcards = false;
   #lastSid = 0;
 
@@ -142,7 +142,7 @@ export class Subscriptions {
           patternsOf(subject).some((other) => collide(one, other)),
         );
       if (this.#byFilter.size >= comparedFilters || others.some(overlaps)) {
-        this.#overlapping = new FilterIndex();
+        this.#overlapping = new PatternTrie();
         for (const other of others) {
           this.#overlapping.add(other.subscription.subject, other);
         }
@@ -183,7 +183,7 @@ export class Subscriptions {
         : null;
     }
     const matching = this.#overlapping
-      .match(message.subject)
+      .matchTopic(message.subject)
       .filter((one) => applies(one) && covers(one, message.subject));
     return matching[0] === active
       ? (matching.reduce<Terms | undefined>(

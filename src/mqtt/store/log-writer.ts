@@ -2,7 +2,7 @@
 // write. An operation completes when it is durable and has been applied here; operations complete in the order of submission.
 
 import type { Clock } from "../../ports/clock.ts";
-import { FilterIndex } from "../message/filter-index.ts";
+import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { messageBytes } from "../message/message.ts";
 import { interestOf } from "../message/topics.ts";
 import { qosIn } from "../packet/codes.ts";
@@ -185,7 +185,7 @@ export class LogWriter {
       const meetsNewFilter =
         added !== null &&
         operation?.kind === "publish" &&
-        added.match(operation.message.subject).length > 0;
+        added.matchTopic(operation.message.subject).length > 0;
       (meetsNewFilter || isNeeded(submission) ? needed : rest).push(submission);
     }
     if (needed.length > 0) {
@@ -284,11 +284,11 @@ export class LogWriter {
 }
 
 /** Returns the filters with QoS 1 or 2 that these submissions subscribe to, or null if there are none. */
-function addedFilters(submissions: readonly Submission[]): FilterIndex<string> | null {
-  let index: FilterIndex<string> | null = null;
+function addedFilters(submissions: readonly Submission[]): PatternTrie<string> | null {
+  let index: PatternTrie<string> | null = null;
   for (const { operation } of submissions) {
     if (operation?.kind === "subscribe" && qosIn(operation.options) > 0) {
-      index ??= new FilterIndex();
+      index ??= new PatternTrie();
       index.add(interestOf(operation.filter)?.subject ?? "", operation.filter);
     }
   }

@@ -1,6 +1,6 @@
 // Indexes the QoS 1 and 2 subscriptions of an account's persistent sessions, and selects the sessions that receive a message.
 
-import { FilterIndex } from "../message/filter-index.ts";
+import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { Message } from "../message/message.ts";
 import { RecentResults } from "../message/recent-results.ts";
 import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
@@ -15,9 +15,9 @@ export interface Group {
 }
 
 export class StoredInterest {
-  readonly #index: FilterIndex<Group> = new FilterIndex();
+  readonly #index: PatternTrie<Group> = new PatternTrie();
   readonly #matches: RecentResults<readonly Group[]> = new RecentResults((subject) =>
-    this.#index.match(subject),
+    this.#index.matchTopic(subject),
   );
   /** By filter. */
   readonly #groups: Map<string, Group> = new Map();
@@ -80,7 +80,7 @@ export class StoredInterest {
     return this.#sharedGroups === 0
       ? []
       : this.#index
-          .match(subject)
+          .matchTopic(subject)
           .filter(
             ({ queue, members }) =>
               queue !== "" && members.keys().every(({ owner }) => owner === null),

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { FilterIndex } from "../../../src/mqtt/message/filter-index.ts";
 import { interestOf, subjectOfTopic, topicOfSubject } from "../../../src/mqtt/message/topics.ts";
+import { PatternTrie } from "../../../src/subjects/pattern-trie.ts";
 import { isValidLiteral, isValidSubject } from "../../../src/subjects/subject.ts";
 
 const level = fc.string({
@@ -70,7 +70,7 @@ test("the filter index matches as the standard says, also after removals", () =>
     .tuple(levels("a", "$b", "*", "+"), fc.boolean())
     .map(([some, hasTail]) => (hasTail ? some.with(-1, "#") : some).join("/"));
   const check = (filters: string[], name: string[]): void => {
-    const index = new FilterIndex<string>();
+    const index = new PatternTrie<string>();
     for (const one of filters) {
       index.add(interestOf(one)?.subject ?? "", one);
     }
@@ -80,7 +80,7 @@ test("the filter index matches as the standard says, also after removals", () =>
     const expected = filters
       .slice(3)
       .filter((one) => matches(one.split("/"), name) && !(name[0] === "$b" && /^[+#]/.test(one)));
-    expect(index.match(subjectOfTopic(name.join("/")) ?? "").toSorted()).toEqual(
+    expect(index.matchTopic(subjectOfTopic(name.join("/")) ?? "").toSorted()).toEqual(
       expected.toSorted(),
     );
   };

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { collide, isSubset, matches } from "../../../src/subjects/overlap.ts";
-import { PatternSet } from "../../../src/subjects/pattern-set.ts";
+import { PatternTrie } from "../../../src/subjects/pattern-trie.ts";
 import { isValidSubject } from "../../../src/subjects/subject.ts";
 
 const letters = ["a", "b"];
@@ -100,9 +100,9 @@ describe("a set of patterns", () => {
   test("finds what matches, covers and collides, as the rules for two patterns say", () => {
     fc.assert(
       fc.property(patterns, pattern, fc.constantFrom(...universe), (entries, wanted, subject) => {
-        const set = new PatternSet<number>();
+        const set = new PatternTrie<number>();
         for (const [index, entry] of entries.entries()) {
-          expect(set.add(entry, index)).toBe(true);
+          set.add(entry, index);
         }
         const indexesOf = (rule: (entry: string) => boolean): number[] =>
           [...entries.entries()].filter(([, entry]) => rule(entry)).map(([index]) => index);
@@ -110,18 +110,18 @@ describe("a set of patterns", () => {
         expect(sorted(set.match(subject))).toEqual(indexesOf((entry) => matches(entry, subject)));
         expect(sorted(set.covering(wanted))).toEqual(indexesOf((entry) => isSubset(wanted, entry)));
         expect(sorted(set.colliding(wanted))).toEqual(indexesOf((entry) => collide(entry, wanted)));
-        expect(set.size).toBe(entries.length);
       }),
       { numRuns: 500 },
     );
   });
 
-  test("rejects invalid patterns", () => {
-    const set = new PatternSet<null>();
-    expect(set.add("a..b", null)).toBe(false);
-    expect(set.add("a.>.b", null)).toBe(false);
-    expect(set.size).toBe(0);
-    expect(set.matchesAny("a..b")).toBe(false);
+  test("ignores invalid patterns", () => {
+    const set = new PatternTrie<null>();
+    set.add("a..b", null);
+    set.add("a.>.b", null);
+    expect(set.isEmpty).toBe(true);
+    set.add(">", null);
+    expect(set.match("a..b")).toEqual([]);
     expect(set.covering("a..b")).toEqual([]);
     expect(set.colliding("")).toEqual([]);
   });

@@ -6,7 +6,7 @@ import { goDuration } from "../../../base/go-time.ts";
 import { containedError } from "../../../base/input-guard.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import { isSubset } from "../../../subjects/overlap.ts";
-import { PatternTree } from "../../../subjects/pattern-tree.ts";
+import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
@@ -220,7 +220,7 @@ function checkFilters(config: ConsumerConfig): ApiError | null {
   if (!filters.every(isValidSubject)) {
     return apiErrors.streamInvalidConfig("invalid subject");
   }
-  return new PatternTree(filters).hasSubset ? apiErrors.consumerOverlappingSubjectFilters : null;
+  return PatternTrie.of(filters).hasSubset ? apiErrors.consumerOverlappingSubjectFilters : null;
 }
 
 interface StartRule {

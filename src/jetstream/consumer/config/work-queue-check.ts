@@ -1,7 +1,7 @@
 // Validates the consumers of a work-queue stream against each other, so that each message has only one consumer. It uses only
 // their configurations.
 
-import { PatternTree } from "../../../subjects/pattern-tree.ts";
+import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 import { filtersOf } from "./consumer-config-check.ts";
@@ -45,7 +45,7 @@ export function checkChangedOnWorkQueue(
   if (filters.length === 0) {
     return null;
   }
-  const tree = new PatternTree(filters);
+  const tree = PatternTrie.of(filters);
   for (const other of others) {
     if (other.name === name || !countsOnWorkQueue(other.config)) {
       continue;

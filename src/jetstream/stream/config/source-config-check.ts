@@ -4,7 +4,7 @@
 import { readableText } from "../../../base/byte-text.ts";
 import { goQuote } from "../../../protocol/go-quote.ts";
 import { collide } from "../../../subjects/overlap.ts";
-import { PatternTree } from "../../../subjects/pattern-tree.ts";
+import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamSourceConfig, SubjectTransformConfig } from "./source-config.ts";
@@ -193,7 +193,7 @@ function transformsRefusal(
     }
   }
   const named = transforms.map(({ src }) => src).filter((src) => src !== "");
-  const tree = new PatternTree(named);
+  const tree = PatternTrie.of(named);
   const collides = isStrict
     ? tree.hasCollision || transforms.length > named.length + 1
     : tree.hasSubset;
@@ -214,7 +214,7 @@ function prefixRefusal(config: OpenConfig, { configOf }: StreamCheckContext): Ap
   const subjects = origins
     .filter(({ external }) => external === null)
     .flatMap(({ name }) => configOf(name)?.subjects ?? []);
-  const tree = new PatternTree(subjects);
+  const tree = PatternTrie.of(subjects);
   const externals = origins.flatMap(({ external }) => external ?? []);
   return (
     firstRefusal(externals, ({ deliver }) =>
@@ -227,7 +227,7 @@ function prefixRefusal(config: OpenConfig, { configOf }: StreamCheckContext): Ap
 function deliverPrefixRefusal(
   prefix: string,
   subjects: readonly string[],
-  tree: PatternTree,
+  tree: PatternTrie<string>,
 ): ApiError | null {
   if (!isLiteral(prefix)) {
     return apiErrors.streamInvalidExternalDeliverySubj(prefix);
@@ -261,7 +261,7 @@ function feedsItself(config: StreamConfig, { configOf }: StreamCheckContext): bo
     if (!addNew(visited, current.name)) {
       continue;
     }
-    const subjects = new PatternTree(current.subjects);
+    const subjects = PatternTrie.of(current.subjects);
     for (const { name, filterSubject: filter } of originsHere(current)) {
       const origin = visited.has(name) ? null : configOf(name);
       if (origin !== null) {
@@ -280,7 +280,7 @@ function originsHere({ sources, mirror }: StreamConfig): readonly StreamSourceCo
   return origins.filter(({ external }) => external === null);
 }
 
-function takesSome(subjects: PatternTree, filter: string): boolean {
+function takesSome(subjects: PatternTrie<string>, filter: string): boolean {
   return filter === "" || (isValidSubject(filter) && subjects.collides([filter]));
 }
 

@@ -3,7 +3,7 @@
 import { readableText } from "../../../base/byte-text.ts";
 import { goQuote } from "../../../protocol/go-quote.ts";
 import { collide, isSubset } from "../../../subjects/overlap.ts";
-import { firstCollision } from "../../../subjects/pattern-tree.ts";
+import { firstCollision } from "../../../subjects/pattern-trie.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
