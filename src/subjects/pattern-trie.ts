@@ -252,8 +252,7 @@ function search<Value>(
   let depth = startDepth;
   for (;;) {
     const token = tokens[depth];
-    append(found, token !== undefined || kind === "topic" ? node.tails : null);
-    append(found, token === undefined ? node.ends : null);
+    collectAt(node, token === undefined, kind === "topic", found);
     const literal = token === undefined ? undefined : node.literals?.get(token);
     const any = depth < maxAnyDepth ? node.any : null;
     depth++;
@@ -268,6 +267,20 @@ function search<Value>(
     } else {
       return found;
     }
+  }
+}
+
+function collectAt<Value>(
+  node: Node<Value>,
+  isEnd: boolean,
+  isTopic: boolean,
+  found: Value[],
+): void {
+  if (!isEnd || isTopic) {
+    append(found, node.tails);
+  }
+  if (isEnd) {
+    append(found, node.ends);
   }
 }
 
