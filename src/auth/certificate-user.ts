@@ -1,7 +1,12 @@
 // Maps a client certificate to a configured user: by an email address, DNS name or URI among its subject alternative names, or
 // else by its subject. The first match wins.
 
-import { compareNames, domainText, parseName, standardText } from "../base/distinguished-name.ts";
+import {
+  compareNames,
+  domainText,
+  parseName,
+  standardText,
+} from "../formats/distinguished-name.ts";
 import type { PeerCertificate } from "../ports/tls-session.ts";
 
 const kinds = ["email", "DNS", "URI"] as const;

@@ -1,8 +1,8 @@
 // Represents the identity that a client claims, verified or not, and formats it for display. Tokens and other secrets are never
 // displayed.
 
+import { goQuote } from "../formats/go-quote.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";
-import { goQuote } from "../protocol/go-quote.ts";
 
 export interface Claim {
   readonly kind: "none" | "user" | "nkey" | "jwt" | "token";

@@ -2,14 +2,14 @@
 // after a reload. JWTs, the auth callout and proxies are handled by the Authenticator.
 
 import { accepted } from "../base/result.ts";
+import { goQuote } from "../formats/go-quote.ts";
+import { signatureError } from "../formats/nkey.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { type ConnectOptions, connectDefaults } from "../protocol/connect-options.ts";
-import { goQuote } from "../protocol/go-quote.ts";
 import { type AuthResult, refusal } from "./auth-result.ts";
 import { userOfCertificate } from "./certificate-user.ts";
 import { type Claim, claimOf, displayUser } from "./claim.ts";
 import { type Identity, isConnectionTypeAllowed, type Proof } from "./identity.ts";
-import { signatureError } from "./nkey.ts";
 import { isSameText, type Password } from "./password.ts";
 import type { Realm } from "./realm.ts";
 import type { TransportInfo } from "./transport-info.ts";

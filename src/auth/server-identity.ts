@@ -1,8 +1,8 @@
 // Generates the server's nkey. It is new at every start, and its public key is the server ID.
 
+import { encodePublicNkey } from "../formats/nkey.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { Random } from "../ports/random.ts";
-import { encodePublicNkey } from "./nkey.ts";
 
 export interface ServerIdentity {
   /** The public key (N...). */

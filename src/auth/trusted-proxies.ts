@@ -1,7 +1,7 @@
 // Verifies that a client connected through a trusted proxy, which proves this by signing the server's nonce (ADR-55).
 
+import { signatureError } from "../formats/nkey.ts";
 import type { Crypto } from "../ports/crypto.ts";
-import { signatureError } from "./nkey.ts";
 
 /** The rejection reason, for the debug log, when a user that requires a trusted proxy connects without one. */
 export const proxyRequired = "proxy connection required";

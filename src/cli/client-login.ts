@@ -1,13 +1,13 @@
 // Connects a command to a server as a client, with the connection flags and environment variables of the `nats` tool.
 
-import { decodeNkeySeed, encodePublicNkey } from "../auth/nkey.ts";
 import { utf8Bytes } from "../base/bytes.ts";
-import type { JsonObject } from "../base/decode.ts";
 import { decoratedValues } from "../base/decorated-text.ts";
 import { messageOf } from "../base/server-error.ts";
 import { type ClientConnection, protocolWord } from "../client/client-connection.ts";
 import { dialServer } from "../client/dial-server.ts";
 import { hostAndPort, parseLinkUrl } from "../config/options/link-url.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
+import { decodeNkeySeed, encodePublicNkey } from "../formats/nkey.ts";
 import type { Host } from "../ports/host.ts";
 
 const defaultPort = 4222;

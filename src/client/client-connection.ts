@@ -2,8 +2,8 @@
 // authentication, permissions, limits and accounts apply to it exactly as to the user's other connections.
 
 import { utf8Bytes } from "../base/bytes.ts";
-import { type JsonObject, parseJsonObject } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { SocketHandlers } from "../ports/network.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";

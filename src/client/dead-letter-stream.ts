@@ -1,8 +1,8 @@
 // Lists, resends and discards the dead letters in a stream, through the ordinary JetStream API.
 
 import { utf8Bytes, utf8Text } from "../base/bytes.ts";
-import { Fields, parseJsonObject } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { Fields, parseJsonObject } from "../formats/json-fields.ts";
 import type { Clock } from "../ports/clock.ts";
 import { headerValue, withOnlyHeader, withoutHeaders } from "../protocol/headers.ts";
 import type { ClientConnection, Publication } from "./client-connection.ts";

@@ -1,7 +1,7 @@
 // Connects a ClientConnection to a server over TCP, with TLS if either side wants it.
 
 import { concatBytes, utf8Text } from "../base/bytes.ts";
-import { parseJsonObject } from "../base/decode.ts";
+import { parseJsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSettings } from "../ports/tls.ts";

@@ -1,9 +1,9 @@
 // Reads a stream's messages, one at a time through the ordinary JetStream API. Long messages are truncated.
 
 import { utf8Bytes, utf8Text } from "../base/bytes.ts";
-import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { trimEnd } from "../base/trim.ts";
+import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Clock } from "../ports/clock.ts";
 import { type ClientConnection, timeoutError } from "./client-connection.ts";
 

@@ -1,7 +1,7 @@
 // Defines the command-line flags and applies them on top of the options from the file. Arguments are parsed in cli/arguments.ts.
 
-import { parseSyslogAddress, syslogForm } from "../base/syslog-address.ts";
 import { trimEnd } from "../base/trim.ts";
+import { parseSyslogAddress, syslogForm } from "../formats/syslog-address.ts";
 import { type ClusterFlags, clusterOf } from "./cluster-flags.ts";
 import { ConfigError } from "./config-error.ts";
 import type { ListenOptions } from "./options/listen-options.ts";

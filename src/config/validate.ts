@@ -1,7 +1,7 @@
 // Validates the rules that involve several sections or the command line. They apply to Options from any source.
 
 import type { Gradual } from "../base/gradual.ts";
-import { parseOrigin } from "../base/http-origin.ts";
+import { parseOrigin } from "../formats/http-origin.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { ConfigError } from "./config-error.ts";
 import type { Options } from "./options/options.ts";

@@ -2,7 +2,7 @@
 
 import { FirstInOrder } from "../base/first-in-order.ts";
 import type { Gradual } from "../base/gradual.ts";
-import { GradualValue } from "../base/gradual-json.ts";
+import { GradualValue } from "../formats/gradual-json.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import { accountCountBody } from "../system/account-counts.ts";
 import type { AccountTraffic } from "../system/server-stats.ts";

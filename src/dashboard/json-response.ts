@@ -1,7 +1,7 @@
 // Builds JSON responses for the dashboard page only: they are not readable cross-origin and are not cached.
 
-import { goJson } from "../base/go-json.ts";
-import { isGradual, jsonPieces } from "../base/gradual-json.ts";
+import { goJson } from "../formats/go-json.ts";
+import { isGradual, jsonPieces } from "../formats/gradual-json.ts";
 import type { HttpResponse } from "../ports/http.ts";
 
 export function jsonResponse(body: object, status = 200): HttpResponse {

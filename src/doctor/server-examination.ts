@@ -1,8 +1,8 @@
 // Diagnoses a running server through its monitoring port. Midge runs the checks itself, for its whole cluster. For nats-server and
 // earlier releases, the same checks run here on the responses of the standard endpoints.
 
-import { Fields, parseJsonObject } from "../base/decode.ts";
 import { trimEnd } from "../base/trim.ts";
+import { Fields, parseJsonObject } from "../formats/json-fields.ts";
 import { type Diagnostic, readFindings } from "../monitor/diagnosis/diagnostic.ts";
 import { objectsIn, timeIn } from "../monitor/diagnosis/page-fields.ts";
 import {

@@ -1,6 +1,6 @@
 // Runs the stream and consumer checks on one entry of `stream_detail` in a /jsz response.
 
-import type { Fields } from "../base/decode.ts";
+import type { Fields } from "../formats/json-fields.ts";
 import { type ConsumerSample, checkConsumer } from "../monitor/diagnosis/consumer-checks.ts";
 import type { Finding } from "../monitor/diagnosis/diagnostic.ts";
 import { inside, objectsIn, timeIn } from "../monitor/diagnosis/page-fields.ts";

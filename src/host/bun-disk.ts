@@ -18,8 +18,8 @@ import {
   writeSync,
 } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path";
-import { decodeText } from "../base/decode-text.ts";
 import type { DiskError } from "../base/server-error.ts";
+import { decodeText } from "../formats/decode-text.ts";
 import type {
   AppendFile,
   Disk,

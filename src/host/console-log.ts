@@ -1,7 +1,7 @@
 // Writes the log to stderr, a file or syslog, as JSON or in nats-server's format: `[pid] 2026/11/22 21:45:52.349810 [INF] text`.
 
 import { writeSync } from "node:fs";
-import { goTime } from "../base/go-time.ts";
+import { goTime } from "../formats/go-time.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { AdjustableLog, LogSettings } from "../ports/log.ts";

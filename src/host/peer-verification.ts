@@ -2,9 +2,9 @@
 // by then; this file applies the rules in which the two differ, and chooses the alert and the error message.
 
 import { createHash, type X509Certificate } from "node:crypto";
-import { subjectText } from "../base/distinguished-name.ts";
 import { loggable } from "../base/loggable.ts";
 import { NetworkError } from "../base/server-error.ts";
+import { subjectText } from "../formats/distinguished-name.ts";
 import type { Handshake } from "../ports/tls.ts";
 import type { PeerCertificate } from "../ports/tls-session.ts";
 import { codeOf } from "./bun-socket.ts";

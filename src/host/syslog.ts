@@ -4,7 +4,7 @@
 import { createSocket, type Socket as DatagramSocket } from "node:dgram";
 import { connect, isIPv6, type Socket } from "node:net";
 import { DiskError, failureOf } from "../base/server-error.ts";
-import { parseSyslogAddress, type SyslogAddress } from "../base/syslog-address.ts";
+import { parseSyslogAddress, type SyslogAddress } from "../formats/syslog-address.ts";
 import { localOffsetMinutes } from "./local-time.ts";
 import { UnixDatagrams } from "./unix-datagrams.ts";
 

@@ -3,7 +3,6 @@
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeNonce } from "../auth/authenticator.ts";
-import { addressOf } from "../base/address.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { type PermissionSet, PermissionSets } from "../broker/session/permission-sets.ts";
@@ -11,6 +10,7 @@ import { sameValue } from "../config/diff/same-value.ts";
 import { type ClusterOptions, defaultClusterOptions } from "../config/options/cluster-options.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
+import { addressOf } from "../formats/address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
@@ -19,9 +19,9 @@ import { acceptMeshPeer, meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import type { SlotOptions } from "../wasm/fabric.ts";
 import { LinkCompression } from "./compression/link-compression.ts";
-import type { JetStreamInfo } from "./link-info.ts";
 import {
   emptyLinkInfo,
+  type JetStreamInfo,
   type LinkInfo,
   linkProtocol,
   meshVersion,

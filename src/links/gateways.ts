@@ -1,7 +1,6 @@
 // Composes the gateway listener and the gateway mesh of a server, and builds the INFO that other clusters receive.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
-import { addressOf } from "../base/address.ts";
 import { byteTextOf } from "../base/byte-text.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
@@ -10,6 +9,7 @@ import type { Connection } from "../broker/connection/connection.ts";
 import { defaultGatewayOptions, type GatewayOptions } from "../config/options/gateway-options.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
+import { addressOf } from "../formats/address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
@@ -21,8 +21,7 @@ import { gatewayHash } from "./gateway/gateway-hash.ts";
 import { dialTlsOf, GatewayMesh } from "./gateway/gateway-mesh.ts";
 import { type GatewayDialTarget, GatewaySession } from "./gateway/gateway-session.ts";
 import type { RemoteCluster } from "./gateway/remote-cluster.ts";
-import type { JetStreamInfo } from "./link-info.ts";
-import { emptyLinkInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
+import { emptyLinkInfo, type JetStreamInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
 import { LinkListener } from "./link-listener.ts";
 import { authenticateServer } from "./mesh-login.ts";
 import { UndecidedInterest } from "./undecided-interest.ts";

@@ -3,7 +3,6 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
-import { addressOf } from "../base/address.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -23,6 +22,7 @@ import type { CompressionOptions } from "../config/options/link-options.ts";
 import { hostAndPort } from "../config/options/link-url.ts";
 import type { Options } from "../config/options/options.ts";
 import { remoteIdentity } from "../config/options/remote-name.ts";
+import { addressOf } from "../formats/address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";

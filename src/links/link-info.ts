@@ -1,8 +1,8 @@
 // Encodes and decodes the INFO that servers exchange on routes, gateways and leaf node links.
 
-import type { JsonObject } from "../base/decode.ts";
 import type { Result } from "../base/result.ts";
 import type { SubjectLists } from "../config/options/user-options.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
 
 /** The protocol version between servers: 2 has per-account interest, and 3 adds message tracing. */

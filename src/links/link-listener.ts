@@ -1,7 +1,6 @@
 // Implements what routes, gateways and leaf nodes have in common on a server: the listening port, the advertised address, and the
 // timeouts and write limits of each connection, accepted or dialled.
 
-import { isAnyAddress, isReachable } from "../base/reachable-address.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { WriteLimits } from "../broker/connection/slow-consumer.ts";
 import { loginTimeoutMillis } from "../config/options/auth-timeout.ts";
@@ -10,6 +9,7 @@ import { hostAndPort, parseLinkUrl } from "../config/options/link-url.ts";
 import type { ListenOptions } from "../config/options/listen-options.ts";
 import type { Options } from "../config/options/options.ts";
 import type { TlsOptions } from "../config/options/tls-options.ts";
+import { isAnyAddress, isReachable } from "../formats/address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Listener, Socket, SocketHandlers } from "../ports/network.ts";
 import type { LinkTiming } from "./link-session.ts";

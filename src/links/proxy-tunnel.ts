@@ -1,8 +1,8 @@
 // Dials through an HTTP proxy with a CONNECT request. After the response, the proxy only relays bytes.
 
 import { byteTextAt, readableText } from "../base/byte-text.ts";
-import { parseOrigin } from "../base/http-origin.ts";
 import { NetworkError } from "../base/server-error.ts";
+import { parseOrigin } from "../formats/http-origin.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
 

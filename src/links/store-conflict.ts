@@ -1,7 +1,7 @@
 // Checks whether two servers with JetStream may be linked. Both must support Midge's replication, and a gateway also requires
 // that they do not already belong to different meta groups.
 
-import { goQuote } from "../protocol/go-quote.ts";
+import { goQuote } from "../formats/go-quote.ts";
 import type { LinkInfo } from "./link-info.ts";
 
 /**

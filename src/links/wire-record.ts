@@ -1,7 +1,7 @@
 // Encodes and decodes the JSON records that servers exchange. One table gives each field's JSON name and its default value.
 
-import { Fields, type JsonObject, parseJsonObject } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { Fields, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 
 type WireValue = string | number | boolean | readonly string[] | JsonObject | null;
 

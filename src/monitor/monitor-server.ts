@@ -1,9 +1,9 @@
 // Serves HTTP monitoring requests: routes each path to its endpoint, parses the query and serialises the result. The content of
 // the endpoints is defined in pages/.
 
-import { goJson } from "../base/go-json.ts";
-import { isGradual, jsonPieces } from "../base/gradual-json.ts";
 import type { HistogramView } from "../base/histogram.ts";
+import { goJson } from "../formats/go-json.ts";
+import { isGradual, jsonPieces } from "../formats/gradual-json.ts";
 import type { HttpRequestHead, HttpResponse } from "../ports/http.ts";
 import type { Log } from "../ports/log.ts";
 import type { LocalDiagnosis } from "./diagnosis/local-diagnosis.ts";

@@ -1,8 +1,8 @@
 // Serves the monitoring endpoints to the system account: parses the options of each request and renders the same data as over
 // HTTP.
 
-import { goDuration } from "../base/go-time.ts";
 import { accepted } from "../base/result.ts";
+import { goDuration } from "../formats/go-time.ts";
 import type { OptionReader } from "../system/option-reader.ts";
 import type { PageName, PageReply, PageSource } from "../system/page-source.ts";
 import { accountInfo, accountz } from "./pages/accountz.ts";

@@ -1,7 +1,7 @@
 // Decodes a client's CONNECT options and performs the checks that do not depend on users or accounts.
 
-import { Fields, isJsonObject, type JsonObject, parseJson } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { Fields, isJsonObject, type JsonObject, parseJson } from "../formats/json-fields.ts";
 import { type ClosingViolation, violation } from "./violation.ts";
 
 /** Strings are "" and numbers 0 when not given. */

@@ -1,6 +1,6 @@
 // Removes credentials from protocol input before it is logged. When in doubt, it redacts more rather than less.
 
-import { goQuoteBytes } from "./go-quote.ts";
+import { goQuoteBytes } from "../formats/go-quote.ts";
 
 const secrets: ReadonlySet<string> = new Set(["auth_token", "jwt", "nkey", "proxy_sig", "sig"]);
 const maxLoggedBytes = 64;

@@ -1,8 +1,8 @@
 // Defines the protocol errors that a client can receive: the text of each, whether it closes the connection, and the close
 // reason.
 
+import { goQuote, goQuoteBytes } from "../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "./closed-reason.ts";
-import { goQuote, goQuoteBytes } from "./go-quote.ts";
 
 /** An error that leaves the connection open. */
 export interface OpenViolation {

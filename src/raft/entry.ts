@@ -1,7 +1,7 @@
 // Defines Raft log entries and encodes member lists. Entries are immutable, and index and term identify an entry on every member.
 
-import { VarintReader } from "../base/varint-reader.ts";
-import { VarintWriter } from "../base/varint-writer.ts";
+import { VarintReader } from "../formats/varint-reader.ts";
+import { VarintWriter } from "../formats/varint-writer.ts";
 import { type MemberId, type Members, noMember } from "./members.ts";
 
 export const entryKind = {

@@ -2,8 +2,8 @@
 // of entries are delta-encoded. Malformed input decodes to null.
 
 import { unreachable } from "../base/assert.ts";
-import { VarintReader } from "../base/varint-reader.ts";
-import type { VarintWriter } from "../base/varint-writer.ts";
+import { VarintReader } from "../formats/varint-reader.ts";
+import type { VarintWriter } from "../formats/varint-writer.ts";
 import {
   decodeMembers,
   type Entry,

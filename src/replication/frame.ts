@@ -2,8 +2,8 @@
 // at the first invalid item.
 
 import { ByteTextCache } from "../base/byte-text-cache.ts";
-import { VarintReader } from "../base/varint-reader.ts";
-import { VarintWriter } from "../base/varint-writer.ts";
+import { VarintReader } from "../formats/varint-reader.ts";
+import { VarintWriter } from "../formats/varint-writer.ts";
 import { readMembers, type SnapshotPoint, writeMembers } from "../raft/entry.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";

@@ -3,8 +3,8 @@
 
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import { decodeJwt, issueTimeOf } from "../auth/jwt/jwt.ts";
-import { isPublicNkey } from "../auth/nkey.ts";
 import type { ResolverOptions } from "../config/options/operator-mode-options.ts";
+import { isPublicNkey } from "../formats/nkey.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
 import { JwtDigest } from "./jwt-digest.ts";

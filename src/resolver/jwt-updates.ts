@@ -1,10 +1,10 @@
 // Validates and applies account JWT updates and deletions received through the system account, and produces the responses.
 
 import { decodeJwt, decodeJwtOf, issueTimeOf, type Jwt } from "../auth/jwt/jwt.ts";
-import { isPublicNkey } from "../auth/nkey.ts";
-import { Fields } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOf } from "../base/server-error.ts";
+import { Fields } from "../formats/json-fields.ts";
+import { isPublicNkey } from "../formats/nkey.ts";
 import type { Host } from "../ports/host.ts";
 import type { ClaimsResponse, ClaimsStore } from "../system/claims-requests.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";

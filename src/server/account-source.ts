@@ -10,7 +10,6 @@ import {
 } from "../auth/callout/configured-callout.ts";
 import { JwtUsers } from "../auth/jwt/jwt-users.ts";
 import { KnownUsers } from "../auth/known-users.ts";
-import { isPublicNkey } from "../auth/nkey.ts";
 import type { ServerIdentity } from "../auth/server-identity.ts";
 import type { Gradual } from "../base/gradual.ts";
 import { accepted, type Result } from "../base/result.ts";
@@ -19,6 +18,7 @@ import { type CalloutTransportDeps, calloutTransport } from "../broker/callout-t
 import { LogThrottle } from "../broker/log-throttle.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
+import { isPublicNkey } from "../formats/nkey.ts";
 import type { Host } from "../ports/host.ts";
 import { withDefaultDomains } from "../resolver/default-domains.ts";
 import { JwtUpdates } from "../resolver/jwt-updates.ts";

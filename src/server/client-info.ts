@@ -1,11 +1,10 @@
 // Builds the INFO that clients receive, with the addresses at which they can reach this server and the rest of its cluster.
 
-import { addressOf, splitAddress } from "../base/address.ts";
-import { isAnyAddress, isReachable } from "../base/reachable-address.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { ListenOptions } from "../config/options/listen-options.ts";
 import type { Options } from "../config/options/options.ts";
+import { addressOf, isAnyAddress, isReachable, splitAddress } from "../formats/address.ts";
 import { apiLevel } from "../jetstream/engine-settings.ts";
 import type { Cluster, ConnectUrls } from "../links/cluster.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";

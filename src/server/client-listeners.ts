@@ -1,10 +1,10 @@
 // Runs the two listeners for NATS clients: TCP and WebSocket. Stopping a listener leaves its connections open.
 
-import { addressOf } from "../base/address.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Options } from "../config/options/options.ts";
+import { addressOf } from "../formats/address.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { Host } from "../ports/host.ts";
 import type { Listener } from "../ports/network.ts";

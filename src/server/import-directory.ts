@@ -2,9 +2,9 @@
 // a cluster's import.
 
 import { utf8Bytes, utf8Text } from "../base/bytes.ts";
-import { isJsonObject, parseJsonObject } from "../base/decode.ts";
 import { ServerError } from "../base/server-error.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
+import { isJsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { ImportFiles } from "../jetstream/import/cluster-import.ts";
 import type { Fingerprint } from "../jetstream/import/store-fingerprint.ts";
 import type { Host } from "../ports/host.ts";

@@ -1,10 +1,10 @@
 // Imports a nats-server store before JetStream starts, and on later starts checks that the original has not changed.
 
-import { addressOf } from "../base/address.ts";
-import { goDuration } from "../base/go-time.ts";
 import { DiskError, failureOf, ServerError } from "../base/server-error.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import type { Options } from "../config/options/options.ts";
+import { addressOf } from "../formats/address.ts";
+import { goDuration } from "../formats/go-time.ts";
 import type { Host } from "../ports/host.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";

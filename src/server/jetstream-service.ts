@@ -3,7 +3,6 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
-import { goDuration } from "../base/go-time.ts";
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -12,6 +11,7 @@ import type { PassingMessage } from "../broker/message.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import { formatDuration, friendlyBytes } from "../config/syntax/quantity.ts";
+import { goDuration } from "../formats/go-time.ts";
 import type { AccountClient } from "../jetstream/client/account-client.ts";
 import { nullAccountClient } from "../jetstream/client/null-account-client.ts";
 import type { ClusteredEngineDeps } from "../jetstream/cluster/cluster-deps.ts";

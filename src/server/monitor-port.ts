@@ -1,7 +1,6 @@
 // Runs the monitoring port, which serves both the monitoring endpoints and the dashboard on one listener.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
-import { addressOf } from "../base/address.ts";
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
 import { messageOf } from "../base/server-error.ts";
@@ -11,6 +10,7 @@ import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
 import type { Options } from "../config/options/options.ts";
 import { ClusterQueries } from "../dashboard/cluster/cluster-queries.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
+import { addressOf } from "../formats/address.ts";
 import { LocalDiagnosis } from "../monitor/diagnosis/local-diagnosis.ts";
 import { LoopDelay } from "../monitor/loop-delay.ts";
 import { MonitorServer } from "../monitor/monitor-server.ts";

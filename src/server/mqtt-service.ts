@@ -1,12 +1,12 @@
 // Runs the MQTT listener, and connects the MQTT module to the rest of the server.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
-import { addressOf } from "../base/address.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { MqttOptions } from "../config/options/mqtt-options.ts";
 import type { Options } from "../config/options/options.ts";
+import { addressOf } from "../formats/address.ts";
 import type { Cluster } from "../links/cluster.ts";
 import { MqttBroker } from "../mqtt/mqtt-broker.ts";
 import type { Host } from "../ports/host.ts";

@@ -1,10 +1,10 @@
 // Finds a nats-server with JetStream among the configured routes and gateways, by reading the INFO that each sends first. Midge
 // cannot replicate streams with such a server, so a cluster's store must not be imported while one is running.
 
-import { addressOf } from "../base/address.ts";
 import { concatBytes } from "../base/bytes.ts";
 import type { DialTlsOptions, LinkUrl } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
+import { addressOf } from "../formats/address.ts";
 import { dialTlsOf } from "../links/gateway/gateway-mesh.ts";
 import { readLinkInfo } from "../links/link-info.ts";
 import type { Host } from "../ports/host.ts";

@@ -3,9 +3,9 @@
 
 import { globalAccountName } from "../accounts/account-registry.ts";
 import { byteTextOf } from "../base/byte-text.ts";
-import { goJson } from "../base/go-json.ts";
-import { goTime } from "../base/go-time.ts";
 import type { MessageCount } from "../broker/connection/connection-record.ts";
+import { goJson } from "../formats/go-json.ts";
+import { goTime } from "../formats/go-time.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { Stamps } from "./envelope.ts";

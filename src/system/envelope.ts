@@ -1,8 +1,8 @@
 // Builds the `server` field of every event and reply that this server sends in the system account, and defines the error field of
 // replies.
 
-import { omitEmpty, sortedMap } from "../base/go-json.ts";
-import { goTime } from "../base/go-time.ts";
+import { omitEmpty, sortedMap } from "../formats/go-json.ts";
+import { goTime } from "../formats/go-time.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { SystemView } from "./system-view.ts";
 

@@ -2,16 +2,15 @@
 // shutdown.
 
 import { byteTextOf } from "../base/byte-text.ts";
-import { goJson, omitEmpty } from "../base/go-json.ts";
-import { goTime } from "../base/go-time.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
 } from "../broker/connection/connection-record.ts";
 import type { ConnectionListener } from "../broker/connection/connection-registry.ts";
+import { goJson, omitEmpty } from "../formats/go-json.ts";
+import { goTime } from "../formats/go-time.ts";
 import type { Clock } from "../ports/clock.ts";
-import type { AccountCounts } from "./account-counts.ts";
-import { countOf } from "./account-counts.ts";
+import { type AccountCounts, countOf } from "./account-counts.ts";
 import type { Stamps } from "./envelope.ts";
 import type { EventIds } from "./event-id.ts";
 import { roundedRttNanos } from "./round-trip.ts";

@@ -1,10 +1,10 @@
 // Serves the simple system requests: user info, and the number of subscribers of a subject.
 
 import { byteTextOf, readableText } from "../base/byte-text.ts";
-import { omitEmpty } from "../base/go-json.ts";
 import { nanosPerMilli, nanosPerSecond } from "../base/time-units.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { PermissionOptions } from "../config/options/user-options.ts";
+import { omitEmpty } from "../formats/go-json.ts";
 import { headerValue } from "../protocol/headers.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { hasWildcard } from "../subjects/subject.ts";

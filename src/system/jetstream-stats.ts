@@ -1,7 +1,7 @@
 // Converts JetStream's configuration, usage and limits into the JSON fields of the server statistics and monitoring endpoints.
 
-import { omitEmpty } from "../base/go-json.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
+import { omitEmpty } from "../formats/go-json.ts";
 
 /** nats-server's default sync interval, reported when every write is synced. */
 const defaultSyncMillis = 120_000;

@@ -1,6 +1,6 @@
 // Validates JSON syntax and reports errors in the wording of Go's decoder, which tools show to their users. It builds no values.
 
-import { maxJsonDepth } from "../base/decode.ts";
+import { maxJsonDepth } from "../formats/json-fields.ts";
 
 const endOfInput = "unexpected end of JSON input";
 const space = /[ \t\r\n]/;

@@ -1,9 +1,9 @@
 // Tracks the other servers, as learned from their system events, and each account's connection count on them. A server is
 // forgotten when it announces its shutdown or stays silent for too long.
 
-import { Fields, isJsonObject, parseJsonObject } from "../base/decode.ts";
-import { goJson } from "../base/go-json.ts";
 import type { PassingMessage } from "../broker/message.ts";
+import { goJson } from "../formats/go-json.ts";
+import { Fields, isJsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
 import type { Timers } from "../ports/timers.ts";

@@ -1,10 +1,10 @@
 // Sends the replies to system requests, with the server stamp and compressed on request. Only gzip is supported; a request that
 // accepts only other encodings gets a reply marked as `identity`.
 
-import { goJson } from "../base/go-json.ts";
-import { isGradual, jsonPieces } from "../base/gradual-json.ts";
 import type { TurnWork } from "../base/turn-work.ts";
 import type { PassingMessage } from "../broker/message.ts";
+import { goJson } from "../formats/go-json.ts";
+import { isGradual, jsonPieces } from "../formats/gradual-json.ts";
 import type { Compression } from "../ports/compression.ts";
 import { headerBlock, headerValue } from "../protocol/headers.ts";
 import type { ReplyError, Stamps } from "./envelope.ts";

@@ -2,9 +2,9 @@
 // wraps the replies. The content comes from the PageSource.
 
 import { readableText } from "../base/byte-text.ts";
-import { goJson } from "../base/go-json.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
+import { goJson } from "../formats/go-json.ts";
 import type { AccountCounts } from "./account-counts.ts";
 import { OptionReader } from "./option-reader.ts";
 import type { PageName, PageReply, PageSource } from "./page-source.ts";

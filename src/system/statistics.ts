@@ -1,8 +1,8 @@
 // Publishes the server's statistics (STATSZ): soon after startup, then at growing intervals, and on request.
 
-import { goJson, omitEmpty } from "../base/go-json.ts";
-import { goTime } from "../base/go-time.ts";
 import type { ConnectionRecord, MessageCount } from "../broker/connection/connection-record.ts";
+import { goJson, omitEmpty } from "../formats/go-json.ts";
+import { goTime } from "../formats/go-time.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 import { countOf } from "./account-counts.ts";

@@ -1,8 +1,8 @@
 // Checks every minute whether the certificate files on disk have been renewed, and warns about certificates that expire soon.
 
-import { goTime } from "../base/go-time.ts";
 import { ServerError } from "../base/server-error.ts";
 import { bigNanosPerMilli } from "../base/time-units.ts";
+import { goTime } from "../formats/go-time.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
 import type { Timers } from "../ports/timers.ts";

@@ -1,7 +1,7 @@
 // Validates a WebSocket upgrade request against the handshake rules and the allowed origins, and extracts the cookie credentials
 // and the forwarded address. Authentication happens later.
 
-import { type HttpOrigin, parseOrigin, splitHostPort } from "../base/http-origin.ts";
+import { type HttpOrigin, parseOrigin, splitHostPort } from "../formats/http-origin.ts";
 import type { UpgradeRequest } from "../ports/websocket.ts";
 
 export interface UpgradeRules {

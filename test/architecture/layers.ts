@@ -30,13 +30,18 @@ export const layers: readonly Layer[] = [
     holds: "interfaces to the outside world, as types only",
   },
   {
+    name: "formats",
+    mayImport: ["base", "ports"],
+    holds: "encodings that several modules share: JSON, times, addresses, nkeys, varints and S2",
+  },
+  {
     name: "wasm",
     mayImport: ["base"],
     holds: "the TypeScript interface to the WASM modules and their memory",
   },
   {
     name: "raft",
-    mayImport: ["base"],
+    mayImport: ["base", "formats"],
     holds: "the Raft algorithm as a pure state machine",
   },
   {
@@ -46,27 +51,27 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "protocol",
-    mayImport: ["base", "wasm"],
+    mayImport: ["base", "formats", "wasm"],
     holds: "the protocol outside the hot path: CONNECT, INFO, errors, headers",
   },
   {
     name: "client",
-    mayImport: ["base", "ports", "protocol"],
+    mayImport: ["base", "ports", "formats", "protocol"],
     holds: "a small NATS client for dashboard sessions and commands",
   },
   {
     name: "storage",
-    mayImport: ["base", "ports", "wasm"],
+    mayImport: ["base", "ports", "formats", "wasm"],
     holds: "append-only, checksummed segment files",
   },
   {
     name: "replication",
-    mayImport: ["base", "ports", "raft", "storage"],
+    mayImport: ["base", "ports", "formats", "raft", "storage"],
     holds: "runs Raft groups against the journal and the peers",
   },
   {
     name: "config",
-    mayImport: ["base", "ports", "subjects"],
+    mayImport: ["base", "ports", "formats", "subjects"],
     holds: "parses the configuration into Options and compares two of them",
   },
   {
@@ -76,27 +81,37 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "auth",
-    mayImport: ["base", "ports", "subjects", "protocol", "config", "accounts"],
+    mayImport: ["base", "ports", "formats", "subjects", "protocol", "config", "accounts"],
     holds: "turns credentials into an Identity or a rejection",
   },
   {
     name: "broker",
-    mayImport: ["base", "ports", "wasm", "subjects", "protocol", "config", "accounts", "auth"],
+    mayImport: [
+      "base",
+      "ports",
+      "formats",
+      "wasm",
+      "subjects",
+      "protocol",
+      "config",
+      "accounts",
+      "auth",
+    ],
     holds: "connections, sessions, routing and delivery",
   },
   {
     name: "tls",
-    mayImport: ["base", "ports", "protocol", "config", "broker"],
+    mayImport: ["base", "ports", "formats", "protocol", "config", "broker"],
     holds: "certificates and TLS settings",
   },
   {
     name: "system",
-    mayImport: ["base", "ports", "subjects", "protocol", "config", "accounts", "broker"],
+    mayImport: ["base", "ports", "formats", "subjects", "protocol", "config", "accounts", "broker"],
     holds: "the system account: events, requests and statistics",
   },
   {
     name: "websocket",
-    mayImport: ["base", "ports", "protocol", "config", "broker", "tls"],
+    mayImport: ["base", "ports", "formats", "protocol", "config", "broker", "tls"],
     holds: "presents a WebSocket as an ordinary socket",
   },
   {
@@ -104,6 +119,7 @@ export const layers: readonly Layer[] = [
     mayImport: [
       "base",
       "ports",
+      "formats",
       "wasm",
       "subjects",
       "protocol",
@@ -120,6 +136,7 @@ export const layers: readonly Layer[] = [
     mayImport: [
       "base",
       "ports",
+      "formats",
       "subjects",
       "protocol",
       "storage",
@@ -135,6 +152,7 @@ export const layers: readonly Layer[] = [
     mayImport: [
       "base",
       "ports",
+      "formats",
       "protocol",
       "config",
       "accounts",
@@ -150,6 +168,7 @@ export const layers: readonly Layer[] = [
     mayImport: [
       "base",
       "ports",
+      "formats",
       "wasm",
       "subjects",
       "protocol",
@@ -166,6 +185,7 @@ export const layers: readonly Layer[] = [
     mayImport: [
       "base",
       "ports",
+      "formats",
       "wasm",
       "subjects",
       "replication",
@@ -185,6 +205,7 @@ export const layers: readonly Layer[] = [
     mayImport: [
       "base",
       "ports",
+      "formats",
       "subjects",
       "protocol",
       "client",
@@ -200,6 +221,7 @@ export const layers: readonly Layer[] = [
     mayImport: [
       "base",
       "ports",
+      "formats",
       "wasm",
       "raft",
       "subjects",
@@ -224,12 +246,12 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "doctor",
-    mayImport: ["base", "ports", "storage", "config", "jetstream", "monitor", "server"],
+    mayImport: ["base", "ports", "formats", "storage", "config", "jetstream", "monitor", "server"],
     holds: "diagnoses a store directory or a running server",
   },
   {
     name: "host",
-    mayImport: ["base", "ports"],
+    mayImport: ["base", "ports", "formats"],
     holds: "the ports on Bun; the only module that uses runtime APIs",
     packages: outside,
   },
@@ -238,6 +260,7 @@ export const layers: readonly Layer[] = [
     mayImport: [
       "base",
       "ports",
+      "formats",
       "protocol",
       "client",
       "config",
@@ -275,17 +298,16 @@ export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
  */
 export const innerLayers: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   jetstream: {
-    json: [],
     client: [],
     store: [],
-    stream: ["json", "client", "store"],
-    consumer: ["json", "client", "store", "stream"],
+    stream: ["client", "store"],
+    consumer: ["client", "store", "stream"],
     replica: ["store", "stream", "consumer"],
     meta: ["store", "stream"],
-    api: ["json", "client", "store", "stream", "consumer", "meta"],
-    account: ["json", "client", "store", "stream", "consumer", "replica", "api"],
+    api: ["client", "store", "stream", "consumer", "meta"],
+    account: ["client", "store", "stream", "consumer", "replica", "api"],
     cluster: ["client", "store", "stream", "replica", "meta", "api", "account"],
-    import: ["json", "client", "store", "stream", "consumer", "replica", "meta", "api", "account"],
+    import: ["client", "store", "stream", "consumer", "replica", "meta", "api", "account"],
     catalog: ["stream", "meta", "api", "account", "cluster"],
   },
   mqtt: {

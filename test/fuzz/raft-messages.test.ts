@@ -2,7 +2,7 @@
 // message that a member tolerates.
 
 import { expect, test } from "bun:test";
-import { VarintWriter } from "../../src/base/varint-writer.ts";
+import { VarintWriter } from "../../src/formats/varint-writer.ts";
 import { type Entry, encodeMembers, entryKind, noBytes } from "../../src/raft/entry.ts";
 import { RaftLog } from "../../src/raft/log.ts";
 import { noState } from "../../src/raft/member-store.ts";

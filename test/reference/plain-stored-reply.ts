@@ -1,8 +1,8 @@
 // Builds the response to a direct get as an ordinary outgoing message.
 
-import { goTime } from "../../src/base/go-time.ts";
 import { OutgoingMessage } from "../../src/base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../../src/base/stored-reply.ts";
+import { goTime } from "../../src/formats/go-time.ts";
 import { bytesOf, textOf } from "./plain-bytes.ts";
 
 export function storedReplyOf(

@@ -1,11 +1,12 @@
 // Performs an auth callout: it sends a signed request to the service in its account and validates the signed response, which
 // contains a user JWT issued for this request only. The caller applies the permissions in that JWT.
 
-import { Fields } from "../../base/decode.ts";
-import { omitEmpty } from "../../base/go-json.ts";
 import { loggable } from "../../base/loggable.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { Fields } from "../../formats/json-fields.ts";
+import { encodePublicNkey } from "../../formats/nkey.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Boxes, Crypto } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
@@ -14,7 +15,6 @@ import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { decodeJwtOf, type Jwt, jwtPrefix, timeError } from "../jwt/jwt.ts";
 import { readUserClaims, type UserClaims } from "../jwt/user-claims.ts";
-import { encodePublicNkey } from "../nkey.ts";
 import type { ServerIdentity } from "../server-identity.ts";
 import { isLeafnode, isMqtt, type TransportInfo } from "../transport-info.ts";
 import { CurveBox } from "./curve-box.ts";

@@ -2,9 +2,9 @@
 // box.
 
 import { concatBytes } from "../../base/bytes.ts";
+import { decodePublicNkey, encodePublicNkey } from "../../formats/nkey.ts";
 import type { Boxes } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
-import { decodePublicNkey, encodePublicNkey } from "../nkey.ts";
 
 const versionPrefix: Uint8Array = new TextEncoder().encode("xkv1");
 const nonceBytes = 24;

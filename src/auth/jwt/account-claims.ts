@@ -1,7 +1,6 @@
 // Parses and validates the claims of an account JWT: limits, imports, exports, permissions and signing keys.
 // account-definition.ts converts the claims to an account definition.
 
-import { Fields, type JsonObject } from "../../base/decode.ts";
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type {
@@ -9,11 +8,12 @@ import type {
   MappingOptions,
   MessageTraceOptions,
 } from "../../config/options/options.ts";
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
+import { isPublicNkey } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidLiteral } from "../../subjects/subject.ts";
 import { withoutPlaceholders } from "../../subjects/transform.ts";
-import { isPublicNkey } from "../nkey.ts";
 import { readJetStreamLimits } from "./account-limits.ts";
 import { ClaimDiagnostics, nameSet, readRevocations } from "./claim-reader.ts";
 import { type ClaimedExport, readExport } from "./export-claims.ts";

@@ -1,10 +1,10 @@
 // Reads the JetStream limits of an account JWT: either one set of limits, or one tier per replica count.
 
-import { Fields, type JsonObject } from "../../base/decode.ts";
 import type {
   AccountJetStreamOptions,
   JetStreamLimitOptions,
 } from "../../config/options/options.ts";
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import type { ClaimDiagnostics } from "./claim-reader.ts";
 
 const noneOfItsOwn: JetStreamLimitOptions = {

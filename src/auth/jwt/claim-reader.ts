@@ -1,8 +1,8 @@
 // Collects validation errors while the claims of a JWT are read. It also records the names of unknown fields, so that the caller
 // can warn that they have no effect.
 
-import { type Fields, isJsonObject, type JsonObject } from "../../base/decode.ts";
 import { subjectError } from "../../config/sections/permissions.ts";
+import { type Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
 
 /** The maximum number of errors reported for one JWT. */
 const maxErrors = 20;

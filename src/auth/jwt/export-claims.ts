@@ -1,8 +1,8 @@
 // Parses and validates one export in an account JWT.
 
-import { Fields, type JsonObject } from "../../base/decode.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { ExportOptions, LatencyOptions } from "../../config/options/options.ts";
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { anyToken, tokenAt } from "../../subjects/tokens.ts";
 import { type ClaimDiagnostics, nameSet, readRevocations } from "./claim-reader.ts";

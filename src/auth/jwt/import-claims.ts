@@ -1,7 +1,7 @@
 // Parses and validates one import in an account JWT, including the activation JWT with which the exporter authorizes it.
 
-import { Fields, type JsonObject } from "../../base/decode.ts";
 import type { ActivationOptions, ImportOptions } from "../../config/options/options.ts";
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { type ClaimDiagnostics, nameSet } from "./claim-reader.ts";

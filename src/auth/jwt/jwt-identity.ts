@@ -1,8 +1,8 @@
 // Derives a connection's identity from a user JWT, after checking its restrictions on time, source address and connection type.
 
-import { isInRange, parseAddressRange } from "../../base/address-range.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { ConnectionType, PermissionOptions } from "../../config/options/user-options.ts";
+import { isInRange, parseAddressRange } from "../../formats/address-range.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type Claim, displayUser } from "../claim.ts";
 import { type Identity, isConnectionTypeAllowed, type Proof } from "../identity.ts";

@@ -2,6 +2,7 @@
 // the nonce, and the JWT's time and address restrictions must hold. Accounts are looked up through TrustedAccounts.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { signatureError } from "../../formats/nkey.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
@@ -10,7 +11,6 @@ import type { CalloutResponse, CalloutService } from "../callout/callout-service
 import { withCalloutSubjectsDenied } from "../callout/callout-subject.ts";
 import { type Claim, claimOf } from "../claim.ts";
 import type { Identity, Proof } from "../identity.ts";
-import { signatureError } from "../nkey.ts";
 import type { TransportInfo } from "../transport-info.ts";
 import type { AccountClaims, ExternalAuthorization } from "./account-claims.ts";
 import { decodeJwtOf, type Jwt, timeError } from "./jwt.ts";

@@ -1,11 +1,16 @@
 // Decodes a NATS JWT: three base64url parts, signed with the nkey named as its issuer. A returned JWT has a valid signature. The
 // caller decides whether to trust the issuer and interprets the claims.
 
-import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import {
+  Fields,
+  isJsonObject,
+  type JsonObject,
+  parseJsonObject,
+} from "../../formats/json-fields.ts";
+import { decodePublicNkey, type NkeyRole } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
-import { decodePublicNkey, type NkeyRole } from "../nkey.ts";
 
 export type JwtKind =
   | "operator"

@@ -1,12 +1,12 @@
 // Holds the trusted operators, given as operator JWTs or plain keys, and decides which account issuers are trusted.
 
-import { Fields } from "../../base/decode.ts";
-import { goTime } from "../../base/go-time.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { bigNanosPerSecond } from "../../base/time-units.ts";
 import type { OperatorModeOptions } from "../../config/options/operator-mode-options.ts";
+import { goTime } from "../../formats/go-time.ts";
+import { Fields } from "../../formats/json-fields.ts";
+import { isPublicNkey } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
-import { isPublicNkey } from "../nkey.ts";
 import { decodeJwtOf, type Jwt, timeError } from "./jwt.ts";
 
 interface OperatorClaims {

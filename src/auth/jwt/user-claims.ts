@@ -1,10 +1,10 @@
 // Parses and validates the claims of a user JWT: its identity, its issuer, and the permissions that apply unless a scoped signing
 // key signed it.
 
-import { parseAddressRange } from "../../base/address-range.ts";
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
-import { isPublicNkey } from "../nkey.ts";
+import { parseAddressRange } from "../../formats/address-range.ts";
+import { isPublicNkey } from "../../formats/nkey.ts";
 import { ClaimDiagnostics, nameSet } from "./claim-reader.ts";
 import type { Jwt } from "./jwt.ts";
 import { grantFields, readGrants, type UserGrants } from "./user-grants.ts";

@@ -1,9 +1,9 @@
 // Parses the permissions and limits of a JWT user. They come from the user JWT or from the scoped signing key that signed it, in
 // which case the user JWT must specify none.
 
-import { Fields, type JsonObject } from "../../base/decode.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { PermissionOptions } from "../../config/options/user-options.ts";
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { type ClaimDiagnostics, nameSet } from "./claim-reader.ts";
 
 export interface TimeRange {

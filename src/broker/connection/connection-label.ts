@@ -1,9 +1,9 @@
 // Formats the label of a connection in log messages: its remote address, its ID, and the client details known to its session.
 
+import { goQuote } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket } from "../../ports/network.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
 import type { ConnectionSession, SessionKind } from "./connection-session.ts";
 

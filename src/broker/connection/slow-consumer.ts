@@ -1,7 +1,7 @@
 // Handles receivers whose socket is full. A receiver that makes progress stalls its publishers. One that makes none is declared
 // stuck: it no longer stalls them, and is disconnected by max_pending or by the write deadline.
 
-import { goDuration } from "../../base/go-time.ts";
+import { goDuration } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";

@@ -2,9 +2,9 @@
 // connection, so that a request needs no JSON encoding. The caller decides how much is disclosed.
 
 import { readableText } from "../../base/byte-text.ts";
-import { isJsonObject, parseJsonObject } from "../../base/decode.ts";
-import { goJson, omitEmpty } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
+import { goJson, omitEmpty } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
+import { isJsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import { withOnlyHeader } from "../../protocol/headers.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 

@@ -1,9 +1,9 @@
 // Decides which requests to exported services are sampled, and formats their latency metrics as JSON (ADR-3). The caller tracks
 // the requests and supplies their times and outcomes.
 
-import { goJson, omitEmpty, sortedMap } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
 import type { LatencyOptions } from "../../config/options/options.ts";
+import { goJson, omitEmpty, sortedMap } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
 import type { Random } from "../../ports/random.ts";
 import { headerEntries } from "../../protocol/headers.ts";
 import type { ClientInfo } from "./request-info.ts";

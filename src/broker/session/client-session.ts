@@ -6,8 +6,9 @@ import type { Permissions } from "../../accounts/permissions.ts";
 import { claimLabel, claimOf, claimText, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
 import { byteTextAt, readableText } from "../../base/byte-text.ts";
-import { parseJsonObject } from "../../base/decode.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
+import { goQuote } from "../../formats/go-quote.ts";
+import { parseJsonObject } from "../../formats/json-fields.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import {
   type ConnectOptions,
@@ -19,7 +20,6 @@ import {
   protocolWithInfo,
   withoutSecrets,
 } from "../../protocol/connect-options.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
 import { revokedSubscriptionViolation, violation } from "../../protocol/violation.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
 import { opKind, type PendingOp, type SubscriptionDetail } from "../../wasm/fabric.ts";

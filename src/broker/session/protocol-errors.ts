@@ -1,7 +1,7 @@
 // Closes a connection after a protocol error, with the appropriate log message and -ERR.
 
+import { goQuoteBytes } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
-import { goQuoteBytes } from "../../protocol/go-quote.ts";
 import { redactedInput } from "../../protocol/redaction.ts";
 import { violation } from "../../protocol/violation.ts";
 import { type PendingOp, parseError } from "../../wasm/fabric.ts";

@@ -1,8 +1,8 @@
 // Logs a protocol trace of one connection, one line per operation. It parses the bytes separately, so the fast path is
 // unaffected. Secrets in CONNECT are redacted, and input that it cannot parse is skipped.
 
+import { goQuoteBytes } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
-import { goQuoteBytes } from "../../protocol/go-quote.ts";
 import { redactedConnect } from "../../protocol/redaction.ts";
 import { calloutSubject } from "../../subjects/reserved.ts";
 

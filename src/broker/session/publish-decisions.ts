@@ -3,7 +3,7 @@
 
 import { byteTextAt, readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import { publishViolation, replyViolation } from "../../protocol/violation.ts";
 import { opKind, type PendingOp } from "../../wasm/fabric.ts";
 import type { Connection } from "../connection/connection.ts";

@@ -4,7 +4,7 @@ import type { Account } from "../../accounts/account.ts";
 import { type Permissions, withDenied } from "../../accounts/permissions.ts";
 import type { Identity } from "../../auth/identity.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import {
   subscriptionViolation,
   tooManyTokensViolation,

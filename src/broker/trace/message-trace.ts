@@ -3,8 +3,8 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
 import { headerBlock, withOnlyHeader } from "../../protocol/headers.ts";
 import { publishViolation, replyViolation } from "../../protocol/violation.ts";
 import { isReservedForPublish, oldGatewayReplyPrefix } from "../../subjects/reserved.ts";

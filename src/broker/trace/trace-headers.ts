@@ -1,8 +1,8 @@
 // Parses the message tracing headers (ADR-41) in the same way as nats-server. The caller decides whether to grant the request.
 
 import { byteTextAt, readableText } from "../../base/byte-text.ts";
-import { sortedMap } from "../../base/go-json.ts";
 import { trim } from "../../base/trim.ts";
+import { sortedMap } from "../../formats/go-json.ts";
 
 export const traceDestination = "Nats-Trace-Dest";
 /** The destination value that disables tracing here and on later hops. It is not a valid subject. */

@@ -1,8 +1,8 @@
 // Collects the events of one traced message and formats them as the JSON that is published.
 
 import { readableText } from "../../base/byte-text.ts";
-import { goJson, omitEmpty } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
+import { goJson, omitEmpty } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { KeptTrace } from "../subscriber.ts";
 import type { TraceRequest } from "./trace-headers.ts";

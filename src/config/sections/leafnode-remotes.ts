@@ -1,6 +1,6 @@
 // Decodes the remotes of the leafnodes block: each hub's URLs, the local account, credentials and connection settings.
 
-import { parseOrigin } from "../../base/http-origin.ts";
+import { parseOrigin } from "../../formats/http-origin.ts";
 import {
   defaultLeafnodePort,
   defaultLeafnodeRemote,

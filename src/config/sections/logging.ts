@@ -1,6 +1,6 @@
 // Decodes the top-level keys for the log's level, format and destination.
 
-import { parseSyslogAddress, syslogForm } from "../../base/syslog-address.ts";
+import { parseSyslogAddress, syslogForm } from "../../formats/syslog-address.ts";
 import type { LogOptions } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { WrongType } from "./diagnostics.ts";

@@ -1,8 +1,8 @@
 // Parses and formats the sizes and durations in a configuration.
 
-import { goDuration } from "../../base/go-time.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
+import { goDuration } from "../../formats/go-time.ts";
 import { quote } from "./quote.ts";
 
 const suffixes: ReadonlyMap<string, bigint> = new Map([

@@ -1,6 +1,6 @@
 // Provides the dashboard's views of the whole cluster: its status, its stream list and the details of one stream.
 
-import { Fields, isJsonObject, type JsonObject } from "../../base/decode.ts";
+import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { productVersion, serverVersion } from "../../protocol/version.ts";

@@ -2,14 +2,14 @@
 // in the system account.
 
 import { utf8Bytes } from "../../base/bytes.ts";
-import { Fields, type JsonObject, parseJsonObject } from "../../base/decode.ts";
-import { goJson } from "../../base/go-json.ts";
 import { type Gradual, overTurns } from "../../base/gradual.ts";
 import { containedError } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { TurnWork } from "../../base/turn-work.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
+import { goJson } from "../../formats/go-json.ts";
+import { Fields, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { ClusterRoster } from "../../monitor/diagnosis/cluster-roster.ts";
 import type { LocalDiagnosis } from "../../monitor/diagnosis/local-diagnosis.ts";
 import type { ServerView } from "../../monitor/server-view.ts";

@@ -1,6 +1,6 @@
 // Merges the reports of all servers into the cluster status that the dashboard and the doctor command show.
 
-import { Fields, type JsonObject } from "../../base/decode.ts";
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import type { RosterEntry } from "../../monitor/diagnosis/cluster-roster.ts";
 import {
   checkNames,

@@ -1,6 +1,6 @@
 // Protects dashboard sessions against cross-site requests, and decides when a login without credentials is allowed.
 
-import { splitHostPort } from "../../base/http-origin.ts";
+import { splitHostPort } from "../../formats/http-origin.ts";
 import type { HttpRequest } from "../../ports/http.ts";
 
 type CheckedRequest = Pick<HttpRequest, "header" | "remoteAddress">;

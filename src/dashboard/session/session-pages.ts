@@ -2,10 +2,10 @@
 // messages, and dead letters. All of them require POST.
 
 import { utf8Text } from "../../base/bytes.ts";
-import { Fields, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import { type ClientConnection, protocolWord } from "../../client/client-connection.ts";
 import { DeadLetterStream } from "../../client/dead-letter-stream.ts";
 import { StoredMessages } from "../../client/stored-messages.ts";
+import { Fields, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { HttpRequest, HttpResponse } from "../../ports/http.ts";
 import { headerBlock } from "../../protocol/headers.ts";

@@ -2,9 +2,9 @@
 // idle time and the rate of login attempts.
 
 import { utf8Bytes } from "../../base/bytes.ts";
-import type { JsonObject } from "../../base/decode.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { ClientConnection, type ClientDeps, type Joined } from "../../client/client-connection.ts";
+import type { JsonObject } from "../../formats/json-fields.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { Pipe, Socket, SocketHandlers } from "../../ports/network.ts";
 

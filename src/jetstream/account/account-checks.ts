@@ -1,8 +1,8 @@
 // Validates the creation, restore and update of a stream, on a standalone server and in a cluster. It checks the configuration,
 // the limits of the account and its tier, and the subjects, and changes nothing.
 
-import { goJson } from "../../base/go-json.ts";
 import { type Result, refused } from "../../base/result.ts";
+import { goJson } from "../../formats/go-json.ts";
 import { collide } from "../../subjects/overlap.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";

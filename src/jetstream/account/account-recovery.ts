@@ -2,9 +2,10 @@
 // kept offline with the reason. It never prevents the recovery of other streams, and no files are removed.
 
 import { utf8Text } from "../../base/bytes.ts";
-import { goDuration } from "../../base/go-time.ts";
 import { messageOf } from "../../base/server-error.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
+import { goDuration } from "../../formats/go-time.ts";
+import { decodeText, shape, timeNanos } from "../../formats/json-kinds.ts";
 import type { Log } from "../../ports/log.ts";
 import { type Metadata, requiredLevelOf } from "../asset-level.ts";
 import {
@@ -13,7 +14,6 @@ import {
   decodeConsumerDescription,
 } from "../consumer/config/consumer-config-json.ts";
 import { apiLevel } from "../engine-settings.ts";
-import { decodeText, shape, timeNanos } from "../json/json-kinds.ts";
 import type { FoundConsumer, FoundStream } from "../store/stores.ts";
 import {
   decodeStreamDescription,

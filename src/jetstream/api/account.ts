@@ -1,6 +1,6 @@
 // Handles requests about a whole account: reporting its usage and, for the system account, purging all of its streams.
 
-import { omitEmpty } from "../../base/go-json.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { standaloneTier, zeroLimits } from "../resources.ts";
 import type { ApiCall } from "./api-call.ts";

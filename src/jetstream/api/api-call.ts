@@ -1,16 +1,16 @@
 // Represents one API request while it is executed: its content, its client, and its single reply, which is counted and audited.
 
-import { goJson, omitEmpty } from "../../base/go-json.ts";
 import type { Gradual } from "../../base/gradual.ts";
-import { jsonPieces } from "../../base/gradual-json.ts";
 import { isContainedError, unexpectedErrorText } from "../../base/input-guard.ts";
 import { loggable } from "../../base/loggable.ts";
 import type { Result } from "../../base/result.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
+import { parseJsonText } from "../../formats/exact-json.ts";
+import { goJson, omitEmpty } from "../../formats/go-json.ts";
+import { jsonPieces } from "../../formats/gradual-json.ts";
+import { decodeRequest, type Kind } from "../../formats/json-kinds.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
-import { parseJsonText } from "../json/exact-json.ts";
-import { decodeRequest, type Kind } from "../json/json-kinds.ts";
 import type { ApiAccount, ApiContext, ApiStream } from "./api-context.ts";
 import type { ApiOperation, ExecutionResult, HeaderLines } from "./request-dispatch.ts";
 import type { ChangeResult } from "./stream-catalog.ts";

@@ -2,13 +2,13 @@
 // executing server it queues requests, so that a flood neither starves messages nor grows without limit.
 
 import { byteTextAt } from "../../base/byte-text.ts";
-import { omitEmpty } from "../../base/go-json.ts";
 import {
   type ClientInfo,
   readClientInfo,
   requestInfoHeader,
 } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
 import { headerBlock, headerValue } from "../../protocol/headers.ts";
 import { apiErrors } from "../api-error.ts";
 import { ApiCall, auditSubject } from "./api-call.ts";

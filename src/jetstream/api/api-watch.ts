@@ -1,8 +1,8 @@
 // Publishes copies of all accounts' API requests and replies in the system account, so that tools can watch them as if the API
 // were a service of that account. The copies are never executed.
 
-import { goJson } from "../../base/go-json.ts";
 import { type ClientInfo, requestInfoHeader } from "../../broker/imports/request-info.ts";
+import { goJson } from "../../formats/go-json.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import type { AccountClient } from "../client/account-client.ts";
 

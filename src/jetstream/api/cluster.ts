@@ -1,8 +1,15 @@
 // Handles the administrative requests that need a cluster: leader step-downs, server removal and stream moves. A standalone
 // server rejects or ignores them.
 
+import {
+  decodeRequest,
+  integer,
+  listOf,
+  maybe,
+  plainText,
+  shape,
+} from "../../formats/json-kinds.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
-import { decodeRequest, integer, listOf, maybe, plainText, shape } from "../json/json-kinds.ts";
 import { placementKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson, type Serve } from "./api-call.ts";
 import type { ClusterAdmin, NamedServer } from "./cluster-admin.ts";

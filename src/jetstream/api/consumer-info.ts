@@ -1,14 +1,14 @@
 // Builds the consumer info of API replies: the consumer's configuration and its delivery state.
 
 import { readableText } from "../../base/byte-text.ts";
-import { omitEmpty } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
+import { exactNonZero } from "../../formats/exact-json.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
 import { reportedMetadata, withDeadLetterStatus } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson } from "../consumer/config/consumer-config-json.ts";
 import type { ConsumerPosition, PriorityGroupStatus } from "../consumer/consumer-status.ts";
 import { orderStatusMetadata } from "../consumer/order/order-status.ts";
-import { exactNonZero } from "../json/exact-json.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api-context.ts";
 import { zeroTime } from "./stream-info.ts";

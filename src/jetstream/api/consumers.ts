@@ -1,16 +1,23 @@
 // Handles the requests that show, list, pause, reset, unpin and delete consumers.
 
 import { readableText } from "../../base/byte-text.ts";
-import { omitEmpty } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
 import { type Gradual, inTurns } from "../../base/gradual.ts";
-import { GradualList } from "../../base/gradual-json.ts";
 import { sorted } from "../../base/gradual-sort.ts";
+import { exactNonZero } from "../../formats/exact-json.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
+import { GradualList } from "../../formats/gradual-json.ts";
+import {
+  bits64,
+  decodeText,
+  integer,
+  plainText,
+  shape,
+  timeNanos,
+} from "../../formats/json-kinds.ts";
 import { apiErrors } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
 import { zeroTimeNanos } from "../consumer/config/consumer-config-json.ts";
-import { exactNonZero } from "../json/exact-json.ts";
-import { bits64, decodeText, integer, plainText, shape, timeNanos } from "../json/json-kinds.ts";
 import { identityHeader } from "../stream/source/stream-identity.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";

@@ -3,7 +3,7 @@
 // overtake the subscription of a new stream, consumer or restore, and the client's next request would get "no responders".
 
 import { byteTextOf } from "../../base/byte-text.ts";
-import { Fields, parseJsonObject } from "../../base/decode.ts";
+import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import type { AccountClient, SubjectChange } from "../client/account-client.ts";
 import { nextSubject } from "../consumer/receive/next-handler.ts";

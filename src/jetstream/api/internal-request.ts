@@ -1,10 +1,15 @@
 // Sends the API requests that a clustered server makes on behalf of an account. They are ordinary API requests, so a
 // leader that runs an earlier release also replies to them.
 
-import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
-import { goJson } from "../../base/go-json.ts";
 import { requestInfoHeader } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
+import { goJson } from "../../formats/go-json.ts";
+import {
+  Fields,
+  isJsonObject,
+  type JsonObject,
+  parseJsonObject,
+} from "../../formats/json-fields.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { ApiContext } from "./api-context.ts";

@@ -1,8 +1,8 @@
 // Logs API requests that took long, and where the time went: in the queue, in processing, or waiting for the disk or other
 // servers. It does not affect how requests are executed.
 
-import { goDuration } from "../../base/go-time.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
+import { goDuration } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { ApiCall } from "./api-call.ts";

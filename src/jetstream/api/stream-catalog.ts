@@ -2,7 +2,7 @@
 // and a cluster each implement it, so request handlers do not need to know which one they run on.
 
 import type { Gradual } from "../../base/gradual.ts";
-import type { GradualList } from "../../base/gradual-json.ts";
+import type { GradualList } from "../../formats/gradual-json.ts";
 import type { ApiError } from "../api-error.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { AccountUsage, ApiAccount, ApiStream } from "./api-context.ts";

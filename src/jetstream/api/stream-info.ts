@@ -1,13 +1,13 @@
 // Builds the stream info of API replies: the stream's configuration, its state and the progress of its mirror and sources.
 
 import { readableText } from "../../base/byte-text.ts";
-import { omitEmpty } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
+import { exactInteger } from "../../formats/exact-json.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
 import { apiErrors } from "../api-error.ts";
 import { reportedMetadata } from "../asset-level.ts";
-import { exactInteger } from "../json/exact-json.ts";
 import type { SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { externalJson, transformsJson } from "../stream/config/source-config-json.ts";

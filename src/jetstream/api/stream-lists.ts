@@ -1,9 +1,9 @@
 // Handles the requests for the names and the infos of an account's streams, page by page.
 
 import { readableText } from "../../base/byte-text.ts";
-import { omitEmpty } from "../../base/go-json.ts";
 import { type Gradual, inTurns } from "../../base/gradual.ts";
-import { integer, shape, subjectText } from "../json/json-kinds.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { integer, shape, subjectText } from "../../formats/json-kinds.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { StreamPage } from "./stream-catalog.ts";
 

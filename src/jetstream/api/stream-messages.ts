@@ -2,9 +2,8 @@
 // itself.
 
 import { readableText } from "../../base/byte-text.ts";
-import { goTime } from "../../base/go-time.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
-import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
+import { goTime } from "../../formats/go-time.ts";
 import {
   flag,
   integer,
@@ -14,7 +13,8 @@ import {
   shape,
   subjectText,
   timeNanos,
-} from "../json/json-kinds.ts";
+} from "../../formats/json-kinds.ts";
+import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { type ReadResult, readLast, readMessage, readNext } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";

@@ -1,12 +1,10 @@
 // Handles the requests to back up and restore a stream: validates them, publishes the advisories and starts the transfer. The
 // backup formats are implemented in backup/.
 
-import { goJson, omitEmpty } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
-import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
-import { type ApiError, apiErrors } from "../api-error.ts";
-import type { JsonValue } from "../json/exact-json.ts";
+import type { JsonValue } from "../../formats/exact-json.ts";
+import { goJson, omitEmpty } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
 import {
   bits64,
   decodeRequest,
@@ -18,7 +16,9 @@ import {
   shape,
   subjectText,
   timeNanos,
-} from "../json/json-kinds.ts";
+} from "../../formats/json-kinds.ts";
+import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
+import { type ApiError, apiErrors } from "../api-error.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { streamConfigJson, streamConfigKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";

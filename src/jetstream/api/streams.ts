@@ -1,9 +1,9 @@
 // Handles the requests that create, update, show, purge and delete one stream.
 
 import { inTurns } from "../../base/gradual.ts";
+import { flag, integer, sequence, shape, subjectText } from "../../formats/json-kinds.ts";
 import { apiErrors } from "../api-error.ts";
 import { withStreamLevel } from "../asset-level.ts";
-import { flag, integer, sequence, shape, subjectText } from "../json/json-kinds.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest, type StreamRequest } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";

@@ -1,10 +1,10 @@
 // Implements the stream catalog of a standalone server: every stream is on this server, and its account's files are the only
 // record of it.
 
-import { goJson } from "../../base/go-json.ts";
 import type { Gradual } from "../../base/gradual.ts";
-import { GradualList } from "../../base/gradual-json.ts";
 import { sorted } from "../../base/gradual-sort.ts";
+import { goJson } from "../../formats/go-json.ts";
+import { GradualList } from "../../formats/gradual-json.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import type {

@@ -3,9 +3,9 @@
 // reply with. Changes to one stream run serially.
 
 import { readableText } from "../../base/byte-text.ts";
-import { goJson, omitEmpty } from "../../base/go-json.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { type Result, refused } from "../../base/result.ts";
+import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { AccountAssets } from "../account/account-assets.ts";
 import {

@@ -1,8 +1,8 @@
 // Publishes JetStream advisories in one account. Each gets its type, a new ID and a timestamp, and is sent only if there is
 // subscription interest.
 
-import { goJson } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
+import { goJson } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { AccountClient } from "./account-client.ts";
 

@@ -2,8 +2,8 @@
 // result: it offers the request to one server at a time, and to another one only after that server has declined it. A server that
 // declines keeps nothing, so no request can run twice, or long after its client has received an error.
 
-import { isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import { isClientInfo } from "../../broker/imports/request-info.ts";
+import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { PeerId } from "../../replication/replica-id.ts";

@@ -1,8 +1,8 @@
 // Restores backups in a cluster. The meta leader restores one replica as a standalone server would, reports the stream to the meta
 // group, and then updates it to the requested placement and replica count. A failure at any point leaves nothing behind.
 
-import { goJson } from "../../base/go-json.ts";
 import type { Result } from "../../base/result.ts";
+import { goJson } from "../../formats/go-json.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { AccountAssets } from "../account/account-assets.ts";
 import type { AccountStream } from "../account/account-stream.ts";

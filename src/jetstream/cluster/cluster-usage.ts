@@ -2,9 +2,9 @@
 // the other servers' usage to its own. Limits are enforced on these totals, so an account can exceed them by what it writes
 // between updates.
 
-import { Fields, isJsonObject, parseJsonObject } from "../../base/decode.ts";
-import { goJson } from "../../base/go-json.ts";
 import type { PassingMessage } from "../../broker/message.ts";
+import { goJson } from "../../formats/go-json.ts";
+import { Fields, isJsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 import type { AccountAssets } from "../account/account-assets.ts";

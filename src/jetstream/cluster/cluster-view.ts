@@ -1,10 +1,10 @@
 // Reports the cluster as this server sees it, for API replies and monitoring: each group's leader and the lag of its replicas.
 // Only a leader knows the lag; a follower knows only which peers are reachable.
 
-import { omitEmpty } from "../../base/go-json.ts";
-import { goDuration, goTime } from "../../base/go-time.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goDuration, goTime } from "../../formats/go-time.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { Replicator } from "../../replication/replicator.ts";

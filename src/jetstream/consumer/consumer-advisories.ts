@@ -1,8 +1,8 @@
 // Builds a consumer's advisories and its acknowledgement metric: their subjects, types and fields. The receiver checks for
 // subscription interest. Fields are listed in the order in which they are serialized.
 
-import { omitEmpty } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
 
 const advisorySubject = "$JS.EVENT.ADVISORY.CONSUMER";

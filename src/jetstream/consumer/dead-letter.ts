@@ -3,8 +3,8 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
-import { Fields, parseJsonObject } from "../../base/decode.ts";
-import { goTime } from "../../base/go-time.ts";
+import { goTime } from "../../formats/go-time.ts";
+import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import { headerBlock, headerEntries, headerValue, withoutHeaders } from "../../protocol/headers.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { natsHeaderNames } from "../stream/publish/nats-headers.ts";

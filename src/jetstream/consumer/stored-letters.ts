@@ -4,7 +4,7 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
-import { Fields, parseJsonObject } from "../../base/decode.ts";
+import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import type { AccountClient } from "../client/account-client.ts";
 

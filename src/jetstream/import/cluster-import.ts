@@ -3,8 +3,8 @@
 // joined, API requests are queued, so that no client finds a stream missing or creates an empty one in its place.
 
 import { readableText } from "../../base/byte-text.ts";
-import { goJson } from "../../base/go-json.ts";
 import { failureOf, messageOf, messageOrRethrow } from "../../base/server-error.ts";
+import { goJson } from "../../formats/go-json.ts";
 import type { ClusterStatus } from "../api/cluster-status.ts";
 import { errorIn, requestApi } from "../api/internal-request.ts";
 import {

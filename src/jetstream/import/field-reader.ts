@@ -1,7 +1,7 @@
 // Reads consecutive fields of a nats-server file: varints in Go's format, little-endian integers and byte ranges. Every method
 // throws UnreadableFileError if the bytes end too early or a number is out of range.
 
-import { fromZigzag, readVarint } from "../api/backup/wide-varint.ts";
+import { fromZigzag, readVarint } from "../../formats/wide-varint.ts";
 import { UnreadableFileError } from "./import-problem.ts";
 
 const maxVarintBytes = 10;

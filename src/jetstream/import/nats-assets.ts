@@ -3,6 +3,8 @@
 
 import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
+import { type JsonMap, type JsonValue, parseJsonText } from "../../formats/exact-json.ts";
+import { DecodeState, type Kind, timeNanos } from "../../formats/json-kinds.ts";
 import { BackupError } from "../api/backup/backup-error.ts";
 import { readConsumerState } from "../api/backup/consumer-record.ts";
 import { type Metadata, requiredLevelOf } from "../asset-level.ts";
@@ -13,8 +15,6 @@ import {
 } from "../consumer/config/consumer-config-json.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import { apiLevel } from "../engine-settings.ts";
-import { type JsonMap, type JsonValue, parseJsonText } from "../json/exact-json.ts";
-import { DecodeState, type Kind, timeNanos } from "../json/json-kinds.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { checkStreamConfig } from "../stream/config/stream-config-check.ts";
 import { type StreamDescription, streamConfigKind } from "../stream/config/stream-config-json.ts";

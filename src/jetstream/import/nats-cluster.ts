@@ -4,10 +4,10 @@
 import { byteTextOf } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { failureOf } from "../../base/server-error.ts";
-import { decodeS2 } from "../../storage/block/s2-block.ts";
-import { S2StreamReader } from "../../storage/block/s2-stream.ts";
+import type { JsonValue } from "../../formats/exact-json.ts";
+import { decodeS2 } from "../../formats/s2-block.ts";
+import { S2StreamReader } from "../../formats/s2-stream.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
-import type { JsonValue } from "../json/exact-json.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import { FieldReader } from "./field-reader.ts";
 import { type Report, UnreadableFileError } from "./import-problem.ts";

@@ -5,8 +5,8 @@
 import { equalBytes } from "../../base/bytes.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
-import { S2Error } from "../../storage/block/s2-block.ts";
-import { S2StreamReader } from "../../storage/block/s2-stream.ts";
+import { S2Error } from "../../formats/s2-block.ts";
+import { S2StreamReader } from "../../formats/s2-stream.ts";
 import {
   type BlockRecord,
   type BlockVisitor,

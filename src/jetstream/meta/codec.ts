@@ -2,8 +2,8 @@
 // that order is part of the format on disk and on the wire.
 
 import { assert } from "../../base/assert.ts";
-import { VarintReader } from "../../base/varint-reader.ts";
-import { VarintWriter } from "../../base/varint-writer.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 
 export interface Codec<T> {
   write(writer: VarintWriter, value: T): void;

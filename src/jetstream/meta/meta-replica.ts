@@ -2,8 +2,8 @@
 // is rebuilt from the log or fetched from a peer.
 
 import { concatBytes } from "../../base/bytes.ts";
-import { VarintReader } from "../../base/varint-reader.ts";
-import { VarintWriter } from "../../base/varint-writer.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import type {
   CommittedEntry,
   ReplicatedState,

@@ -1,7 +1,7 @@
 // Reads the changes in a log entry of kind `changes` (entry-layout.ts) one after another. Messages are not copied, and the objects
 // that describe messages and removals are reused. Malformed input ends the reading and never throws.
 
-import { VarintReader } from "../../base/varint-reader.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
 import { DraftRun, maxRunMessages } from "../stream/publish/draft-run.ts";
 import type { PurgeEntry, RemoveEntry } from "../stream/stream-entry.ts";
 import { changeKind, consumerChange, entryKind, entryVersion, runFlag } from "./entry-layout.ts";

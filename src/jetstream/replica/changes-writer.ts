@@ -3,7 +3,7 @@
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
-import { VarintWriter } from "../../base/varint-writer.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import { type MessageContent, messageTag } from "../store/message-store.ts";
 import { isFastBatchReplyAt } from "../stream/batch/fast-batch-reply.ts";
 import type { DraftRun } from "../stream/publish/draft-run.ts";

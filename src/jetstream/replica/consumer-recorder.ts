@@ -1,7 +1,7 @@
 // Encodes the changes of a stream's consumers as log entries. Each consumer's changes are buffered, and flushed before any entry
 // that removes messages, so that the log keeps them in the order in which they happened.
 
-import { VarintWriter } from "../../base/varint-writer.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { ConsumerLog, LoggedConsumer } from "../consumer/consumer-log.ts";
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";

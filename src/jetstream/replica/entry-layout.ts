@@ -1,4 +1,4 @@
-// Defines the binary format of a stream's log entries. Integers are varints (varint-writer.ts); strings and byte ranges are
+// Defines the binary format of a stream's log entries. Integers are varints (formats/varint-writer.ts); strings and byte ranges are
 // prefixed with their length.
 //
 // An entry is a version byte, a kind byte, and then:

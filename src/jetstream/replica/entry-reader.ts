@@ -1,8 +1,8 @@
 // Decodes log entries (entry-layout.ts) into the objects that apply.ts takes. Malformed input returns null and never throws.
 
 import { utf8Text } from "../../base/bytes.ts";
-import { parseJson } from "../../base/decode.ts";
-import { VarintReader } from "../../base/varint-reader.ts";
+import { parseJson } from "../../formats/json-fields.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
 import { natsHeader } from "../stream/publish/nats-headers.ts";

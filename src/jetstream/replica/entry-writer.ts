@@ -2,7 +2,7 @@
 
 import { unreachable } from "../../base/assert.ts";
 import { type CopyBytes, copyBytes, utf8Bytes } from "../../base/bytes.ts";
-import { VarintWriter } from "../../base/varint-writer.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { MessageContent } from "../store/message-store.ts";
 import { isFastBatchReplyAt } from "../stream/batch/fast-batch-reply.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";

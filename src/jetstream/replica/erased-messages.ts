@@ -1,7 +1,7 @@
 // Remembers the most recent erasures (secure deletes) of a replicated stream. An erasure is purged from the Raft log within seconds, so
 // a replica that was down receives a snapshot instead of the entry. The snapshot therefore begins with these erasures.
 
-import { VarintWriter } from "../../base/varint-writer.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { SnapshotSource } from "../../replication/replicated-state.ts";
 import { entryKind, entryVersion, removeFlag } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";

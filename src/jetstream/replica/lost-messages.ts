@@ -2,8 +2,8 @@
 // counts as removed, or as unrecoverable, only after every other replica has said that it does not have it.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
-import { VarintReader } from "../../base/varint-reader.ts";
-import { VarintWriter } from "../../base/varint-writer.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import { MessageView } from "../store/message-view.ts";
 import type { SequenceView } from "../store/store-integrity.ts";

@@ -5,7 +5,7 @@
 // at those bytes, and answers that sequence 0 is removed. That answer is harmless, and identifies the server as an old one.
 
 import { Decoder, Encoder } from "@msgpack/msgpack";
-import { isJsonObject } from "../../base/decode.ts";
+import { isJsonObject } from "../../formats/json-fields.ts";
 
 /** Ascending, disjoint ranges of sequences, as a flat list: first, last, first, last. */
 export type Runs = readonly number[];

@@ -4,8 +4,8 @@
 
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
-import { VarintReader } from "../../base/varint-reader.ts";
-import { VarintWriter } from "../../base/varint-writer.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { ReplicaMessage } from "../../replication/frame.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type {

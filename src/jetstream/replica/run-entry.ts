@@ -1,8 +1,8 @@
 // Encodes and decodes a log entry of kind `run`: consecutive messages without headers. Adjacent messages on the same subject share
 // one copy of it. It is written only while a member of the group cannot read entries of kind `changes`.
 
-import type { VarintReader } from "../../base/varint-reader.ts";
-import type { VarintWriter } from "../../base/varint-writer.ts";
+import type { VarintReader } from "../../formats/varint-reader.ts";
+import type { VarintWriter } from "../../formats/varint-writer.ts";
 import { DraftRun } from "../stream/publish/draft-run.ts";
 
 export function writeRun(writer: VarintWriter, run: DraftRun): void {

@@ -2,7 +2,7 @@
 // only where the snapshot says that it was removed. A sequence that the sender has lost, or does not mention, is kept if this replica
 // has it, and is marked as lost otherwise.
 
-import { VarintReader } from "../../base/varint-reader.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
 import { IdHash } from "../stream/publish/id-hash.ts";
 import { readIds } from "../stream/publish/removed-ids.ts";
 import type { Stream } from "../stream/stream.ts";

@@ -2,8 +2,8 @@
 // each preceded by its length. Changes during the snapshot do no harm: the entries after its index follow it, and applying an entry
 // twice changes nothing. Every sequence appears as a message, as removed, or as lost; snapshot-receiver.ts reads the result.
 
-import { VarintReader } from "../../base/varint-reader.ts";
-import { VarintWriter } from "../../base/varint-writer.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { SnapshotSource } from "../../replication/replicated-state.ts";
 import { messageTag } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";

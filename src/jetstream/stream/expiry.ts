@@ -2,10 +2,10 @@
 // the stream has subject delete markers enabled, the last message of a subject is replaced by a marker.
 
 import { utf8Text } from "../../base/bytes.ts";
-import { goDuration } from "../../base/go-time.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
+import { goDuration } from "../../formats/go-time.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { RetryTimer } from "../retry-timer.ts";

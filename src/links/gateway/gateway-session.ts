@@ -3,8 +3,8 @@
 
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
 import { violation } from "../../protocol/violation.ts";
 import { linkKind } from "../../wasm/links.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";

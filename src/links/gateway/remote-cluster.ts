@@ -4,9 +4,9 @@
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { hostAndPort, parseLinkUrl } from "../../config/options/link-url.ts";
 import type { Options } from "../../config/options/options.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
 import { dialError } from "../dial-error.ts";
 import { Dialler, type DiallerDeps, slowRetryMillis, steadyRetryMillis } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";

@@ -2,9 +2,9 @@
 // The caller decides which links need this.
 
 import { concatBytes } from "../../base/bytes.ts";
-import { type JsonObject, parseJsonObject } from "../../base/decode.ts";
-import { goJson } from "../../base/go-json.ts";
 import { requestInfoHeader } from "../../broker/imports/request-info.ts";
+import { goJson } from "../../formats/go-json.ts";
+import { type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();

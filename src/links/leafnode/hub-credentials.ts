@@ -1,12 +1,12 @@
 // Builds the credentials for connecting to a hub: a signature of its nonce from a credentials file or an nkey, and any user name
 // and password from the URL.
 
-import { decodeNkeySeed, encodePublicNkey } from "../../auth/nkey.ts";
 import { decoratedValues } from "../../base/decorated-text.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
+import { decodeNkeySeed, encodePublicNkey } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { LinkConnect } from "../link-connect.ts";
 

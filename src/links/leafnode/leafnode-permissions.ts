@@ -2,8 +2,8 @@
 // and fixed denials. The fabric enforces them for messages.
 
 import { byteTextOf } from "../../base/byte-text.ts";
-import { Fields, type JsonObject } from "../../base/decode.ts";
 import type { PermissionOptions } from "../../config/options/user-options.ts";
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { collide, isSubset, matches } from "../../subjects/overlap.ts";
 import { parseQueuePattern } from "../../subjects/subscribe-rules.ts";
 import type { PermissionsSpec } from "../../wasm/fabric.ts";

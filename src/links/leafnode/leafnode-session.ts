@@ -11,10 +11,9 @@ import { type ConnectionRecord, wallNanos } from "../../broker/connection/connec
 import type { Requester } from "../../broker/imports/request-info.ts";
 import { mappedSubject } from "../../broker/session/mapped-publish.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
-import type { ClosedReason } from "../../protocol/closed-reason.ts";
-import { closedReason } from "../../protocol/closed-reason.ts";
+import { goQuote } from "../../formats/go-quote.ts";
+import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
 import { violation } from "../../protocol/violation.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { calloutSubjects } from "../../subjects/reserved.ts";

@@ -1,9 +1,9 @@
 // Implements route gossip: whether a new server is announced to the others, with which gossip mode, and at which address it can
 // be dialled.
 
-import { isAnyAddress } from "../../base/reachable-address.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { hostAndPort, parseLinkUrl } from "../../config/options/link-url.ts";
+import { isAnyAddress } from "../../formats/address.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { RouteSession } from "./route-session.ts";
 

@@ -1,9 +1,9 @@
 // Builds the CONNECT of a dialled route, and checks the credentials and cluster name of an accepted one. RouteMesh handles
 // everything after that.
 
+import { goQuote } from "../../formats/go-quote.ts";
 import type { PeerCertificate } from "../../ports/tls-session.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
 import { violation } from "../../protocol/violation.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import type { LinkInfo } from "../link-info.ts";

@@ -1,7 +1,7 @@
 // Checks whether a consumer makes progress. The sample must come from the leader, because followers do not know its clients.
 
-import { goDuration } from "../../base/go-time.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
+import { goDuration } from "../../formats/go-time.ts";
 import type { BusyKey, KeyOrderStatus } from "../../jetstream/consumer/order/order-status.ts";
 import type { Finding } from "./diagnostic.ts";
 import type { StreamName } from "./stream-checks.ts";

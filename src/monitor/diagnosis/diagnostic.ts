@@ -1,6 +1,6 @@
 // Defines the diagnostics that the doctor command, the dashboard and the metrics report.
 
-import type { Fields } from "../../base/decode.ts";
+import type { Fields } from "../../formats/json-fields.ts";
 import { objectsIn } from "./page-fields.ts";
 
 export interface Diagnostic {

@@ -2,11 +2,11 @@
 // counts them.
 
 import { readableText } from "../../base/byte-text.ts";
-import { Fields, parseJsonObject } from "../../base/decode.ts";
-import { goJson } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
+import { goJson } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
+import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import type { ApiConsumer, ApiStream, SourceStatus } from "../../jetstream/api/api-context.ts";
 import type { ClusterStatus, ReplicationProgress } from "../../jetstream/api/cluster-status.ts";
 import type { Clock } from "../../ports/clock.ts";

@@ -1,8 +1,8 @@
 // Reads nested objects, arrays and times from monitoring responses. Missing objects and arrays are treated as empty.
 
-import { Fields, isJsonObject } from "../../base/decode.ts";
-import { parseGoTime } from "../../base/parse-go-time.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
+import { parseGoTime } from "../../formats/go-time.ts";
+import { Fields, isJsonObject } from "../../formats/json-fields.ts";
 
 export function* objectsIn(fields: Fields, name: string): Iterable<Fields> {
   for (const one of fields.array(name)) {

@@ -1,8 +1,8 @@
 // Checks one server's health, limits and certificates. The inputs are the responses of /varz and /healthz, so the checks also work
 // for nats-server.
 
-import type { Fields } from "../../base/decode.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
+import type { Fields } from "../../formats/json-fields.ts";
 import type { Finding } from "./diagnostic.ts";
 import { inside, objectsIn } from "./page-fields.ts";
 

@@ -1,7 +1,7 @@
 // Checks a stream: the files of one replica, its quorum, and the state that only its leader knows.
 
-import { goDuration } from "../../base/go-time.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
+import { goDuration } from "../../formats/go-time.ts";
 import { type Finding, formatRanges } from "./diagnostic.ts";
 
 const nearLimit = 0.9;

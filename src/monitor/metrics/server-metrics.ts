@@ -1,7 +1,7 @@
 // Produces the server-wide metrics. Most are the numbers of /varz and /subsz, named as the Prometheus NATS exporter names them.
 
-import { goJson } from "../../base/go-json.ts";
 import { bigNanosPerMilli, nanosPerSecond } from "../../base/time-units.ts";
+import { goJson } from "../../formats/go-json.ts";
 import { healthz } from "../pages/healthz.ts";
 import { statsBody } from "../pages/subsz.ts";
 import { type RequestCounts, varz } from "../pages/varz.ts";

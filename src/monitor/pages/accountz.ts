@@ -2,14 +2,14 @@
 
 import type { ServiceExport, StreamExport } from "../../accounts/exports.ts";
 import type { ImportsAndExports, ServiceImport, StreamImport } from "../../accounts/imports.ts";
-import { omitEmpty } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
 import { accepted, refused } from "../../base/result.ts";
 import type {
   LatencyOptions,
   MappingDestination,
   MappingOptions,
 } from "../../config/options/options.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
 import { withPlaceholders } from "../../subjects/transform.ts";
 import type { AccountDetail, ServerView } from "../server-view.ts";
 import type { PageResult } from "./page-result.ts";

@@ -1,7 +1,7 @@
 // Renders /accstatz: each account's connections, subscriptions and message counts.
 
-import { goTime } from "../../base/go-time.ts";
-import { GradualList } from "../../base/gradual-json.ts";
+import { goTime } from "../../formats/go-time.ts";
+import { GradualList } from "../../formats/gradual-json.ts";
 import { accountCountBody } from "../../system/account-counts.ts";
 import type { AccountTraffic } from "../../system/server-stats.ts";
 import type { ServerView } from "../server-view.ts";

@@ -2,18 +2,18 @@
 
 import { globalAccountName } from "../../accounts/account-registry.ts";
 import { readableText } from "../../base/byte-text.ts";
-import { subjectText } from "../../base/distinguished-name.ts";
 import { FirstInOrder } from "../../base/first-in-order.ts";
-import { omitEmpty } from "../../base/go-json.ts";
-import { goDuration, goTime, goUptime } from "../../base/go-time.ts";
 import type { Gradual } from "../../base/gradual.ts";
-import { GradualList, GradualValue } from "../../base/gradual-json.ts";
 import { accepted, refused } from "../../base/result.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
   SubscriptionRecord,
 } from "../../broker/connection/connection-record.ts";
+import { subjectText } from "../../formats/distinguished-name.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
+import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { roundedRttNanos } from "../../system/round-trip.ts";
 import type { ServerView } from "../server-view.ts";

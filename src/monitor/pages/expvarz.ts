@@ -1,6 +1,6 @@
 // Renders /debug/vars in the format of Go's expvar. Only the memory fields that are meaningful for Midge are included.
 
-import { goJson } from "../../base/go-json.ts";
+import { goJson } from "../../formats/go-json.ts";
 import type { ServerView } from "../server-view.ts";
 
 export interface Expvars {

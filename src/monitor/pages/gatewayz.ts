@@ -1,8 +1,8 @@
 // Renders /gatewayz: the inbound and outbound connections to other clusters, and each account's interest there.
 
 import { readableText } from "../../base/byte-text.ts";
-import { omitEmpty } from "../../base/go-json.ts";
-import { goDuration, goTime, goUptime } from "../../base/go-time.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
 import type { AccountInterest, GatewayRecord, ServerView } from "../server-view.ts";
 import { connectionStats, type SubscriptionListing, subscriptionBody } from "./connz.ts";
 

@@ -1,15 +1,15 @@
 // Renders /jsz: JetStream totals and, on request, the details of accounts, streams and consumers.
 
-import { omitEmpty } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
 import type { Gradual } from "../../base/gradual.ts";
-import { GradualList, GradualValue } from "../../base/gradual-json.ts";
 import { sorted } from "../../base/gradual-sort.ts";
 import { accepted, refused } from "../../base/result.ts";
+import { exactInteger } from "../../formats/exact-json.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goTime } from "../../formats/go-time.ts";
+import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import type { ApiAccount, ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
 import { consumerInfoJson } from "../../jetstream/api/consumer-info.ts";
 import { sourceStatusJson, stateJson } from "../../jetstream/api/stream-info.ts";
-import { exactInteger } from "../../jetstream/json/exact-json.ts";
 import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
 import {
   jetStreamConfigBody,

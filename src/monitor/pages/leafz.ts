@@ -1,7 +1,7 @@
 // Renders /leafz: this server's connections to leaf nodes and to its hubs.
 
-import { omitEmpty } from "../../base/go-json.ts";
-import { goDuration, goTime } from "../../base/go-time.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goDuration, goTime } from "../../formats/go-time.ts";
 import type { LeafnodeRecord, ServerView } from "../server-view.ts";
 import { type SubscriptionListing, subscriptionLists } from "./connz.ts";
 

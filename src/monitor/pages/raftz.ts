@@ -1,6 +1,6 @@
 // Renders /raftz: the Raft groups that this server is a member of.
 
-import { sortedMap } from "../../base/go-json.ts";
+import { sortedMap } from "../../formats/go-json.ts";
 import type { ServerView } from "../server-view.ts";
 
 export const noRaftNodes = "No Raft nodes registered";

@@ -1,7 +1,7 @@
 // Renders /routez: the connections to the other servers of the cluster.
 
-import { omitEmpty } from "../../base/go-json.ts";
-import { goDuration, goTime, goUptime } from "../../base/go-time.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
 import { subjectListsJson } from "../../links/link-info.ts";
 import type { RouteRecord, ServerView } from "../server-view.ts";
 import { type SubscriptionListing, subscriptionLists } from "./connz.ts";

@@ -1,10 +1,10 @@
 // Renders /subsz: statistics of the interest graph and, on request, its subscriptions.
 
 import { byteTextOf } from "../../base/byte-text.ts";
-import { goTime } from "../../base/go-time.ts";
 import type { Gradual } from "../../base/gradual.ts";
-import { GradualList, GradualValue } from "../../base/gradual-json.ts";
 import { accepted, refused } from "../../base/result.ts";
+import { goTime } from "../../formats/go-time.ts";
+import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
 import type { InterestStats } from "../../system/server-stats.ts";
 import type { ServerView, SublistStats } from "../server-view.ts";

@@ -1,11 +1,11 @@
 // Renders the cluster, gateway and leaf node configuration in /varz, without secrets.
 
-import { omitEmpty } from "../../base/go-json.ts";
 import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
 import { loginTimeoutMillis } from "../../config/options/auth-timeout.ts";
 import type { LinkUrl, MeshOptions } from "../../config/options/link-options.ts";
 import { hostAndPort } from "../../config/options/link-url.ts";
 import { type TlsOptions, tlsTimeoutMillis } from "../../config/options/tls-options.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
 import type { ServerView } from "../server-view.ts";
 
 export function clusterJson(view: ServerView): object {

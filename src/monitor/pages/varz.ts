@@ -1,10 +1,10 @@
 // Renders /varz: general server information. Features that Midge does not implement are shown as disabled.
 
-import { omitEmpty, sortedMap } from "../../base/go-json.ts";
-import { goTime, goUptime } from "../../base/go-time.ts";
 import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
 import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
 import { tlsTimeoutMillis } from "../../config/options/tls-options.ts";
+import { omitEmpty, sortedMap } from "../../formats/go-json.ts";
+import { goTime, goUptime } from "../../formats/go-time.ts";
 import { type JetStreamStats, jetStreamBody } from "../../system/jetstream-stats.ts";
 import { roundedPercent } from "../../system/server-stats.ts";
 import { clientTraffic, countsByKind } from "../../system/traffic-by-kind.ts";

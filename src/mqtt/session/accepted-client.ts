@@ -2,8 +2,8 @@
 // close detaches the session and publishes the will.
 
 import { readableText } from "../../base/byte-text.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
 import { headerBlockOf } from "../message/message.ts";
 import { subjectOfTopic } from "../message/topics.ts";
 import {

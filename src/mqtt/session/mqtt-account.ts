@@ -4,7 +4,7 @@ import type { Account } from "../../accounts/account.ts";
 import { byteTextBytes, readableText } from "../../base/byte-text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { LogThrottle } from "../../broker/log-throttle.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import { QueueTotals } from "../message/delivery-queue.ts";
 import { headerBlockOf, keptMessage, type Message } from "../message/message.ts";
 import { withDeathTime } from "../message/sparkplug.ts";

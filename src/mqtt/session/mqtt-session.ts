@@ -21,9 +21,9 @@ import { closeWithProtocolError } from "../../broker/session/protocol-errors.ts"
 import { decidePublish } from "../../broker/session/publish-decisions.ts";
 import { acquirePermissions } from "../../broker/session/subscription-rules.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
 import { opKind, type PendingOp } from "../../wasm/fabric.ts";
 import { checkClientType, checkFlags, readConnect, readVersion } from "../packet/client-packets.ts";
 import {

@@ -2,7 +2,7 @@
 // and counters are those of a NATS client. Acknowledgements are sent in order, each when its message has been stored.
 
 import { readableText } from "../../base/byte-text.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import { headerBlockOf, keptMessage, type Message, messageBytes } from "../message/message.ts";
 import { messageOf } from "../message/message-properties.ts";
 import { certificateOf, withDeathTime } from "../message/sparkplug.ts";

@@ -3,8 +3,8 @@
 
 import { byteTextOf } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
-import { isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
-import { parseGoTime } from "../../base/parse-go-time.ts";
+import { parseGoTime } from "../../formats/go-time.ts";
+import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { arrivedMessage, type Message } from "../message/message.ts";
 import { fromBase64 } from "../message/message-properties.ts";

@@ -1,11 +1,11 @@
 // Serves the requests that list and delete an account's persistent sessions. One server of the cluster replies to each.
 
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
-import { Fields, parseJsonObject } from "../../base/decode.ts";
-import { goTime } from "../../base/go-time.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
+import { goTime } from "../../formats/go-time.ts";
+import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import { internalPrefix } from "../message/topics.ts";
 import { qosIn } from "../packet/codes.ts";
 import type { LogReader } from "./log-reader.ts";

@@ -4,9 +4,9 @@
 import { readableText } from "../../base/byte-text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
 import type { Message } from "../message/message.ts";
 import { isFromConsumer, type RowMessages } from "../message/row-messages.ts";
 import { patternsOf } from "../message/topics.ts";

@@ -2,9 +2,9 @@
 // cluster, or behind a leaf node link. No callback is called after the client was disposed of.
 
 import { byteTextBytes, readableText } from "../../base/byte-text.ts";
-import { isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
+import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { blockText, entriesOf } from "../message/message.ts";
 import { internalPrefix } from "../message/topics.ts";

@@ -1,6 +1,6 @@
 // Finds or creates the two streams of an account: the session log and the retained messages.
 
-import { isJsonObject, type JsonObject } from "../../base/decode.ts";
+import { isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
 import { mqttLogStream } from "../../subjects/reserved.ts";
 import { internalPrefix } from "../message/topics.ts";
 import type { Reply, StreamClient } from "./stream-client.ts";

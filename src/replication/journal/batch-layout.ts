@@ -10,8 +10,8 @@
 //    entry:  position of its group's summary, index, term, term of the previous entry, kind, payload
 
 import { assert } from "../../base/assert.ts";
-import { VarintReader } from "../../base/varint-reader.ts";
-import { VarintWriter } from "../../base/varint-writer.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { Entry } from "../../raft/entry.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import type { RecordChecksum } from "../../storage/log/record-checksum.ts";

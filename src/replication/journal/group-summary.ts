@@ -1,8 +1,8 @@
 // Encodes the summary that a journal batch holds for each group it changes: all Raft state except the entries. It is stored twice
 // per batch, so that one bad sector cannot lose a vote, a snapshot point or the position of the log's end.
 
-import type { VarintReader } from "../../base/varint-reader.ts";
-import type { VarintWriter } from "../../base/varint-writer.ts";
+import type { VarintReader } from "../../formats/varint-reader.ts";
+import type { VarintWriter } from "../../formats/varint-writer.ts";
 import { readMembers, type SnapshotPoint, writeMembers } from "../../raft/entry.ts";
 import type { SavedState } from "../../raft/member-store.ts";
 import type { MemberId } from "../../raft/members.ts";

@@ -4,9 +4,9 @@
 // frame: flags (1 = compressed, cipher << 1) | if encrypted: salt (16 bytes), counter (6) | content | if encrypted: tag (16)
 
 import { concatBytes } from "../../base/bytes.ts";
+import { decodeS2, S2Encoder, S2Error } from "../../formats/s2-block.ts";
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
-import { decodeS2, S2Encoder, S2Error } from "../block/s2-block.ts";
 import { cipherNumbers, cipherOf, nonceBytes, tagBytes } from "./asset-key.ts";
 import { SealError, type Sealer } from "./sealing.ts";
 

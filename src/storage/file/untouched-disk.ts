@@ -1,8 +1,8 @@
 // Implements a copy-on-write view of a disk: reads see the real files, and writes are kept in memory. The real disk is never
 // changed, so recovery can be run on a store as a dry run.
 
-import { decodeText } from "../../base/decode-text.ts";
 import { DiskError } from "../../base/server-error.ts";
+import { decodeText } from "../../formats/decode-text.ts";
 import type {
   AppendFile,
   Disk,

@@ -2,11 +2,11 @@
 
 import { afterEach, beforeEach, expect, mock, spyOn, test } from "bun:test";
 import { AssertionError } from "../../../src/base/assert.ts";
-import { Fields } from "../../../src/base/decode.ts";
 import { containedError, unexpectedErrorText } from "../../../src/base/input-guard.ts";
-import { VarintReader } from "../../../src/base/varint-reader.ts";
+import { Fields } from "../../../src/formats/json-fields.ts";
+import { DecodeState } from "../../../src/formats/json-kinds.ts";
+import { VarintReader } from "../../../src/formats/varint-reader.ts";
 import { AckNumbers } from "../../../src/jetstream/consumer/ack/ack-subject.ts";
-import { DecodeState } from "../../../src/jetstream/json/json-kinds.ts";
 import { NatsHeaders } from "../../../src/jetstream/stream/publish/nats-headers.ts";
 import { Publishing } from "../../../src/jetstream/stream/publish/publishing.ts";
 import { readFrame } from "../../../src/replication/frame.ts";

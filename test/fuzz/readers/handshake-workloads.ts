@@ -2,7 +2,7 @@
 // upgrade requests.
 
 import { userOfCertificate } from "../../../src/auth/certificate-user.ts";
-import { subjectText } from "../../../src/base/distinguished-name.ts";
+import { subjectText } from "../../../src/formats/distinguished-name.ts";
 import { BunNetwork } from "../../../src/host/bun-network.ts";
 import { placeholderHandlers } from "../../../src/host/bun-socket.ts";
 import { BunTls } from "../../../src/host/bun-tls.ts";

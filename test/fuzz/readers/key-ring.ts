@@ -1,6 +1,6 @@
 // Nkeys drawn from a seed, and JWTs signed with them. It can sign any text as claims, including text that is not valid JSON.
 
-import { encodePublicNkey, type NkeyRole } from "../../../src/auth/nkey.ts";
+import { encodePublicNkey, type NkeyRole } from "../../../src/formats/nkey.ts";
 import { BunCrypto } from "../../../src/host/bun-crypto.ts";
 import type { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 

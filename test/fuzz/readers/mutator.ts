@@ -1,7 +1,7 @@
 // Damages valid input: a JSON document gets a value of a wrong type, a deeply nested one or a huge one in one place, and
 // binary data gets changed, inserted or missing bytes. A JWT inside a document is damaged and then signed again.
 
-import { isJsonObject } from "../../../src/base/decode.ts";
+import { isJsonObject } from "../../../src/formats/json-fields.ts";
 import { filesBelow } from "../../architecture/source-files.ts";
 import type { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 import type { KeyRing } from "./key-ring.ts";

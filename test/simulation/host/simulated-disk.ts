@@ -1,8 +1,8 @@
 // Simulates a disk that may lose any part of its unsynced data, and that can be full, fail or be slow. All random choices derive
 // from a seed.
 
-import { decodeText } from "../../../src/base/decode-text.ts";
 import { DiskError } from "../../../src/base/server-error.ts";
+import { decodeText } from "../../../src/formats/decode-text.ts";
 import type {
   AppendFile,
   Disk,

@@ -3,7 +3,7 @@
 
 import { unreachable } from "../../../src/base/assert.ts";
 import type { IntegerSource } from "../../../src/base/ids.ts";
-import { VarintWriter } from "../../../src/base/varint-writer.ts";
+import { VarintWriter } from "../../../src/formats/varint-writer.ts";
 import type { Action } from "../../../src/raft/action.ts";
 import { RaftLog } from "../../../src/raft/log.ts";
 import { noState } from "../../../src/raft/member-store.ts";

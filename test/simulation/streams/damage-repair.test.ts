@@ -2,7 +2,7 @@
 // messages, without a client reading them in between.
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
-import { VarintWriter } from "../../../src/base/varint-writer.ts";
+import { VarintWriter } from "../../../src/formats/varint-writer.ts";
 import { readEntry } from "../../../src/jetstream/replica/entry-reader.ts";
 import { EntryWriter } from "../../../src/jetstream/replica/entry-writer.ts";
 import {

@@ -1,7 +1,7 @@
 // Compares two streams in all state that clients can observe.
 
 import { equalBytes } from "../../../src/base/bytes.ts";
-import { sortedMap } from "../../../src/base/go-json.ts";
+import { sortedMap } from "../../../src/formats/go-json.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";

@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { AuthResult } from "../../../src/auth/auth-result.ts";
 import { Authenticator, makeNonce } from "../../../src/auth/authenticator.ts";
-import { encodePublicNkey } from "../../../src/auth/nkey.ts";
 import type { TransportInfo } from "../../../src/auth/transport-info.ts";
 import {
   type AccountOptions,
@@ -11,6 +10,7 @@ import {
   type Options,
 } from "../../../src/config/options/options.ts";
 import type { PermissionOptions, UserOptions } from "../../../src/config/options/user-options.ts";
+import { encodePublicNkey } from "../../../src/formats/nkey.ts";
 import { type ConnectOptions, connectDefaults } from "../../../src/protocol/connect-options.ts";
 import { TestCrypto } from "./test-crypto.ts";
 

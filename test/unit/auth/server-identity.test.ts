@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { decodePublicNkey } from "../../../src/auth/nkey.ts";
 import { makeServerIdentity } from "../../../src/auth/server-identity.ts";
+import { decodePublicNkey } from "../../../src/formats/nkey.ts";
 import { TestCrypto } from "./test-crypto.ts";
 
 test("a server's id is the public half of its key", () => {

@@ -1,8 +1,8 @@
 // Tests that a configuration gives the same options and digest however different editors, systems and languages encode it.
 
 import { describe, expect, test } from "bun:test";
-import { decodeText } from "../../../src/base/decode-text.ts";
 import type { Options } from "../../../src/config/options/options.ts";
+import { decodeText } from "../../../src/formats/decode-text.ts";
 import { optionsOf } from "./loading.ts";
 
 const conf = `# A comment

@@ -5,7 +5,7 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DiskError } from "../../../src/base/server-error.ts";
-import { parseSyslogAddress } from "../../../src/base/syslog-address.ts";
+import { parseSyslogAddress } from "../../../src/formats/syslog-address.ts";
 import { Syslog } from "../../../src/host/syslog.ts";
 import { DatagramReceiver } from "../../support/datagram-receiver.ts";
 

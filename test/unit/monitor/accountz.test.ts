@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import type { ServiceExport } from "../../../src/accounts/exports.ts";
-import { jsonPieces } from "../../../src/base/gradual-json.ts";
+import { jsonPieces } from "../../../src/formats/gradual-json.ts";
 import { accountz } from "../../../src/monitor/pages/accountz.ts";
 import { accstatz } from "../../../src/monitor/pages/accstatz.ts";
 import type { JetStreamView } from "../../../src/monitor/server-view.ts";

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { byteTextOf } from "../../../src/base/byte-text.ts";
-import { GradualList } from "../../../src/base/gradual-json.ts";
 import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
+import { GradualList } from "../../../src/formats/gradual-json.ts";
 import { headerBlock } from "../../../src/protocol/headers.ts";
 import type { OptionReader } from "../../../src/system/option-reader.ts";
 import type { PageName, PageReply, PageSource } from "../../../src/system/page-source.ts";

@@ -4,9 +4,9 @@
 //   entry  name length | time, zigzag | sequence | header length | body length | name | headers | body
 
 import { equalBytes, utf8Bytes } from "../../../base/bytes.ts";
+import { fromZigzag, readVarint, toZigzag, writeVarint } from "../../../formats/wide-varint.ts";
 import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";
-import { fromZigzag, readVarint, toZigzag, writeVarint } from "./wide-varint.ts";
 
 export const archiveMagic: Uint8Array = utf8Bytes("NATSARC1");
 

@@ -2,9 +2,9 @@
 
 import { byteTextAt, byteTextOf } from "../../../base/byte-text.ts";
 import { equalBytes, utf8Text } from "../../../base/bytes.ts";
-import { S2Error } from "../../../storage/block/s2-block.ts";
-import { S2StreamReader } from "../../../storage/block/s2-stream.ts";
-import { decodeText, integer, sequence, shape } from "../../json/json-kinds.ts";
+import { decodeText, integer, sequence, shape } from "../../../formats/json-kinds.ts";
+import { S2Error } from "../../../formats/s2-block.ts";
+import { S2StreamReader } from "../../../formats/s2-stream.ts";
 import { type ArchiveEntry, ArchiveReader, archiveMagic } from "./archive.ts";
 import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";

@@ -3,9 +3,9 @@
 
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
-import { goJson } from "../../../base/go-json.ts";
 import { ServerError } from "../../../base/server-error.ts";
-import { S2StreamWriter } from "../../../storage/block/s2-stream.ts";
+import { goJson } from "../../../formats/go-json.ts";
+import { S2StreamWriter } from "../../../formats/s2-stream.ts";
 import { unreadableNow } from "../../api-error.ts";
 import { readNext } from "../../store/message-reads.ts";
 import { MessageView } from "../../store/message-view.ts";

@@ -3,17 +3,10 @@
 
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
-import { goJson, omitEmpty } from "../../../base/go-json.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import { bigNanosPerMilli, millisPerSecond } from "../../../base/time-units.ts";
-import type { ConsumerConfig } from "../../consumer/config/consumer-config.ts";
-import {
-  consumerConfigJson,
-  consumerConfigKind,
-} from "../../consumer/config/consumer-config-json.ts";
-import type { BackedUpPending, ConsumerBackup } from "../../consumer/state/consumer-backup.ts";
-import { maxHeldBackBytes } from "../../consumer/state/order-state.ts";
-import { exactInteger, parseJsonText } from "../../json/exact-json.ts";
+import { exactInteger, parseJsonText } from "../../../formats/exact-json.ts";
+import { goJson, omitEmpty } from "../../../formats/go-json.ts";
 import {
   bits64,
   decodeText,
@@ -23,9 +16,16 @@ import {
   sequence,
   shape,
   timeNanos,
-} from "../../json/json-kinds.ts";
+} from "../../../formats/json-kinds.ts";
+import { fromZigzag, readVarint } from "../../../formats/wide-varint.ts";
+import type { ConsumerConfig } from "../../consumer/config/consumer-config.ts";
+import {
+  consumerConfigJson,
+  consumerConfigKind,
+} from "../../consumer/config/consumer-config-json.ts";
+import type { BackedUpPending, ConsumerBackup } from "../../consumer/state/consumer-backup.ts";
+import { maxHeldBackBytes } from "../../consumer/state/order-state.ts";
 import { BackupError } from "./backup-error.ts";
-import { fromZigzag, readVarint } from "./wide-varint.ts";
 
 const stateMagic = 22;
 const stateHeadBytes = 2;

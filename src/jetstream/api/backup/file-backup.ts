@@ -3,7 +3,7 @@
 
 import { byteTextAt, byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { utf8Text } from "../../../base/bytes.ts";
-import { decodeText, shape, subjectText, timeNanos } from "../../json/json-kinds.ts";
+import { decodeText, shape, subjectText, timeNanos } from "../../../formats/json-kinds.ts";
 import { BackupError } from "./backup-error.ts";
 import { readConsumerMeta, readConsumerState } from "./consumer-record.ts";
 import { type BlockRecord, readMessageBlock } from "./message-block.ts";

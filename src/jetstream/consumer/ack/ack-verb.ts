@@ -1,9 +1,9 @@
 // Parses the body of an acknowledgement. The verb is read from bytes; only its argument is converted to a string.
 
 import { utf8Text } from "../../../base/bytes.ts";
-import { parseJsonObject } from "../../../base/decode.ts";
-import { parseGoDuration } from "../../../base/parse-go-time.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
+import { parseGoDuration } from "../../../formats/go-time.ts";
+import { parseJsonObject } from "../../../formats/json-fields.ts";
 
 export type AckVerb = "ack" | "nak" | "progress" | "next" | "term" | "unknown";
 

@@ -2,9 +2,9 @@
 // error texts. Rules that involve other consumers are in work-queue-check.ts.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
-import { goDuration } from "../../../base/go-time.ts";
 import { containedError } from "../../../base/input-guard.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
+import { goDuration } from "../../../formats/go-time.ts";
 import { isSubset } from "../../../subjects/overlap.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";

@@ -3,9 +3,9 @@
 
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
-import { goJson } from "../../../base/go-json.ts";
-import { goTime } from "../../../base/go-time.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
+import { goJson } from "../../../formats/go-json.ts";
+import { goTime } from "../../../formats/go-time.ts";
 import {
   bits64,
   decodeRequest,
@@ -25,7 +25,7 @@ import {
   textMap,
   timeNanos,
   word,
-} from "../../json/json-kinds.ts";
+} from "../../../formats/json-kinds.ts";
 import type {
   AckPolicy,
   ConsumerConfig,

@@ -1,6 +1,6 @@
 // Checks which configuration changes are allowed for an existing consumer, and whether two configurations are equal.
 
-import { goJson } from "../../../base/go-json.ts";
+import { goJson } from "../../../formats/go-json.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 import { checkBackoffLength } from "./consumer-config-check.ts";

@@ -6,8 +6,8 @@ import {
   maxAllowanceBytes,
   maxBatchTargets,
 } from "../../../base/delivery-batch.ts";
-import { goDuration } from "../../../base/go-time.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
+import { goDuration } from "../../../formats/go-time.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
 import { mayTake, PinnedClient, refusalOfPriority } from "./priority-group.ts";

@@ -11,7 +11,7 @@ import {
   integer,
   plainText,
   shape,
-} from "../../json/json-kinds.ts";
+} from "../../../formats/json-kinds.ts";
 
 export interface PullSpec {
   readonly batch: number;

@@ -10,8 +10,8 @@
 // All numbers are varints. Decoding validates its input, because a journal may be corrupt.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
-import { VarintReader } from "../../../base/varint-reader.ts";
-import { VarintWriter } from "../../../base/varint-writer.ts";
+import { VarintReader } from "../../../formats/varint-reader.ts";
+import { VarintWriter } from "../../../formats/varint-writer.ts";
 import type { ConsumerLedger, LedgerRecorder, OrderChange } from "./consumer-ledger.ts";
 import { OrderState } from "./order-state.ts";
 

@@ -2,7 +2,7 @@
 // batch.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
-import { goJson } from "../../../base/go-json.ts";
+import { goJson } from "../../../formats/go-json.ts";
 import type { ApiError } from "../../api-error.ts";
 import type { StreamCore } from "../stream-core.ts";
 

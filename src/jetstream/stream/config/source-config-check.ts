@@ -2,7 +2,7 @@
 // between the streams of the account.
 
 import { readableText } from "../../../base/byte-text.ts";
-import { goQuote } from "../../../protocol/go-quote.ts";
+import { goQuote } from "../../../formats/go-quote.ts";
 import { collide } from "../../../subjects/overlap.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";

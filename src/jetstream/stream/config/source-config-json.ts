@@ -1,6 +1,6 @@
 // Converts the configuration of a mirror or source to and from the JSON used in requests, responses and on disk.
 
-import { omitEmpty } from "../../../base/go-json.ts";
+import { omitEmpty } from "../../../formats/go-json.ts";
 import {
   bits64,
   field,
@@ -11,7 +11,7 @@ import {
   record,
   subjectText,
   timeNanos,
-} from "../../json/json-kinds.ts";
+} from "../../../formats/json-kinds.ts";
 import type {
   ExternalStream,
   SourceConsumer,

@@ -2,10 +2,10 @@
 // configuration and the check context.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
-import { goDuration } from "../../../base/go-time.ts";
 import { containedError } from "../../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
+import { goDuration } from "../../../formats/go-time.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { largestJump } from "../publish/rules/limits.ts";
 import { readModeRefusal } from "./read-config.ts";

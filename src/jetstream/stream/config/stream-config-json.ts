@@ -1,9 +1,9 @@
 // Converts a stream configuration to and from the JSON used in requests, responses and on disk. Field names, order and omitted
 // fields match nats-server. Only types are validated, and missing fields decode to zero values.
 
-import { goJson } from "../../../base/go-json.ts";
-import { goTime } from "../../../base/go-time.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
+import { goJson } from "../../../formats/go-json.ts";
+import { goTime } from "../../../formats/go-time.ts";
 import {
   bits64,
   count,
@@ -27,7 +27,7 @@ import {
   textMap,
   timeNanos,
   word,
-} from "../../json/json-kinds.ts";
+} from "../../../formats/json-kinds.ts";
 import { sourceKind, transformKind } from "./source-config-json.ts";
 import type { Placement, RepublishConfig, StreamConfig } from "./stream-config.ts";
 

@@ -1,7 +1,7 @@
 // Validates the subjects, subject transform and republish settings of a stream configuration.
 
 import { readableText } from "../../../base/byte-text.ts";
-import { goQuote } from "../../../protocol/go-quote.ts";
+import { goQuote } from "../../../formats/go-quote.ts";
 import { collide, isSubset } from "../../../subjects/overlap.ts";
 import { firstCollision } from "../../../subjects/pattern-trie.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";

@@ -4,8 +4,8 @@
 
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
-import { Fields, isJsonObject, parseJson, parseJsonObject } from "../../../base/decode.ts";
-import { goJson } from "../../../base/go-json.ts";
+import { goJson } from "../../../formats/go-json.ts";
+import { Fields, isJsonObject, parseJson, parseJsonObject } from "../../../formats/json-fields.ts";
 import { withOnlyHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { MessageStore } from "../../store/message-store.ts";

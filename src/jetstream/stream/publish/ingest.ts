@@ -2,9 +2,9 @@
 // For any other, it points the stream's draft at the message, without copying it, and passes the draft to Publishing.
 
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
-import { Fields, parseJsonObject } from "../../../base/decode.ts";
 import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
 import type { KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
+import { Fields, parseJsonObject } from "../../../formats/json-fields.ts";
 import { withOnlyHeader, withoutHeader } from "../../../protocol/headers.ts";
 import { collide, matches } from "../../../subjects/overlap.ts";
 import { calloutSubjects } from "../../../subjects/reserved.ts";

@@ -1,7 +1,7 @@
 // Parses and validates the per-message TTL header Nats-TTL (ADR-43), and computes when a message expires.
 
-import { parseGoDuration } from "../../../base/parse-go-time.ts";
 import { bigNanosPerSecond, microsPerSecond } from "../../../base/time-units.ts";
+import { parseGoDuration } from "../../../formats/go-time.ts";
 import { withOnlyHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "../config/stream-config.ts";

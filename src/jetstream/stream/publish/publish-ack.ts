@@ -4,8 +4,8 @@
 import { type Answers, answerFate, type ReplyRows } from "../../../base/answers.ts";
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
-import { goJson } from "../../../base/go-json.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
+import { goJson } from "../../../formats/go-json.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
 

@@ -3,7 +3,6 @@
 import { utf8Text } from "../../../base/bytes.ts";
 import { isContainedError } from "../../../base/input-guard.ts";
 import { loggable } from "../../../base/loggable.ts";
-import type { Log } from "../../../ports/log.ts";
 import {
   count,
   decodeText,
@@ -14,7 +13,8 @@ import {
   shape,
   subjectText,
   timeNanos,
-} from "../../json/json-kinds.ts";
+} from "../../../formats/json-kinds.ts";
+import type { Log } from "../../../ports/log.ts";
 
 /** The fields have their JSON names. */
 export interface DirectGetRequest {

@@ -2,8 +2,8 @@
 // (ADR-28). They are written into a reused buffer after the message's own headers, and replace any of those with the same key.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
-import { goTime } from "../../../base/go-time.ts";
 import { microsPerSecond } from "../../../base/time-units.ts";
+import { goTime } from "../../../formats/go-time.ts";
 import { copyLinesBut } from "../header-lines.ts";
 import { digitsOf, writeDigits } from "../publish/digits.ts";
 

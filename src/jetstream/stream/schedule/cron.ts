@@ -1,7 +1,7 @@
 // Parses six-field cron expressions and finds the next matching second. It reads no clock, and uses a ScheduleZone for local
 // time.
 
-import { daysOfMonth } from "../../../base/parse-go-time.ts";
+import { daysOfMonth } from "../../../formats/go-time.ts";
 import { type LocalTime, type ScheduleZone, weekdayOf } from "./schedule-zone.ts";
 
 interface FieldRange {

@@ -1,8 +1,8 @@
 // Validates the headers of a publish that creates or ends a message schedule (ADR-51). A schedule is a message stored on its own
 // subject that publishes at set times; schedule-table.ts fires it. The checks change nothing but the draft.
 
-import { parseGoDuration } from "../../../base/parse-go-time.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
+import { parseGoDuration } from "../../../formats/go-time.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import { withHeader } from "../../../protocol/headers.ts";
 import { collide } from "../../../subjects/overlap.ts";

@@ -1,8 +1,7 @@
 // Parses the Nats-Schedule header and computes when a schedule fires next. The caller passes in the time.
 
-import { goTime } from "../../../base/go-time.ts";
-import { parseGoDuration, parseGoTime } from "../../../base/parse-go-time.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
+import { goTime, parseGoDuration, parseGoTime } from "../../../formats/go-time.ts";
 import { type Cron, nextCronSecond, parseCron } from "./cron.ts";
 import { ScheduleZone } from "./schedule-zone.ts";
 

@@ -3,8 +3,8 @@
 
 import { readableText } from "../../../base/byte-text.ts";
 import { DeadlineQueue } from "../../../base/deadline-queue.ts";
-import { parseGoTime } from "../../../base/parse-go-time.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
+import { parseGoTime } from "../../../formats/go-time.ts";
 import { withHeader, withoutHeaders } from "../../../protocol/headers.ts";
 import { RetryTimer } from "../../retry-timer.ts";
 import { messageTag } from "../../store/message-store.ts";

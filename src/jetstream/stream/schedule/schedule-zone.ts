@@ -1,7 +1,6 @@
 // Converts between instants and local time in a time zone, using the zone rules of the JavaScript engine. It reads no clock.
 
-import { civilDate } from "../../../base/go-time.ts";
-import { daysSinceEpoch } from "../../../base/parse-go-time.ts";
+import { civilDate, daysSinceEpoch } from "../../../formats/go-time.ts";
 
 const secondsPerDay = 86_400;
 /** The number of zones cached. Creating a formatter costs as much as a hundred uses of it. */

@@ -2,7 +2,7 @@
 // after the messages it accounts for are durable: otherwise a crash could skip messages of the origin.
 
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
-import { parseJson } from "../../../base/decode.ts";
+import { parseJson } from "../../../formats/json-fields.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import type { StreamCore } from "../stream-core.ts";
 

@@ -3,13 +3,13 @@
 
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Text } from "../../../base/bytes.ts";
-import { Fields, parseJsonObject } from "../../../base/decode.ts";
-import { goTime } from "../../../base/go-time.ts";
 import { nanosPerSecond } from "../../../base/time-units.ts";
+import { exactInteger } from "../../../formats/exact-json.ts";
+import { goTime } from "../../../formats/go-time.ts";
+import { Fields, parseJsonObject } from "../../../formats/json-fields.ts";
 import { headerBlock, headerValue } from "../../../protocol/headers.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
 import type { ApiError } from "../../api-error.ts";
-import { exactInteger } from "../../json/exact-json.ts";
 import { isReservedExceptApi } from "../../reserved-destination.ts";
 import type { StreamSourceConfig } from "../config/source-config.ts";
 import { identityHeader, lastSequenceHeader } from "./stream-identity.ts";

@@ -1,7 +1,7 @@
 // Derives a stream's identity from its creation time, to distinguish it from a later stream with the same name. Mirrors and
 // sources store it with their position, because a sequence is only meaningful for one identity.
 
-import { goTime } from "../../../base/go-time.ts";
+import { goTime } from "../../../formats/go-time.ts";
 import type { HashOf } from "./source-header.ts";
 
 /** In a request, the expected identity, or "" for any. In a response, the actual identity. */

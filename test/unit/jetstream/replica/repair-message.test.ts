@@ -1,7 +1,7 @@
 // Checks the encoding of repair messages, and the rule that decides between replicas that disagree.
 
 import { expect, test } from "bun:test";
-import { VarintReader } from "../../../../src/base/varint-reader.ts";
+import { VarintReader } from "../../../../src/formats/varint-reader.ts";
 import { decide, type SequenceState } from "../../../../src/jetstream/replica/range-inventory.ts";
 import {
   decodeRepair,

@@ -2,7 +2,7 @@
 // only on the message, the configuration and the view.
 
 import { readableText } from "../../../../base/byte-text.ts";
-import { goQuote } from "../../../../protocol/go-quote.ts";
+import { goQuote } from "../../../../formats/go-quote.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
 import { apiLevel } from "../../../engine-settings.ts";
 import type { StreamConfig } from "../../config/stream-config.ts";

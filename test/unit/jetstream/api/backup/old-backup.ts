@@ -1,6 +1,6 @@
 // Builds version 1 backups as nats-server did: a tar archive of message blocks with their checksums.
 
-import { S2StreamWriter } from "../../../../../src/storage/block/s2-stream.ts";
+import { S2StreamWriter } from "../../../../../src/formats/s2-stream.ts";
 import { PlainHighwayHash } from "../../../../reference/plain-highway-hash.ts";
 
 export interface BlockEntry {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { goJson } from "../../../../../src/base/go-json.ts";
+import { goJson } from "../../../../../src/formats/go-json.ts";
 import {
   decodeStreamDescription,
   decodeStreamRequest,

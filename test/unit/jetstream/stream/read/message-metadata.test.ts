@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { goTime } from "../../../../../src/base/go-time.ts";
+import { goTime } from "../../../../../src/formats/go-time.ts";
 import {
   MessageMetadata,
   type MetadataPurpose,

@@ -1,6 +1,5 @@
 import { expect, test } from "bun:test";
-import { goTime } from "../../../../../src/base/go-time.ts";
-import { parseGoTime } from "../../../../../src/base/parse-go-time.ts";
+import { goTime, parseGoTime } from "../../../../../src/formats/go-time.ts";
 import { nextCronSecond, parseCron } from "../../../../../src/jetstream/stream/schedule/cron.ts";
 import { ScheduleZone } from "../../../../../src/jetstream/stream/schedule/schedule-zone.ts";
 

@@ -1,6 +1,5 @@
 import { expect, test } from "bun:test";
-import { goTime } from "../../../../../src/base/go-time.ts";
-import { parseGoTime } from "../../../../../src/base/parse-go-time.ts";
+import { goTime, parseGoTime } from "../../../../../src/formats/go-time.ts";
 import {
   firingText,
   nextFiring,

@@ -1,5 +1,5 @@
 import { expect, spyOn, test } from "bun:test";
-import { goTime } from "../../../../../src/base/go-time.ts";
+import { goTime } from "../../../../../src/formats/go-time.ts";
 import { MemoryStore } from "../../../../../src/jetstream/store/memory-store.ts";
 import { UnreadableError } from "../../../../../src/jetstream/store/unreadable.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";

@@ -1,5 +1,5 @@
 // Parses and prints JSON without losing digits of large integers. Key order is preserved, and syntax errors use the wording of
-// Go's decoder, which tools show to their users. json-kinds.ts turns the values into typed fields.
+// Go's decoder, which tools show to their users. formats/json-kinds.ts turns the values into typed fields.
 
 /** An integer is a number if a double holds it exactly, otherwise a bigint. Keys keep their order from the text. */
 export type JsonValue =

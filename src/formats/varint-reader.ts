@@ -1,7 +1,7 @@
-// Decodes the output of varint-writer.ts. Malformed input sets `isBroken` and never throws.
+// Decodes the output of formats/varint-writer.ts. Malformed input sets `isBroken` and never throws.
 
-import { byteTextAt } from "./byte-text.ts";
-import { wholeNumber } from "./whole-number.ts";
+import { byteTextAt } from "../base/byte-text.ts";
+import { wholeNumber } from "../base/whole-number.ts";
 
 /** A number up to 2^53 needs at most eight 7-bit groups. */
 const longestNumber = 8;

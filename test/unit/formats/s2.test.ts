@@ -1,8 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { crc32c } from "../../../src/storage/block/crc32c.ts";
-import { decodeS2, S2Encoder, S2Error } from "../../../src/storage/block/s2-block.ts";
-import { S2StreamReader, S2StreamWriter } from "../../../src/storage/block/s2-stream.ts";
+import { decodeS2, S2Encoder, S2Error } from "../../../src/formats/s2-block.ts";
+import { crc32c, S2StreamReader, S2StreamWriter } from "../../../src/formats/s2-stream.ts";
 
 const hex = (digits: string): Uint8Array => new Uint8Array(Buffer.from(digits, "hex"));
 const text = (words: string): Uint8Array => new TextEncoder().encode(words);

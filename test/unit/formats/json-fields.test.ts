@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Fields, parseJson, parseJsonObject } from "../../../src/base/decode.ts";
+import { Fields, parseJson, parseJsonObject } from "../../../src/formats/json-fields.ts";
 
 test("JSON may be nested 1000 levels deep, and brackets in strings do not count", () => {
   const nested = (depth: number): string => "[".repeat(depth) + "]".repeat(depth);

@@ -5,7 +5,7 @@ import {
   parseName,
   standardText,
   subjectText,
-} from "../../../src/base/distinguished-name.ts";
+} from "../../../src/formats/distinguished-name.ts";
 
 const subject = ["C=US", "O=Midge\\, Inc", "OU=a", "OU=b", "CN=ann", "DC=example", "DC=com"];
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { goQuote, goQuoteBytes } from "../../../src/protocol/go-quote.ts";
+import { goQuote, goQuoteBytes } from "../../../src/formats/go-quote.ts";
 
 // The expected values are the output of Go's %q.
 test.each([

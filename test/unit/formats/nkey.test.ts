@@ -10,8 +10,8 @@ import {
   isPublicNkey,
   type NkeyRole,
   signatureError,
-} from "../../../src/auth/nkey.ts";
-import { TestCrypto } from "./test-crypto.ts";
+} from "../../../src/formats/nkey.ts";
+import { TestCrypto } from "../auth/test-crypto.ts";
 
 const crypto = new TestCrypto();
 const encoder = new TextEncoder();

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { decodeText } from "../../../src/base/decode-text.ts";
+import { decodeText } from "../../../src/formats/decode-text.ts";
 
 const text = 'name: "Gr\u00fc\u00dfe \u{1f600}"\n';
 

@@ -1,5 +1,5 @@
 // Implements the S2 block format, which extends Snappy with repeat offsets. The decoder accepts the whole format, and the encoder
-// emits only the Snappy-compatible subset. Framing and checksums are in s2-stream.ts.
+// emits only the Snappy-compatible subset. Framing and checksums are in formats/s2-stream.ts.
 
 const literalTag = 0;
 const nearTag = 1;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { isInRange, parseAddressRange } from "../../../src/base/address-range.ts";
+import { isInRange, parseAddressRange } from "../../../src/formats/address-range.ts";
 
 function contains(range: string, address: string): boolean | null {
   const parsed = parseAddressRange(range);

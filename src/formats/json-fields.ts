@@ -1,8 +1,8 @@
 // Parses JSON from outside and checks its shape. A reader names the fields it wants and their defaults; a field of the wrong
 // type is reported, never cast or converted.
 
-import { accepted, type Result, refused } from "./result.ts";
-import { messageOf } from "./server-error.ts";
+import { accepted, type Result, refused } from "../base/result.ts";
+import { messageOf } from "../base/server-error.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 

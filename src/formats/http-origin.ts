@@ -1,6 +1,6 @@
 // Parses web origins (scheme, host and port) as they appear in the Origin header and in configured lists of allowed origins.
 
-import { accepted, type Result, refused } from "./result.ts";
+import { accepted, type Result, refused } from "../base/result.ts";
 
 export interface HttpOrigin {
   /** Without colon, in lower case. */

@@ -1,7 +1,7 @@
 // Encodes integers up to 2^53 as varints (seven bits per byte, least significant first) into a growing buffer.
 
-import { type CopyBytes, copyBytes } from "./bytes.ts";
-import type { TextBytes } from "./text-bytes.ts";
+import { type CopyBytes, copyBytes } from "../base/bytes.ts";
+import type { TextBytes } from "../base/text-bytes.ts";
 
 const firstCapacity = 256;
 /** `endRange` pads the length to this many bytes, which hold any 32-bit number. */

@@ -1,8 +1,8 @@
 // Serializes JSON that is too large to build in one turn. Lists and values are computed lazily while they are written, and the
 // text is produced in pieces.
 
+import { atOnce, type Gradual } from "../base/gradual.ts";
 import { goJson } from "./go-json.ts";
-import { atOnce, type Gradual } from "./gradual.ts";
 
 export class GradualList<Item> {
   readonly #items: Iterable<Item>;

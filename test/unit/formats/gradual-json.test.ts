@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { goJson } from "../../../src/base/go-json.ts";
+import { goJson } from "../../../src/formats/go-json.ts";
 import {
   GradualList,
   GradualValue,
   isGradual,
   jsonPieces,
-} from "../../../src/base/gradual-json.ts";
+} from "../../../src/formats/gradual-json.ts";
 
 const values: readonly object[] = [
   { a: 1, list: new GradualList([], String) },

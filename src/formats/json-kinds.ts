@@ -1,13 +1,9 @@
 // Defines typed decoders (kinds) for the fields of API requests, with the error messages of Go's decoder. Kinds combine into the
 // shapes of whole messages. The first error in text order is the one reported. A `record` also encodes, from the same table.
 
-import { byteTextOf, readableText } from "../../base/byte-text.ts";
-import { omitEmpty, sortedMap } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
-import { guardedRead } from "../../base/input-guard.ts";
-import { parseGoTime } from "../../base/parse-go-time.ts";
-import { accepted, type Result, refused } from "../../base/result.ts";
-import { goQuote } from "../../protocol/go-quote.ts";
+import { byteTextOf, readableText } from "../base/byte-text.ts";
+import { guardedRead } from "../base/input-guard.ts";
+import { accepted, type Result, refused } from "../base/result.ts";
 import {
   exactInteger,
   JsonDecimal,
@@ -18,6 +14,9 @@ import {
   parseJsonText,
   parseJsonTexts,
 } from "./exact-json.ts";
+import { omitEmpty, sortedMap } from "./go-json.ts";
+import { goQuote } from "./go-quote.ts";
+import { goTime, parseGoTime } from "./go-time.ts";
 
 /** Decodes a JSON value into one type. */
 export interface Kind<T> {

@@ -1,7 +1,6 @@
 // Implements the S2 and Snappy stream format: an identifier followed by checksummed chunks. The reader and writer work
 // incrementally and perform no I/O.
 
-import { crc32c } from "./crc32c.ts";
 import { decodeS2, S2Encoder, S2Error } from "./s2-block.ts";
 
 const identifierChunk = 0xff;
@@ -20,6 +19,10 @@ const maskDelta = 0xa282ead8;
 const encoder: TextEncoder = new TextEncoder();
 const snappyIdentifier: Uint8Array = encoder.encode("sNaPpY");
 const s2Identifier: Uint8Array = encoder.encode("S2sTwO");
+
+const polynomial = 0x82f63b78;
+/** Built on first use, because most servers never need them. */
+let tables: readonly Uint32Array[] | null = null;
 
 export class S2StreamWriter {
   readonly #emit: (bytes: Uint8Array) => void;
@@ -162,4 +165,48 @@ function joinedOf(one: Uint8Array, other: Uint8Array): Uint8Array {
   joined.set(one);
   joined.set(other, one.length);
   return joined;
+}
+
+/** Computes CRC-32C (Castagnoli), the checksum used in S2 stream chunks. */
+export function crc32c(bytes: Uint8Array): number {
+  tables ??= makeTables();
+  const [zero, one, two, three] = tables;
+  let sum = 0xffff_ffff;
+  let at = 0;
+  if (zero === undefined || one === undefined || two === undefined || three === undefined) {
+    return 0;
+  }
+  for (; at + 4 <= bytes.length; at += 4) {
+    sum ^=
+      (bytes[at] ?? 0) |
+      ((bytes[at + 1] ?? 0) << 8) |
+      ((bytes[at + 2] ?? 0) << 16) |
+      ((bytes[at + 3] ?? 0) << 24);
+    sum =
+      (three[sum & 255] ?? 0) ^
+      (two[(sum >>> 8) & 255] ?? 0) ^
+      (one[(sum >>> 16) & 255] ?? 0) ^
+      (zero[sum >>> 24] ?? 0);
+  }
+  for (; at < bytes.length; at++) {
+    sum = (zero[(sum ^ (bytes[at] ?? 0)) & 255] ?? 0) ^ (sum >>> 8);
+  }
+  return ~sum >>> 0;
+}
+
+/** Builds the slicing-by-4 tables: table n holds the effect of a byte that is followed by n more bytes. */
+function makeTables(): readonly Uint32Array[] {
+  const first = Uint32Array.from({ length: 256 }, (_, byte) => {
+    let sum = byte;
+    for (let bit = 0; bit < 8; bit++) {
+      sum = (sum & 1) === 1 ? (sum >>> 1) ^ polynomial : sum >>> 1;
+    }
+    return sum;
+  });
+  const made = [first];
+  for (let level = 1; level < 4; level++) {
+    const before = made[level - 1] ?? first;
+    made.push(before.map((sum) => (sum >>> 8) ^ (first[sum & 255] ?? 0)));
+  }
+  return made;
 }

@@ -4,7 +4,7 @@ import {
   JsonDecimal,
   parseJsonText,
   parseJsonTexts,
-} from "../../../../src/jetstream/json/exact-json.ts";
+} from "../../../src/formats/exact-json.ts";
 
 function errorOf(text: string): string {
   const { error: fault } = parseJsonTexts(text);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { goJson, omitEmpty, sortedMap } from "../../../src/base/go-json.ts";
+import { goJson, omitEmpty, sortedMap } from "../../../src/formats/go-json.ts";
 
 test("angle brackets, ampersands and line separators are escaped", () => {
   expect(goJson({ subject: "a.> <&\u2028" })).toBe('{"subject":"a.\\u003e \\u003c\\u0026\\u2028"}');

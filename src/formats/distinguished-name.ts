@@ -1,6 +1,6 @@
 // Parses, formats and compares the X.509 distinguished names of certificate subjects.
 
-import { trimEnd } from "./trim.ts";
+import { trimEnd } from "../base/trim.ts";
 
 /** One attribute: ["CN", "ann"]. */
 type Attribute = readonly [string, string];

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { VarintReader } from "../../../src/base/varint-reader.ts";
-import { VarintWriter } from "../../../src/base/varint-writer.ts";
+import { VarintReader } from "../../../src/formats/varint-reader.ts";
+import { VarintWriter } from "../../../src/formats/varint-writer.ts";
 
 test("numbers of every length round-trip, up to the largest", () => {
   const numbers = [0, 1, 127, 128, 16_383, 16_384, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 53 - 1];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { parseOrigin, splitHostPort } from "../../../src/base/http-origin.ts";
+import { parseOrigin, splitHostPort } from "../../../src/formats/http-origin.ts";
 
 describe("origins", () => {
   const right: readonly (readonly [string, string, string, string])[] = [
