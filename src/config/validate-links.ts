@@ -1,11 +1,11 @@
 // Validates the cluster, gateway and leaf node options, whether they came from a file, flags or the embedding API.
 
+import { goQuote, goQuoteAll } from "../formats/go-quote.ts";
+import { isPublicNkey } from "../formats/nkey.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import type { LeafnodeOptions } from "./options/leafnode-options.ts";
 import type { Options } from "./options/options.ts";
-import { isPublicKey } from "./options/public-key.ts";
 import { splitHostPort } from "./sections/listen.ts";
-import { quote, quoteAll } from "./syntax/quote.ts";
 
 /** Validates an advertise address, host or host:port. Returns null if it is valid or not set. */
 export function advertiseError(advertise: string | null, of = "ClientAdvertise"): string | null {
@@ -31,7 +31,7 @@ export function clusterError({ cluster, clusterName, gateway }: Options): string
   }
   return twice === undefined
     ? advertiseError(advertise, "Cluster.Advertise")
-    : `found duplicate account name ${quote(twice)} in pinned accounts list ${quoteAll(accounts)}`;
+    : `found duplicate account name ${goQuote(twice)} in pinned accounts list ${goQuoteAll(accounts)}`;
 }
 
 export function gatewayError({ gateway }: Options): string | null {
@@ -42,7 +42,7 @@ export function gatewayError({ gateway }: Options): string | null {
     return "gateway has no name";
   }
   if (gateway.listen === null) {
-    return `gateway ${quote(gateway.name)} has no port specified (select -1 for random port)`;
+    return `gateway ${goQuote(gateway.name)} has no port specified (select -1 for random port)`;
   }
   const nameless = gateway.gateways.findIndex(({ name }) => name === "");
   if (nameless >= 0) {
@@ -51,7 +51,7 @@ export function gatewayError({ gateway }: Options): string | null {
   const unreachable = gateway.gateways.find(({ urls }) => urls.length === 0);
   return unreachable === undefined
     ? advertiseError(gateway.advertise, "Gateway.Advertise")
-    : `gateway ${quote(unreachable.name)} has no URL`;
+    : `gateway ${goQuote(unreachable.name)} has no URL`;
 }
 
 export function leafnodesError(options: Options): string | null {
@@ -90,7 +90,7 @@ function strangeAccountError(options: Options, leafnodes: LeafnodeOptions): stri
   const name = user ?? strange(remotes);
   return name === undefined
     ? null
-    : `cannot find local account ${quote(name)} specified in leafnode ${user === undefined ? "remote" : "authorization"}`;
+    : `cannot find local account ${goQuote(name)} specified in leafnode ${user === undefined ? "remote" : "authorization"}`;
 }
 
 /** In operator mode, accounts are defined by JWTs and must be named by their public keys. */
@@ -98,11 +98,11 @@ function publicKeysError({ authorization, remotes }: LeafnodeOptions): string | 
   if (authorization !== null && authorization.users.length > 0) {
     return "operator mode does not allow specifying users in leafnode config";
   }
-  if (remotes.some(({ account }) => !isPublicKey(account ?? "", "account"))) {
+  if (remotes.some(({ account }) => !isPublicNkey(account ?? "", "account"))) {
     return "operator mode requires the public key of an account (A...) as `account` of each leafnode remote";
   }
   const own = authorization?.user?.account ?? null;
-  return own === null || isPublicKey(own, "account")
+  return own === null || isPublicNkey(own, "account")
     ? null
     : "operator mode and non account nkeys are incompatible";
 }
@@ -113,20 +113,20 @@ export function defaultDomainsError(options: Options): string | null {
   const system = options.systemAccount ?? "$SYS";
   for (const [name, domain] of Object.entries(domains)) {
     const account = accounts.find((one) => one.name === name);
-    if (operatorMode !== null && !isPublicKey(name, "account")) {
-      return `default_js_domain contains account name ${quote(name)}, which is not a valid public account nkey`;
+    if (operatorMode !== null && !isPublicNkey(name, "account")) {
+      return `default_js_domain contains account name ${goQuote(name)}, which is not a valid public account nkey`;
     }
     if (operatorMode === null && account === undefined && name !== "$G") {
-      return `in non operator mode, \`default_js_domain\` references non existing account ${quote(name)}`;
+      return `in non operator mode, \`default_js_domain\` references non existing account ${goQuote(name)}`;
     }
     if (account?.jetStream && domain !== "") {
-      return `default_js_domain contains account name ${quote(name)} with enabled JetStream`;
+      return `default_js_domain contains account name ${goQuote(name)} with enabled JetStream`;
     }
     if (name === system) {
-      return `system account ${quote(name)} can not be in default_js_domain`;
+      return `system account ${goQuote(name)} can not be in default_js_domain`;
     }
     if (domain !== "" && !isValidSubject(`$JS.${domain}.API.>`)) {
-      return `default_js_domain contains account ${quote(name)} with invalid domain name ${quote(domain)}`;
+      return `default_js_domain contains account ${goQuote(name)} with invalid domain name ${goQuote(domain)}`;
     }
   }
   return null;

@@ -1,18 +1,18 @@
 // Validates the rules that involve several sections or the command line. They apply to Options from any source.
 
 import type { Gradual } from "../base/gradual.ts";
+import { goQuote } from "../formats/go-quote.ts";
 import { parseOrigin } from "../formats/http-origin.ts";
+import { isPublicNkey } from "../formats/nkey.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { ConfigError } from "./config-error.ts";
 import type { Options } from "./options/options.ts";
-import { isPublicKey } from "./options/public-key.ts";
 import type { PermissionOptions, UserOptions } from "./options/user-options.ts";
 import type { WebsocketOptions } from "./options/websocket-options.ts";
 import type { Diagnostics } from "./sections/diagnostics.ts";
 import type { Draft } from "./sections/draft.ts";
 import { subjectError } from "./sections/permissions.ts";
 import { formatDuration } from "./syntax/quantity.ts";
-import { quote } from "./syntax/quote.ts";
 import {
   advertiseError,
   clusterError,
@@ -31,20 +31,20 @@ export function* checkImportsAndExports(draft: Draft, diagnostics: Diagnostics):
   for (const account of draft.accounts) {
     for (const exported of account.exports) {
       for (const name of exported.accounts.filter((other) => !names.has(other))) {
-        const reason = `${quote(name)} account not defined for ${exported.kind} export`;
+        const reason = `${goQuote(name)} account not defined for ${exported.kind} export`;
         diagnostics.error(node, reason, { written: name, known: [...names] });
       }
       if (exported.latency !== null && draft.noSystemAccount) {
         diagnostics.error(
           node,
-          `Error adding service latency sampling for ${quote(exported.subject)}: system account not setup`,
+          `Error adding service latency sampling for ${goQuote(exported.subject)}: system account not setup`,
         );
       }
     }
     for (const imported of account.imports.filter((other) => !names.has(other.account))) {
       diagnostics.error(
         node,
-        `${quote(imported.account)} account not defined for ${imported.kind} import`,
+        `${goQuote(imported.account)} account not defined for ${imported.kind} import`,
         { written: imported.account, known: [...names] },
       );
     }
@@ -136,7 +136,7 @@ function usersError(options: Options): string | null {
     const error = permissionsError(user.permissions);
     if (error !== null) {
       const who =
-        user.nkey === null ? `user ${quote(user.name ?? "")}` : `nkey ${quote(user.nkey)}`;
+        user.nkey === null ? `user ${goQuote(user.name ?? "")}` : `nkey ${goQuote(user.nkey)}`;
       return `invalid permissions for ${who}: ${error}`;
     }
   }
@@ -186,13 +186,13 @@ function operatorModeError(options: Options): string | null {
     return null;
   }
   const { operators, trustedKeys, resolver, preload, pinnedAccounts } = operatorMode;
-  const wrongKey = trustedKeys.find((key) => !isPublicKey(key, "operator"));
-  const wrongPin = pinnedAccounts?.find((key) => !isPublicKey(key, "account"));
+  const wrongKey = trustedKeys.find((key) => !isPublicNkey(key, "operator"));
+  const wrongPin = pinnedAccounts?.find((key) => !isPublicNkey(key, "account"));
   if (wrongKey !== undefined) {
-    return `trust key ${quote(wrongKey)} required to be a valid public operator nkey`;
+    return `trust key ${goQuote(wrongKey)} required to be a valid public operator nkey`;
   }
   if (wrongPin !== undefined) {
-    return `pinned account key ${quote(wrongPin)} is not a valid public account nkey`;
+    return `pinned account key ${goQuote(wrongPin)} is not a valid public account nkey`;
   }
   if (operators.length === 0 && trustedKeys.length === 0) {
     return "default sentinel requires operators and accounts";
@@ -221,19 +221,19 @@ function calloutError(options: Options): string | null {
   const users = allUsers(options).map(({ name, nkey }) => nkey ?? name);
   const stranger = [callout.account, ...callout.accounts].find((name) => !accounts.has(name));
   if (stranger !== undefined) {
-    return `auth_callout account ${quote(stranger)} not found in configured accounts`;
+    return `auth_callout account ${goQuote(stranger)} not found in configured accounts`;
   }
   const unknown = callout.users.find((name) => !users.includes(name));
   return unknown === undefined
     ? null
-    : `auth_callout user ${quote(unknown)} not found in configured users`;
+    : `auth_callout user ${goQuote(unknown)} not found in configured users`;
 }
 
 function jetStreamError(options: Options): string | null {
   const { isEnabled, domain } = options.jetStream;
   const subject = `$JS.${domain}.API.>`;
   if (domain !== null && !isValidSubject(subject)) {
-    return `invalid domain name: derived ${quote(subject)} is not a valid subject`;
+    return `invalid domain name: derived ${goQuote(subject)} is not a valid subject`;
   }
   if (domain !== null && !/^[^.*>\s\0]+$/.test(domain)) {
     return "invalid domain name: may not contain ., * or >";
@@ -323,10 +323,10 @@ function originsError(origins: readonly string[]): string | null {
     }
     const { scheme, host } = origin.value;
     if (scheme !== "http" && scheme !== "https") {
-      return `unable to parse allowed origin ${quote(text)}: allowed origins must be absolute URLs with http or https scheme`;
+      return `unable to parse allowed origin ${goQuote(text)}: allowed origins must be absolute URLs with http or https scheme`;
     }
     if (host === "") {
-      return `unable to parse allowed origin ${quote(text)}: host is required`;
+      return `unable to parse allowed origin ${goQuote(text)}: host is required`;
     }
   }
   return null;
@@ -345,17 +345,17 @@ function websocketSecretsError(
   }
   return websocket.jwtCookie === null || isInOperatorMode
     ? null
-    : `trusted operators or trusted keys configuration is required for JWT authentication via cookie ${quote(websocket.jwtCookie)}`;
+    : `trusted operators or trusted keys configuration is required for JWT authentication via cookie ${goQuote(websocket.jwtCookie)}`;
 }
 
 function websocketHeadersError(names: readonly string[]): string | null {
   for (const name of names) {
     const plain = name.toLowerCase();
     if (ownHeaders.has(plain)) {
-      return `websocket: invalid header ${quote(name)} not allowed`;
+      return `websocket: invalid header ${goQuote(name)} not allowed`;
     }
     if (plain.startsWith("sec-websocket-")) {
-      return `websocket: invalid header ${quote(name)}, "Sec-WebSocket-" prefix not allowed`;
+      return `websocket: invalid header ${goQuote(name)}, "Sec-WebSocket-" prefix not allowed`;
     }
   }
   return null;

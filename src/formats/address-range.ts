@@ -47,13 +47,13 @@ function parseAddress(text: string): readonly number[] | null {
     : bytes;
 }
 
-function parseIpv4(text: string): readonly number[] | null {
+export function parseIpv4(text: string): readonly number[] | null {
   const parts = text.split(".");
   const bytes = parts.map((part) => (byteForm.test(part) ? Number(part) : 256));
   return bytes.length === ipv4Bytes && bytes.every((byte) => byte < 256) ? bytes : null;
 }
 
-function parseIpv6(text: string): readonly number[] | null {
+export function parseIpv6(text: string): readonly number[] | null {
   const halves = text.split("::");
   const [head = null, tail = null] = halves.map(groupBytes);
   if (halves.length > 2 || head === null || (halves.length === 2 && tail === null)) {

@@ -4,7 +4,16 @@
 const unreachable = /^(127\.|169\.254\.|22[4-9]\.|23\d\.|::1$|fe[89ab]|ff)/i;
 
 export function addressOf(host: string, port: number): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+  return `${bracketed(host)}:${port}`;
+}
+
+export function hostAndPort(address: { readonly host: string; readonly port: number }): string {
+  return addressOf(address.host, address.port);
+}
+
+/** Puts brackets around an IPv6 address. */
+export function bracketed(host: string): string {
+  return host.includes(":") ? `[${host}]` : host;
 }
 
 /** Splits host, host:port or [host]:port. The port is null if it is absent or 0. */

@@ -1,6 +1,9 @@
 // Parses and prints JSON without losing digits of large integers. Key order is preserved, and syntax errors use the wording of
 // Go's decoder, which tools show to their users. formats/json-kinds.ts turns the values into typed fields.
 
+import { utf8Bytes } from "../base/bytes.ts";
+import { goQuote, goQuoteCharacter } from "./go-quote.ts";
+
 /** An integer is a number if a double holds it exactly, otherwise a bigint. Keys keep their order from the text. */
 export type JsonValue =
   | string
@@ -27,7 +30,7 @@ export interface JsonProblem {
   /** The text ended prematurely; `message` is then empty. */
   readonly isCutShort: boolean;
   readonly message: string;
-  /** The number of characters read, including the invalid one. */
+  /** The number of bytes read, including the invalid character. */
   readonly offset: number;
 }
 
@@ -62,7 +65,7 @@ function exactly(value: unknown, depth: number): JsonValue {
   if (typeof value === "boolean" || value === null) {
     return value;
   }
-  if (depth > maxDepth || typeof value !== "object") {
+  if (depth >= maxJsonDepth || typeof value !== "object") {
     throw new JsonSyntaxError("", 0, false);
   }
   if (Array.isArray(value)) {
@@ -91,6 +94,11 @@ export function parseJsonText(text: string): JsonTexts {
     parser.end();
     values.push(value);
   });
+}
+
+/** The message for a syntax error in a text that must hold exactly one value. */
+export function syntaxErrorText(error: JsonProblem): string {
+  return error.isCutShort ? "unexpected end of JSON input" : error.message;
 }
 
 function parse(text: string, read: (parser: Parser, values: JsonValue[]) => void): JsonTexts {
@@ -130,8 +138,8 @@ declare global {
 
 const smallestSafe = BigInt(Number.MIN_SAFE_INTEGER);
 const largestSafe = BigInt(Number.MAX_SAFE_INTEGER);
-/** Limits the parser's recursion. API messages need far less. */
-const maxDepth = 500;
+/** Far deeper than any document of the protocol, and shallow enough for recursive code such as JSON.stringify. */
+export const maxJsonDepth = 1000;
 /** No 64-bit integer has more characters, so longer numbers are not converted. */
 const maxIntegerLength = 20;
 
@@ -140,7 +148,8 @@ const whitespace = /[ \t\r\n]*/y;
 const plainCharacters = /[ -!\u0023-[\]-\uffff]*/y;
 const numberForm = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;
 const integerForm = /^-?[0-9]+$/;
-const hexForm = /^[0-9a-fA-F]$/;
+const unicodeEscape = /^\\u[0-9a-fA-F]{4}$/;
+const escapeStart = /^\\(?:u[0-9a-fA-F]*)?$/;
 
 const escapes: Readonly<Record<string, string>> = {
   '"': '"',
@@ -186,10 +195,11 @@ class Parser {
 
   value(depth: number): JsonValue {
     this.#take(whitespace);
-    if (depth > maxDepth) {
-      throw new JsonSyntaxError("exceeded max depth", this.#at + 1, false);
+    const first = this.#text.charAt(this.#at);
+    if (depth >= maxJsonDepth && (first === "{" || first === "[")) {
+      throw this.#error("exceeded max depth", this.#at + 1);
     }
-    switch (this.#text.charAt(this.#at)) {
+    switch (first) {
       case "{":
         return this.#object(depth);
       case "[":
@@ -263,31 +273,27 @@ class Parser {
         return text.toWellFormed();
       }
       if (!this.#takes("\\")) {
-        throw this.#mismatch("in string literal");
+        throw this.#mismatch("in string");
       }
       text += this.#escape();
     }
   }
 
   #escape(): string {
+    const start = this.#at - 1;
     const character = this.#text.charAt(this.#at);
-    if (character !== "u") {
-      const meant = Object.hasOwn(escapes, character) ? escapes[character] : undefined;
-      if (meant === undefined) {
-        throw this.#mismatch("in string escape code");
-      }
-      this.#at += 1;
-      return meant;
+    const end = start + (character === "u" ? 6 : 2);
+    const written = this.#text.slice(start, end);
+    const meant = unicodeEscape.test(written)
+      ? String.fromCharCode(Number.parseInt(written.slice(2), 16))
+      : escapes[character];
+    if (meant === undefined) {
+      throw end > this.#text.length && escapeStart.test(written)
+        ? new JsonSyntaxError("", 0, true)
+        : this.#error(`invalid escape sequence ${quotedEscape(written)} in string`, end);
     }
-    this.#at += 1;
-    const start = this.#at;
-    while (this.#at < start + 4) {
-      if (!hexForm.test(this.#text.charAt(this.#at))) {
-        throw this.#mismatch("in \\u hexadecimal character escape");
-      }
-      this.#at += 1;
-    }
-    return String.fromCharCode(Number.parseInt(this.#text.slice(start, this.#at), 16));
+    this.#at = end;
+    return meant;
   }
 
   #literal<T>(word: string, value: T): T {
@@ -309,11 +315,11 @@ class Parser {
     const next = this.#text.charAt(this.#at);
     if (next === "." && integerForm.test(text)) {
       this.#at += 1;
-      throw this.#mismatch("after decimal point in numeric literal");
+      throw this.#mismatch("in numeric literal");
     }
     if ((next === "e" || next === "E") && !/[eE]/.test(text)) {
       this.#at += /[+-]/.test(this.#text.charAt(this.#at + 1)) ? 2 : 1;
-      throw this.#mismatch("in exponent of numeric literal");
+      throw this.#mismatch("in numeric literal");
     }
     return numberOf(this.#text.slice(start, this.#at));
   }
@@ -335,9 +341,16 @@ class Parser {
 
   #mismatch(context: string): JsonSyntaxError {
     const point = this.#text.codePointAt(this.#at);
-    return point === undefined
-      ? new JsonSyntaxError("", this.#at, true)
-      : new JsonSyntaxError(`invalid character ${quoted(point)} ${context}`, this.#at + 1, false);
+    if (point === undefined) {
+      return new JsonSyntaxError("", 0, true);
+    }
+    const found = String.fromCodePoint(point);
+    const message = `invalid character ${goQuoteCharacter(found)} ${context}`;
+    return this.#error(message, this.#at + found.length);
+  }
+
+  #error(message: string, end: number): JsonSyntaxError {
+    return new JsonSyntaxError(message, utf8Bytes(this.#text.slice(0, end)).length, false);
   }
 }
 
@@ -349,14 +362,6 @@ function numberOf(text: string): JsonValue {
   return Number.isSafeInteger(value) ? value + 0 : BigInt(text);
 }
 
-function quoted(point: number): string {
-  if (point === 0x27) {
-    return "'\\''";
-  }
-  if (point === 0x22) {
-    return "'\"'";
-  }
-  const character = JSON.stringify(String.fromCodePoint(point)).slice(1, -1);
-  const isControl = point < 0x20 && character.startsWith("\\u");
-  return `'${isControl ? `\\x${point.toString(16).padStart(2, "0")}` : character}'`;
+function quotedEscape(written: string): string {
+  return /[`\p{C}\p{Z}]/u.test(written) ? goQuote(written) : `\`${written}\``;
 }

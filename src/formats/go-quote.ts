@@ -23,6 +23,18 @@ export function goQuote(text: string): string {
   return `${quoted}"`;
 }
 
+/** Formats a list as space-separated quoted strings in brackets. */
+export function goQuoteAll(texts: readonly string[]): string {
+  return `[${texts.map(goQuote).join(" ")}]`;
+}
+
+export function goQuoteCharacter(character: string): string {
+  if (character === "'") {
+    return "'\\''";
+  }
+  return `'${character === '"' ? character : escaped(character)}'`;
+}
+
 /** Bytes that are not UTF-8 become \xhh, one by one. */
 export function goQuoteBytes(bytes: Uint8Array): string {
   let quoted = '"';

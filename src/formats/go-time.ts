@@ -1,7 +1,9 @@
 // Formats and parses times and durations in Go's notation, which the configuration and the JSON of nats-server use.
 
+import { accepted, type Result, refused } from "../base/result.ts";
 import { bigNanosPerSecond } from "../base/time-units.ts";
 import { trimEnd } from "../base/trim.ts";
+import { goQuote } from "./go-quote.ts";
 
 const secondsPerDay = 86_400;
 const bigSecondsPerDay = BigInt(secondsPerDay);
@@ -12,18 +14,18 @@ const daysBeforeEpoch = 719_468;
 const maxDuration = (1n << 63n) - 1n;
 const timeForm =
   /^(\d{4})-(\d{2})-(\d{2})T(\d{2}):(\d{2}):(\d{2})(?:\.(\d+))?(?:Z|([+-])(\d{2}):(\d{2}))$/;
-const durationPart = /^(\d*)(?:\.(\d*))?(ns|us|µs|μs|ms|s|m|h)/;
+const durationPart = /^(\d*)(?:\.(\d*))?([^\d.]*)/;
 
-const unitNanos: Readonly<Record<string, bigint>> = {
-  ns: 1n,
-  us: 1_000n,
-  µs: 1_000n,
-  μs: 1_000n,
-  ms: 1_000_000n,
-  s: bigNanosPerSecond,
-  m: 60n * bigNanosPerSecond,
-  h: 3_600n * bigNanosPerSecond,
-};
+const unitNanos: ReadonlyMap<string, bigint> = new Map([
+  ["ns", 1n],
+  ["us", 1_000n],
+  ["µs", 1_000n],
+  ["μs", 1_000n],
+  ["ms", 1_000_000n],
+  ["s", bigNanosPerSecond],
+  ["m", 60n * bigNanosPerSecond],
+  ["h", 3_600n * bigNanosPerSecond],
+]);
 
 /** Formats nanoseconds since 1970 as RFC 3339 in UTC, without trailing zeros in the fraction. */
 export function goTime(nanos: bigint): string {
@@ -136,26 +138,34 @@ export function parseGoTime(text: string): bigint | null {
 
 /** Parses "1h2m3.5s", "-2ms" or "0" into nanoseconds. Returns null if the text is invalid or the value exceeds 63 bits. */
 export function parseGoDuration(text: string): bigint | null {
+  const duration = readGoDuration(text);
+  return duration.ok ? duration.value : null;
+}
+
+/** Like `parseGoDuration`, but a refusal is Go's error message. */
+export function readGoDuration(text: string): Result<bigint, string> {
   const isNegative = text.startsWith("-");
   let rest = isNegative || text.startsWith("+") ? text.slice(1) : text;
   if (rest === "0") {
-    return 0n;
-  }
-  if (rest === "") {
-    return null;
+    return accepted(0n);
   }
   let sum = 0n;
-  while (rest !== "") {
-    const found = durationPart.exec(rest);
-    const [whole = "", decimals = "", unit = ""] = found?.slice(1) ?? [];
-    if (found === null || (whole === "" && decimals === "")) {
-      return null;
+  do {
+    const [part = "", whole = "", fraction = "", unit = ""] = durationPart.exec(rest) ?? [];
+    const nanos = unitNanos.get(unit);
+    if (whole === "" && fraction === "") {
+      return refused(`time: invalid duration ${goQuote(text)}`);
     }
-    const nanos = unitNanos[unit] ?? 0n;
-    sum += BigInt(whole) * nanos + (BigInt(decimals) * nanos) / 10n ** BigInt(decimals.length);
-    rest = rest.slice(found[0].length);
-  }
-  return sum > maxDuration ? null : sum * (isNegative ? -1n : 1n);
+    if (nanos === undefined) {
+      const problem = unit === "" ? "missing unit" : `unknown unit ${goQuote(unit)}`;
+      return refused(`time: ${problem} in duration ${goQuote(text)}`);
+    }
+    sum += BigInt(whole) * nanos + (BigInt(fraction) * nanos) / 10n ** BigInt(fraction.length);
+    rest = rest.slice(part.length);
+  } while (rest !== "");
+  return sum > maxDuration
+    ? refused(`time: invalid duration ${goQuote(text)}`)
+    : accepted(isNegative ? -sum : sum);
 }
 
 export function daysOfMonth(year: number, month: number): number {

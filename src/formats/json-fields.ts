@@ -2,22 +2,20 @@
 // type is reported, never cast or converted.
 
 import { accepted, type Result, refused } from "../base/result.ts";
-import { messageOf } from "../base/server-error.ts";
+import { maxJsonDepth, parseJsonText, syntaxErrorText } from "./exact-json.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-/** Far deeper than any document of the protocol, and shallow enough for recursive code such as JSON.stringify. */
-export const maxJsonDepth = 1000;
-
-/** Any JSON text; the refusal is the reason. */
+/** Parses any JSON text into plain values, with numbers as doubles. A refusal is the syntax error in the wording of Go. */
 export function parseJson(text: string): Result<unknown, string> {
   if (text.length > 2 * maxJsonDepth && isNestedTooDeeply(text)) {
     return refused("exceeded max depth");
   }
   try {
     return accepted(JSON.parse(text));
-  } catch (error) {
-    return refused(messageOf(error));
+  } catch {
+    const { error } = parseJsonText(text);
+    return refused(error === null ? "invalid JSON" : syntaxErrorText(error));
   }
 }
 
@@ -56,17 +54,19 @@ export function isJsonObject(value: unknown): value is JsonObject {
 
 /**
  * The fields of one object. An absent or null field gives the default. So does a field of the wrong type, which is recorded
- * in `problem`: check it after reading the last field. An exact name wins over one that differs in case.
+ * in `problem`: check it after reading the last field. As in Go, names are case-insensitive and the last match wins.
  */
 export class Fields {
-  readonly #object: JsonObject;
-  readonly #namesByLowerCase: Map<string, string> = new Map();
+  /** The fields that are not null, by their names in lower case. */
+  readonly #values: Map<string, unknown> = new Map();
   #problem: string | null = null;
 
   constructor(object: JsonObject) {
-    this.#object = object;
     for (const name of Object.keys(object)) {
-      this.#namesByLowerCase.set(name.toLowerCase(), name);
+      const value = object[name];
+      if (value !== null) {
+        this.#values.set(name.toLowerCase(), value);
+      }
     }
   }
 
@@ -148,10 +148,7 @@ export class Fields {
   }
 
   #value(name: string): unknown {
-    const found = Object.hasOwn(this.#object, name)
-      ? name
-      : this.#namesByLowerCase.get(name.toLowerCase());
-    return found === undefined ? undefined : (this.#object[found] ?? undefined);
+    return this.#values.get(name.toLowerCase());
   }
 
   #otherwise<T>(name: string, wanted: string, found: unknown, fallback: T): T {

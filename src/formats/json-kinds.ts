@@ -13,6 +13,7 @@ import {
   type JsonValue,
   parseJsonText,
   parseJsonTexts,
+  syntaxErrorText,
 } from "./exact-json.ts";
 import { omitEmpty, sortedMap } from "./go-json.ts";
 import { goQuote } from "./go-quote.ts";
@@ -74,11 +75,11 @@ export class DecodeState {
     this.#error ??= reason;
   }
 
-  refuseType(value: JsonValue, typeName: string): void {
+  refuseType(value: JsonValue, typeName: string, found: string = nameOf(value)): void {
     const path = [this.#root.replace(/^server\./, ""), ...this.#path].join(".");
     const where =
       this.#path.length === 0 ? "Go value" : this.#isEntry ? path : `Go struct field ${path}`;
-    this.refuse(`json: cannot unmarshal ${nameOf(value)} into ${where} of type ${typeName}`);
+    this.refuse(`json: cannot unmarshal ${found} into ${where} of type ${typeName}`);
   }
 }
 
@@ -104,13 +105,13 @@ export function decodeRequest<T>(
 ): Result<T, string> {
   return guardedRead(() => {
     const texts = isStrict ? parseJsonTexts(text) : parseJsonText(text.trim() === "" ? "{}" : text);
-    return decoded(texts, kind, isStrict, isStrict ? streamError : textError);
+    return decoded(texts, kind, isStrict, isStrict ? streamError : syntaxErrorText);
   });
 }
 
 /** Decodes one value and ignores unknown fields, for texts that even a strict server reads leniently. */
 export function decodeText<T>(text: string, kind: Kind<T>): Result<T, string> {
-  return guardedRead(() => decoded(parseJsonText(text), kind, false, textError));
+  return guardedRead(() => decoded(parseJsonText(text), kind, false, syntaxErrorText));
 }
 
 function decoded<T>(
@@ -129,10 +130,6 @@ function decoded<T>(
 
 function streamError(error: JsonProblem): string {
   return error.isCutShort ? "unexpected EOF" : `${error.message} at offset ${error.offset}`;
-}
-
-function textError(error: JsonProblem): string {
-  return error.isCutShort ? "unexpected end of JSON input" : error.message;
 }
 
 /** Merges a sequence of objects into one message. Later fields override earlier ones. */
@@ -172,8 +169,8 @@ export const flag: Kind<boolean> = {
 };
 
 /** A signed 64-bit integer. Values outside the safe range of a double are clamped to it. */
-export const count: Kind<number> = numberKind("int64", -(1n << 63n), (1n << 63n) - 1n);
-export const integer: Kind<number> = numberKind("int", -(1n << 63n), (1n << 63n) - 1n);
+export const count: Kind<number> = integerKind("int64");
+export const integer: Kind<number> = integerKind("int");
 export const smallCount: Kind<number> = numberKind("int32", -(1n << 31n), (1n << 31n) - 1n);
 /** A stream sequence. Values above the largest possible sequence are clamped to it. */
 export const sequence: Kind<number> = numberKind("uint64", 0n, (1n << 64n) - 1n);
@@ -322,7 +319,7 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
             state.refuse(`json: unknown field ${goQuote(name)}`);
           }
         } else if (each !== null) {
-          filled[found.key] = state.inside(found.name, false, () => found.kind.read(each, state));
+          filled[found.key] = state.inside(name, false, () => found.kind.read(each, state));
         }
       }
       return filled as T;
@@ -337,6 +334,11 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
       return json;
     },
   };
+}
+
+/** A signed 64-bit integer that has this type name in Go. */
+export function integerKind(typeName: string): Kind<number> {
+  return numberKind(typeName, -(1n << 63n), (1n << 63n) - 1n);
 }
 
 function numberKind(typeName: string, min: bigint, max: bigint): Kind<number> {
@@ -364,7 +366,7 @@ function bigintKind(typeName: string, min: bigint, max: bigint): Kind<bigint> {
         return BigInt(value);
       }
       if (isWhole || value instanceof JsonDecimal) {
-        state.refuseType(new JsonDecimal(asWritten(value)), typeName);
+        state.refuseType(value, typeName, `number ${asWritten(value)}`);
         return 0n;
       }
       return refusedType(value, state, this);
@@ -382,10 +384,10 @@ function refusedType<T>(value: JsonValue, state: DecodeState, kind: Kind<T>): T 
   return kind.zero;
 }
 
-/** Names a value's type for an error message. A number that does not fit its field includes its digits. */
+/** Names a value's type for an error message. */
 function nameOf(value: JsonValue): string {
   if (value instanceof JsonDecimal) {
-    return `number ${value.text}`;
+    return "number";
   }
   if (value instanceof Map) {
     return "object";

@@ -39,8 +39,6 @@ const roles: ReadonlyMap<number, NkeyRole> = new Map([
 
 /** Encodes as the letter S. */
 const seedPrefix = 18 << 3;
-/** Encodes as the letter P. */
-const privatePrefix = 15 << 3;
 
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 const digits: ReadonlyMap<string, number> = new Map(
@@ -65,7 +63,7 @@ export function isPublicNkey(text: string, role: NkeyRole): boolean {
   return decodePublicNkey(text)?.role === role;
 }
 
-/** The seed's own prefix takes five bits, its role's prefix the next eight. */
+/** The seed's own prefix takes five bits, and its role's prefix the next eight. */
 export function encodeNkeySeed(role: NkeyRole, seed: Uint8Array): string {
   const prefix = prefixes[role];
   return encode(Uint8Array.of(seedPrefix | (prefix >> 5), (prefix & 31) << 3, ...seed));
@@ -82,11 +80,6 @@ export function decodeNkeySeed(text: string): NkeySeed | null {
     raw.length !== 2 + keyLength
     ? null
     : { role, seed: raw.subarray(2) };
-}
-
-/** Encodes the private key (P...) for a seed: the seed followed by the public key. */
-export function encodePrivateNkey(seed: Uint8Array, crypto: Crypto): string {
-  return encode(Uint8Array.of(privatePrefix, ...seed, ...crypto.ed25519PublicKey(seed)));
 }
 
 /** Verifies a signature over the nonce. Returns the reason for failure, or null if it is valid. */
@@ -191,7 +184,6 @@ function bytesOfBase32(text: string): Uint8Array | null {
       bytes.push((buffer >> bits) & 255);
     }
   }
-  // Leftover bits only pad the last character and must be zero.
-  const isWhole = bits < 5 && (buffer & ((1 << bits) - 1)) === 0;
-  return isWhole ? Uint8Array.from(bytes) : null;
+  // Leftover bits only pad the last character. Like nats-server, the decoder ignores their value.
+  return bits < 5 ? Uint8Array.from(bytes) : null;
 }

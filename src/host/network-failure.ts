@@ -1,6 +1,7 @@
 // Converts the errors of Bun's listen, connect and lookup calls into NetworkError with consistent messages.
 
 import { NetworkError } from "../base/server-error.ts";
+import { addressOf } from "../formats/address.ts";
 
 const words: Readonly<Record<string, string>> = {
   EADDRINUSE: "address already in use",
@@ -18,14 +19,9 @@ const words: Readonly<Record<string, string>> = {
 
 const notFound: ReadonlySet<string> = new Set(["ENOTFOUND", "DNS_ENOTFOUND", "ENODATA"]);
 
-/** "host:port", with brackets around an IPv6 address. */
-export function hostAndPort(host: string, port: number): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-}
-
 export function listenFailure(host: string, port: number, cause: unknown): NetworkError {
   const code = cause instanceof Error && "code" in cause ? String(cause.code) : "undefined";
-  const where = hostAndPort(host, port);
+  const where = addressOf(host, port);
   if (code === "undefined") {
     // Bun gives no code when the name has no address.
     return new NetworkError("ENOTFOUND", `listen tcp: lookup ${host}: no such host`, cause);
@@ -38,7 +34,7 @@ export function listenFailure(host: string, port: number, cause: unknown): Netwo
 
 export function dialFailure(host: string, port: number, cause: unknown): NetworkError {
   const code = cause instanceof Error && "code" in cause ? String(cause.code) : "EINVAL";
-  const where = hostAndPort(host, port);
+  const where = addressOf(host, port);
   if (notFound.has(code)) {
     return lookupFailure(host, cause);
   }
@@ -51,7 +47,7 @@ export function lookupFailure(host: string, cause: unknown): NetworkError {
 }
 
 export function dialTimeout(host: string, port: number): NetworkError {
-  return new NetworkError("ETIMEDOUT", `dial tcp ${hostAndPort(host, port)}: i/o timeout`);
+  return new NetworkError("ETIMEDOUT", `dial tcp ${addressOf(host, port)}: i/o timeout`);
 }
 
 /** Converts an IPv4-mapped address to plain IPv4. Listeners on "0.0.0.0" and "::" are dual-stack, so IPv4 peers appear mapped. */

@@ -2,7 +2,7 @@
 
 import type { NetworkError } from "../base/server-error.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
-import { hostAndPort } from "../config/options/link-url.ts";
+import { hostAndPort } from "../formats/address.ts";
 import { tlsError } from "../tls/dial-security.ts";
 
 const words: Readonly<Record<string, string>> = {

@@ -19,10 +19,9 @@ import {
   type LeafnodeRemote,
 } from "../config/options/leafnode-options.ts";
 import type { CompressionOptions } from "../config/options/link-options.ts";
-import { hostAndPort } from "../config/options/link-url.ts";
 import type { Options } from "../config/options/options.ts";
 import { remoteIdentity } from "../config/options/remote-name.ts";
-import { addressOf } from "../formats/address.ts";
+import { addressOf, hostAndPort } from "../formats/address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";

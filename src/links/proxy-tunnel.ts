@@ -2,6 +2,7 @@
 
 import { byteTextAt, readableText } from "../base/byte-text.ts";
 import { NetworkError } from "../base/server-error.ts";
+import { hostAndPort } from "../formats/address.ts";
 import { parseOrigin } from "../formats/http-origin.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -31,7 +32,7 @@ export function throughProxy(
   const { host, port } = origin.value;
   return {
     dial: (address, open, fail) => {
-      const target = `${address.host.includes(":") ? `[${address.host}]` : address.host}:${address.port}`;
+      const target = hostAndPort(address);
       const timeoutMillis = proxy.timeoutMillis || address.timeoutMillis;
       return network.dial(
         { host, port: Number(port), timeoutMillis },

@@ -44,7 +44,7 @@ export function readRecord<R extends object>(
 ): Result<R, string> {
   const parsed = parseJsonObject(decoder.decode(bytes));
   if (!parsed.ok) {
-    // The JSON parser's own message quotes the input, which may contain a password.
+    // The syntax error would quote part of the input, which may contain a password.
     return refused("not a valid JSON object");
   }
   const fields = new Fields(parsed.value);

@@ -3,6 +3,7 @@
 import { messageOf } from "../base/server-error.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
+import { bracketed } from "../formats/address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Service } from "./service.ts";
 
@@ -129,8 +130,4 @@ export class DiscoveryFiles implements Service {
     const hosts = isAny ? this.#deps.host.network.interfaceAddresses() : [host];
     return hosts.map((name) => `${scheme}://${bracketed(name)}:${port}`);
   }
-}
-
-function bracketed(host: string): string {
-  return host.includes(":") ? `[${host}]` : host;
 }

@@ -1,111 +1,78 @@
 // Reads a system request's options from its JSON body, with the error messages of Go's decoder. Keys are case-insensitive.
 
-import { jsonSyntaxError } from "./json-syntax.ts";
-
-const decoder = new TextDecoder();
-const maxInt = 2 ** 63;
-const maxUint = 2 ** 64;
+import { utf8Text } from "../base/bytes.ts";
+import { type JsonValue, parseJsonText, syntaxErrorText } from "../formats/exact-json.ts";
+import {
+  DecodeState,
+  flag,
+  integerKind,
+  type Kind,
+  listOf,
+  plainText,
+  sequence,
+} from "../formats/json-kinds.ts";
 
 export class OptionReader {
   readonly #type: string;
-  readonly #values: ReadonlyMap<string, unknown>;
-  #error: string | null;
+  /** The body's members in text order. */
+  readonly #members: readonly (readonly [string, JsonValue])[] = [];
+  #error: string | null = null;
+  /** The index of the member that `#error` is about. */
+  #errorIndex = Number.POSITIVE_INFINITY;
 
   /** `type` is the Go type name used in error messages. An empty body has no options. */
   constructor(type: string, body: Uint8Array) {
-    this.#type = type;
-    const read = readObject(type, body);
-    this.#values = read.values;
-    this.#error = read.error;
+    this.#type = `server.${type}`;
+    const { values, error } = parseJsonText(body.length === 0 ? "{}" : utf8Text(body));
+    const [value = null] = values;
+    if (error !== null) {
+      this.#error = syntaxErrorText(error);
+    } else if (value instanceof Map) {
+      this.#members = [...value];
+    } else if (value !== null) {
+      const state = new DecodeState(this.#type, false);
+      state.refuseType(value, this.#type);
+      this.#error = state.error;
+    }
   }
 
-  /** The first error, or null. */
+  /** The first error in text order among the options that were read, or null. */
   get error(): string | null {
     return this.#error;
   }
 
-  text(key: string, type = "string"): string {
-    const value = this.#values.get(key);
-    return typeof value === "string" ? value : this.#refuse(key, value, type, "");
+  text(key: string, typeName = "string"): string {
+    return this.#read(key, { ...plainText, typeName });
   }
 
   flag(key: string): boolean {
-    const value = this.#values.get(key);
-    return typeof value === "boolean" ? value : this.#refuse(key, value, "bool", false);
+    return this.#read(key, flag);
   }
 
-  integer(key: string, type = "int"): number {
-    const value = this.#values.get(key);
-    return isInteger(value, -maxInt, maxInt) ? value : this.#refuse(key, value, type, 0);
+  integer(key: string, typeName = "int"): number {
+    return this.#read(key, integerKind(typeName));
   }
 
   unsigned(key: string): number {
-    const value = this.#values.get(key);
-    return isInteger(value, 0, maxUint) ? value : this.#refuse(key, value, "uint64", 0);
+    return this.#read(key, sequence);
   }
 
   texts(key: string): readonly string[] {
-    const value = this.#values.get(key);
-    if (!Array.isArray(value)) {
-      return this.#refuse(key, value, "[]string", []);
+    return this.#read(key, listOf(plainText));
+  }
+
+  #read<T>(key: string, kind: Kind<T>): T {
+    let option = kind.zero;
+    for (const [index, [name, value]] of this.#members.entries()) {
+      if (value !== null && name.toLowerCase() === key) {
+        const state = new DecodeState(this.#type, false);
+        option = state.inside(name, false, () => kind.read(value, state));
+        if (state.error !== null && index < this.#errorIndex) {
+          this.#error = state.error;
+          this.#errorIndex = index;
+        }
+      }
     }
-    return value.map((item: unknown) =>
-      typeof item === "string" ? item : this.#refuse(key, item, "string", ""),
-    );
+    return option;
   }
-
-  #refuse<T>(key: string, value: unknown, type: string, instead: T): T {
-    if (value !== undefined && value !== null) {
-      this.#error ??= `json: cannot unmarshal ${kindOf(value, type)} into Go struct field ${this.#type}.${key} of type ${type}`;
-    }
-    return instead;
-  }
-}
-
-interface ReadObject {
-  readonly values: ReadonlyMap<string, unknown>;
-  readonly error: string | null;
-}
-
-function readObject(type: string, body: Uint8Array): ReadObject {
-  const none: ReadonlyMap<string, unknown> = new Map();
-  if (body.length === 0) {
-    return { values: none, error: null };
-  }
-  const text = decoder.decode(body);
-  const error = jsonSyntaxError(text);
-  if (error !== null) {
-    return { values: none, error };
-  }
-  const value: unknown = JSON.parse(text);
-  if (value === null) {
-    return { values: none, error: null };
-  }
-  if (typeof value !== "object" || Array.isArray(value)) {
-    const what = `json: cannot unmarshal ${kindOf(value, "")} into Go value of type server.${type}`;
-    return { values: none, error: what };
-  }
-  const values = new Map<string, unknown>();
-  for (const [key, member] of Object.entries(value)) {
-    values.set(key.toLowerCase(), member);
-  }
-  return { values, error: null };
-}
-
-function isInteger(value: unknown, min: number, bound: number): value is number {
-  return Number.isInteger(value) && (value as number) >= min && (value as number) < bound;
-}
-
-/** As in Go, a number that does not fit an integer field is reported with its value. */
-function kindOf(value: unknown, type: string): string {
-  if (typeof value === "number") {
-    return type.includes("int") ? `number ${value}` : "number";
-  }
-  if (typeof value === "boolean") {
-    return "bool";
-  }
-  if (Array.isArray(value)) {
-    return "array";
-  }
-  return typeof value;
 }

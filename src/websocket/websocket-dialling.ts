@@ -1,7 +1,7 @@
 // Dials a leaf node's hub over WebSocket and presents the connection as an ordinary socket.
 
 import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
-import { hostAndPort } from "../config/options/link-url.ts";
+import { hostAndPort } from "../formats/address.ts";
 import type { Network } from "../ports/network.ts";
 import type { Websockets } from "../ports/websocket.ts";
 import { websocketCloseCode } from "./websocket-close-code.ts";

@@ -1,5 +1,6 @@
 // Formats the label of a connection in log messages: its remote address, its ID, and the client details known to its session.
 
+import { bracketed } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket } from "../../ports/network.ts";
@@ -51,8 +52,4 @@ export function connectionLabel(connection: Endpoint, session: ConnectionSession
   const before = forwarded === "" ? "" : `${bracketed(forwarded)}/`;
   const idName = kind === "websocket" && sessionKind === "client" ? "wid" : namesOf[sessionKind].id;
   return `${before}${bracketed(host)}:${port} - ${idName}:${cid}${session?.logSuffix ?? ""}`;
-}
-
-function bracketed(host: string): string {
-  return host.includes(":") ? `[${host}]` : host;
 }

@@ -1,6 +1,9 @@
 // Parses the PROXY protocol header, versions 1 and 2, that a load balancer sends at the start of a connection. It buffers input
 // until the header is complete and returns the bytes that follow it.
 
+import { concatBytes } from "../../base/bytes.ts";
+import { parseIpv4, parseIpv6 } from "../../formats/address-range.ts";
+
 /** The maximum length of a version 1 line, including CRLF. */
 const maxLineBytes = 107;
 const prefixLength = 6;
@@ -36,7 +39,7 @@ export class ProxyHeaderReader {
   #bytes: Uint8Array = new Uint8Array(0);
 
   read(chunk: Uint8Array): ProxyRead {
-    this.#bytes = joined(this.#bytes, chunk);
+    this.#bytes = this.#bytes.length === 0 ? chunk : concatBytes([this.#bytes, chunk]);
     const bytes = this.#bytes;
     if (bytes.length < prefixLength) {
       return more;
@@ -73,7 +76,8 @@ function readVersionOne(bytes: Uint8Array): ProxyRead {
   ) {
     return invalid("invalid v1 format");
   }
-  const isIp = family === "TCP4" ? isIpFour : isIpSix;
+  const isIp = (text: string): boolean =>
+    (family === "TCP4" ? parseIpv4(text) : parseIpv6(text)) !== null;
   if (family !== "TCP4" && family !== "TCP6") {
     return invalid(`invalid protocol ${family}`);
   }
@@ -172,29 +176,6 @@ function ipSixText(groups: readonly number[]): string {
   return `${head}::${text.slice(best.start + best.length).join(":")}`;
 }
 
-function isIpFour(text: string): boolean {
-  const parts = text.split(".");
-  return (
-    parts.length === 4 &&
-    parts.every((part) => /^(0|[1-9]\d{0,2})$/.test(part) && Number(part) <= 255)
-  );
-}
-
-function isIpSix(text: string): boolean {
-  const halves = text.split("::");
-  if (halves.length > 2 || !text.includes(":")) {
-    return false;
-  }
-  const groups = halves.flatMap((half) => (half === "" ? [] : half.split(":")));
-  const last = groups.at(-1) ?? "";
-  const hasFour = last.includes(".");
-  const isEach = groups.every((group, position) =>
-    hasFour && position === groups.length - 1 ? isIpFour(group) : /^[0-9a-fA-F]{1,4}$/.test(group),
-  );
-  const count = groups.length + (hasFour ? 1 : 0);
-  return isEach && (halves.length === 2 ? count < 8 : count === 8);
-}
-
 function portOf(text: string): number | null {
   return /^\d{1,5}$/.test(text) && Number(text) <= 65_535 ? Number(text) : null;
 }
@@ -229,14 +210,4 @@ function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
   return (
     prefix.length <= bytes.length && prefix.every((byte, position) => bytes[position] === byte)
   );
-}
-
-function joined(one: Uint8Array, other: Uint8Array): Uint8Array {
-  if (one.length === 0) {
-    return other;
-  }
-  const both = new Uint8Array(one.length + other.length);
-  both.set(one);
-  both.set(other, one.length);
-  return both;
 }

@@ -33,11 +33,6 @@ export function parseLinkUrl(text: string, defaultPort: number): LinkUrl | null 
       };
 }
 
-/** Formats host:port, with brackets around an IPv6 address. */
-export function hostAndPort({ host, port }: Pick<LinkUrl, "host" | "port">): string {
-  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
-}
-
 /**
  * Removes the user and password from every URL in a text that will be shown. A password may contain any character if the URL is
  * malformed, so everything between the scheme and the last "@" of each URL is removed.

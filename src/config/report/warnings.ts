@@ -1,12 +1,12 @@
 // Warns about valid settings that are probably mistakes: unauthenticated ports, permissions that have no effect, and values that
 // do not behave as they appear to.
 
+import { goQuote } from "../../formats/go-quote.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { anyTail, anyToken, tokensOf } from "../../subjects/tokens.ts";
 import type { ListenOptions } from "../options/listen-options.ts";
 import type { AccountOptions, Options } from "../options/options.ts";
 import type { SubjectLists, UserOptions } from "../options/user-options.ts";
-import { quote } from "../syntax/quote.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { type ConfigDiagnostic, diagnosticAt } from "./diagnostic.ts";
 import { nodeOf } from "./nodes.ts";
@@ -122,7 +122,7 @@ function* ofAccounts(options: Options, entries: ConfigEntries): Iterable<ConfigW
   const node = nodeOf(entries, "accounts");
   if (accounts.length > 0 && authorization.users.length > 0) {
     const [first] = authorization.users;
-    const who = quote(first?.name ?? first?.nkey ?? "");
+    const who = goQuote(first?.name ?? first?.nkey ?? "");
     const reason = `${who} and any other users listed here belong to no configured account: they are placed in $G, isolated from the other accounts`;
     yield [nodeOf(entries, "authorization", "users"), reason];
   }
@@ -135,7 +135,7 @@ function* ofAccounts(options: Options, entries: ConfigEntries): Iterable<ConfigW
   const isUnused = ({ name, users, exports, imports }: AccountOptions): boolean =>
     users.length + exports.length + imports.length === 0 && name !== system && !linked.has(name);
   for (const { name } of isElsewhere ? [] : accounts.filter(isUnused)) {
-    yield [nodeOf(node, name), `account ${quote(name)} cannot be used: it has no users`];
+    yield [nodeOf(node, name), `account ${goQuote(name)} cannot be used: it has no users`];
   }
 }
 
@@ -175,7 +175,7 @@ function isPlain(password: string | null): boolean {
 
 function plainReason(count: number, name: string): string {
   const what = count === 1 ? "password" : `passwords (${count}), starting with that`;
-  return `plaintext ${what} of ${quote(name)}: use a bcrypt hash instead`;
+  return `plaintext ${what} of ${goQuote(name)}: use a bcrypt hash instead`;
 }
 
 /** Warns about allow entries that a deny entry overrides, and entries that look like wildcards but are literal. */
@@ -185,7 +185,7 @@ function* ineffectiveEntries(what: string, lists: SubjectLists | undefined): Ite
     const [subject = ""] = entry.split(/\s/);
     const token = tokensOf(subject).find((one) => /[*>]/.test(one) && one.length > 1);
     if (token !== undefined) {
-      yield `${what}: ${quote(subject)} is matched literally: ${anyToken} and ${anyTail} are wildcards only as a whole token`;
+      yield `${what}: ${goQuote(subject)} is matched literally: ${anyToken} and ${anyTail} are wildcards only as a whole token`;
     }
   }
   for (const entry of allow ?? []) {
@@ -193,7 +193,7 @@ function* ineffectiveEntries(what: string, lists: SubjectLists | undefined): Ite
       (other) => !/\s/.test(other) && isSubset(entry.split(/\s/)[0] ?? "", other),
     );
     if (denied !== undefined) {
-      yield `${what}: allowing ${quote(entry)} has no effect: ${quote(denied)} is denied`;
+      yield `${what}: allowing ${goQuote(entry)} has no effect: ${goQuote(denied)} is denied`;
     }
   }
 }
@@ -218,7 +218,7 @@ function* ofDomain(
   entries: ConfigEntries,
 ): Iterable<ConfigWarning> {
   if (domain !== null && reservedDomains.includes(domain)) {
-    const reason = `the domain ${quote(domain)} is reserved: subjects under $JS.${domain} have another purpose, choose a different name`;
+    const reason = `the domain ${goQuote(domain)} is reserved: subjects under $JS.${domain} have another purpose, choose a different name`;
     yield [nodeOf(entries, "jetstream", "domain"), reason];
   }
 }

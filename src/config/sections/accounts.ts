@@ -1,6 +1,7 @@
 // Decodes the accounts block: each account with its users, exports, imports, mappings and limits.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import {
   type AccountLimits,
   type AccountOptions,
@@ -8,7 +9,6 @@ import {
   noLimits,
 } from "../options/options.ts";
 import type { UserOptions } from "../options/user-options.ts";
-import { quote } from "../syntax/quote.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { decodeAccountJetStream } from "./account-jetstream.ts";
 import {
@@ -104,7 +104,7 @@ function readNames(items: readonly ConfigNode[], draft: Draft, diagnostics: Diag
   for (const item of items) {
     const name = stringOf(item);
     if (name === reservedAccount) {
-      diagnostics.error(item, `${quote(name)} is a Reserved Account`);
+      diagnostics.error(item, `${goQuote(name)} is a Reserved Account`);
     } else if (names.has(name)) {
       diagnostics.error(item, `Duplicate Account Entry: ${name}`);
     } else {
@@ -128,7 +128,7 @@ function* readAccount(
     return;
   }
   if (name === reservedAccount) {
-    diagnostics.error(node, `${quote(name)} is a Reserved Account`);
+    diagnostics.error(node, `${goQuote(name)} is a Reserved Account`);
     return;
   }
   const { entries } = node.content;
@@ -154,7 +154,7 @@ function* decodeAccount(
 function decodeLimits(node: ConfigNode, diagnostics: Diagnostics): AccountLimits {
   const limits: Writable<AccountLimits> = { ...noLimits };
   const entries = entriesOf(node, "a block of limits");
-  const unknown = (key: string): string => `Unknown field ${quote(key)} parsing account limits`;
+  const unknown = (key: string): string => `Unknown field ${goQuote(key)} parsing account limits`;
   readEntries(entries, limitKeys, limits, diagnostics, unknown);
   return limits;
 }
@@ -188,7 +188,7 @@ export function refuseDuplicates(
     const name = user.nkey ?? user.name ?? "";
     if (names.has(name)) {
       const what = user.nkey === null ? "user" : "nkey";
-      diagnostics.error(node, `Duplicate ${what} ${quote(name)} detected`);
+      diagnostics.error(node, `Duplicate ${what} ${goQuote(name)} detected`);
     }
     names.add(name);
   }

@@ -1,8 +1,8 @@
 // Collects the errors and warnings of a configuration, so that they can all be reported at once.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import { ConfigError } from "../config-error.ts";
-import { quote } from "../syntax/quote.ts";
 import { type ConfigEntries, type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { wrongKind, wrongValue } from "./wrong-value.ts";
 
@@ -78,11 +78,11 @@ export class Diagnostics {
 
   /** `reason` completes the sentence `"key" has no effect: ...`. */
   noEffect(node: ConfigNode, reason: string): void {
-    this.#notes.push(`${locationOf(node)}: ${quote(node.key)} has no effect: ${reason}`);
+    this.#notes.push(`${locationOf(node)}: ${goQuote(node.key)} has no effect: ${reason}`);
   }
 
   warnAboutUse(node: ConfigNode, field: string, reason: string): void {
-    this.warning(`${locationOf(node)}: invalid use of field ${quote(field)}: ${reason}`);
+    this.warning(`${locationOf(node)}: invalid use of field ${goQuote(field)}: ${reason}`);
   }
 
   /** Reports an unknown key, unless it is used as a variable. `reason` replaces the default message. */
@@ -90,7 +90,7 @@ export class Diagnostics {
     node: ConfigNode,
     field: string,
     known: readonly string[],
-    reason = `unknown field ${quote(field)}`,
+    reason = `unknown field ${goQuote(field)}`,
   ): void {
     if (!node.isUsedVariable) {
       const spelling = { written: field, known };
@@ -99,7 +99,7 @@ export class Diagnostics {
   }
 
   notSupported(node: ConfigNode, field: string): void {
-    this.error(node, `${quote(field)} is not supported yet`);
+    this.error(node, `${goQuote(field)} is not supported yet`);
   }
 
   /** Runs `work`. If it throws WrongType, records the error and returns null. */

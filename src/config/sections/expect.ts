@@ -1,7 +1,7 @@
 // Converts a value in the configuration tree to the type that its key requires, or throws WrongType.
 
+import { isPublicNkey } from "../../formats/nkey.ts";
 import { isPort, portForm } from "../options/port.ts";
-import { isPublicKey, type PublicKeyRole } from "../options/public-key.ts";
 import { parseDuration } from "../syntax/quantity.ts";
 import { type ConfigEntries, type ConfigNode, takeText } from "../syntax/tree.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";
@@ -26,6 +26,8 @@ export function stringOrNull(node: ConfigNode): string | null {
   return text === "" ? null : text;
 }
 
+type PublicKeyRole = "account" | "curve" | "operator" | "user";
+
 const publicKeyForms: Readonly<Record<PublicKeyRole, string>> = {
   account: "an account public key (A...)",
   curve: "a public xkey (X...)",
@@ -36,7 +38,7 @@ const publicKeyForms: Readonly<Record<PublicKeyRole, string>> = {
 /** The error message omits an invalid value, because it may be the secret seed. */
 export function publicKeyOf(node: ConfigNode, role: PublicKeyRole): string {
   const text = stringOf(node);
-  if (!isPublicKey(text, role)) {
+  if (!isPublicNkey(text, role)) {
     throw new WrongType(node, wrongKind(node, publicKeyForms[role]));
   }
   return text;

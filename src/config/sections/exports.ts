@@ -1,8 +1,8 @@
 // Decodes an account's stream and service exports.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import type { ExportOptions, LatencyOptions } from "../options/options.ts";
-import { quote } from "../syntax/quote.ts";
 import { type ConfigEntries, type ConfigNode, valueUnder } from "../syntax/tree.ts";
 import { aliases, type BlockKeys, field, readEntries } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -108,7 +108,7 @@ function readSubject(
   if (reading[other] !== null) {
     diagnostics.error(
       node,
-      `Detected ${kind} ${quote(formatValue(node))} but already saw a ${other}`,
+      `Detected ${kind} ${goQuote(formatValue(node))} but already saw a ${other}`,
     );
     return;
   }

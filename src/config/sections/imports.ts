@@ -1,8 +1,8 @@
 // Decodes an account's stream and service imports, which may be mapped to different local subjects.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import type { ImportOptions } from "../options/options.ts";
-import { quote } from "../syntax/quote.ts";
 import { type ConfigEntries, type ConfigNode, valueUnder } from "../syntax/tree.ts";
 import { type BlockKeys, field, readEntries, type Writable } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -41,7 +41,7 @@ export function* decodeImports(
     }
     diagnostics.error(
       item,
-      `Duplicate service import subject ${quote(localSubject(read))}, previously used in import for account ${quote(same.account)}, subject ${quote(same.subject)}`,
+      `Duplicate service import subject ${goQuote(localSubject(read))}, previously used in import for account ${goQuote(same.account)}, subject ${goQuote(same.subject)}`,
     );
     return null;
   });

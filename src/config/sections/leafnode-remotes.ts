@@ -1,6 +1,7 @@
 // Decodes the remotes of the leafnodes block: each hub's URLs, the local account, credentials and connection settings.
 
 import { parseOrigin } from "../../formats/http-origin.ts";
+import { decodeNkeySeed } from "../../formats/nkey.ts";
 import {
   defaultLeafnodePort,
   defaultLeafnodeRemote,
@@ -8,7 +9,6 @@ import {
   type LeafnodeRemote,
 } from "../options/leafnode-options.ts";
 import type { LinkUrl } from "../options/link-options.ts";
-import { isUserSeed } from "../options/public-key.ts";
 import { formatUrls, remoteIdentity, remoteName } from "../options/remote-name.ts";
 import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
@@ -40,7 +40,7 @@ const credentials: RemoteKey = (reading, node, diagnostics) => {
 };
 const seed: RemoteKey = (reading, node, diagnostics) => {
   const text = stringOf(node);
-  if (!isUserSeed(text)) {
+  if (decodeNkeySeed(text)?.role !== "user") {
     diagnostics.wrongKind(node, "a user seed (SU...)");
   } else if (reading.credentialsFile !== null) {
     diagnostics.error(node, twoLogins);

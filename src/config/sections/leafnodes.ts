@@ -1,11 +1,11 @@
 // Decodes the leafnodes block: the listener, the authorization of incoming leaf nodes, and the remotes.
 
+import { goQuote } from "../../formats/go-quote.ts";
 import {
   defaultLeafnodeOptions,
   type LeafnodeOptions,
   type LeafnodeUser,
 } from "../options/leafnode-options.ts";
-import { quote } from "../syntax/quote.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { decodeTimeout, secretOf } from "./authorization.ts";
 import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
@@ -174,7 +174,7 @@ function loginError({ name, nkey, users }: Login): string | null {
   const twice = names.find((one, at) => names.indexOf(one) !== at);
   return twice === undefined
     ? null
-    : `duplicate user ${quote(twice)} detected in leafnode authorization`;
+    : `duplicate user ${goQuote(twice)} detected in leafnode authorization`;
 }
 
 function userOf(node: ConfigNode, diagnostics: Diagnostics): LeafnodeUser {

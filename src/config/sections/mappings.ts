@@ -1,9 +1,9 @@
 // Decodes subject mappings at the top level or in an account. Destinations may be weighted or limited to a cluster.
 
+import { goQuote } from "../../formats/go-quote.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
 import { SubjectTransform } from "../../subjects/transform.ts";
 import type { MappingDestination, MappingOptions } from "../options/options.ts";
-import { quote } from "../syntax/quote.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
@@ -24,14 +24,14 @@ export function decodeMappings(
   for (const value of entriesOf(node)) {
     const { key: source } = value;
     if (!isValidSubject(source)) {
-      diagnostics.error(node, `Subject ${quote(source)} is not a valid subject`);
+      diagnostics.error(node, `Subject ${goQuote(source)} is not a valid subject`);
       continue;
     }
     const destinations = decodeDestinations(value, diagnostics);
     const error = destinationsError(source, destinations);
     if (error !== null) {
-      const to = value.content.kind === "string" ? ` to ${quote(value.content.text)}` : "";
-      diagnostics.error(value, `Error adding mapping for ${quote(source)}${to} : ${error}`);
+      const to = value.content.kind === "string" ? ` to ${goQuote(value.content.text)}` : "";
+      diagnostics.error(value, `Error adding mapping for ${goQuote(source)}${to} : ${error}`);
       continue;
     }
     mappings.push({ source, destinations });
@@ -73,7 +73,7 @@ const keys: BlockKeys<Reading> = {
 function decodeDestination(node: ConfigNode, diagnostics: Diagnostics): MappingDestination | null {
   const reading: Writable<Reading> = { destination: "", weight: null, cluster: null };
   const entries = entriesOf(node, "a block with destination and weight");
-  const unknown = (key: string): string => `Unknown field ${quote(key)} for mapping destination`;
+  const unknown = (key: string): string => `Unknown field ${goQuote(key)} for mapping destination`;
   readEntries(entries, keys, reading, diagnostics, unknown);
   const strangers = entries.filter(({ key }) => !Object.hasOwn(keys, key.toLowerCase()));
   for (const stranger of strangers.filter(({ isUsedVariable }) => isUsedVariable)) {
@@ -85,7 +85,7 @@ function decodeDestination(node: ConfigNode, diagnostics: Diagnostics): MappingD
   }
   const { destination, weight, cluster } = reading;
   if (weight === null) {
-    diagnostics.error(node, `Missing weight for mapping destination ${quote(destination)}`);
+    diagnostics.error(node, `Missing weight for mapping destination ${goQuote(destination)}`);
     return null;
   }
   return { destination, weight, cluster: cluster === "" ? null : cluster };
@@ -100,7 +100,7 @@ function destinationsError(
   const totals = new Map<string | null, number>();
   for (const { destination, weight, cluster } of destinations) {
     if (seen.has(destination)) {
-      return `duplicate entry for ${quote(destination)}`;
+      return `duplicate entry for ${goQuote(destination)}`;
     }
     seen.add(destination);
     const total = (totals.get(cluster) ?? 0) + weight;

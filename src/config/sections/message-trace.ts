@@ -1,8 +1,8 @@
 // Decodes an account's destination and sampling rate for the traces that a `traceparent` header requests.
 
+import { goQuote } from "../../formats/go-quote.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import type { MessageTraceOptions } from "../options/options.ts";
-import { quote } from "../syntax/quote.ts";
 import { type ConfigEntries, type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { type BlockKeys, readEntries, type Writable } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -42,8 +42,14 @@ function decodeBlock(
   diagnostics: Diagnostics,
 ): MessageTraceOptions | null {
   const reading: Writable<Reading> = { destination: null, sampling: null };
-  const where = `parsing account message trace map/struct ${quote(blockKey)}`;
-  readEntries(entries, keys, reading, diagnostics, (key) => `Unknown field ${quote(key)} ${where}`);
+  const where = `parsing account message trace map/struct ${goQuote(blockKey)}`;
+  readEntries(
+    entries,
+    keys,
+    reading,
+    diagnostics,
+    (key) => `Unknown field ${goQuote(key)} ${where}`,
+  );
   const { destination, sampling } = reading;
   if (destination !== null) {
     return { destination, sampling: sampling ?? 100 };

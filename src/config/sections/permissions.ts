@@ -1,8 +1,8 @@
 // Decodes the publish, subscribe and response permissions of a user, an account or the authorization block.
 
+import { goQuote } from "../../formats/go-quote.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
 import type { PermissionOptions, SubjectLists } from "../options/user-options.ts";
-import { quote } from "../syntax/quote.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
@@ -19,7 +19,7 @@ type Responses = NonNullable<PermissionOptions["responses"]>;
 const everything: SubjectLists = { allow: null, deny: [] };
 const defaultResponses: Responses = { max: 1, millis: 2 * 60 * 1000 };
 
-const unknownReason = (key: string): string => `Unknown field ${quote(key)} parsing permissions`;
+const unknownReason = (key: string): string => `Unknown field ${goQuote(key)} parsing permissions`;
 
 type PermissionKey = BlockKey<PermissionOptions>;
 
@@ -90,7 +90,7 @@ function decodeLists(
     lists,
     diagnostics,
     (key) =>
-      `Unknown field name ${quote(key)} parsing subject permissions, only 'allow' or 'deny' are permitted`,
+      `Unknown field name ${goQuote(key)} parsing subject permissions, only 'allow' or 'deny' are permitted`,
   );
   return lists;
 }
@@ -132,12 +132,12 @@ export function subjectError(subject: string, takesQueues: boolean): string | nu
   }
   const [name = "", queue, ...more] = subject.split(/\s+/).filter((part) => part !== "");
   if (!takesQueues || queue === undefined || more.length > 0) {
-    return `subject ${quote(subject)} is not a valid subject`;
+    return `subject ${goQuote(subject)} is not a valid subject`;
   }
   if (!isValidSubject(name)) {
-    return `subject ${quote(name)} is not a valid subject`;
+    return `subject ${goQuote(name)} is not a valid subject`;
   }
-  return isValidSubject(queue) ? null : `queue ${quote(queue)} is not a valid queue`;
+  return isValidSubject(queue) ? null : `queue ${goQuote(queue)} is not a valid queue`;
 }
 
 /** Accepts true, false, or a block with max and expires, in which 0 selects the default and a negative value means no limit. */

@@ -1,6 +1,6 @@
 // Decodes the proxies block, which lists the public keys whose signature proves that a client came through a trusted proxy.
 
-import { isSignerKey } from "../options/public-key.ts";
+import { decodePublicNkey } from "../../formats/nkey.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { aliases, type BlockKey, type BlockKeys, readBlock, readEntries } from "./block-keys.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";
@@ -18,7 +18,8 @@ interface Proxy {
 
 const proxyKeys: BlockKeys<Proxy> = aliases<BlockKey<Proxy>>("key public_key", (reading, node) => {
   const key = stringOf(node);
-  if (!isSignerKey(key)) {
+  const role = decodePublicNkey(key)?.role;
+  if (role === undefined || role === "curve") {
     throw new WrongType(node, wrongKind(node, "a public nkey (U...)"));
   }
   reading.key = key;

@@ -1,5 +1,6 @@
 // Decodes a tls block. The files that it names are read later, at start-up and on each reload.
 
+import { goQuote } from "../../formats/go-quote.ts";
 import { cipherSuites, curves, tls13Suites } from "../options/cipher-suites.ts";
 import type { DialTlsOptions } from "../options/link-options.ts";
 import {
@@ -8,7 +9,6 @@ import {
   type TlsOptions,
 } from "../options/tls-options.ts";
 import { parseDuration } from "../syntax/quantity.ts";
-import { quote } from "../syntax/quote.ts";
 import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import {
   type BlockKey,
@@ -73,7 +73,7 @@ const certificates: TlsKey = (reading, node, diagnostics) => {
 };
 
 const noStore: TlsKey = (_, node, diagnostics) => {
-  diagnostics.error(node, `${quote(node.key)} ${storeReason}`);
+  diagnostics.error(node, `${goQuote(node.key)} ${storeReason}`);
 };
 
 const readers: BlockKeys<Reading> = {
@@ -140,7 +140,7 @@ const pinnedForm =
 /** Rejects OCSP settings unless they are off. OCSP is unsupported, and operators must not assume that revocation is checked. */
 export function refuseOcsp(node: ConfigNode, diagnostics: Diagnostics): void {
   if (!isOff(node)) {
-    diagnostics.error(node, `${quote(node.key)} ${ocspReason}`);
+    diagnostics.error(node, `${goQuote(node.key)} ${ocspReason}`);
   }
 }
 

@@ -1,8 +1,8 @@
 // Builds the error message for an invalid value, which names the key, the expected value and the actual one.
 
+import { goQuote } from "../../formats/go-quote.ts";
 import { withoutLogin } from "../options/link-url.ts";
 import { parseInteger } from "../syntax/quantity.ts";
-import { quote } from "../syntax/quote.ts";
 import type { ConfigContent, ConfigNode } from "../syntax/tree.ts";
 
 const kinds: Readonly<Record<ConfigContent["kind"], string>> = {
@@ -36,7 +36,7 @@ export function alternatives(words: readonly string[]): string {
 }
 
 function sentence(node: ConfigNode, takes: string, got: string): string {
-  const subject = node.isItem ? `an entry of ${quote(node.key)}` : quote(node.key);
+  const subject = node.isItem ? `an entry of ${goQuote(node.key)}` : goQuote(node.key);
   return `${subject} takes ${takes}, got ${got}`;
 }
 
@@ -56,8 +56,8 @@ function valueIn(content: ConfigContent): string {
 /** A string that looks like a number or a boolean must have been quoted, so the message suggests removing the quotes. */
 function textOf(text: string): string {
   if (text.length > maxPrintedLength) {
-    return `${quote(text.slice(0, maxPrintedLength).toWellFormed())}...`;
+    return `${goQuote(text.slice(0, maxPrintedLength).toWellFormed())}...`;
   }
   const isQuoted = booleanWord.test(text) || parseInteger(text).ok || /^-?[0-9.]+$/.test(text);
-  return isQuoted ? `${quote(text)} in quotes: remove the quotes` : quote(text);
+  return isQuoted ? `${goQuote(text)} in quotes: remove the quotes` : goQuote(text);
 }

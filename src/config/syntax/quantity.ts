@@ -2,8 +2,7 @@
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
-import { goDuration } from "../../formats/go-time.ts";
-import { quote } from "./quote.ts";
+import { goDuration, readGoDuration } from "../../formats/go-time.ts";
 
 const suffixes: ReadonlyMap<string, bigint> = new Map([
   ["", 1n],
@@ -42,52 +41,10 @@ export function parseInteger(text: string): Result<bigint, string> {
     : refused(`integer '${text}' is out of the range`);
 }
 
-const nanosPerUnit: ReadonlyMap<string, number> = new Map([
-  ["ns", 1],
-  ["us", 1e3],
-  ["\u00b5s", 1e3],
-  ["\u03bcs", 1e3],
-  ["ms", 1e6],
-  ["s", 1e9],
-  ["m", 60e9],
-  ["h", 3600e9],
-]);
-const largestNanos = 2 ** 63;
-
 /** Parses a duration such as 1h30m or -1.5s into milliseconds, which may be fractional. */
 export function parseDuration(text: string): Result<number, string> {
-  const isNegative = text.startsWith("-");
-  let rest = /^[-+]/.test(text) ? text.slice(1) : text;
-  if (rest === "0") {
-    return accepted(0);
-  }
-  const invalid = refused(`time: invalid duration ${quote(text)}`);
-  if (rest === "") {
-    return invalid;
-  }
-  let nanos = 0;
-  while (rest !== "") {
-    const number = /^[0-9]*(?:\.[0-9]*)?/.exec(rest)?.[0] ?? "";
-    if (!/[0-9]/.test(number)) {
-      return invalid;
-    }
-    rest = rest.slice(number.length);
-    const unit = /^[^0-9.]*/.exec(rest)?.[0] ?? "";
-    rest = rest.slice(unit.length);
-    if (unit === "") {
-      return refused(`time: missing unit in duration ${quote(text)}`);
-    }
-    const factor = nanosPerUnit.get(unit);
-    if (factor === undefined) {
-      return refused(`time: unknown unit ${quote(unit)} in duration ${quote(text)}`);
-    }
-    nanos += Math.round(Number(number) * factor);
-    if (nanos >= largestNanos) {
-      return invalid;
-    }
-  }
-  const millis = nanos / nanosPerMilli;
-  return accepted(isNegative ? -millis : millis);
+  const nanos = readGoDuration(text);
+  return nanos.ok ? accepted(Number(nanos.value) / nanosPerMilli) : nanos;
 }
 
 /** Formats a duration as nats-server does: 2m0s, 1.5s, 250ms, 0s. */

@@ -6,7 +6,7 @@ import { byteTextOf } from "../../base/byte-text.ts";
 import type { AccountListener } from "../../broker/broker.ts";
 import type { GatewayOptions } from "../../config/options/gateway-options.ts";
 import type { DialTlsOptions, LinkUrl } from "../../config/options/link-options.ts";
-import { hostAndPort } from "../../config/options/link-url.ts";
+import { hostAndPort } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";

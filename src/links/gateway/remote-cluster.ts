@@ -2,8 +2,9 @@
 // is redialled whenever it closes.
 
 import type { LinkUrl } from "../../config/options/link-options.ts";
-import { hostAndPort, parseLinkUrl } from "../../config/options/link-url.ts";
+import { parseLinkUrl } from "../../config/options/link-url.ts";
 import type { Options } from "../../config/options/options.ts";
+import { hostAndPort } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";

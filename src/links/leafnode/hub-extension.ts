@@ -3,8 +3,8 @@
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
-import { hostAndPort } from "../../config/options/link-url.ts";
 import type { Options } from "../../config/options/options.ts";
+import { hostAndPort } from "../../formats/address.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import type { Extension } from "./stream-extension.ts";
 

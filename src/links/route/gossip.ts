@@ -2,8 +2,8 @@
 // be dialled.
 
 import type { LinkUrl } from "../../config/options/link-options.ts";
-import { hostAndPort, parseLinkUrl } from "../../config/options/link-url.ts";
-import { isAnyAddress } from "../../formats/address.ts";
+import { parseLinkUrl } from "../../config/options/link-url.ts";
+import { hostAndPort, isAnyAddress } from "../../formats/address.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { RouteSession } from "./route-session.ts";
 

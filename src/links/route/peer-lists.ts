@@ -1,7 +1,8 @@
 // Midge servers tell each other which servers they have routes to. A server that is on a peer's list, and has no route
 // here, is known to be up and is missing: it is dialled and reported. nats-server and older Midge versions send no lists.
 
-import { hostAndPort, parseLinkUrl } from "../../config/options/link-url.ts";
+import { parseLinkUrl } from "../../config/options/link-url.ts";
+import { hostAndPort } from "../../formats/address.ts";
 import type { AnnouncedServer } from "./route-dials.ts";
 import type { RoutedServer } from "./routed-server.ts";
 

@@ -2,7 +2,7 @@
 // change of the mesh, `update` makes each target dial the connections that are missing.
 
 import type { LinkUrl } from "../../config/options/link-options.ts";
-import { hostAndPort } from "../../config/options/link-url.ts";
+import { hostAndPort } from "../../formats/address.ts";
 import type { DialUrl } from "../dialler.ts";
 import {
   ConfiguredRoute,

@@ -3,8 +3,8 @@
 
 import type { NetworkError } from "../../base/server-error.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
-import { hostAndPort } from "../../config/options/link-url.ts";
 import type { Options } from "../../config/options/options.ts";
+import { hostAndPort } from "../../formats/address.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import { dialError } from "../dial-error.ts";

@@ -3,7 +3,7 @@
 import { globalAccountName } from "../../accounts/account-registry.ts";
 import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
-import { hostAndPort } from "../../config/options/link-url.ts";
+import { hostAndPort } from "../../formats/address.ts";
 import type { AssetFailure } from "../../jetstream/account/account-deps.ts";
 import type { ApiStream } from "../../jetstream/api/api-context.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";

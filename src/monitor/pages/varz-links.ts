@@ -3,8 +3,8 @@
 import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
 import { loginTimeoutMillis } from "../../config/options/auth-timeout.ts";
 import type { LinkUrl, MeshOptions } from "../../config/options/link-options.ts";
-import { hostAndPort } from "../../config/options/link-url.ts";
 import { type TlsOptions, tlsTimeoutMillis } from "../../config/options/tls-options.ts";
+import { hostAndPort } from "../../formats/address.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import type { ServerView } from "../server-view.ts";
 

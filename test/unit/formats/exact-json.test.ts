@@ -63,16 +63,20 @@ test("syntax errors are worded like those of Go's decoder", () => {
     "invalid character 'a' looking for beginning of object key string at 2",
   );
   expect(errorOf("[1 2]")).toBe("invalid character '2' after array element at 4");
-  expect(errorOf('"\n"')).toBe("invalid character '\\n' in string literal at 2");
-  expect(errorOf('"\\x"')).toBe("invalid character 'x' in string escape code at 3");
-  expect(errorOf('"\\u12x4"')).toBe(
-    "invalid character 'x' in \\u hexadecimal character escape at 6",
-  );
+  expect(errorOf('"\n"')).toBe("invalid character '\\n' in string at 2");
+  expect(errorOf('"\\x"')).toBe("invalid escape sequence `\\x` in string at 3");
+  expect(errorOf('"\\u12x4"')).toBe("invalid escape sequence `\\u12x4` in string at 7");
   expect(errorOf("tru3")).toBe("invalid character '3' in literal true (expecting 'e') at 4");
   expect(errorOf("-x")).toBe("invalid character 'x' in numeric literal at 2");
-  expect(errorOf("1.x")).toBe("invalid character 'x' after decimal point in numeric literal at 3");
-  expect(errorOf("1ex")).toBe("invalid character 'x' in exponent of numeric literal at 3");
+  expect(errorOf("1.x")).toBe("invalid character 'x' in numeric literal at 3");
+  expect(errorOf("1ex")).toBe("invalid character 'x' in numeric literal at 3");
   expect(errorOf('{"a":')).toBe("cut short");
+  expect(errorOf("[1,]")).toBe("invalid character ']' looking for beginning of value at 4");
+  expect(errorOf("\x7f")).toBe("invalid character '\\x7f' looking for beginning of value at 1");
+  expect(errorOf("\u00a0")).toBe("invalid character '\\u00a0' looking for beginning of value at 2");
+  expect(errorOf('"\\u12')).toBe("cut short");
+  expect(errorOf('"\\')).toBe("cut short");
+  expect(errorOf("nul")).toBe("cut short");
   expect(errorOf("[1,")).toBe("cut short");
 });
 
@@ -83,7 +87,7 @@ test("several values in a row are accepted only when allowed", () => {
 });
 
 test("nesting depth is limited", () => {
-  expect(errorOf("[".repeat(100_000))).toBe("exceeded max depth at 502");
+  expect(errorOf("[".repeat(100_000))).toBe("exceeded max depth at 1001");
 });
 
 test("the JSON.parse fast path gives the same result as the full parser", () => {

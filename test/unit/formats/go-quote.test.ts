@@ -1,6 +1,6 @@
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { goQuote, goQuoteBytes } from "../../../src/formats/go-quote.ts";
+import { goQuote, goQuoteAll, goQuoteBytes } from "../../../src/formats/go-quote.ts";
 
 // The expected values are the output of Go's %q.
 test.each([
@@ -45,4 +45,21 @@ test("no bytes can break out of the quotes or the line", () => {
 
 test("a text with half a surrogate pair is quoted all the same", () => {
   expect(goQuote("a\ud800b")).toBe('"a\ufffdb"');
+});
+
+describe("quoted text", () => {
+  const texts: readonly (readonly [string, string])[] = [
+    ["a b", '"a b"'],
+    ['a"b\\', '"a\\"b\\\\"'],
+    ["\t\n\x01\x7f", '"\\t\\n\\x01\\x7f"'],
+    ["\u00e9\u65e5", '"\u00e9\u65e5"'],
+    ["\ufeffx\u00a0", '"\\ufeffx\\u00a0"'],
+  ];
+  test.each(texts)("of %j escapes unprintable characters", (text, expected) => {
+    expect(goQuote(text)).toBe(expected);
+  });
+
+  test("is separated by spaces in a list", () => {
+    expect(goQuoteAll(["a", "b"])).toBe('["a" "b"]');
+  });
 });

@@ -25,7 +25,8 @@ describe("fields of a JSON object", () => {
     expect(fields.problem).toBeNull();
   });
 
-  test("match by exact name first, then case-insensitively", () => {
+  test("match case-insensitively, and the last one that is not null wins", () => {
+    expect(new Fields({ user: "a", User: "b", USER: null }).string("user", "")).toBe("b");
     expect(new Fields({ User: "a", user: "b" }).string("user", "")).toBe("b");
     expect(new Fields({ USER: "a" }).string("user", "")).toBe("a");
     expect(new Fields({}).string("constructor", "none")).toBe("none");

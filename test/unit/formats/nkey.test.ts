@@ -5,7 +5,6 @@ import {
   decodeNkeySeed,
   decodePublicNkey,
   encodeNkeySeed,
-  encodePrivateNkey,
   encodePublicNkey,
   isPublicNkey,
   type NkeyRole,
@@ -63,12 +62,10 @@ describe("an nkey", () => {
     }
   });
 
-  test("has a private form beginning with P", () => {
-    const pair = createUser();
-    const seed = decodeNkeySeed(decoder.decode(pair.getSeed()));
-    expect(encodePrivateNkey(seed?.seed ?? new Uint8Array(32), crypto)).toBe(
-      decoder.decode(pair.getPrivateKey()),
-    );
+  test("ignores the padding bits in the last character of a seed", () => {
+    const seed = encodeNkeySeed("user", new Uint8Array(32));
+    const padded = seed.slice(0, -1) + String.fromCharCode(seed.charCodeAt(57) + 1);
+    expect(decodeNkeySeed(padded)).toEqual({ role: "user", seed: new Uint8Array(32) });
   });
 
   test("is refused with any letter changed, added or missing", () => {
@@ -120,5 +117,24 @@ describe("a signature over the nonce", () => {
       "Signature not verified",
     );
     expect(signatureError(crypto, "U", nonce, given)).toBe("User nkey not valid");
+  });
+});
+
+describe("a public key", () => {
+  const user = "UCPG6SOEGOEHQAZ3LHAYFDCPLCY6EEVFEJF6C3XIK3TCMPBTZEJQUC26";
+  const account = "ACY3HU6ZITXDJRK22BYW5ITVF7BISGS6YKXLPD4HRR4RX5JN3XACPA2K";
+
+  test("is valid only for its own role", () => {
+    expect(isPublicNkey(user, "user")).toBe(true);
+    expect(isPublicNkey(account, "account")).toBe(true);
+    expect(isPublicNkey(user, "account")).toBe(false);
+    expect(isPublicNkey(account, "user")).toBe(false);
+  });
+
+  test("is invalid if a character is changed or missing", () => {
+    expect(isPublicNkey(user.replace("PG6", "PG7"), "user")).toBe(false);
+    expect(isPublicNkey(user.slice(0, -1), "user")).toBe(false);
+    expect(isPublicNkey(user.toLowerCase(), "user")).toBe(false);
+    expect(isPublicNkey("", "user")).toBe(false);
   });
 });

@@ -2,9 +2,10 @@ import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { NetworkError } from "../../../src/base/server-error.ts";
 import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
+import { addressOf } from "../../../src/formats/address.ts";
 import { BunNetwork } from "../../../src/host/bun-network.ts";
 import { ipv4OfName } from "../../../src/host/ipv4-of-name.ts";
-import { hostAndPort, plainAddress } from "../../../src/host/network-failure.ts";
+import { plainAddress } from "../../../src/host/network-failure.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import { DeafListener } from "../../support/deaf-listener.ts";
 
@@ -187,8 +188,8 @@ describe("addresses", () => {
     expect(plainAddress("::ffff:10.0.0.1")).toBe("10.0.0.1");
     expect(plainAddress("::1")).toBe("::1");
     expect(plainAddress(undefined)).toBe("");
-    expect(hostAndPort("::1", 4222)).toBe("[::1]:4222");
-    expect(hostAndPort("localhost", 4222)).toBe("localhost:4222");
+    expect(addressOf("::1", 4222)).toBe("[::1]:4222");
+    expect(addressOf("localhost", 4222)).toBe("localhost:4222");
   });
 });
 

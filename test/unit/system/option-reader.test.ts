@@ -43,11 +43,13 @@ describe("OptionReader", () => {
       (o) => o.texts("a"),
       "object into Go struct field XEventOptions.a of type []string",
     ],
+    ['{"a":[1]}', (o) => o.texts("a"), "number into XEventOptions.a.0 of type string"],
     [
-      '{"a":[1]}',
-      (o) => o.texts("a"),
-      "number into Go struct field XEventOptions.a of type string",
+      '{"A":1e2}',
+      (o) => o.integer("a"),
+      "number 1e2 into Go struct field XEventOptions.A of type int",
     ],
+    ['{"a":1.5}', (o) => o.flag("a"), "number into Go struct field XEventOptions.a of type bool"],
     ["[]", (o) => o.text("a"), "array into Go value of type server.XEventOptions"],
   ];
   for (const [body, read, fault] of faults) {
@@ -58,10 +60,15 @@ describe("OptionReader", () => {
     });
   }
 
-  test("the first error is kept", () => {
+  test("a syntax error is reported", () => {
+    expect(reader("{").error).toBe("unexpected end of JSON input");
+    expect(reader("{} x").error).toBe("invalid character 'x' after top-level value");
+  });
+
+  test("the first error in the text is reported", () => {
     const options = reader('{"a":1,"b":2}');
-    options.text("a");
     options.text("b");
+    options.text("a");
     expect(options.error).toContain("XEventOptions.a");
   });
 });

@@ -19,3 +19,13 @@ describe("plain data is equal", () => {
     expect(sameValue("1", 1)).toBeFalse();
   });
 });
+
+describe("the same value", () => {
+  test("does not depend on the order of keys, but on that of lists", () => {
+    expect(sameValue({ a: 1, b: [1, 2] }, { b: [1, 2], a: 1 })).toBe(true);
+    expect(sameValue([1, 2], [2, 1])).toBe(false);
+    expect(sameValue({ a: 1 }, { a: 1, b: undefined })).toBe(false);
+    expect(sameValue([], {})).toBe(false);
+    expect(sameValue(null, {})).toBe(false);
+  });
+});
