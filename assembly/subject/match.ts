@@ -17,7 +17,7 @@ import {
   subjectHash,
 } from "./subject-table";
 import { SUB_LINK, Subscription } from "./subscription";
-import { hasNoEmptyToken, literalChild, TrieNode, tokenEnd } from "./trie";
+import { hasNoEmptyToken, literalChild, parentOf, TrieNode, tokenEnd, tokenStart } from "./trie";
 
 /** A growable list of subscriptions. The module has one, which is used by one walk at a time. */
 @unmanaged
@@ -92,57 +92,70 @@ function collectList(first: u32): void {
   }
 }
 
-function walk(record: usize, token: usize, end: usize): void {
-  const node = changetype<TrieNode>(record);
+/**
+ * Visits the nodes that match a subject, depth first and literal before `*`. With `collects`, it collects their subscriptions;
+ * otherwise it returns true at the first match. It backtracks along parent links, so a subject may have any number of tokens.
+ */
+function search(root: usize, start: usize, end: usize, collects: bool): bool {
+  let node = changetype<TrieNode>(root);
+  let token = start;
+  // The number of ancestors whose `*` child is still to be visited.
+  let branches: u32 = 0;
+  do {
+    const star: usize = node.star;
+    const stop = (node.literals | node.star) != 0 ? tokenEnd(token, end) : end;
+    const literal =
+      node.literals != 0 ? literalChild(changetype<usize>(node), token, stop - token) : 0;
+    if (visit(node, literal, stop, end, collects)) {
+      return true;
+    }
+    if (stop != end && (literal | star) != 0) {
+      branches += <u32>(min(literal, star) != 0);
+      node = changetype<TrieNode>(literal != 0 ? literal : star);
+      token = stop + 1;
+    } else if (branches != 0) {
+      branches--;
+      while (node.isStar != 0 || parentOf(node).star == 0) {
+        node = parentOf(node);
+        token = tokenStart(start, token - 1);
+      }
+      node = changetype<TrieNode>(<usize>parentOf(node).star);
+    } else {
+      token = 0;
+    }
+  } while (token != 0);
+  return false;
+}
+
+/** `stop` is the end of the token that selects the node's children, and `literal` is the child for that token. */
+function visit(node: TrieNode, literal: usize, stop: usize, end: usize, collects: bool): bool {
+  if (!collects) {
+    return node.firstTail != 0 || (stop == end && (firstAt(literal) | firstAt(node.star)) != 0);
+  }
   collector.steps++;
   collectList(node.firstTail);
-  const star: usize = node.star;
-  if (node.literals == 0 && star == 0) {
-    return;
-  }
-  const stop = tokenEnd(token, end);
-  let literal: usize = 0;
   if (node.literals != 0) {
     collector.reach = max(collector.reach, <u32>stop);
-    literal = literalChild(record, token, stop - token);
   }
   if (stop == end) {
     collector.wantsLastToken |= node.literals;
-    if (literal != 0) {
-      collectList(changetype<TrieNode>(literal).firstHere);
-    }
-    if (star != 0) {
-      collectList(changetype<TrieNode>(star).firstHere);
-    }
-    return;
+    collectList(firstAt(literal));
+    collectList(firstAt(node.star));
   }
-  if (literal != 0) {
-    walk(literal, stop + 1, end);
-  }
-  if (star != 0) {
-    walk(star, stop + 1, end);
-  }
+  return false;
+}
+
+function firstAt(record: usize): u32 {
+  return record == 0 ? 0 : changetype<TrieNode>(record).firstHere;
+}
+
+function walk(root: usize, start: usize, end: usize): void {
+  search(root, start, end, true);
 }
 
 /** Whether any pattern of the tree matches; the subject has no empty token. */
-export function anyPattern(record: usize, token: usize, end: usize): bool {
-  const node = changetype<TrieNode>(record);
-  if (node.firstTail != 0) {
-    return true;
-  }
-  const stop = tokenEnd(token, end);
-  const literal = node.literals != 0 ? literalChild(record, token, stop - token) : 0;
-  const star: usize = node.star;
-  if (stop == end) {
-    return (
-      (literal != 0 && changetype<TrieNode>(literal).firstHere != 0) ||
-      (star != 0 && changetype<TrieNode>(star).firstHere != 0)
-    );
-  }
-  return (
-    (literal != 0 && anyPattern(literal, stop + 1, end)) ||
-    (star != 0 && anyPattern(star, stop + 1, end))
-  );
+export function anyPattern(root: usize, start: usize, end: usize): bool {
+  return search(root, start, end, false);
 }
 
 // Bottom-up merge sort by age. It is needed only when several lists were concatenated.

@@ -73,6 +73,19 @@ export function tokenEnd(start: usize, end: usize): usize {
   return place;
 }
 
+/** Returns the start of the token that ends at `stop`, in the subject that begins at `start`. */
+export function tokenStart(start: usize, stop: usize): usize {
+  let place = stop;
+  while (place > start && load<u8>(place - 1) != DOT) {
+    place--;
+  }
+  return place;
+}
+
+export function parentOf(node: TrieNode): TrieNode {
+  return changetype<TrieNode>(<usize>node.parent);
+}
+
 export function literalChild(parent: usize, token: usize, tokenLength: usize): usize {
   const hash = hashBytes(token, tokenLength, <u32>parent);
   let record: usize = load<u32>(headOf(nodes, hash));
@@ -198,17 +211,20 @@ export function freeTrie(root: usize): void {
 
 /** Writes a node's pattern to `target`, without the `.>` of a tail list. Returns its length. */
 export function writePattern(record: usize, target: usize): usize {
-  const node = changetype<TrieNode>(record);
-  if (node.parent == 0) {
-    return 0;
+  let length: usize = 0;
+  for (let node = changetype<TrieNode>(record); node.parent != 0; node = parentOf(node)) {
+    length += <usize>node.tokenLength + <usize>(length > 0);
   }
-  let length = writePattern(node.parent, target);
-  if (length > 0) {
-    store<u8>(target + length, DOT);
-    length++;
+  let place = target + length;
+  for (let node = changetype<TrieNode>(record); node.parent != 0; node = parentOf(node)) {
+    place -= node.tokenLength;
+    memory.copy(place, tokenBytes(node), node.tokenLength);
+    if (place > target) {
+      place--;
+      store<u8>(place, DOT);
+    }
   }
-  memory.copy(target + length, tokenBytes(node), node.tokenLength);
-  return length + node.tokenLength;
+  return length;
 }
 
 /** Whether every token of the subject is non-empty. */

@@ -3,6 +3,7 @@
 
 import { assert } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
+import { pushAll } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { isSameExceptForUsers } from "../config/diff/authorization-differences.ts";
 import { sameValue } from "../config/diff/same-value.ts";
@@ -99,7 +100,7 @@ export class AccountRegistry {
       // errors as a start.
       differences = { toCompile: this.#everything(definitions, atRuntime), alike: [] };
       compiled = yield* compileAccounts(differences.toCompile, others, this.#random);
-      errors.push(...errorsOf(compiled, atRuntime));
+      pushAll(errors, errorsOf(compiled, atRuntime));
     }
     if (errors.length > 0) {
       return refused(errors);

@@ -4,6 +4,8 @@
 const decoder: TextDecoder = new TextDecoder();
 const encoder: TextEncoder = new TextEncoder();
 const lastAscii = 0x7f;
+/** Longer texts are converted in pieces, because each byte takes space on the stack. */
+const maxArguments = 8192;
 const beyondAscii = /[^\0-\x7f]/;
 
 /** Scratch buffer for short texts. Copying them here is cheaper than creating a view for each. */
@@ -29,7 +31,16 @@ export function byteTextAt(bytes: Uint8Array, start: number, length: number): st
     }
   }
   const text = view ?? bytes.subarray(start, start + length);
-  return all > lastAscii ? String.fromCharCode(...text) : decoder.decode(text);
+  return all > lastAscii ? charactersOf(text) : decoder.decode(text);
+}
+
+function charactersOf(bytes: Uint8Array): string {
+  let text = "";
+  for (let at = 0; at < bytes.length; at += maxArguments) {
+    const piece = bytes.length > maxArguments ? bytes.subarray(at, at + maxArguments) : bytes;
+    text += String.fromCharCode(...piece);
+  }
+  return text;
 }
 
 /** Decodes byte text as UTF-8 for display. Invalid sequences become replacement characters. */
@@ -48,5 +59,5 @@ export function byteTextBytes(byteText: string): Uint8Array {
 
 /** Converts an ordinary string, for example from the configuration, to the byte text of its UTF-8 encoding. */
 export function byteTextOf(text: string): string {
-  return beyondAscii.test(text) ? String.fromCharCode(...encoder.encode(text)) : text;
+  return beyondAscii.test(text) ? charactersOf(encoder.encode(text)) : text;
 }

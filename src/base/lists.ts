@@ -1,5 +1,5 @@
-// Operations on lists of any length. Spreading a list into the arguments of a call, as in `push(...list)`, overflows the stack
-// when the list is long.
+// Works through lists of any length without growing the stack. Spreading a long list into the arguments of a call overflows it,
+// and so does a callback that starts the work on the next item when the work on each item completes at once.
 
 export function pushAll<Item>(list: Item[], items: Iterable<Item>): void {
   for (const item of items) {
@@ -29,4 +29,25 @@ export function maxOf(
     max = Math.max(max, number);
   }
   return max;
+}
+
+/** Returns a function that calls `step`. If it is called while `step` is running, the next step starts after that one returns. */
+export function trampoline(step: () => void): () => void {
+  let isRunning = false;
+  let isDue = false;
+  return () => {
+    isDue = true;
+    if (isRunning) {
+      return;
+    }
+    isRunning = true;
+    try {
+      while (isDue) {
+        isDue = false;
+        step();
+      }
+    } finally {
+      isRunning = false;
+    }
+  };
 }

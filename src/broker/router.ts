@@ -3,6 +3,7 @@
 
 import { assert } from "../base/assert.ts";
 import { markFatal } from "../base/input-guard.ts";
+import { pushAll } from "../base/lists.ts";
 import type { Fabric } from "../wasm/fabric.ts";
 import { LinkReads } from "./link-reads.ts";
 import { PassingMessage } from "./message.ts";
@@ -75,7 +76,7 @@ export class Router {
 
   #reclaim(): void {
     if (this.#released.length > 0) {
-      this.#free.push(...this.#released);
+      pushAll(this.#free, this.#released);
       this.#released = [];
     }
   }

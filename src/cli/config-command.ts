@@ -1,6 +1,7 @@
 // Implements the `config check`, `config show` and `config schema` commands, which inspect a configuration without starting a
 // server.
 
+import { maxOf } from "../base/lists.ts";
 import { ConfigError } from "../config/config-error.ts";
 import type { Flags } from "../config/flags.ts";
 import type { ConfigPorts } from "../config/load.ts";
@@ -133,6 +134,12 @@ const longestColumn = 48;
 
 function table(values: readonly EffectiveValue[]): string {
   const lines = values.map(({ key, value, from }) => [`${key}: ${value}`, from] as const);
-  const width = Math.min(longestColumn, Math.max(0, ...lines.map(([text]) => text.length)));
+  const width = Math.min(
+    longestColumn,
+    maxOf(
+      lines.map(([text]) => text.length),
+      0,
+    ),
+  );
   return lines.map(([text, from]) => `${text.padEnd(width)}  # ${from}\n`).join("");
 }

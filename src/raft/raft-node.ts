@@ -3,6 +3,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
+import { pushAll } from "../base/lists.ts";
 import { acceptEntries } from "./accept-entries.ts";
 import type { Action } from "./action.ts";
 import { Election } from "./election.ts";
@@ -327,7 +328,7 @@ export class RaftNode {
     }
     const said = this.#outbox.take();
     if (this.#error === null) {
-      actions.push(...said);
+      pushAll(actions, said);
     }
     if (this.#announcedTerm !== 0 && this.#leadership?.term !== this.#announcedTerm) {
       actions.push({ kind: "stopLeading", term: this.#announcedTerm });

@@ -9,6 +9,7 @@ import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import { decodeJwtOf, issueTimeOf, timeError } from "../auth/jwt/jwt.ts";
 import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/jwt-users.ts";
 import type { Trust } from "../auth/jwt/trust.ts";
+import { minOf } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOf } from "../base/server-error.ts";
 import { Expiries } from "../broker/admission/expiries.ts";
@@ -452,7 +453,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
 
   #watch({ claims, number }: KnownAccount, until: number): void {
     const ends = [claims.expires, until].filter((seconds) => seconds > this.#nowSeconds);
-    this.#expiries.set(number, ends.length === 0 ? 0 : Math.min(...ends) * 1000);
+    this.#expiries.set(number, ends.length === 0 ? 0 : minOf(ends) * 1000);
   }
 
   #onDue(number: number): void {

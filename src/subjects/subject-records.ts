@@ -218,7 +218,15 @@ export class SubjectRecords {
   compact(root: number): number {
     const old = this.#arena;
     this.#arena = new WordArena();
-    return this.#copy(old, root);
+    const copied = this.#copy(old, root);
+    // These copies still refer to records in the old arena.
+    const open = [copied];
+    for (let record = open.pop(); record !== undefined; record = open.pop()) {
+      if (!this.isLeaf(record)) {
+        this.#copyBelow(old, record, open);
+      }
+    }
+    return copied;
   }
 
   #copy(old: WordArena, record: number): number {
@@ -227,25 +235,27 @@ export class SubjectRecords {
     const size = sizeAt(from, source);
     const made = this.#arena.allocate(size);
     this.#arena.wordsOf(made).set(from.subarray(source, source + size), WordArena.offset(made));
-    if (kindOf(from[source] ?? 0) === leafKind) {
-      return made;
-    }
-    const terminal = from[source + terminalWord] ?? 0;
+    return made;
+  }
+
+  #copyBelow(old: WordArena, fork: number, copies: number[]): void {
+    const words = this.#arena.wordsOf(fork);
+    const at = WordArena.offset(fork);
+    const terminal = words[at + terminalWord] ?? 0;
+    const children = childrenAt(words, at);
+    const positions = kindOf(words[at] ?? 0) === denseKind ? byteValues : countOf(words, at);
     if (terminal !== 0) {
-      this.setTerminal(made, this.#copy(old, terminal));
+      this.setTerminal(fork, this.#copy(old, terminal));
     }
-    const children = childrenAt(from, source);
-    const isDense = kindOf(from[source] ?? 0) === denseKind;
-    const positions = isDense ? byteValues : countOf(from, source);
     for (let position = 0; position < positions; position++) {
-      const child = from[children + position] ?? 0;
+      // An allocation may replace the page's array.
+      const child = this.#arena.wordsOf(fork)[children + position] ?? 0;
       if (child !== 0) {
         const copied = this.#copy(old, child);
-        const at = WordArena.offset(made) + children - source + position;
-        this.#arena.wordsOf(made)[at] = copied;
+        this.#arena.wordsOf(fork)[children + position] = copied;
+        copies.push(copied);
       }
     }
-    return made;
   }
 
   /** Where the bytes of a record begin in its page. */

@@ -94,7 +94,7 @@ export class SubjectBytes {
 /** Visits the subjects that sort after the byte text `after`, or all subjects if it is "". */
 export function walkAll(arena: WordArena, root: number, visit: SubjectVisit, after: string): void {
   if (root !== 0) {
-    visitAll(arena, root, new SubjectBytes(after), visit);
+    new Walk(arena, null, visit, after).run(root);
   }
 }
 
@@ -106,75 +106,51 @@ export function walkMatching(
   after: string,
 ): void {
   if (root !== 0 && patterns.length > 0) {
-    new MatchingWalk(arena, patterns, visit, after).run(root);
+    new Walk(arena, new PatternSteps(patterns), visit, after).run(root);
   }
 }
 
-/** False when the visitor ended the walk. */
-function visitAll(
-  arena: WordArena,
-  record: number,
-  subject: SubjectBytes,
-  visit: SubjectVisit,
-): boolean {
-  const words = arena.wordsOf(record);
-  const page = arena.bytesOf(record);
-  const at = WordArena.offset(record);
-  const head = words[at] ?? 0;
-  const before = subject.length;
-  if (kindOf(head) === leafKind) {
-    subject.add(page, (at + leafWords) * 4, lengthOf(head));
-    const goesOn = !subject.isBehind || visit(record, subject) !== false;
-    subject.length = before;
-    return goesOn;
-  }
-  subject.add(page, (at + forkWords) * 4, lengthOf(head));
-  if (subject.isBefore) {
-    subject.length = before;
-    return true;
-  }
-  const terminal = words[at + terminalWord] ?? 0;
-  if (terminal !== 0 && subject.isBehind && visit(terminal, subject) === false) {
-    return false;
-  }
-  const isDense = kindOf(head) === denseKind;
-  const children = childrenAt(words, at);
-  const keys = keysAt(words, at);
-  const positions = isDense ? byteValues : countOf(words, at);
-  const length = subject.length;
-  for (let position = 0; position < positions; position++) {
-    const child = words[children + position] ?? 0;
-    if (child !== 0) {
-      subject.addByte(isDense ? position : (page[keys + position] ?? 0));
-      if (!visitAll(arena, child, subject, visit)) {
-        return false;
-      }
-      subject.length = length;
-    }
-  }
-  subject.length = before;
-  return true;
+/** A fork whose children are being visited. */
+interface Level {
+  fork: number;
+  /** The live matcher states are at [from, to). */
+  from: number;
+  to: number;
+  /** The length of the subject at the fork. */
+  length: number;
+  /** The children at [position, end) remain. */
+  position: number;
+  end: number;
 }
 
-class MatchingWalk {
+/** A depth-first walk with its own stack, because the depth of the tree grows with the length of the subjects. */
+class Walk {
   readonly #arena: WordArena;
-  readonly #steps: PatternSteps;
+  /** Null if every subject matches. */
+  readonly #steps: PatternSteps | null;
   readonly #visit: SubjectVisit;
   readonly #subject: SubjectBytes;
   /** A stack of the live matcher states for each level of the current path. */
   #states: Int32Array;
+  /** The forks on the current path, up to `#depth`. The objects beyond that are reused. */
+  readonly #levels: Level[] = [];
+  #depth = 0;
 
-  constructor(arena: WordArena, patterns: readonly string[], visit: SubjectVisit, after: string) {
+  constructor(arena: WordArena, steps: PatternSteps | null, visit: SubjectVisit, after: string) {
     this.#arena = arena;
     this.#subject = new SubjectBytes(after);
     this.#visit = visit;
-    this.#steps = new PatternSteps(patterns);
-    this.#states = new Int32Array(Math.max(16, 4 * patterns.length));
+    this.#steps = steps;
+    this.#states = new Int32Array(Math.max(16, 4 * (steps?.starts.length ?? 0)));
   }
 
   run(root: number): void {
-    this.#states.set(this.#steps.starts);
-    this.#enter(root, 0, this.#steps.starts.length);
+    const starts = this.#steps?.starts ?? [];
+    this.#states.set(starts);
+    let continues = this.#enter(root, 0, starts.length);
+    while (continues && this.#depth > 0) {
+      continues = this.#resume(this.#levels[this.#depth - 1] as Level);
+    }
   }
 
   /** Returns false if the visitor ended the walk. The live states are at [from, to); deeper levels are stored after them. */
@@ -185,19 +161,18 @@ class MatchingWalk {
     const head = words[at] ?? 0;
     const isLeaf = kindOf(head) === leafKind;
     const start = (at + (isLeaf ? leafWords : forkWords)) * 4;
-    const before = this.#subject.length;
     const end = this.#follow(page, start, lengthOf(head), from, to);
     if (end === to) {
       return true;
     }
     this.#subject.add(page, start, lengthOf(head));
-    const goesOn =
-      this.#subject.isBefore ||
-      (isLeaf
-        ? this.#offer(record, to, end)
-        : this.#offer(words[at + terminalWord] ?? 0, to, end) && this.#descend(record, to, end));
-    this.#subject.length = before;
-    return goesOn;
+    if (this.#subject.isBefore) {
+      return true;
+    }
+    if (!isLeaf) {
+      this.#push(record, to, end);
+    }
+    return this.#offer(isLeaf ? record : (words[at + terminalWord] ?? 0), to, end);
   }
 
   #offer(leaf: number, from: number, to: number): boolean {
@@ -205,51 +180,67 @@ class MatchingWalk {
       return true;
     }
     for (let index = from; index < to; index++) {
-      if (this.#steps.accepts(this.#states[index] ?? 0)) {
+      if (this.#steps === null || this.#steps.accepts(this.#states[index] ?? 0)) {
         return this.#visit(leaf, this.#subject) !== false;
       }
     }
     return true;
   }
 
-  #descend(fork: number, from: number, to: number): boolean {
+  #push(fork: number, from: number, to: number): void {
+    const words = this.#arena.wordsOf(fork);
+    const at = WordArena.offset(fork);
+    const level = this.#levels[this.#depth] ?? { fork, from, to, length: 0, position: 0, end: 0 };
+    this.#levels[this.#depth++] = level;
+    level.fork = fork;
+    level.from = from;
+    level.to = to;
+    level.length = this.#subject.length;
+    const wanted =
+      to - from === 1 ? (this.#steps?.wanted(this.#states[from] ?? 0) ?? anyByte) : anyByte;
+    if (wanted === anyByte) {
+      level.position = 0;
+      level.end = kindOf(words[at] ?? 0) === denseKind ? byteValues : countOf(words, at);
+    } else {
+      const offset = wanted < 0 ? -1 : childOffset(words, at, wanted);
+      level.position = offset - childrenAt(words, at);
+      level.end = offset < 0 ? level.position : level.position + 1;
+    }
+  }
+
+  /** Enters the fork's remaining children, until one of them is a fork too. Returns false if the visitor ended the walk. */
+  #resume(level: Level): boolean {
+    const { fork, from, to, length } = level;
     const words = this.#arena.wordsOf(fork);
     const page = this.#arena.bytesOf(fork);
     const at = WordArena.offset(fork);
-    if (to - from === 1) {
-      const wanted = this.#steps.wanted(this.#states[from] ?? 0);
-      if (wanted !== anyByte) {
-        const position = wanted < 0 ? -1 : childOffset(words, at, wanted);
-        return position < 0 || this.#enterChild(words[position] ?? 0, wanted, from, to);
-      }
-    }
     const isDense = kindOf(words[at] ?? 0) === denseKind;
     const children = childrenAt(words, at);
     const keys = keysAt(words, at);
-    const positions = isDense ? byteValues : countOf(words, at);
-    for (let position = 0; position < positions; position++) {
+    const depth = this.#depth;
+    for (let { position } = level; position < level.end; position++) {
       const child = words[children + position] ?? 0;
       const byte = isDense ? position : (page[keys + position] ?? 0);
-      if (child !== 0 && !this.#enterChild(child, byte, from, to)) {
-        return false;
+      const end = child === 0 ? to : this.#followByte(byte, from, to);
+      if (end !== to) {
+        this.#subject.length = length;
+        this.#subject.addByte(byte);
+        const continues = this.#enter(child, to, end);
+        if (!continues || this.#depth > depth) {
+          level.position = position + 1;
+          return continues;
+        }
       }
     }
+    this.#depth--;
     return true;
-  }
-
-  #enterChild(child: number, byte: number, from: number, to: number): boolean {
-    const end = this.#followByte(byte, from, to);
-    if (end === to) {
-      return true;
-    }
-    this.#subject.addByte(byte);
-    const goesOn = this.#enter(child, to, end);
-    this.#subject.length--;
-    return goesOn;
   }
 
   /** Advances the states at [from, to) over the given bytes, stores the survivors at `to`, and returns their end index. */
   #follow(page: Uint8Array, start: number, length: number, from: number, to: number): number {
+    if (this.#steps === null) {
+      return to + 1;
+    }
     const end = this.#reserve(to, to - from);
     let kept = to;
     for (let index = from; index < to; index++) {
@@ -266,6 +257,9 @@ class MatchingWalk {
   }
 
   #followByte(byte: number, from: number, to: number): number {
+    if (this.#steps === null) {
+      return to + 1;
+    }
     this.#reserve(to, to - from);
     let kept = to;
     for (let index = from; index < to; index++) {

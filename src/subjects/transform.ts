@@ -2,6 +2,7 @@
 // Weighted mappings are handled by the caller.
 
 import { unreachable } from "../base/assert.ts";
+import { pushAll } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import {
   type CutName,
@@ -143,7 +144,7 @@ export class SubjectTransform {
   #rewrite(tokens: readonly string[]): string {
     const written = this.#steps.map((step) => this.#tokenFor(step, tokens));
     if (this.#isOpen) {
-      written.push(...tokens.slice(this.#sourceTokens.length - 1));
+      pushAll(written, tokens.slice(this.#sourceTokens.length - 1));
     }
     return written.join(".");
   }

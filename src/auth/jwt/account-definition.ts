@@ -1,6 +1,7 @@
 // Converts the claims of an account JWT to the same definition that a configuration file would produce. The result depends on the
 // time, because an activation that is expired or not yet valid is ignored.
 
+import { minOf } from "../../base/lists.ts";
 import type { AccountOptions, ExportOptions, ImportOptions } from "../../config/options/options.ts";
 import type { AccountClaims } from "./account-claims.ts";
 import type { ClaimedExport } from "./export-claims.ts";
@@ -35,7 +36,7 @@ export function definitionAt(
       exports: exports.map((one) => exportFrom(one, signers)),
       imports: imports.map((one) => importAt(one, nowSeconds)),
     },
-    until: changes.length === 0 ? 0 : Math.min(...changes),
+    until: changes.length === 0 ? 0 : minOf(changes),
   };
 }
 

@@ -1,5 +1,6 @@
 // Evaluates the times of day at which a user may be connected, in the user's time zone.
 
+import { maxOf } from "../../base/lists.ts";
 import type { TimeRange } from "./user-grants.ts";
 
 const daySeconds = 24 * 60 * 60;
@@ -25,7 +26,7 @@ export function allowedMillisLeft(
     const since = (now - start + daySeconds) % daySeconds;
     return since < length ? length - since : 0;
   });
-  const left = Math.max(...lefts);
+  const left = maxOf(lefts);
   return left === 0 ? 0 : left * 1000 - (nowMillis % 1000);
 }
 

@@ -1,6 +1,7 @@
 // Expands the permission template of a scoped signing key. Expressions such as `{{name()}}` are replaced by values from the user
 // or account JWT. An expression with several values produces one subject per value.
 
+import { pushAll } from "../../base/lists.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { subjectError } from "../../config/sections/permissions.ts";
 import type { AccountClaims } from "./account-claims.ts";
@@ -105,7 +106,7 @@ function expanded(
     if (isDenied && (valid.length < made.length || made.length === 0)) {
       return refused(`generated invalid subject from ${JSON.stringify(pattern)}`);
     }
-    subjects.push(...valid);
+    pushAll(subjects, valid);
   }
   return accepted(subjects);
 }

@@ -1,6 +1,7 @@
 // Handles receivers whose socket is full. A receiver that makes progress stalls its publishers. One that makes none is declared
 // stuck: it no longer stalls them, and is disconnected by max_pending or by the write deadline.
 
+import { pushAll } from "../../base/lists.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -295,7 +296,7 @@ export class SlowConsumers {
 
   #release(blockedState: BlockedState): void {
     if (blockedState.waiters !== null) {
-      this.#ready.push(...blockedState.waiters);
+      pushAll(this.#ready, blockedState.waiters);
       blockedState.waiters = null;
     }
   }

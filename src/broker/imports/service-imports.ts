@@ -263,18 +263,19 @@ export class ServiceImports implements SharedServiceState {
    * Handles a hop that reached no subscriber: drops its pending response, and fails the previous hop if this was its last
    * receiver.
    */
-  fail(hop: HopStart): void {
-    if (hop.pending !== null) {
-      this.pending.drop(hop.pending, "noDelivery");
-    }
-    const { previous } = hop;
-    if (previous === null) {
-      this.#sendNoResponders(hop);
-      return;
-    }
-    previous.outstanding -= 1;
-    if (previous.outstanding === 0 && !previous.wasDelivered) {
-      this.fail(previous);
+  fail(last: HopStart): void {
+    for (let hop = last; ; hop = hop.previous) {
+      if (hop.pending !== null) {
+        this.pending.drop(hop.pending, "noDelivery");
+      }
+      if (hop.previous === null) {
+        this.#sendNoResponders(hop);
+        return;
+      }
+      hop.previous.outstanding -= 1;
+      if (hop.previous.outstanding !== 0 || hop.previous.wasDelivered) {
+        return;
+      }
     }
   }
 

@@ -58,7 +58,7 @@ function narrow(tokens: readonly string[], imported: readonly string[]): readonl
   });
   const last = narrowed.length - 1;
   if (narrowed[last] === anyTail && imported.length >= narrowed.length) {
-    narrowed.splice(last, 1, ...imported.slice(last));
+    return [...narrowed.slice(0, last), ...imported.slice(last)];
   }
   return narrowed;
 }

@@ -28,6 +28,9 @@ import { traceDestination, traceHop, tracingDisabled } from "./trace-headers.ts"
 import type { TracedConnection, TraceRecord, Undelivered } from "./trace-record.ts";
 import { connectionKind, endsThere, undelivered } from "./trace-record.ts";
 
+/** A trace without delivery ends after this many service imports in a row. */
+const maxSurveyedImports = 256;
+
 /** The client details that a trace needs. */
 export interface TracedReceiver {
   readonly connection: TracedConnection;
@@ -307,7 +310,10 @@ export class DeliveryTrace implements ImportTrace {
   }
 
   #wouldPass(leg: Leg, forwarder: ServiceImportForwarder): boolean {
-    if (leg.passed.some((one) => one.isSameWay(forwarder))) {
+    if (
+      leg.passed.length >= maxSurveyedImports ||
+      leg.passed.some((one) => one.isSameWay(forwarder))
+    ) {
       return false;
     }
     const target = forwarder.targetOf(leg.subject);

@@ -2,6 +2,7 @@
 // and therefore make the whole reload fail. The caller applies the changes.
 
 import { atOnce } from "../../base/gradual.ts";
+import { pushAll } from "../../base/lists.ts";
 import { authTimeoutMillis } from "../options/auth-timeout.ts";
 import type { ListenOptions } from "../options/listen-options.ts";
 import type { MqttOptions } from "../options/mqtt-options.ts";
@@ -141,7 +142,7 @@ function authorizationChanges(
   if (!sameValue(mapsUsers(old), mapsUsers(next))) {
     changes.push(of("by certificate"));
   }
-  changes.push(...proxyChanges(old.trustedProxies, next.trustedProxies));
+  pushAll(changes, proxyChanges(old.trustedProxies, next.trustedProxies));
   if (!sameValue(before.callout, after.callout)) {
     changes.push(of("callout"));
   }

@@ -1,6 +1,7 @@
 // Compares the cluster, gateway and leaf node options for a reload, and lists the changes that can be applied and those that need
 // a restart. Certificate files are re-read on every reload, whether or not the configuration has changed.
 
+import { pushAll } from "../../base/lists.ts";
 import type { ClusterOptions } from "../options/cluster-options.ts";
 import type { GatewayOptions } from "../options/gateway-options.ts";
 import type { LeafnodeOptions, LeafnodeRemote } from "../options/leafnode-options.ts";
@@ -148,7 +149,7 @@ function remoteChanges(
     if (field !== null) {
       unsupported.push(`LeafNode: remote ${remoteName(remote)}: field "${field}"`);
     }
-    changes.push(...changesOfRemote(old, remote));
+    pushAll(changes, changesOfRemote(old, remote));
   }
   for (const remote of known.values()) {
     const text = `Reloaded: LeafNode Remote ${remoteName(remote)} removed`;

@@ -1,6 +1,7 @@
 // Checks a whole configuration and reports all its errors at once, with warnings for valid settings that are probably mistakes.
 
 import { atOnce } from "../../base/gradual.ts";
+import { pushAll } from "../../base/lists.ts";
 import { nearestWord } from "../../base/nearest-word.ts";
 import { ConfigError } from "../config-error.ts";
 import { applyFlags, type Flags } from "../flags.ts";
@@ -59,19 +60,19 @@ function examine(
       diagnosticIn("warning", text, path),
     ),
   );
-  diagnostics.push(...collected.errors.map(diagnosticOf));
+  pushAll(diagnostics, collected.errors.map(diagnosticOf));
   // Skip the rules that depend on a value that could not be decoded, because they would report false errors.
   const accountsLocation = draft.accountsNode && locationOf(draft.accountsNode);
   const unread = unreadKeys(entries, collected);
   if (collected.hasErrors && !unread.has("accounts")) {
-    diagnostics.push(...importExportErrors(draft));
+    pushAll(diagnostics, importExportErrors(draft));
   }
   const options = applyFlags(atOnce(optionsOf(path, entries, draft, ports)), flags);
   for (const { keys, error } of errorsIn(options, unread)) {
     const node = keys.map((key) => nodeOf(entries, key)).find((one) => one !== null) ?? null;
     diagnostics.push(diagnosticAt("error", node, error));
   }
-  diagnostics.push(...warningsIn(options, entries, unread));
+  pushAll(diagnostics, warningsIn(options, entries, unread));
   return { options, accountsLocation };
 }
 

@@ -6,6 +6,9 @@ import type { Disk } from "../../ports/disk.ts";
 import { ConfigError } from "../config-error.ts";
 import type { ConfigContent, ConfigNode } from "./tree.ts";
 
+/** A configuration is rejected if included files or environment variables refer to each other more deeply. */
+const maxReferenceDepth = 100;
+
 export type ConfigDisk = Pick<Disk, "readText" | "exists" | "beside" | "absolute">;
 export type Environment = (name: string) => string | undefined;
 
@@ -35,6 +38,7 @@ export class ConfigSources {
     if (this.#openFiles.includes(absolute)) {
       throw new ConfigError(`${path} includes itself`);
     }
+    this.#checkDepth();
     const file = { path, text: this.#read(path) };
     this.#openFiles.push(absolute);
     try {
@@ -53,6 +57,7 @@ export class ConfigSources {
     if (text === undefined) {
       return null;
     }
+    this.#checkDepth();
     this.#openVariables.add(name);
     try {
       return use(text);
@@ -65,6 +70,14 @@ export class ConfigSources {
   pathOf(included: string, from: string): string {
     const relative = this.#disk.beside(from, included.replace(/^\/+/, ""));
     return included.startsWith("/") && !this.#disk.exists(relative) ? included : relative;
+  }
+
+  #checkDepth(): void {
+    if (this.#openFiles.length + this.#openVariables.size >= maxReferenceDepth) {
+      throw new ConfigError(
+        `includes and variables are nested more than ${maxReferenceDepth} levels deep`,
+      );
+    }
   }
 
   #read(path: string): string {

@@ -1,5 +1,7 @@
 // Assembles a string from text and escaped bytes. Consecutive escaped bytes may form one UTF-8 character.
 
+import { pushAll } from "../../base/lists.ts";
+
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
@@ -25,7 +27,7 @@ export class StringParts {
       if (typeof piece === "number") {
         bytes.push(piece);
       } else {
-        bytes.push(...encoder.encode(piece));
+        pushAll(bytes, encoder.encode(piece));
       }
     }
     return decoder.decode(Uint8Array.from(bytes));

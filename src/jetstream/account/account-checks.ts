@@ -1,6 +1,7 @@
 // Validates the creation, restore and update of a stream, on a standalone server and in a cluster. It checks the configuration,
 // the limits of the account and its tier, and the subjects, and changes nothing.
 
+import { maxOf } from "../../base/lists.ts";
 import { type Result, refused } from "../../base/result.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { collide } from "../../subjects/overlap.ts";
@@ -206,7 +207,7 @@ function othersInTier(
         one.storage === config.storage ? one.maxBytes * copiesOf(scope, one.replicas) : 0,
       );
     others.streams += reservations.length > 0 ? change : 0;
-    others.bytes += change * Math.max(0, ...reservations);
+    others.bytes += change * maxOf(reservations, 0);
   };
   count([existing.configs.get(config.name)], -1);
   for (const [name, versions] of Map.groupBy(pending, (one) => one.name)) {

@@ -1,6 +1,7 @@
 // Holds a stream while it is restored from a backup. Its name is taken, but it is neither served nor recorded on disk until all
 // of its messages are durable.
 
+import { trampoline } from "../../base/lists.ts";
 import { messageOf } from "../../base/server-error.ts";
 import type { OnStream } from "../api/api-context.ts";
 import type { NatsHash } from "../api/backup/message-block.ts";
@@ -147,23 +148,30 @@ export class AccountRestore implements StreamRestore {
   }
 
   #restoreConsumers(local: AccountStream, onDone: OnStream): void {
-    const consumer = this.consumers.shift();
-    if (consumer === undefined) {
-      local.stream?.reconcile();
-      if (this.store.state.lastSequence === 0) {
-        // This sets its first sequence to 1.
-        local.stream?.purgeNow({ filter: "", sequence: 0, keep: 0 });
+    const restoreNext = trampoline(() => {
+      const consumer = this.consumers.shift();
+      if (consumer === undefined) {
+        this.#start(local, onDone);
+      } else {
+        local.consumerSet.restore(consumer, (error) =>
+          error === null ? restoreNext() : this.#fail(local, error, onDone),
+        );
       }
-      local.start();
-      const { onEnd, complete } = this.#options;
-      this.#account.advisories.stream(local.name, "create");
-      onEnd(true);
-      complete === undefined ? onDone(null, local) : complete(local, onDone);
-      return;
+    });
+    restoreNext();
+  }
+
+  #start(local: AccountStream, onDone: OnStream): void {
+    local.stream?.reconcile();
+    if (this.store.state.lastSequence === 0) {
+      // This sets its first sequence to 1.
+      local.stream?.purgeNow({ filter: "", sequence: 0, keep: 0 });
     }
-    local.consumerSet.restore(consumer, (error) =>
-      error === null ? this.#restoreConsumers(local, onDone) : this.#fail(local, error, onDone),
-    );
+    local.start();
+    const { onEnd, complete } = this.#options;
+    this.#account.advisories.stream(local.name, "create");
+    onEnd(true);
+    complete === undefined ? onDone(null, local) : complete(local, onDone);
   }
 
   #fail(local: AccountStream, failure: ApiError, onDone: OnStream): void {

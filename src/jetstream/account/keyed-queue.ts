@@ -1,21 +1,29 @@
 // Serializes changes that have the same name. A change to a stream waits for the previous one, so that, for example, a name is
 // not reused while its files are still being removed.
 
+import { trampoline } from "../../base/lists.ts";
+
+interface Changes {
+  readonly waiting: (() => void)[];
+  readonly startNext: () => void;
+}
+
 export class KeyedQueue {
   /** The waiting changes for each name. The running change is not in the list. */
-  readonly #changes: Map<string, (() => void)[]> = new Map();
+  readonly #changes: Map<string, Changes> = new Map();
 
   /**
    * Calls `change` at once, or when the earlier changes for this name have finished. `change` must call `done` when it has
    * finished.
    */
   run(name: string, change: (done: () => void) => void): void {
-    const waiting = this.#changes.get(name);
-    if (waiting !== undefined) {
-      waiting.push(() => this.#begin(name, change));
+    const changes = this.#changes.get(name);
+    if (changes !== undefined) {
+      changes.waiting.push(() => this.#begin(name, change));
       return;
     }
-    this.#changes.set(name, []);
+    const waiting: (() => void)[] = [];
+    this.#changes.set(name, { waiting, startNext: trampoline(() => waiting.shift()?.()) });
     this.#begin(name, change);
   }
 
@@ -45,11 +53,11 @@ export class KeyedQueue {
   }
 
   #next(name: string): void {
-    const next = this.#changes.get(name)?.shift();
-    if (next === undefined) {
-      this.#changes.delete(name);
+    const changes = this.#changes.get(name);
+    if (changes?.waiting.length) {
+      changes.startNext();
     } else {
-      next();
+      this.#changes.delete(name);
     }
   }
 }

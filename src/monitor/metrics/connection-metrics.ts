@@ -1,6 +1,7 @@
 // Produces the metrics of accounts, clients and links to other servers.
 
 import { readableText } from "../../base/byte-text.ts";
+import { maxOf } from "../../base/lists.ts";
 import { bigNanosPerMilli, nanosPerMicro, nanosPerSecond } from "../../base/time-units.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
 import type { AccountTraffic } from "../../system/server-stats.ts";
@@ -249,7 +250,7 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
         name: "midge_route_rtt_seconds",
         help: "Highest round-trip time of the route connections to the server",
         value: ({ connections }) =>
-          Math.max(...connections.map(({ rttNanos }) => rttNanos)) / nanosPerSecond,
+          maxOf(connections.map(({ rttNanos }) => rttNanos)) / nanosPerSecond,
       },
     ],
     scrape.limited("routes", rows),

@@ -2,6 +2,7 @@
 // times.
 
 import { readableText } from "../../base/byte-text.ts";
+import { maxOf } from "../../base/lists.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import type {
   ApiAccount,
@@ -500,7 +501,11 @@ const keyOrderColumns: readonly Column<ConsumerRow>[] = [
   keyOrderColumn(
     "longest_blocked_seconds",
     "Seconds that the longest-blocked key has waited for one message",
-    (one) => Math.max(0, ...one.longestBlocked.map(({ seconds }) => seconds)),
+    (one) =>
+      maxOf(
+        one.longestBlocked.map(({ seconds }) => seconds),
+        0,
+      ),
   ),
   keyOrderColumn(
     "limit_reached",

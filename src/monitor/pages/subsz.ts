@@ -2,6 +2,7 @@
 
 import { byteTextOf } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { pushAll } from "../../base/lists.ts";
 import { accepted, refused } from "../../base/result.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
@@ -70,7 +71,7 @@ function* subscriptionsFound(
   let total = 0;
   for (const account of accounts) {
     if (test !== "") {
-      list.push(...view.matching(account, byteTextOf(test)));
+      pushAll(list, view.matching(account, byteTextOf(test)));
       total = list.length;
     } else {
       total += view.accountTraffic(account)?.subscriptions ?? 0;

@@ -3,6 +3,7 @@
 
 import { byteTextOf } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
+import { minOf } from "../../base/lists.ts";
 import { parseGoTime } from "../../formats/go-time.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -236,9 +237,7 @@ export class InheritedSessions {
       );
     }
     for (;;) {
-      const sequence = Math.min(
-        ...cursors.map(({ next }) => next?.sequence ?? Number.POSITIVE_INFINITY),
-      );
+      const sequence = minOf(cursors.map(({ next }) => next?.sequence ?? Number.POSITIVE_INFINITY));
       const holders = cursors.filter(({ next }) => next?.sequence === sequence);
       const stored = holders[0]?.next ?? null;
       if (stored === null) {

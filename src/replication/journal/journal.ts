@@ -3,6 +3,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { newToken } from "../../base/ids.ts";
+import { pushAll } from "../../base/lists.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedMember } from "../../raft/member-store.ts";
@@ -441,7 +442,10 @@ export class Journal {
     for (const group of this.#groups.values()) {
       oldest = group.member === noMember ? oldest : Math.min(oldest, group.neededFrom);
     }
-    this.#retired.push(...this.#segments.filter((number) => number < oldest));
+    pushAll(
+      this.#retired,
+      this.#segments.filter((number) => number < oldest),
+    );
     this.#segments = this.#segments.filter((number) => number >= oldest);
     if (this.#segments.length > maxSegments) {
       const { value } = this.#watermark;

@@ -1,6 +1,7 @@
 // Allocates block buffers inside the checksum module's WASM memory, so that records are checksummed without copying. Like that
 // module, it is shared by all servers in a process. It does not track which caller holds a buffer.
 
+import { pushAll } from "../../base/lists.ts";
 import type { Memory } from "../../ports/memory.ts";
 import type { Checksum } from "../../wasm/checksum.ts";
 
@@ -77,7 +78,7 @@ export class BlockMemory {
   releaseIdle(memory: Pick<Memory, "release">): void {
     const idle: Uint8Array[] = [];
     for (const list of this.#free.values()) {
-      idle.push(...list.pieces.slice(list.released, list.idle));
+      pushAll(idle, list.pieces.slice(list.released, list.idle));
       list.released = list.idle;
       list.idle = list.pieces.length;
     }

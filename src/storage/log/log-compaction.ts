@@ -1,6 +1,7 @@
 // Compacts sparse segments by copying their live records to a new file, in small steps and one rewrite at a time. The new file
 // replaces the old ones atomically, so an unfinished or failed compaction changes nothing.
 
+import { maxOf } from "../../base/lists.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { Sealer } from "../crypto/sealing.ts";
@@ -400,7 +401,7 @@ export class LogCompaction {
       isSealed: this.#log.sealer !== null,
       firstSequence: first.firstSequence,
     });
-    segment.lastSequence = Math.max(...olds.map(({ lastSequence }) => lastSequence));
+    segment.lastSequence = maxOf(olds.map(({ lastSequence }) => lastSequence));
     segment.end = rewriter.end;
     segment.live = olds.reduce((sum, { live }) => sum + live, 0);
     segment.liveBytes = olds.reduce((sum, { liveBytes }) => sum + liveBytes, 0);

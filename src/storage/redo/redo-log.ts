@@ -1,6 +1,7 @@
 // Manages the redo log: at most two files with copies of recent small writes, so that one sync makes writes to many files durable.
 // A redo file is retired by syncing the files that it covers and then deleting it. Startup replays the redo files that are left.
 
+import { trampoline } from "../../base/lists.ts";
 import { failureOf, type ServerError } from "../../base/server-error.ts";
 import { journalPath } from "../file/journal-format.ts";
 import type { LogDeps } from "../log/log-deps.ts";
@@ -310,20 +311,15 @@ export class RedoLog implements Redo {
   }
 }
 
-/** Secures the queued files one after another, without recursion if they complete at once. */
+/** Secures the queued files one after another. */
 function secureEach(queue: CoveredFile[], onEmpty: () => void): void {
-  for (let file = queue.pop(); file !== undefined; file = queue.pop()) {
-    let state: "starting" | "running" | "done" = "starting";
-    file.secure(() => {
-      if (state === "running") {
-        secureEach(queue, onEmpty);
-      }
-      state = "done";
-    });
-    if (state === "starting") {
-      state = "running";
-      return;
+  const secureNext = trampoline(() => {
+    const file = queue.pop();
+    if (file === undefined) {
+      onEmpty();
+    } else {
+      file.secure(secureNext);
     }
-  }
-  onEmpty();
+  });
+  secureNext();
 }

@@ -41,6 +41,18 @@ describeFabrics("many of everything", (implementation) => {
     expect(here.fabric.interestStatistics().subscriptions).toBe(0);
   });
 
+  test("a pattern and a subject may have any number of tokens", () => {
+    const here = stage();
+    const client = here.client();
+    const deep = "a.".repeat(60_000);
+    client.subscribe(`${deep}*`, "literals");
+    client.subscribe(`${deep.replaceAll("a", "*")}b`, "stars");
+    expect(here.publish(`${deep}b`, "x")).toBe(2);
+    expect(here.publish(`${deep}c`, "x")).toBe(1);
+    client.close();
+    expect(here.fabric.interestStatistics().subscriptions).toBe(0);
+  });
+
   test("nothing reaches a client whose many subscriptions are being removed incrementally", () => {
     const here = stage();
     const { fabric, account } = here;

@@ -246,3 +246,31 @@ describe("a tree of subjects", () => {
     expect(tree.memoryBytes).toBeLessThan(1000);
   });
 });
+
+test("a tree of any depth is walked and compacted", () => {
+  // Each subject is a prefix of the one before it, so each adds a level at the top of the tree.
+  const depth = 15_000;
+  const longest = "a".repeat(depth);
+  const tree = new SubjectTree();
+  for (let length = depth; length > 0; length--) {
+    tree.insert(longest.slice(0, length));
+  }
+  const others = Array.from({ length: 400 }, (_, at) => `${at}${longest}`);
+  for (const other of others) {
+    tree.insert(other);
+  }
+  const { memoryBytes } = tree;
+  for (const other of others) {
+    tree.remove(other);
+  }
+  expect(tree.memoryBytes).toBeLessThan(memoryBytes / 2);
+  const lengths = (walk: (visit: SubjectVisit) => void): number[] => {
+    const found: number[] = [];
+    walk((_, subject) => found.push(subject.length) > 0);
+    return found;
+  };
+  const all = Array.from({ length: depth }, (_, at) => at + 1);
+  expect(lengths((visit) => tree.each(visit))).toEqual(all);
+  expect(lengths((visit) => tree.match(["*"], visit))).toEqual(all);
+  expect(lengths((visit) => tree.match([longest], visit))).toEqual([depth]);
+});

@@ -252,6 +252,16 @@ describe("include", () => {
     expect(fault(`include ${fileName}`)).toContain("t.conf includes itself");
   });
 
+  test("a very long chain of includes is rejected", () => {
+    const chain = Array.from({ length: 200 }, (_, at) => [
+      `i${at}.conf`,
+      `include i${at + 1}.conf`,
+    ]);
+    expect(fault("include i0.conf", Object.fromEntries(chain))).toContain(
+      "more than 100 levels deep",
+    );
+  });
+
   test("may name one file twice", () => {
     expect(values("a {include i.conf}\nb {include i.conf}", { "i.conf": "x: 1" })).toEqual({
       a: { x: 1 },

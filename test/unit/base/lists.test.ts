@@ -1,0 +1,17 @@
+import { expect, test } from "bun:test";
+import { byteTextAt, byteTextOf, readableText } from "../../../src/base/byte-text.ts";
+import { maxOf, minOf, pushAll } from "../../../src/base/lists.ts";
+
+test("lists may be longer than the arguments of a call", () => {
+  const list: number[] = [];
+  pushAll(list, new Int32Array(1_000_000).keys());
+  expect([list.length, minOf(list), maxOf(list)]).toEqual([1_000_000, 0, 999_999]);
+  expect([minOf([]), maxOf([], 0)]).toEqual([Number.POSITIVE_INFINITY, 0]);
+});
+
+test("byte text beyond ASCII may be longer than the arguments of a call", () => {
+  const text = "€".repeat(400_000);
+  const bytes = new TextEncoder().encode(text);
+  expect(readableText(byteTextOf(text)) === text).toBe(true);
+  expect(byteTextAt(bytes, 0, bytes.length) === byteTextOf(text)).toBe(true);
+});
