@@ -1,7 +1,6 @@
 // Measures the time to send a message to another server and to receive one, the two halves of a delivery across a cluster.
 
-import type { SlotIndex } from "../src/wasm/fabric.ts";
-import { type LinkKind, linkKind } from "../src/wasm/links.ts";
+import { type LinkKind, linkKind, type SlotIndex } from "../src/wasm/fabric.ts";
 import { Bed, type Chunk, publishChunk } from "./fabrics.ts";
 import { type MicroCase, runAlone } from "./micro.ts";
 

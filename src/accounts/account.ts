@@ -33,7 +33,6 @@ export class Account {
   #streamImports: readonly StreamImport[] | null = null;
   #index: AccountNumber | null = null;
   #connections = 0;
-  #connectionsEver = 0;
   /** Connection counts on other servers, by server ID. */
   #elsewhere: Map<string, Elsewhere> | null = null;
 
@@ -100,11 +99,6 @@ export class Account {
     return this.#connections;
   }
 
-  /** The total number of clients that have connected to this server. */
-  get connectionsEver(): number {
-    return this.#connectionsEver;
-  }
-
   /** The number of clients connected to other servers, as last reported by those servers. */
   get remoteClients(): number {
     return this.#sumRemoteCounts(({ clients }) => clients);
@@ -135,7 +129,6 @@ export class Account {
 
   addConnection(): void {
     this.#connections += 1;
-    this.#connectionsEver += 1;
   }
 
   removeConnection(): void {

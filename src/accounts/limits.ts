@@ -56,12 +56,3 @@ export function hasTooManySubscriptions(
   const max = subscriptionLimit(serverMax, limits);
   return limits.maxSubscriptions === 0 || (max > 0 && count > max);
 }
-
-export function areLimitsEqual(one: AccountLimits, other: AccountLimits): boolean {
-  return (
-    one.maxConnections === other.maxConnections &&
-    one.maxSubscriptions === other.maxSubscriptions &&
-    one.maxPayload === other.maxPayload &&
-    one.maxLeafnodes === other.maxLeafnodes
-  );
-}

@@ -1,13 +1,10 @@
-// Generates unique identifiers, such as server IDs and inbox suffixes, from a random source that the caller supplies.
+// Generates unique identifiers, such as NUIDs and inbox suffixes, from a random source that the caller supplies.
 
 import type { Brand } from "./brand.ts";
 
-/** A server ID as it appears in the protocol: 56 base32 characters starting with N. */
-export type ServerId = Brand<string, "ServerId">;
 /** 22 characters of base62. */
 export type Nuid = Brand<string, "Nuid">;
 
-const base32 = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 const base62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
 /** A source of random integers. The `Random` port satisfies it. */
@@ -21,10 +18,6 @@ function draw(source: IntegerSource, alphabet: string, length: number): string {
     text += alphabet.charAt(source.below(alphabet.length));
   }
   return text;
-}
-
-export function newServerId(source: IntegerSource): ServerId {
-  return `N${draw(source, base32, 55)}` as ServerId;
 }
 
 /** Returns a random string of letters and digits. */

@@ -252,10 +252,6 @@ export class Broker implements AccountIndexes {
     return this.#accountByIndex.get(index)?.name;
   }
 
-  accountAt(index: AccountIndex): Account | undefined {
-    return this.#accountByIndex.get(index);
-  }
-
   /** The account of clients that belong to no other account. */
   get globalAccount(): Account {
     return this.#deps.accounts.global;

@@ -2,8 +2,13 @@
 // watchers cost nothing. The fabric tracks the interest and, when called from here, advertises it to links itself.
 
 import { TurnBudget, type TurnClock } from "../base/turn-budget.ts";
-import type { AccountIndex, Fabric, InterestChange, SlotIndex } from "../wasm/fabric.ts";
-import type { AccountShare } from "../wasm/links.ts";
+import type {
+  AccountIndex,
+  AccountShare,
+  Fabric,
+  InterestChange,
+  SlotIndex,
+} from "../wasm/fabric.ts";
 
 /** The maximum number of changes reported in one turn. The rest follow in the next. */
 const maxChangesPerTurn = 4096;

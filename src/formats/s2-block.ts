@@ -119,11 +119,6 @@ export class S2Encoder {
   }
 }
 
-/** Returns the decoded length of a block. Throws S2Error. */
-export function s2DecodedLength(block: Uint8Array): number {
-  return new Decoder(block).length;
-}
-
 /** Throws S2Error if the block is invalid or its decoded length exceeds `max`. */
 export function decodeS2(block: Uint8Array, max: number): Uint8Array {
   const decoder = new Decoder(block);

@@ -39,7 +39,7 @@ import {
   systemRemotes,
 } from "./leafnode/hub-extension.ts";
 import type { StreamsLinked } from "./leafnode/jetstream-subjects.ts";
-import type { LeafnodeDeps } from "./leafnode/leafnode-session.ts";
+import type { LeafnodeDeps, LeafnodeSession } from "./leafnode/leafnode-session.ts";
 import { Leafnodes } from "./leafnode/leafnodes.ts";
 import { type Extension, extensionOf } from "./leafnode/stream-extension.ts";
 import { emptyLinkInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
@@ -84,7 +84,7 @@ export interface LeafnodeServiceDeps {
 }
 
 export class LeafnodeService {
-  readonly leafnodes: Leafnodes;
+  readonly leafnodes: Leafnodes<LeafnodeSession>;
   readonly #server: LeafnodeServiceDeps;
   readonly #deps: LeafnodeDeps;
   readonly #listener: LinkListener;

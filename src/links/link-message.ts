@@ -1,8 +1,7 @@
 // Extracts a link message that the fabric passed to TypeScript, so that it can be published again.
 
 import { byteTextAt } from "../base/byte-text.ts";
-import type { AccountIndex, PendingOp, SlotIndex } from "../wasm/fabric.ts";
-import type { LinkMessage } from "../wasm/links.ts";
+import type { AccountIndex, LinkMessage, PendingOp, SlotIndex } from "../wasm/fabric.ts";
 
 export interface NamedOrigin {
   /** "" when the link belongs to one account. */

@@ -20,8 +20,13 @@ import type { Random } from "../ports/random.ts";
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import { redactedInput } from "../protocol/redaction.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
-import { opKind, type PendingOp, parseError, type SlotOptions } from "../wasm/fabric.ts";
-import type { LinkMessage } from "../wasm/links.ts";
+import {
+  type LinkMessage,
+  opKind,
+  type PendingOp,
+  parseError,
+  type SlotOptions,
+} from "../wasm/fabric.ts";
 import type { LinkCompression } from "./compression/link-compression.ts";
 import { type LinkConnect, readLinkConnect } from "./link-connect.ts";
 import { type LinkInfo, readLinkInfo } from "./link-info.ts";

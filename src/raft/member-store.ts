@@ -2,7 +2,7 @@
 // caller for writing. The store tracks which of them are durable.
 
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
-import { RaftLog } from "./log.ts";
+import type { RaftLog } from "./log.ts";
 import { isVoter, type MemberId, noMember } from "./members.ts";
 
 export interface SavedState {
@@ -45,8 +45,6 @@ export interface SavedMember {
   readonly state: SavedState;
   readonly log: RaftLog;
 }
-
-export const newMember = (): SavedMember => ({ state: noState, log: new RaftLog() });
 
 interface Unstored {
   readonly change: number;

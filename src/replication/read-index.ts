@@ -1,9 +1,30 @@
 // Raft's ReadIndex for any replica: finds an index that covers every entry committed before the request. A replica that has applied
 // that index can serve a read that misses no acknowledged write.
 
-import { isQuorum, type MemberId, noMember } from "../raft/members.ts";
+import type { IntegerSource } from "../base/ids.ts";
+import type { RaftLog } from "../raft/log.ts";
+import { isQuorum, type MemberId, type Members, noMember } from "../raft/members.ts";
 import { type ReadIndexItem, readIndexLevel } from "./frame.ts";
-import type { GroupOwner, ReplicaGroup } from "./replica-group.ts";
+import type { PeerLevels } from "./member-levels.ts";
+
+/** The part of a replica group that ReadIndex uses. */
+interface Group {
+  readonly name: string;
+  readonly id: MemberId;
+  readonly term: number;
+  readonly leader: MemberId;
+  readonly members: Members;
+  readonly log: Pick<RaftLog, "lastIndex" | "loweredQuorum">;
+  readonly committed: number;
+  readonly isLeading: boolean;
+  readonly isServed: boolean;
+  read(onDone: (isConfirmed: boolean) => void): void;
+}
+
+interface Owner extends PeerLevels {
+  readonly draw: IntegerSource;
+  post(to: MemberId, item: ReadIndexItem): void;
+}
 
 interface Request {
   readonly id: number;
@@ -12,12 +33,12 @@ interface Request {
 }
 
 export class ReadIndex {
-  readonly #group: ReplicaGroup;
-  readonly #owner: GroupOwner;
+  readonly #group: Group;
+  readonly #owner: Owner;
   #request: Request | null = null;
   #lastId = 0;
 
-  constructor(group: ReplicaGroup, owner: GroupOwner) {
+  constructor(group: Group, owner: Owner) {
     this.#group = group;
     this.#owner = owner;
   }

@@ -11,7 +11,6 @@ export const raftPrefix = "$NRG.";
 /** The prefix of Raft frames and other traffic between JetStream servers. No client may use it, even in the system account. */
 const clusterPrefix = "$MIDGE.";
 export const clusterSubjects: string = `${clusterPrefix}>`;
-export const systemPrefix = "$SYS.";
 export const inboxPrefix = "_INBOX.";
 /** Auth callout requests, which contain the credentials of clients. */
 export const calloutSubject = "$SYS.REQ.USER.AUTH";

@@ -15,6 +15,7 @@ import {
   type InterestStatistics,
   type InternalSource,
   interestSource,
+  type Links,
   type MemoryStatistics,
   type MqttPackets,
   noPermissions,
@@ -36,7 +37,6 @@ import { FabricFull } from "./fabric-full.ts";
 import { WasmOp, WasmRows } from "./handoff.ts";
 import { Ingress } from "./ingress.ts";
 import { InternalMessages } from "./internal-messages.ts";
-import type { Links } from "./links.ts";
 import { type FabricExports, instantiate, unsigned, viewsOf } from "./module.ts";
 import type { OutboxMemory } from "./outbox-memory.ts";
 import { optionFlags } from "./slot-flags.ts";

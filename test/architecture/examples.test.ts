@@ -4,9 +4,9 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { AccountRegistry } from "../../src/accounts/account-registry.ts";
 import { configure } from "../../src/config/load.ts";
 import { BunRandom } from "../../src/host/bun-random.ts";
-import { accountErrors } from "../../src/server/account-errors.ts";
 import { foundNode, node } from "../support/find-node.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { fileName, memoryPorts } from "../unit/config/loading.ts";
@@ -48,7 +48,7 @@ describe("a configuration in the documents", () => {
     const ports = memoryPorts({ [fileName]: text });
     const { options, warnings } = configure({ config: fileName }, ports);
     expect(warnings).toEqual([]);
-    expect(accountErrors(options, new BunRandom())).toEqual([]);
+    expect(AccountRegistry.build(options, new BunRandom())).toMatchObject({ ok: true });
   });
 });
 

@@ -4,14 +4,7 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import {
-  innerLayers,
-  jetStreamAssembly,
-  knownCycles,
-  type Layer,
-  layers,
-  outsideFiles,
-} from "./layers.ts";
+import { innerLayers, jetStreamAssembly, type Layer, layers, outsideFiles } from "./layers.ts";
 import { filesBelow, importsOf, resolveImport, root, type SourceFile } from "./source-files.ts";
 
 const sources: readonly SourceFile[] = filesBelow("src", ".ts");
@@ -134,8 +127,8 @@ describe("the modules of src", () => {
     expect(importers.map((file) => file.path)).toEqual([]);
   });
 
-  test("there are no import cycles other than the known ones", () => {
-    expect(importCycles().toSorted()).toEqual(knownCycles.toSorted());
+  test("there are no import cycles, even of types", () => {
+    expect(importCycles()).toEqual([]);
   });
 
   test("the assembly directory imports nothing outside itself", () => {

@@ -329,18 +329,3 @@ export const jetStreamAssembly: readonly string[] = [
   "engine-cluster.ts",
   "engine-deps.ts",
 ];
-
-/**
- * Groups of files in src/ that import each other, directly or indirectly, when type imports count. The linter rejects
- * cycles of value imports. Remove entries as the cycles are broken; do not add any.
- */
-export const knownCycles: readonly (readonly string[])[] = [
-  [
-    "jetstream/api/api-context.ts",
-    "jetstream/api/backup/stream-restore.ts",
-    "jetstream/api/stream-catalog.ts",
-  ],
-  ["links/leafnode/leafnode-session.ts", "links/leafnode/leafnodes.ts"],
-  ["replication/read-index.ts", "replication/replica-group.ts"],
-  ["wasm/fabric.ts", "wasm/links.ts"],
-];

@@ -4,6 +4,9 @@
 import {
   type AccountIndex,
   type Fabric,
+  importGroupPrefix,
+  type LinkKind,
+  linkKind,
   noPermissions,
   type Outcome,
   opKind,
@@ -13,7 +16,6 @@ import {
   type SlotIndex,
   type SubscriptionRef,
 } from "../../src/wasm/fabric.ts";
-import { importGroupPrefix, type LinkKind, linkKind } from "../../src/wasm/links.ts";
 import { bytes, opText, text } from "../contract/fabric/fabric-stage.ts";
 import type { Dice } from "./delivery-dice.ts";
 import { plainOptions } from "./delivery-options.ts";

@@ -15,6 +15,7 @@ import {
   type InterestStatistics,
   type InternalSource,
   interestSource,
+  linkKind,
   type MemoryStatistics,
   noSlot,
   type Outcome,
@@ -31,7 +32,6 @@ import {
   type SubscriptionPage,
   type SubscriptionRef,
 } from "../../src/wasm/fabric.ts";
-import { linkKind } from "../../src/wasm/links.ts";
 import type { OutboxMemory } from "../../src/wasm/outbox-memory.ts";
 import { PlainAnswers } from "./plain-answers.ts";
 import { deliverBatchPlainly } from "./plain-batches.ts";

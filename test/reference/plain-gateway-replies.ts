@@ -1,8 +1,7 @@
 // Routes responses across gateways. It wraps reply subjects in a prefix that names their origin, and remembers the wrapped
 // subjects that it receives.
 
-import type { AccountIndex, SlotIndex } from "../../src/wasm/fabric.ts";
-import { linkKind } from "../../src/wasm/links.ts";
+import { type AccountIndex, linkKind, type SlotIndex } from "../../src/wasm/fabric.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
 
 const latelyMillis = 2000;

@@ -5,6 +5,8 @@ import { reservedQueue } from "../../src/subjects/reserved.ts";
 import {
   type AccountIndex,
   interestSource,
+  type LinkOptions,
+  type Links,
   type Outcome,
   opKind,
   outcome,
@@ -12,7 +14,6 @@ import {
   type PendingOp,
   parseError,
 } from "../../src/wasm/fabric.ts";
-import type { LinkOptions, Links } from "../../src/wasm/links.ts";
 import { isOfLeaf } from "./plain-advertising.ts";
 import { deliver } from "./plain-delivery.ts";
 import { claimsRequester, mayCome } from "./plain-link-answers.ts";

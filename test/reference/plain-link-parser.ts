@@ -1,7 +1,6 @@
 // Parses the protocol of links into messages with their payloads. Other lines are returned unchanged.
 
-import { type ParseError, parseError } from "../../src/wasm/fabric.ts";
-import { type LinkOptions, linkKind } from "../../src/wasm/links.ts";
+import { type LinkOptions, linkKind, type ParseError, parseError } from "../../src/wasm/fabric.ts";
 
 export interface RoutedMessage {
   readonly cluster: string;

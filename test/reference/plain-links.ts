@@ -2,11 +2,11 @@
 // queue group, and writes one line per link.
 
 import { assert } from "../../src/base/assert.ts";
-import { interestSource, noSlot, type SlotIndex } from "../../src/wasm/fabric.ts";
 import {
   type AccountShare,
   accountIntroduction,
   importGroupPrefix,
+  interestSource,
   type LinkedDelivery,
   type LinkInterest,
   type LinkMessage,
@@ -15,7 +15,9 @@ import {
   type LinkTrace,
   linkKind,
   maxWeight,
-} from "../../src/wasm/links.ts";
+  noSlot,
+  type SlotIndex,
+} from "../../src/wasm/fabric.ts";
 import { PlainAdvertising } from "./plain-advertising.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
 import {

@@ -3,13 +3,13 @@
 import { assert } from "../../src/base/assert.ts";
 import {
   type AccountIndex,
+  type LinkOptions,
   noSlot,
   type PermissionsRef,
   type SlotIndex,
   type SlotOptions,
   type SubscriptionRef,
 } from "../../src/wasm/fabric.ts";
-import type { LinkOptions } from "../../src/wasm/links.ts";
 import { PlainGatewayReplies } from "./plain-gateway-replies.ts";
 import { PlainInterest, type PlainSubscription } from "./plain-interest.ts";
 import { PlainOutbox } from "./plain-outbox.ts";

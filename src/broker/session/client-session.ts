@@ -106,10 +106,6 @@ export class ClientSession implements Client, AdmittedSession {
     return this.#isAnnounced;
   }
 
-  get takesInfo(): boolean {
-    return this.#takesInfo;
-  }
-
   get details(): ClientDetails {
     return {
       name: this.#options.name,

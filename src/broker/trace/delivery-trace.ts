@@ -7,12 +7,12 @@ import type { Random } from "../../ports/random.ts";
 import { withOnlyHeader } from "../../protocol/headers.ts";
 import {
   type Fabric,
+  type LinkedDelivery,
   noSlot,
   type SlotIndex,
   type SubscriptionDetail,
   type SubscriptionRef,
 } from "../../wasm/fabric.ts";
-import type { LinkedDelivery } from "../../wasm/links.ts";
 import {
   type ImportTrace,
   type Passage,
@@ -25,8 +25,14 @@ import type { PermissionSet } from "../session/permission-sets.ts";
 import type { Link } from "../session/session.ts";
 import type { Subscriber } from "../subscriber.ts";
 import { traceDestination, traceHop, tracingDisabled } from "./trace-headers.ts";
-import type { TracedConnection, TraceRecord, Undelivered } from "./trace-record.ts";
-import { connectionKind, endsThere, undelivered } from "./trace-record.ts";
+import {
+  connectionKind,
+  endsThere,
+  type TracedConnection,
+  type TraceRecord,
+  type Undelivered,
+  undelivered,
+} from "./trace-record.ts";
 
 /** A trace without delivery ends after this many service imports in a row. */
 const maxSurveyedImports = 256;

@@ -9,11 +9,11 @@ import type {
   AccountUsageLimits,
   ApiAccount,
   OnApiDone,
+  OnChange,
   OnStream,
+  StreamRestore,
 } from "../api/api-context.ts";
 import { ApiCounts } from "../api/api-counts.ts";
-import type { StreamRestore } from "../api/backup/stream-restore.ts";
-import type { OnChange } from "../api/stream-catalog.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import { Advisories } from "../client/advisories.ts";

@@ -9,8 +9,8 @@ import type {
   ConsumerChanges,
   OnApiDone,
   OnConsumer,
+  RestoredConsumer,
 } from "../api/api-context.ts";
-import type { RestoredConsumer } from "../api/backup/stream-restore.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";

@@ -3,9 +3,8 @@
 
 import { trampoline } from "../../base/lists.ts";
 import { messageOf } from "../../base/server-error.ts";
-import type { OnStream } from "../api/api-context.ts";
+import type { OnStream, RestoredConsumer, StreamRestore } from "../api/api-context.ts";
 import type { NatsHash } from "../api/backup/message-block.ts";
-import type { RestoredConsumer, StreamRestore } from "../api/backup/stream-restore.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { resourcesExceeded } from "../resources.ts";
 import type { MessageStore } from "../store/message-store.ts";

@@ -11,9 +11,8 @@ import { jsonPieces } from "../../formats/gradual-json.ts";
 import { decodeRequest, type Kind } from "../../formats/json-kinds.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
-import type { ApiAccount, ApiContext, ApiStream } from "./api-context.ts";
+import type { ApiAccount, ApiContext, ApiStream, ChangeResult } from "./api-context.ts";
 import type { ApiOperation, ExecutionResult, HeaderLines } from "./request-dispatch.ts";
-import type { ChangeResult } from "./stream-catalog.ts";
 
 export const auditSubject = "$JS.EVENT.ADVISORY.API";
 const auditType = "io.nats.jetstream.advisory.v1.api_audit";

@@ -4,9 +4,11 @@
 // No method here throws on bad client input. Every `onDone` is called once, at once or later, when the change is durable. A
 // rejected request changes nothing.
 
+import type { Gradual } from "../../base/gradual.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
+import type { GradualList } from "../../formats/gradual-json.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -18,14 +20,15 @@ import type { DeleteReason } from "../consumer/consumer.ts";
 import type { ConsumerStatus } from "../consumer/consumer-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { EngineSettings } from "../engine-settings.ts";
+import type { MessageStore } from "../store/message-store.ts";
 import type { StreamSourceConfig, SubjectTransformConfig } from "../stream/config/source-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCounts } from "./api-counts.ts";
 import type { ApiWatch } from "./api-watch.ts";
-import type { StreamRestore } from "./backup/stream-restore.ts";
+import type { NatsHash } from "./backup/message-block.ts";
+import type { ClusterAdmin } from "./cluster-admin.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
-import type { OnChange, StreamCatalog } from "./stream-catalog.ts";
 
 /** The server's identity and current settings. A reload may change some of them. */
 export interface ApiContext {
@@ -202,4 +205,114 @@ export interface AccountUsage extends AccountBytes {
   readonly consumers: number;
   /** In a cluster, the usage by tier name. */
   readonly byTier?: ReadonlyMap<string, Omit<AccountUsage, "limits">>;
+}
+
+export interface RestoredConsumer {
+  readonly name: string;
+  readonly config: ConsumerConfig;
+  readonly createdNanos: bigint | null;
+  readonly state: ConsumerBackup;
+}
+
+/** The target of a restore: a stream that stays invisible until the restore has finished. */
+export interface StreamRestore {
+  readonly config: StreamConfig;
+  readonly store: MessageStore;
+  /** The limit on a message's headers and body together. */
+  readonly maxPayload: number;
+  /** The stream's creation time, if the backup records it. */
+  createdNanos: bigint | null;
+  /** The consumers that were added, until `finish` is called. */
+  readonly consumers: readonly RestoredConsumer[];
+  addConsumer(consumer: RestoredConsumer): void;
+  /** Returns an error if the restore must stop, for example at a storage limit. Called periodically while messages are stored. */
+  refusal(): ApiError | null;
+  natsHashOf(name: string): NatsHash;
+  /** Starts the stream and calls `onDone` once all of it is durable. A failure leaves nothing behind. */
+  finish(onDone: OnStream): void;
+  /** Cancels the restore and removes everything stored so far. */
+  abandon(): void;
+}
+
+export interface BackupRequest {
+  /** The sequence range from the restore request, which is the stream's state when the backup was taken. */
+  readonly firstSequence: number;
+  readonly lastSequence: number;
+  readonly nowMicros: number;
+}
+
+export interface StreamChange {
+  readonly account: ApiAccount;
+  /** As requested: zeros and "" where the request says nothing. */
+  readonly config: StreamConfig;
+  readonly isPedantic: boolean;
+  /** Cluster names, the nearest to the client first. */
+  readonly near: readonly string[];
+  /** A meta leader of the previous release makes the change; the catalog only reports the result. */
+  readonly isObserved: boolean;
+}
+
+export type ChangeResult<T> =
+  | { readonly kind: "done"; readonly value: T }
+  | { readonly kind: "refused"; readonly error: ApiError }
+  /** Nothing was changed, and this server is no longer the one to make the change. */
+  | { readonly kind: "retry" }
+  /** A server of the previous release replies. */
+  | { readonly kind: "none" };
+
+export type OnChange<T> = (result: ChangeResult<T>) => void;
+
+export interface StreamPage {
+  readonly streams: readonly object[] | GradualList<ApiStream>;
+  /** Streams whose info is not available. */
+  readonly missing: readonly string[];
+  /** The reason, by stream name, for those missing streams that are known to be offline. */
+  readonly offline: Readonly<Record<string, string>>;
+}
+
+export interface StreamAlternate {
+  readonly name: string;
+  readonly cluster: string;
+}
+
+/**
+ * An account's streams as a set. A standalone server and a cluster each implement it, so request handlers do not need to know
+ * which one they run on. Each callback is called once, possibly before the method returns. A refused change has no effect.
+ */
+export interface StreamCatalog {
+  readonly allowsReplicas: boolean;
+  /** Null on a standalone server. */
+  readonly admin: ClusterAdmin | null;
+  /** The result is the stream's info as JSON text. Creating an identical stream again succeeds. */
+  create(change: StreamChange, onDone: OnChange<string>): void;
+  update(change: StreamChange, onDone: OnChange<string>): void;
+  delete(account: string, stream: string, onDone: OnChange<null>): void;
+  restore(change: StreamChange, onReady: OnChange<StreamRestore>): void;
+  /** The copy of the stream on this server. */
+  find(account: ApiAccount, stream: string): ApiStream | null;
+  configs(account: string): readonly StreamConfig[];
+  /** The sorted names of the streams whose subjects overlap `subject`; "" selects all. */
+  names(account: ApiAccount, subject: string): Gradual<readonly string[]>;
+  /** The infos of the first `limit` of these streams. */
+  list(
+    account: ApiAccount,
+    names: readonly string[],
+    limit: number,
+    onPage: (page: StreamPage) => void,
+  ): void;
+  usage(account: ApiAccount): AccountUsage;
+  /** An update with new consumer limits has passed its check but is not applied yet, so consumers must not change. */
+  awaitsConsumerLimits(stream: ApiStream): boolean;
+  /** A consumer was created (`change` is 1) or deleted (-1) by request. */
+  consumersChanged(stream: ApiStream, change: number, consumer: string): void;
+  /** The `cluster` block of a stream's info. */
+  clusterInfo(account: string, stream: string): object | undefined;
+  /** The `cluster` block of the info of a consumer with this many replicas. */
+  consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined;
+  /** The stream and its mirrors, each with its cluster. */
+  alternates(account: string, stream: string): readonly StreamAlternate[];
+}
+
+export function resultOf<T>(error: ApiError | null, value: T): ChangeResult<T> {
+  return error === null ? { kind: "done", value } : { kind: "refused", error };
 }

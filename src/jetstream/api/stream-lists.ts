@@ -5,7 +5,7 @@ import { type Gradual, inTurns } from "../../base/gradual.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { integer, shape, subjectText } from "../../formats/json-kinds.ts";
 import type { ApiCall } from "./api-call.ts";
-import type { StreamPage } from "./stream-catalog.ts";
+import type { StreamPage } from "./api-context.ts";
 
 export const namesLimit = 1024;
 export const listLimit = 256;

@@ -7,8 +7,8 @@ import { withStreamLevel } from "../asset-level.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest, type StreamRequest } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";
+import type { StreamChange } from "./api-context.ts";
 import { isStreamSupported } from "./server-support.ts";
-import type { StreamChange } from "./stream-catalog.ts";
 import {
   countSubjects,
   maxSubjectDetails,

@@ -7,22 +7,20 @@ import { goJson } from "../../formats/go-json.ts";
 import { GradualList } from "../../formats/gradual-json.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
-import type {
-  AccountUsage,
-  ApiAccount,
-  ApiContext,
-  ApiStream,
-  OnStream,
-} from "../api/api-context.ts";
-import type { StreamRestore } from "../api/backup/stream-restore.ts";
 import {
+  type AccountUsage,
+  type ApiAccount,
+  type ApiContext,
+  type ApiStream,
   type OnChange,
+  type OnStream,
   resultOf,
   type StreamAlternate,
   type StreamCatalog,
   type StreamChange,
   type StreamPage,
-} from "../api/stream-catalog.ts";
+  type StreamRestore,
+} from "../api/api-context.ts";
 import { streamInfoJson } from "../api/stream-info.ts";
 import { pageOf } from "../api/stream-lists.ts";
 import { apiErrors } from "../api-error.ts";

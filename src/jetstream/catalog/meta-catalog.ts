@@ -20,8 +20,20 @@ import {
 import type { ConfigIndex } from "../account/config-index.ts";
 import { KeyedQueue } from "../account/keyed-queue.ts";
 import { errorJson } from "../api/api-call.ts";
-import type { AccountUsage, ApiAccount, ApiContext, ApiStream } from "../api/api-context.ts";
-import type { StreamRestore } from "../api/backup/stream-restore.ts";
+import {
+  type AccountUsage,
+  type ApiAccount,
+  type ApiContext,
+  type ApiStream,
+  type ChangeResult,
+  type OnChange,
+  resultOf,
+  type StreamAlternate,
+  type StreamCatalog,
+  type StreamChange,
+  type StreamPage,
+  type StreamRestore,
+} from "../api/api-context.ts";
 import type { ClusterAdmin } from "../api/cluster-admin.ts";
 import type { ClusterStatus } from "../api/cluster-status.ts";
 import { errorIn, objectIn, requestInfo } from "../api/internal-request.ts";
@@ -32,15 +44,6 @@ import type {
   RequestDispatch,
   RoutedRequest,
 } from "../api/request-dispatch.ts";
-import {
-  type ChangeResult,
-  type OnChange,
-  resultOf,
-  type StreamAlternate,
-  type StreamCatalog,
-  type StreamChange,
-  type StreamPage,
-} from "../api/stream-catalog.ts";
 import { streamInfoJson } from "../api/stream-info.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { withoutReplyKeys } from "../asset-level.ts";

@@ -2,7 +2,7 @@
 
 import { peerOf } from "../../replication/replica-id.ts";
 import { ConfigIndex } from "../account/config-index.ts";
-import type { StreamAlternate } from "../api/stream-catalog.ts";
+import type { StreamAlternate } from "../api/api-context.ts";
 import type { MetaStream } from "../meta/meta-entry.ts";
 import type { MetaState, PlacedStream } from "../meta/meta-state.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";

@@ -6,7 +6,7 @@ import type { LinkUrl } from "../../config/options/link-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { violation } from "../../protocol/violation.ts";
-import { linkKind } from "../../wasm/links.ts";
+import { linkKind } from "../../wasm/fabric.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo, linkInfoLine } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";

@@ -17,8 +17,14 @@ import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { violation } from "../../protocol/violation.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { calloutSubjects } from "../../subjects/reserved.ts";
-import { noPermissions, type PermissionsRef, type SlotOptions } from "../../wasm/fabric.ts";
-import { importGroupPrefix, type LinkMessage, linkKind } from "../../wasm/links.ts";
+import {
+  importGroupPrefix,
+  type LinkMessage,
+  linkKind,
+  noPermissions,
+  type PermissionsRef,
+  type SlotOptions,
+} from "../../wasm/fabric.ts";
 import type { LinkInfo } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
 import { withAccountOfLink } from "./claimed-requester.ts";
@@ -58,7 +64,7 @@ const mqttPrefix = "$MQTT.";
 const encoder: TextEncoder = new TextEncoder();
 
 export interface LeafnodeDeps extends LinkDeps {
-  readonly leafnodes: Leafnodes;
+  readonly leafnodes: Leafnodes<LeafnodeSession>;
   /** The INFO that this server sends to leaf nodes and hubs. The session adds the per-link fields. */
   info(): LinkInfo;
   isSystemAccount(account: Account): boolean;

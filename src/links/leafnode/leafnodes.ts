@@ -2,37 +2,45 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Random } from "../../ports/random.ts";
-import type { LeafnodeSession } from "./leafnode-session.ts";
 
 const loopSubjectBytes = 16;
 
-export class Leafnodes {
+interface JoinedLink {
+  readonly account: Account | null;
+  readonly isDialled: boolean;
+  readonly isSpoke: boolean;
+  readonly remoteAccount: string;
+  readonly remoteName: string;
+  readonly remoteCluster: string;
+}
+
+export class Leafnodes<Link extends JoinedLink> {
   readonly #random: Random;
-  readonly #joined: Set<LeafnodeSession> = new Set();
-  readonly #dialled: Set<LeafnodeSession> = new Set();
+  readonly #joined: Set<Link> = new Set();
+  readonly #dialled: Set<Link> = new Set();
   readonly #loopSubjects: WeakMap<Account, string> = new WeakMap();
 
   constructor(random: Random) {
     this.#random = random;
   }
 
-  get joined(): Iterable<LeafnodeSession> {
+  get joined(): Iterable<Link> {
     return this.#joined;
   }
 
   /** The joined links that this server has dialled. */
-  get dialled(): Iterable<LeafnodeSession> {
+  get dialled(): Iterable<Link> {
     return this.#dialled;
   }
 
-  join(session: LeafnodeSession): void {
+  join(session: Link): void {
     this.#joined.add(session);
     if (session.isDialled) {
       this.#dialled.add(session);
     }
   }
 
-  leave(session: LeafnodeSession): void {
+  leave(session: Link): void {
     this.#joined.delete(session);
     this.#dialled.delete(session);
   }
@@ -46,7 +54,7 @@ export class Leafnodes {
   }
 
   /** Finds an earlier accepted link from the same server for the same accounts. Such a link is dead or configured twice. */
-  twinOf(session: LeafnodeSession): LeafnodeSession | null {
+  twinOf(session: Link): Link | null {
     for (const other of this.#joined) {
       const isTwin =
         other !== session &&
@@ -63,7 +71,7 @@ export class Leafnodes {
   }
 
   /** Whether the dialled server, or its cluster, is already connected to this account as a spoke, which would form a loop. */
-  isBelow({ remoteCluster, remoteName }: LeafnodeSession, account: Account): boolean {
+  isBelow({ remoteCluster, remoteName }: Link, account: Account): boolean {
     return [...this.#joined].some(
       (other) =>
         !other.isDialled &&

@@ -1,8 +1,7 @@
 // Tests that replies across gateways reach the requester, even before its interest has propagated to the other cluster.
 
 import { beforeEach, expect, test } from "bun:test";
-import { noSlot } from "../../../src/wasm/fabric.ts";
-import { type LinkKind, linkKind } from "../../../src/wasm/links.ts";
+import { type LinkKind, linkKind, noSlot } from "../../../src/wasm/fabric.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, type Client, Stage } from "./fabric-stage.ts";
 

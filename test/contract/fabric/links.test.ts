@@ -1,8 +1,13 @@
 // Tests messages to and from other servers: which links receive a message from each source, and how the lines are written.
 
 import { beforeEach, expect, test } from "bun:test";
-import { interestSource } from "../../../src/wasm/fabric.ts";
-import { type LinkKind, type LinkOptions, linkKind, maxWeight } from "../../../src/wasm/links.ts";
+import {
+  interestSource,
+  type LinkKind,
+  type LinkOptions,
+  linkKind,
+  maxWeight,
+} from "../../../src/wasm/fabric.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, type Client, Stage } from "./fabric-stage.ts";
 

@@ -2,8 +2,7 @@
 // a link gets its own hop number.
 
 import { beforeEach, expect, test } from "bun:test";
-import { noSlot } from "../../../src/wasm/fabric.ts";
-import { type LinkKind, type LinkOptions, linkKind } from "../../../src/wasm/links.ts";
+import { type LinkKind, type LinkOptions, linkKind, noSlot } from "../../../src/wasm/fabric.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, type Client, Stage } from "./fabric-stage.ts";
 

@@ -340,6 +340,5 @@ describe("connections", () => {
     expect(tenant?.mayConnect).toBe(false);
     tenant?.removeConnection();
     expect(tenant?.mayConnect).toBe(true);
-    expect(tenant?.connectionsEver).toBe(1);
   });
 });

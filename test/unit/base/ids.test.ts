@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { newNuid, newServerId } from "../../../src/base/ids.ts";
+import { newNuid } from "../../../src/base/ids.ts";
 
 function counting(): { below(bound: number): number } {
   let next = 0;
@@ -10,10 +10,6 @@ function counting(): { below(bound: number): number } {
     },
   };
 }
-
-test("a server id has 56 letters of base32 and begins with N", () => {
-  expect(newServerId(counting())).toMatch(/^N[A-Z2-7]{55}$/);
-});
 
 test("a nuid has 22 letters of base62", () => {
   expect(newNuid(counting())).toMatch(/^[0-9A-Za-z]{22}$/);

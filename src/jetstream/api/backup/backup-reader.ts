@@ -5,13 +5,13 @@ import { equalBytes, utf8Text } from "../../../base/bytes.ts";
 import { decodeText, integer, sequence, shape } from "../../../formats/json-kinds.ts";
 import { S2Error } from "../../../formats/s2-block.ts";
 import { S2StreamReader } from "../../../formats/s2-stream.ts";
+import type { BackupRequest, StreamRestore } from "../api-context.ts";
 import { type ArchiveEntry, ArchiveReader, archiveMagic } from "./archive.ts";
 import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import { readConsumerRecord } from "./consumer-record.ts";
 import { FileBackup } from "./file-backup.ts";
 import { RestoredMessages } from "./restored-messages.ts";
-import type { BackupRequest, StreamRestore } from "./stream-restore.ts";
 
 const stateName = "state.json";
 const consumerPrefix = "consumers/";

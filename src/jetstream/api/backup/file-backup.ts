@@ -4,11 +4,11 @@
 import { byteTextAt, byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { utf8Text } from "../../../base/bytes.ts";
 import { decodeText, shape, subjectText, timeNanos } from "../../../formats/json-kinds.ts";
+import type { BackupRequest, RestoredConsumer, StreamRestore } from "../api-context.ts";
 import { BackupError } from "./backup-error.ts";
 import { readConsumerMeta, readConsumerState } from "./consumer-record.ts";
 import { type BlockRecord, readMessageBlock } from "./message-block.ts";
 import { RestoredMessages } from "./restored-messages.ts";
-import type { BackupRequest, RestoredConsumer, StreamRestore } from "./stream-restore.ts";
 import { TarReader } from "./tar-reader.ts";
 
 const streamMeta = "meta.inf";

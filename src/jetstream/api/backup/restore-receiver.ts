@@ -7,10 +7,9 @@ import type { Timers } from "../../../ports/timers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
 import type { ConsumerConfig } from "../../consumer/config/consumer-config.ts";
-import type { ApiStream } from "../api-context.ts";
+import type { ApiStream, BackupRequest, StreamRestore } from "../api-context.ts";
 import { BackupError } from "./backup-error.ts";
 import { BackupReader } from "./backup-reader.ts";
-import type { BackupRequest, StreamRestore } from "./stream-restore.ts";
 
 /** The restore fails if no chunk arrives for this long. */
 const stallMillis = 5000;

@@ -12,8 +12,8 @@ import {
 import { expiryOf, parseTtl } from "../../stream/publish/message-ttl.ts";
 import { NatsHeaders, natsHeader } from "../../stream/publish/nats-headers.ts";
 import { maxHeaderBytes } from "../../stream/publish/rules/headers.ts";
+import type { StreamRestore } from "../api-context.ts";
 import { BackupError } from "./backup-error.ts";
-import type { StreamRestore } from "./stream-restore.ts";
 
 /** A message, with the positions of its headers and body in `bytes`. */
 export interface MessageParts {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { StreamRestore } from "../../../../src/jetstream/api/backup/stream-restore.ts";
+import type { StreamRestore } from "../../../../src/jetstream/api/api-context.ts";
 import type { ApiError } from "../../../../src/jetstream/api-error.ts";
 import type { ConsumerBackup } from "../../../../src/jetstream/consumer/state/consumer-backup.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";

@@ -1,12 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import type { ApiConsumer, ApiStream } from "../../../../../src/jetstream/api/api-context.ts";
+import type {
+  ApiConsumer,
+  ApiStream,
+  RestoredConsumer,
+  StreamRestore,
+} from "../../../../../src/jetstream/api/api-context.ts";
 import { archiveHead, archiveMagic } from "../../../../../src/jetstream/api/backup/archive.ts";
 import { BackupReader } from "../../../../../src/jetstream/api/backup/backup-reader.ts";
 import { BackupWriter } from "../../../../../src/jetstream/api/backup/backup-writer.ts";
-import type {
-  RestoredConsumer,
-  StreamRestore,
-} from "../../../../../src/jetstream/api/backup/stream-restore.ts";
 import { type ApiError, apiErrors } from "../../../../../src/jetstream/api-error.ts";
 import type { ConsumerBackup } from "../../../../../src/jetstream/consumer/state/consumer-backup.ts";
 import { MemoryStore } from "../../../../../src/jetstream/store/memory-store.ts";
