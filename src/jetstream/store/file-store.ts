@@ -157,7 +157,18 @@ export class FileStore implements MessageStore {
 
   whenSynced(onDone: () => void): void {
     this.integrity.save();
-    this.#syncs.add(onDone);
+    // A replica's log must keep an erasure until it is complete, so that it is repeated after a crash.
+    this.#log.whenErased(0, (result) => result === "interrupted" || this.#syncs.add(onDone));
+  }
+
+  whenErased(sequence: number, onDone: (isErased: boolean) => void): void {
+    this.#log.whenErased(sequence, (result) => onDone(result === "erased"));
+  }
+
+  eraseRemoved(sequence: number): void {
+    if (this.#log.failure === null && !this.index.isPresent(sequence)) {
+      this.#erase(sequence, true);
+    }
   }
 
   /** Holds back all writes until `described` is called. */
@@ -220,9 +231,9 @@ export class FileStore implements MessageStore {
   remove(sequence: number, erases: boolean): boolean {
     if (this.#log.failure !== null || !this.index.isPresent(sequence)) {
       this.integrity.removeLost(sequence, sequence);
-      if (erases && this.#log.failure === null) {
+      if (erases) {
         // A crash can occur between removal and overwriting, and a replica then applies the erasure again.
-        this.#erase(sequence, true);
+        this.eraseRemoved(sequence);
       }
       return false;
     }

@@ -134,6 +134,10 @@ export interface MessageStore {
    * cannot be read: it then stays, or is removed but not erased, and the call must be repeated.
    */
   remove(sequence: number, erases: boolean): boolean;
+  /** Erases a message that was removed earlier, if its record is still stored. Throws UnreadableError. */
+  eraseRemoved?(sequence: number): void;
+  /** Calls `onDone` when the erasure of a message has ended, with true if its bytes are durably gone. Absent if erasing is immediate. */
+  whenErased?(sequence: number, onDone: (isErased: boolean) => void): void;
   /** Restores a lost message. Returns false if it is not lost, or cannot be accepted now. */
   restore?(message: NewMessage): boolean;
   /**
@@ -149,7 +153,7 @@ export interface MessageStore {
   /** All changes up to this ticket are durable: synced or, with a sync interval or async persistence, written. */
   readonly durable: number;
   /**
-   * Calls `onDone` once all changes so far are synced, regardless of the sync mode. It is never called if the disk fails first.
+   * Calls `onDone` once all changes so far are synced and erased, regardless of the sync mode. It is never called if the disk fails first.
    */
   whenSynced(onDone: () => void): void;
   /** Called when `durable` has advanced, but never from within a call to this store. There is one listener, which is set once. */

@@ -17,6 +17,7 @@ export interface RemovalTarget {
   readonly store: MessageStore;
   readonly timers: Timers;
   readonly isAlive: boolean;
+  readonly isReplicated: boolean;
   propose(entry: StreamEntry, onCommitted?: OnCommitted): void;
   purgeNow(request: PurgeRequest, onCommitted?: OnCommitted): void;
   whenDurable(onDone: OnStreamDone): void;
@@ -41,10 +42,25 @@ export function removeRequested(
   const isUnread = result === "unavailable";
   if (isUnread) {
     timers.endOfTurn(() => onDone(apiErrors.streamMsgDeleteFailed(unreadableNow)));
+  } else if (isThere && erases && !target.isReplicated) {
+    confirmErasure(target, sequence, onDone);
   } else if (isFound) {
     target.whenDurable(onDone);
+  } else if (erases && !target.isReplicated) {
+    // The client may be repeating a request that a crash interrupted between the removal and the erasure.
+    attemptRead(() => store.eraseRemoved?.(sequence));
   }
   return isFound || isUnread;
+}
+
+/** An unreplicated stream has no Raft log from which to repeat an erasure after a crash, so the caller waits until it is complete. */
+function confirmErasure(target: RemovalTarget, sequence: number, onDone: OnStreamDone): void {
+  const conclude = (isErased: boolean): void => {
+    const error = apiErrors.streamMsgDeleteFailed("the message was removed but not erased");
+    target.whenDurable((failure) => onDone(failure ?? (isErased ? null : error)));
+  };
+  const { store } = target;
+  store.whenErased === undefined ? conclude(true) : store.whenErased(sequence, conclude);
 }
 
 /** A large purge is spread over several turns. */

@@ -39,6 +39,10 @@ export interface CompactedLog {
   /** True if records or a footer will still be written to the segment. */
   isUnfinished(segment: Segment): boolean;
   replace(olds: readonly Segment[], by: Segment): void;
+  /** True if a caller waits for an erasure, so that a requested rewrite starts without delay. */
+  readonly isErasureAwaited: boolean;
+  /** Called when a compaction has ended, or there was nothing to compact. `failed` are the segments that it could not rewrite. */
+  onCompacted(failed: readonly Segment[]): void;
 }
 
 interface Work {
@@ -64,6 +68,8 @@ export class LogCompaction {
   #timer: Disposable | null = null;
   #work: Work | null = null;
   #isOver = false;
+  /** The number of finished compactions whose old files have not been deleted yet. */
+  #unremoved = 0;
   /** Segments to rewrite even if they are not sparse: repaired ones, and sealed ones with messages to erase. */
   readonly #wanted: Set<Segment> = new Set();
   /** Damaged segments, which are left unchanged. */
@@ -76,6 +82,9 @@ export class LogCompaction {
 
   /** Considers a segment for compaction after one of its messages was removed or it was finished. */
   note(segment: Segment): void {
+    if (this.#wanted.size > 0 && this.#wanted.has(segment)) {
+      this.hurry();
+    }
     if (this.#timer === null && this.#isCandidate(segment)) {
       this.#schedule(delayMillis);
     }
@@ -85,7 +94,29 @@ export class LogCompaction {
   want(segment: Segment): void {
     this.#refused.delete(segment);
     this.#wanted.add(segment);
+    this.hurry();
     this.#schedule(delayMillis);
+  }
+
+  /** Ends the delay before the next compaction if a caller waits for an erasure. */
+  hurry(): void {
+    if (this.#work === null && this.#log.isErasureAwaited) {
+      this.#timer?.[Symbol.dispose]();
+      this.#timer = null;
+      this.#schedule(pauseMillis);
+    }
+  }
+
+  willRewrite(segment: Segment): boolean {
+    return this.#wanted.has(segment) && !this.#refused.has(segment);
+  }
+
+  /** True if a temporary or replaced file may hold records of the segment. Null stands for the segments that were dropped. */
+  mayHaveCopy(segment: Segment | null): boolean {
+    const work = this.#work;
+    const isCopied =
+      work !== null && (segment === null ? !this.#areThere(work) : work.olds.includes(segment));
+    return isCopied || this.#unremoved > 0;
   }
 
   /** A message was restored into the segment. A rewrite in progress may have passed its position, and starts again. */
@@ -128,14 +159,23 @@ export class LogCompaction {
   #attempt(work: () => void): void {
     const failure = failureOf(work);
     if (failure !== null) {
-      this.#deps.log.warn(`JetStream: ${failure.message}: the segments were not compacted`);
-      this.#drop();
+      this.#abandon(failure);
     }
+  }
+
+  #abandon(failure: Error): void {
+    this.#deps.log.warn(`JetStream: ${failure.message}: the segments were not compacted`);
+    const failed = [...this.#wanted, ...(this.#work?.olds ?? [])];
+    this.#drop();
+    this.#log.onCompacted(failed);
   }
 
   #step(): void {
     this.#work ??= this.#begin();
     const work = this.#work;
+    if (work === null) {
+      this.#log.onCompacted([]);
+    }
     if (work === null || work.ticket > 0) {
       return;
     }
@@ -168,7 +208,10 @@ export class LogCompaction {
    */
   #begin(): Work | null {
     const { segments } = this.#log.list;
-    const start = segments.findIndex((segment) => this.#isCandidate(segment));
+    let start = segments.findIndex((segment) => this.#isCandidate(segment));
+    if (start > 0 && this.#joinsPrevious(segments[start], segments[start - 1])) {
+      start--;
+    }
     const [first] = segments.slice(start, start + 1);
     if (start < 0 || first === undefined) {
       return null;
@@ -184,6 +227,19 @@ export class LogCompaction {
       olds.push(segment);
     }
     return this.#workOn(olds, first, segments[start - 1]);
+  }
+
+  /** Each erasure in a sealed log finishes the newest segment, so small ones are merged to limit the number of files. */
+  #joinsPrevious(segment: Segment | undefined, previous: Segment | undefined): boolean {
+    const { minBytes, maxBytes } = this.#deps.segmentLimits;
+    return (
+      segment !== undefined &&
+      previous !== undefined &&
+      this.#wanted.has(segment) &&
+      !(segment.isDamaged || previous.isDamaged || this.#refused.has(previous)) &&
+      previous.end + segment.end <= minBytes &&
+      previous.liveBytes + segment.liveBytes <= maxBytes / 2
+    );
   }
 
   #isCandidate(segment: Segment): boolean {
@@ -314,6 +370,7 @@ export class LogCompaction {
     this.#refused.add(segment);
     this.#drop();
     this.#schedule(pauseMillis);
+    this.#log.onCompacted([segment]);
   }
 
   #copyRecord(work: Work, bytes: Uint8Array, view: DataView, at: number): void {
@@ -346,8 +403,7 @@ export class LogCompaction {
         return;
       }
       if (failure !== null) {
-        this.#deps.log.warn(`JetStream: ${failure.message}: the segments were not compacted`);
-        this.#drop();
+        this.#abandon(failure);
         return;
       }
       work.isSynced = true;
@@ -369,26 +425,36 @@ export class LogCompaction {
     const areThere = this.#areThere(work);
     if (first === undefined || !areThere) {
       this.#drop();
+      this.#schedule(pauseMillis);
       return;
     }
     this.#work = null;
     work.file[Symbol.dispose]();
     files.close(first.path);
     disk.rename(work.file.path, first.path);
-    this.#log.replace(work.olds, this.#newSegment(work, first));
+    const segment = this.#newSegment(work, first);
+    this.#log.replace(work.olds, segment);
     if (work.olds.some(({ isRepaired }) => isRepaired)) {
       this.#deps.log.notice(`JetStream: damaged segment ${first.path} has been rewritten`);
     }
-    for (const segment of work.olds) {
-      this.#wanted.delete(segment);
+    for (const old of work.olds) {
+      this.#wanted.delete(old);
     }
-    directories.sync(directory, (failure) => {
-      if (failure === null) {
-        this.#attempt(() => {
-          this.#removeOthers(work.olds.slice(1));
-        });
+    const onSynced = (failure: Error | null): void => {
+      const kept = failure ?? failureOf(() => this.#removeOthers(work.olds.slice(1)));
+      this.#unremoved--;
+      if (kept !== null) {
+        this.#deps.log.warn(`JetStream: ${kept.message}: the old segments were not deleted`);
       }
-    });
+      if (!this.#isOver) {
+        this.#log.onCompacted(kept === null ? [] : [segment]);
+      }
+    };
+    this.#unremoved++;
+    const thrown = failureOf(() => directories.sync(directory, onSynced));
+    if (thrown !== null) {
+      onSynced(thrown);
+    }
     this.#schedule(pauseMillis);
   }
 

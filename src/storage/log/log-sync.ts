@@ -149,8 +149,10 @@ export class LogSync {
     }
   }
 
-  /** Includes a file in the next sync, for a change that no caller waits for. */
+  /** Includes a file in the next sync, for a change that is not at the end of the log. */
   touched(path: string): void {
+    // A compacted file has the path of one that was forgotten.
+    this.#forgotten.delete(path);
     if (!this.#unsynced.includes(path)) {
       this.#unsynced.unshift(path);
     }

@@ -15,7 +15,7 @@ import { isSegmentFull } from "../segment/segment-size.ts";
 import { SegmentTable } from "../segment/segment-table.ts";
 import { type CompactedLog, LogCompaction } from "./log-compaction.ts";
 import type { LogDeps } from "./log-deps.ts";
-import { LogErasing } from "./log-erasing.ts";
+import { type ErasingLog, type ErasureResult, LogErasing } from "./log-erasing.ts";
 import type { LogCheckpoint } from "./log-recovery.ts";
 import { LogSync } from "./log-sync.ts";
 import { type LogEnd, LogWriter } from "./log-writer.ts";
@@ -61,7 +61,7 @@ export interface SegmentedLogContext extends LogEnd {
   readonly firstSequence: number;
 }
 
-export class SegmentedLog implements Committed, CompactedLog {
+export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly directory: string;
   readonly sealer: Sealer | null;
   readonly #deps: LogDeps;
@@ -84,7 +84,7 @@ export class SegmentedLog implements Committed, CompactedLog {
   #finished: Segment | null = null;
   #begunAtMillis: number;
   #hasBatch = false;
-  /** True if the active segment is damaged, so that the next batch must start a new one. */
+  /** True if the active segment must be rewritten, so that the next batch must start a new one. */
   #mustRoll = false;
   #isMarked = false;
   readonly #removals: PendingRemovals = new PendingRemovals();
@@ -116,7 +116,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     this.list = list;
     this.firstSequence = context.firstSequence;
     this.#compaction = new LogCompaction(deps, this);
-    this.#erasing = new LogErasing(deps, list, this.#compaction);
+    this.#erasing = new LogErasing(deps, this, this.#compaction);
     this.#begunAtMillis = deps.clock.monotonicMillis();
     deps.assets.opened();
     const { last } = list;
@@ -273,15 +273,43 @@ export class SegmentedLog implements Committed, CompactedLog {
   erase(sequence: number): void {
     this.#erasedAtMillis = this.#deps.clock.monotonicMillis();
     this.#leaveRedoLog();
-    this.#erasing.want(sequence, this.written);
+    this.#erasing.want(sequence);
   }
 
   /** Like `erase`, for a message that was removed earlier, if its record is still stored. Throws DiskError. */
   eraseRemoved(sequence: number): void {
-    if ((this.list.blockOf(sequence)?.find(sequence) ?? -1) >= 0) {
-      this.#change();
+    if (this.#erasing.isStored(sequence)) {
+      this.touch(null);
       this.erase(sequence);
     }
+  }
+
+  /** Calls `onDone` when the messages erased so far are in no file, even after a power failure. Only `sequence` can fail it. */
+  whenErased(sequence: number, onDone: (result: ErasureResult) => void): void {
+    this.#erasing.whenDone(sequence, onDone);
+    if (this.isErasureAwaited) {
+      this.#compaction.hurry();
+    }
+    if (this.#isRelaxed && this.isErasureAwaited) {
+      this.syncWritten();
+    }
+  }
+
+  get isErasureAwaited(): boolean {
+    return this.#erasing.isAwaited;
+  }
+
+  onCompacted(failed: readonly Segment[]): void {
+    if (this.failure === null && this.#erasing.isPending) {
+      this.#failWith(failureOf(() => this.#erasing.onCompacted(failed)));
+    }
+  }
+
+  touch(path: string | null): void {
+    if (path !== null) {
+      this.#sync.touched(path);
+    }
+    this.skipTo(this.#writer.nextSequence);
   }
 
   /** Writes a tombstone for lost messages that are now known to be removed. They are no longer counted in any segment. */
@@ -310,7 +338,7 @@ export class SegmentedLog implements Committed, CompactedLog {
   /** Appends nothing more to this segment. Also causes a sync, which a rewrite waits for. */
   finish(segment: Segment): void {
     this.#mustRoll ||= segment === this.#active;
-    this.skipTo(this.#writer.nextSequence);
+    this.touch(null);
   }
 
   skipTo(next: number): void {
@@ -333,6 +361,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     if (this.failure === null) {
       this.failure = reason;
       this.#sync.abandon();
+      this.#erasing.interrupt();
       this.#deps.group.forget(this);
       this.#owner.onFailed(reason);
     }
@@ -340,6 +369,7 @@ export class SegmentedLog implements Committed, CompactedLog {
 
   /** Resolves when all changes are durable or the log has failed. */
   async settle(): Promise<void> {
+    this.#erasing.interrupt();
     // Yield first, so that no callback runs inside the owner's call.
     await Promise.resolve();
     while (
@@ -401,7 +431,7 @@ export class SegmentedLog implements Committed, CompactedLog {
   // segment; and only if no erase is pending, because a message to erase must precede the sync marker of the batch that removed
   // it.
   get #mayWrite(): boolean {
-    const mayOverlap = !this.#isActiveNew && !this.#erasing.isWaiting && this.#sync.hasRoom;
+    const mayOverlap = !this.#isActiveNew && !this.#erasing.needsMarker && this.#sync.hasRoom;
     const isLong = this.#writer.pendingBytes >= this.#deps.secondSyncBytes;
     const maySync = !this.#sync.isRunning || (mayOverlap && isLong);
     return !this.isHeld && this.#releasing === null && (this.#isRelaxed || maySync);
@@ -412,7 +442,7 @@ export class SegmentedLog implements Committed, CompactedLog {
       return false;
     }
     const sinceMillis = this.#deps.clock.monotonicMillis() - this.#erasedAtMillis;
-    return sinceMillis < unsharedMillis || this.#erasing.isWaiting;
+    return sinceMillis < unsharedMillis || this.#erasing.isPending;
   }
 
   /** Holds back the batch with an erasure until the redo log has no copy of the message, which a replay would also restore. */
@@ -568,10 +598,17 @@ export class SegmentedLog implements Committed, CompactedLog {
       this.#sync.start(this.#flushed);
       return;
     }
-    this.#deps.group.syncLater(this);
+    this.#syncRelaxed();
     this.#writer.letGo();
     this.durable = this.#flushed;
     this.#owner.onDurable();
+  }
+
+  #syncRelaxed(): void {
+    this.#deps.group.syncLater(this);
+    if (this.isErasureAwaited) {
+      this.syncWritten();
+    }
   }
 
   #onSynced(ticket: number): void {
@@ -599,12 +636,12 @@ export class SegmentedLog implements Committed, CompactedLog {
     if (this.failure !== null) {
       return;
     }
-    if (this.#erasing.isWaiting || this.#mustRoll) {
+    if (this.#erasing.isPending || this.#mustRoll) {
       this.#erase();
     }
     // Reschedule data that was written during this sync and missed its own sync because this one was running.
     if (this.#isRelaxed && this.#sync.isBehind) {
-      this.#deps.group.syncLater(this);
+      this.#syncRelaxed();
     }
   }
 
@@ -612,15 +649,9 @@ export class SegmentedLog implements Committed, CompactedLog {
    * Erases messages that a durable sync marker covers. The marker before the removal does; a relaxed log may need a later one.
    */
   #erase(): void {
-    const durable = this.#isRelaxed ? this.#sync.marked : this.synced;
-    this.#failWith(
-      failureOf(() => {
-        for (const path of this.#erasing.run(durable)) {
-          this.#sync.touched(path);
-        }
-      }),
-    );
-    if ((this.#erasing.isWaiting || this.#mustRoll) && !this.#hasBatch) {
+    const marked = this.#isRelaxed ? this.#sync.marked : this.synced;
+    this.#failWith(failureOf(() => this.#erasing.advance(marked, this.synced)));
+    if ((this.#erasing.needsMarker || this.#mustRoll) && !this.#hasBatch) {
       this.#beginBatch();
     }
   }

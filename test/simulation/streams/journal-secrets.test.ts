@@ -70,6 +70,35 @@ test.each([0, 1500, 3000])(
   },
 );
 
+test.each([
+  [1, 0],
+  [3, 0],
+  [3, 300],
+  [3, 1200],
+])(
+  "a compressed stream with %d replicas completes an erasure if the power fails %d ms after the confirmation",
+  async (replicas, millis) => {
+    const cluster = new StreamCluster(97);
+    await cluster.play(async () => {
+      // Text without repetitions stays readable in a compressed block.
+      const text = "CARD-4971-8305-2246-9158";
+      await createStream(cluster, "S", { num_replicas: replicas, compression: "s2" });
+      await publish(cluster, 0, "S", ["before", text, "after"]);
+      await cluster.pause(1500);
+      const inSegments = readable(cluster, text).filter((path) => path.endsWith(".log"));
+      expect(inSegments).toHaveLength(replicas);
+      await erase(cluster);
+      await cluster.pause(millis);
+      for (const at of servers) {
+        cluster.losePower(at);
+        cluster.start(at);
+      }
+      await cluster.pause(10_000);
+      expect(readable(cluster, text)).toEqual([]);
+    });
+  },
+);
+
 test("a replica that missed an erasure and catches up by snapshot erases the message too", async () => {
   const cluster = new StreamCluster(93);
   await cluster.play(async () => {
