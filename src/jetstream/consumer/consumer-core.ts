@@ -168,6 +168,29 @@ export class ConsumerCore {
     return this.sender.sendStatus(to, header);
   }
 
+  /** Whether the message's first delivery is still to come, as far as the ledger knows. */
+  isUndelivered(sequence: number): boolean {
+    return sequence >= this.cursor.next || this.ledger.order?.heldBack.has(sequence) === true;
+  }
+
+  /**
+   * Calls back when the state is durable, and never if it cannot be stored. That includes the removals from the stream that the state
+   * relies on, because a message that came back after a crash would be delivered again.
+   */
+  whenDurable(onDurable: () => void): void {
+    const { removedTicket } = this;
+    this.stateStore.whenDurable((failure) => {
+      if (failure !== null) {
+        return;
+      }
+      if (removedTicket <= this.streamDurable) {
+        onDurable();
+      } else {
+        this.deps.stream.whenDurable?.((error) => error === null && onDurable());
+      }
+    });
+  }
+
   acknowledge(sequence: number): void {
     const wasFull = this.isFull;
     const wasExceeded = this.ledger.exceeded.has(sequence);

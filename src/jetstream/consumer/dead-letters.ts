@@ -244,10 +244,9 @@ export class DeadLetters implements RemovalGuard {
   }
 
   #send(sequence: number): void {
-    const { ledger, deps, cursor } = this.#core;
+    const { ledger, deps } = this.#core;
     const { stream, name, createdNanos } = deps;
-    const isUndelivered = sequence >= cursor.next || ledger.order?.heldBack.has(sequence) === true;
-    const isWaiting = this.#undelivered.has(sequence) && isUndelivered;
+    const isWaiting = this.#undelivered.has(sequence) && this.#core.isUndelivered(sequence);
     const deliveries = ledger.exceeded.get(sequence) ?? (isWaiting ? 0 : undefined);
     const view = this.#view;
     const result = deliveries === undefined ? "absent" : readMessage(stream.store, sequence, view);

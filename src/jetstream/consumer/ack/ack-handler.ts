@@ -1,5 +1,6 @@
-// Receives a consumer's acknowledgements, parses them in place and applies them. If an +ACK or +TERM has a reply subject, the
-// reply is sent once its effect is durable.
+// Receives a consumer's acknowledgements, parses them in place and applies them. An acknowledgement with a reply subject is
+// confirmed once its effect is durable. It gets no reply if it cannot take effect, as when a restart or a leader change has lost the
+// record of its delivery.
 
 import { containedError } from "../../../base/input-guard.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
@@ -104,12 +105,14 @@ export class AckHandler {
         this.#requests.take(message, bodyStart + "+NXT".length, bodyLength - "+NXT".length);
         break;
       case "nak":
-        this.#nak();
-        this.#replyNow(message);
+        if (this.#nak()) {
+          this.#replyLater(message);
+        }
         break;
       case "progress":
-        this.#progress();
-        this.#replyNow(message);
+        if (this.#progress()) {
+          this.#replyLater(message);
+        }
         break;
       case "term":
         this.#terminate(message);
@@ -119,20 +122,28 @@ export class AckHandler {
     }
   }
 
-  /** Returns whether a reply should be sent. A message that was never delivered gets none. */
+  /** Returns whether the acknowledgement may be confirmed. */
   acknowledge(sequence: number, consumerSequence: number, isSampled = true): boolean {
     const core = this.#core;
-    const { ledger, config } = core;
-    if (sequence >= core.cursor.next && !config.flowControl) {
+    const { config } = core;
+    const isDelivered = !core.isUndelivered(sequence);
+    if (!(isDelivered || (config.flowControl && config.ackPolicy !== "explicit"))) {
       return this.#isUnknown(sequence);
     }
-    if (config.ackPolicy === "explicit") {
-      if (isSampled && this.#samplePercent > 0) {
-        this.#sample(sequence, consumerSequence);
-      }
-      core.acknowledge(sequence);
-      return true;
+    if (config.ackPolicy !== "explicit") {
+      this.#acknowledgeAll(sequence, consumerSequence);
+      return isDelivered;
     }
+    if (isSampled && this.#samplePercent > 0) {
+      this.#sample(sequence, consumerSequence);
+    }
+    core.acknowledge(sequence);
+    return true;
+  }
+
+  #acknowledgeAll(sequence: number, consumerSequence: number): void {
+    const core = this.#core;
+    const { ledger } = core;
     core.hasAcknowledged = true;
     const wasFull = core.isFull;
     if (core.keepsUntilAcknowledged) {
@@ -145,8 +156,14 @@ export class AckHandler {
       if (wasFull) {
         core.owner.wantPump();
       }
+      return;
     }
-    return true;
+    // A redelivery or a lost delivery can move the floor's consumer sequence past that of messages which are still pending.
+    const { pending } = ledger;
+    for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence; ) {
+      core.acknowledge(pending.sequence(at));
+      at = pending.first();
+    }
   }
 
   /** Called at the end of a turn, after the state store has settled. Sends the waiting replies once the state is durable. */
@@ -156,11 +173,9 @@ export class AckHandler {
     }
     const replies = this.#replies;
     this.#replies = [];
-    this.#core.stateStore.whenDurable((failure) => {
-      if (failure === null) {
-        for (const reply of replies) {
-          this.#core.sender.sendStatus(reply, noBytes);
-        }
+    this.#core.whenDurable(() => {
+      for (const reply of replies) {
+        this.#core.sender.sendStatus(reply, noBytes);
       }
     });
   }
@@ -184,19 +199,22 @@ export class AckHandler {
     }
   }
 
-  /** Handles -NAK: redelivers the message immediately or after the requested delay. */
-  #nak(): void {
+  /** Handles -NAK: redelivers the message immediately or after the requested delay. Returns whether it may be confirmed. */
+  #nak(): boolean {
     const core = this.#core;
     const { ledger, advisories } = core;
     const { streamSequence, consumerSequence, deliveries } = numbers;
+    if (core.isUndelivered(streamSequence)) {
+      return false;
+    }
     if (deliveries === 0) {
       core.order?.retry(streamSequence);
     }
-    const shouldNotify =
+    const isCurrent =
       consumerSequence > ledger.floorConsumer && consumerSequence <= ledger.deliveredConsumer + 1;
     const index = ledger.pending.find(streamSequence);
-    if (!shouldNotify || index === -1) {
-      return;
+    if (!isCurrent || index === -1) {
+      return index === -1;
     }
     const argument = this.#argument;
     const delay = this.#delayMillis;
@@ -211,16 +229,18 @@ export class AckHandler {
       ledger.waitFrom(index, core.now + delay - wait);
     }
     core.owner.wantPump();
+    return true;
   }
 
-  /** Handles +WPI (work in progress): restarts the ack wait. */
-  #progress(): void {
+  /** Handles +WPI (work in progress): restarts the ack wait. Returns whether it may be confirmed. */
+  #progress(): boolean {
     const core = this.#core;
     const index = core.ledger.pending.find(numbers.streamSequence);
     if (index !== -1) {
       core.ledger.waitFrom(index, core.now);
       core.owner.touch();
     }
+    return !core.isUndelivered(numbers.streamSequence);
   }
 
   /** Handles +TERM: the message is never redelivered. */
@@ -247,7 +267,7 @@ export class AckHandler {
       core.unblock(sequence, "terminated", reason);
       return true;
     }
-    if (config.ackPolicy === "all") {
+    if (config.ackPolicy === "all" && !core.isUndelivered(sequence)) {
       let before = -1;
       let index = pending.first();
       while (index !== -1 && pending.sequence(index) < sequence) {

@@ -248,7 +248,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     }
     const queues = this.#queues;
     this.#releases++;
-    this.#whenDurable(() => {
+    this.#core.whenDurable(() => {
       this.#releases--;
       for (const key of keys) {
         queues.release(key);
@@ -265,31 +265,6 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return ledger.pending.find(sequence) !== -1;
   }
 
-  /** Calls back when the consumer's state and the stream's removals are durable, and never if they cannot be stored. */
-  #whenDurable(onDurable: () => void): void {
-    const core = this.#core;
-    const { removedTicket } = core;
-    core.stateStore.whenDurable((failure) => {
-      if (failure !== null || core.hasEnded) {
-        return;
-      }
-      if (removedTicket <= core.streamDurable) {
-        onDurable();
-      } else {
-        this.#whenStreamDurable(onDurable);
-      }
-    });
-  }
-
-  #whenStreamDurable(onDurable: () => void): void {
-    const core = this.#core;
-    core.deps.stream.whenDurable?.((failure) => {
-      if (failure === null && !core.hasEnded) {
-        onDurable();
-      }
-    });
-  }
-
   onRemoved(sequence: number, isPurged: boolean): void {
     const core = this.#core;
     core.removedTicket = core.deps.stream.store.written;
@@ -303,9 +278,11 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   onPurged(): void {
     if (!this.#awaitsPurge) {
       this.#awaitsPurge = true;
-      this.#whenStreamDurable(() => {
-        this.#awaitsPurge = false;
-        this.#core.owner.wantPump();
+      this.#core.deps.stream.whenDurable?.((failure) => {
+        if (failure === null) {
+          this.#awaitsPurge = false;
+          this.#core.owner.wantPump();
+        }
       });
     }
   }
@@ -423,7 +400,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     const queues = this.#queues;
     this.#phase = "syncing";
     this.#core.stateStore.moved();
-    this.#whenDurable(() => {
+    this.#core.whenDurable(() => {
       if (queues === this.#queues) {
         this.#phase = "running";
         this.#core.owner.wantPump();
