@@ -18,8 +18,6 @@ const maxBusyBytes = 16 * 1024 * 1024;
 export const heartbeatTicks = 4;
 /** A peer is considered down after this long without a frame. */
 const silentMillis = 1500;
-/** Below `silentMillis` by more than a heartbeat interval, because two peers hear each other last at different times. */
-const leaseMillis = 1000;
 /** Ticks are 100 ms apart. A gap this long means that this process was paused, so the silence is not held against its peers. */
 const sleptMillis = 700;
 
@@ -30,8 +28,6 @@ interface Peer {
   /** False from the time the peer was down until its next heartbeat, because it may have come back with another release. */
   isLevelCurrent: boolean;
   lastSeenMillis: number;
-  /** Like `lastSeenMillis`, but a pause of this process does not move it. */
-  lastFrameMillis: number;
   isSilent: boolean;
 }
 
@@ -76,7 +72,6 @@ export class Peers {
         level: null,
         isLevelCurrent: false,
         lastSeenMillis,
-        lastFrameMillis: lastSeenMillis,
         isSilent: false,
       });
     }
@@ -99,11 +94,6 @@ export class Peers {
       isSilent: false,
     };
     return { millis: this.#tickMillis - lastSeenMillis, isSilent };
-  }
-
-  /** Until this time the peer has no reason to consider this server down. */
-  leaseOf(id: PeerId): number {
-    return (this.#peers.get(id)?.lastFrameMillis ?? Number.NEGATIVE_INFINITY) + leaseMillis;
   }
 
   post(to: PeerId, item: FrameItem): void {
@@ -173,7 +163,6 @@ export class Peers {
     const peer = this.#peers.get(id);
     if (peer !== undefined) {
       peer.lastSeenMillis = this.#tickMillis;
-      peer.lastFrameMillis = this.#tickMillis;
       if (peer.isSilent) {
         peer.isSilent = false;
         this.#owner.onPeerActive(id);

@@ -11,6 +11,7 @@ import { allOf, type MemberId, type Members, noMember } from "../raft/members.ts
 import type { Message } from "../raft/message.ts";
 import { RaftNode } from "../raft/raft-node.ts";
 import type { FrameItem, ReplicaMessage } from "./frame.ts";
+import { Lease } from "./lease.ts";
 import { Linger } from "./linger.ts";
 import { MemberLevels, type PeerLevels } from "./member-levels.ts";
 import { ReadIndex } from "./read-index.ts";
@@ -51,8 +52,6 @@ export interface GroupOwner extends PeerLevels {
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
   snapshotId(group: ReplicaGroup, from: MemberId): void;
   post(to: MemberId, item: FrameItem): void;
-  /** Until this time the member's server has no reason to consider this one down. */
-  leaseOf(id: MemberId): number;
 }
 
 interface Held {
@@ -68,6 +67,8 @@ export class ReplicaGroup {
   readonly readIndex: ReadIndex;
   /** The time at which the current leadership began, or null if this replica is not the leader. */
   leaderSinceNanos: bigint | null = null;
+  /** The lease of the current leadership, or null if this replica is not the leader. */
+  lease: Lease | null = null;
   readonly linger: Linger = new Linger();
   readonly #owner: GroupOwner;
   readonly #levels: MemberLevels;
@@ -86,7 +87,6 @@ export class ReplicaGroup {
   #peers: readonly MemberId[] = [];
   readonly #readers: Map<number, (isGood: boolean) => void> = new Map();
   #leaderlessTicks = 0;
-  #leaseEndMillis = Number.NEGATIVE_INFINITY;
   /** The ticks until this replica campaigns, unless there is a leader by then. */
   #turnTicks = 0;
   /** The most recent serving leader since this process started; initially `noMember`. */
@@ -223,7 +223,9 @@ export class ReplicaGroup {
     if (!this.#isFlushing) {
       this.#owner.touch(this);
     }
-    return this.#node.append(bytes);
+    const index = this.#node.append(bytes);
+    this.lease?.appended(index);
+    return index;
   }
 
   /** Requests a call to the state's `flush` at the end of the turn. */
@@ -267,22 +269,6 @@ export class ReplicaGroup {
       this.#readers.set(ticket, onReady);
       this.#owner.touch(this);
     }
-  }
-
-  /**
-   * Whether a quorum was in contact so recently that it has not elected another leader. A leader that was paused or cut off loses
-   * its lease before it notices that it has been replaced. This depends on timing, so no commit relies on it.
-   */
-  hasLease(nowMillis: number): boolean {
-    if (nowMillis >= this.#leaseEndMillis) {
-      const ends = this.members.voters
-        .map((id) => (id === this.id ? Number.MAX_VALUE : this.#owner.leaseOf(id)))
-        .sort((one, other) => other - one);
-      const end = ends[this.quorum - 1] ?? Number.NEGATIVE_INFINITY;
-      // A group of one needs no lease, but may gain members at any time.
-      this.#leaseEndMillis = end === Number.MAX_VALUE ? nowMillis + 1 : end;
-    }
-    return nowMillis < this.#leaseEndMillis;
   }
 
   canHandOver(to: MemberId = noMember): boolean {
@@ -629,6 +615,8 @@ export class ReplicaGroup {
         break;
       case "stopLeading":
         this.leaderSinceNanos = null;
+        this.lease?.end();
+        this.lease = null;
         this.hurry();
         this.state.stopLeading();
         this.#answerReaders([...this.#readers.keys()], false);
@@ -641,6 +629,7 @@ export class ReplicaGroup {
         break;
       case "lead":
         this.leaderSinceNanos = this.#owner.wallNanos;
+        this.lease = new Lease(this, this.#owner);
         this.state.lead(action.term);
         break;
       case "read":
@@ -661,6 +650,7 @@ export class ReplicaGroup {
   #apply(entries: readonly Entry[]): void {
     const index = entries.at(-1)?.index ?? 0;
     this.#idleTicks = 0;
+    this.lease?.committed(index);
     if (this.leaderSinceNanos !== null && this.state.flush !== undefined) {
       this.linger.committed(this.#owner.monotonicMillis);
     }

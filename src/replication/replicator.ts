@@ -372,10 +372,6 @@ export class Replicator {
     return this.#needs.notLeadingAmong(this.#atPeer.get(peer));
   }
 
-  leaseOf(id: MemberId): number {
-    return this.#peers.leaseOf(peerOf(id));
-  }
-
   levelOf(id: MemberId): number | null {
     return this.#peers.levelOf(peerOf(id));
   }

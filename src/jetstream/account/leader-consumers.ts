@@ -1,6 +1,7 @@
 // Runs the consumers of a replicated stream while this server is its leader. Each period of leadership starts new consumers from
 // the replicated state, and stops them when it ends.
 
+import type { Lease } from "../../replication/lease.ts";
 import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import { LeadershipLog } from "../replica/leadership-log.ts";
 import type { ConsumerHost } from "../replica/replicated-stream.ts";
@@ -60,8 +61,8 @@ export class LeaderConsumers implements ConsumerHost {
     return count;
   }
 
-  lead(replica: StreamReplica, entries: ConsumerLog): void {
-    const log = new LeadershipLog(entries, this.#deps.onTurnEnded);
+  lead(replica: StreamReplica, entries: ConsumerLog, lease: Lease): void {
+    const log = new LeadershipLog(entries, lease, this.#deps.onTurnEnded);
     const consumers = this.#deps.make(log);
     this.#leadership = { log, consumers };
     for (const [name, consumer] of replica.consumers) {

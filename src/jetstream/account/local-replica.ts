@@ -74,9 +74,9 @@ export function hostReplica(
       },
     },
     consumers: {
-      lead: (replica, log) => {
+      lead: (replica, log, lease) => {
         made.local?.forgetUpdate();
-        consumers.lead(replica, log);
+        consumers.lead(replica, log, lease);
         onLead();
       },
       stopLeading: () => consumers.stopLeading(),

@@ -183,12 +183,22 @@ export class ConsumerCore {
       if (failure !== null) {
         return;
       }
-      if (removedTicket <= this.streamDurable) {
+      // A replicated stream applies a removal only after it is committed.
+      if (removedTicket <= this.streamDurable || this.stateStore.lease !== undefined) {
         onDurable();
       } else {
         this.deps.stream.whenDurable?.((error) => error === null && onDurable());
       }
     });
+  }
+
+  /** Runs the action at once, unless this server may have been replaced as the stream leader. It then waits for a quorum. */
+  whenLeading(action: () => void): void {
+    if (this.stateStore.lease?.isValidAt(this.now) === false) {
+      this.whenDurable(action);
+    } else {
+      action();
+    }
   }
 
   acknowledge(sequence: number): void {
@@ -275,7 +285,7 @@ export class ConsumerCore {
     } else {
       this.giveUp(index, "max_deliver");
     }
-    this.advisories.maxDeliveries(sequence, deliveries);
+    this.whenLeading(() => this.advisories.maxDeliveries(sequence, deliveries));
   }
 
   /**

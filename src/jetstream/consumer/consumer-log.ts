@@ -1,6 +1,7 @@
 // Defines the log that records a consumer's changes, for example to replicate them. Changes that follow from the stream's own
 // entries, such as removed messages, are not logged, because a replica derives them when it applies those entries.
 
+import type { Lease } from "../../replication/lease.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import type { ConsumerLedger, LedgerRecorder } from "./state/consumer-ledger.ts";
 import type { StateClock } from "./state/consumer-state.ts";
@@ -16,6 +17,8 @@ export interface LoggedConsumer {
 }
 
 export interface ConsumerLog {
+  /** Absent if no other server can take over the consumers. */
+  readonly lease?: Lease;
   /** The consumer has started with its current state. The returned recorder receives every change to the ledger. */
   began(consumer: LoggedConsumer): LedgerRecorder;
   /** The consumer's position was reset. */
@@ -25,6 +28,6 @@ export interface ConsumerLog {
   ended(name: string): void;
   /** Called at the end of a turn in which a consumer may have changed. */
   turnEnded(): void;
-  /** Calls back when all consumer changes so far are committed. */
-  whenCommitted(onDone: () => void): void;
+  /** Calls back when the changes so far, of the named consumer or of all, are committed. */
+  whenCommitted(onDone: () => void, name?: string): void;
 }

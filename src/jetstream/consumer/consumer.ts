@@ -175,8 +175,12 @@ export class Consumer implements StreamListener, CoreOwner {
 
   /** Stops the consumer and persists its state. Waiting pull requests receive a status for `reason`, unless it is "none". */
   stop(reason: StopReason = "none"): Promise<void> {
+    const { sender, stateStore } = this.#core;
+    // Deferred deliveries are still sent if this server goes on to commit them, as when the stream is scaled down.
+    const mayCommit = reason !== "shutdown" && stateStore.lease?.hasEnded === false;
+    const unserved = mayCommit ? undefined : sender.deferred?.discard();
     if (reason !== "none") {
-      this.#pull?.endAll(reason);
+      this.#pull?.endAll(reason, unserved);
     }
     return this.#end();
   }
@@ -186,7 +190,8 @@ export class Consumer implements StreamListener, CoreOwner {
     const core = this.#core;
     if (this.#isRunning) {
       core.advisories.deleted();
-      this.#pull?.endAll("deleted");
+      const unserved = core.sender.deferred?.discard();
+      this.#pull?.endAll("deleted", unserved);
       if (reason !== "stream") {
         this.#deps.stream.retire(this, core.ledger.firstNeeded);
       }
@@ -216,6 +221,7 @@ export class Consumer implements StreamListener, CoreOwner {
     }
     this.#listening?.[Symbol.dispose]();
     this.#listening = null;
+    this.#delivery.settle();
     this.#acks.settle();
     await core.stateStore.close();
   }
@@ -433,6 +439,8 @@ export class Consumer implements StreamListener, CoreOwner {
       }
     }
     core.stateStore.settle();
+    // A redelivery is sent before the confirmation of an acknowledgement that followed it.
+    this.#delivery.settle();
     this.#order?.endTurn();
     this.#acks.settle();
     this.#redeliveryTimer.arm();
@@ -479,7 +487,11 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#inactivityTimer?.stop();
     if (inactiveThresholdNanos > 0n) {
       this.#inactivityTimer ??= new OneShotTimer(this.#deps);
-      this.#inactivityTimer.countDown(threshold, millisLeft, () => events.onInactive());
+      this.#inactivityTimer.countDown(threshold, millisLeft, () => {
+        // A client may have arrived while a quorum was confirming the leadership.
+        const end = (): void => (millisLeft() > 0 ? this.#watchInactivity() : events.onInactive());
+        this.#core.whenLeading(() => this.#isRunning && end());
+      });
     }
   }
 

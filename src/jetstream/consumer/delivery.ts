@@ -1,6 +1,9 @@
 // Runs a consumer's delivery loop. It sends redeliveries first and then new messages to the subject that the receiver chooses,
 // until no message is left, no client is ready, or the limit for one turn is reached. This path allocates no object or string per
 // message.
+//
+// A replaced stream leader must not deliver a message whose acknowledgement the new leader has confirmed. Without a valid lease,
+// deliveries are therefore deferred until they are committed. With ordering per key they always are, so that no clock is trusted.
 
 import { RetryTimer } from "../retry-timer.ts";
 import { readMessage } from "../store/message-reads.ts";
@@ -47,6 +50,9 @@ export class Delivery {
   #onRepaired: (() => void) | null = null;
   #isRunning = false;
   #isPumping = false;
+  /** Whether the current `pump` defers its deliveries. */
+  #isDeferring = false;
+  #awaitsDeferred = false;
   /** True while a subscriber's connection has too much buffered output. */
   #isStalled = false;
   #pacingTimer: OneShotTimer | null = null;
@@ -81,9 +87,7 @@ export class Delivery {
     if (!this.#isRunning || this.#isPumping || isBlocked) {
       return;
     }
-    if (this.#core.deps.stream.committer?.hasLease(this.#core.now) === false) {
-      // A new leader may have delivered these messages, and confirmed their acknowledgements.
-      this.#pumpAgain();
+    if (!this.#checkLease()) {
       return;
     }
     this.#isPumping = true;
@@ -101,6 +105,57 @@ export class Delivery {
     const waitsForMessages =
       ended === outcome.nothingLeft || ended === outcome.noReceiver || ended === outcome.keysBusy;
     this.#setAwake(waitsForMessages && this.#receiver.isReady);
+  }
+
+  /** Called at the end of a turn. Sends the turn's deferred deliveries once they are committed. */
+  settle(): void {
+    const core = this.#core;
+    const send = core.sender.deferred?.endTurn();
+    if (send) {
+      core.whenDurable(() => {
+        send();
+        if (!this.#mustWait() && this.#awaitsDeferred) {
+          this.#awaitsDeferred = false;
+          core.owner.wantPump();
+        }
+      });
+    }
+  }
+
+  /** Decides whether deliveries are deferred. Returns false if none may be made now. */
+  #checkLease(): boolean {
+    const core = this.#core;
+    const { lease } = core.stateStore;
+    if (lease === undefined || !core.awaitsAcks) {
+      return true;
+    }
+    if (lease.isLeaving) {
+      // A delivery could be committed by the next leader without having been sent, and would then wait for its ack wait.
+      this.#pumpAgain();
+      return false;
+    }
+    this.#isDeferring = core.order !== null || !lease.isValidAt(core.now);
+    if (!this.#isDeferring) {
+      core.sender.deferred?.sendAll();
+    }
+    return !this.#mustAwaitDeferred();
+  }
+
+  /** Whether deferred deliveries must be sent first. Delivery then resumes when they have been. */
+  #mustAwaitDeferred(): boolean {
+    this.#awaitsDeferred = this.#core.sender.deferred?.isBlocking === true;
+    return this.#awaitsDeferred;
+  }
+
+  /** Whether a subscriber's connection has too much buffered output. Delivery then resumes when it has drained. */
+  #mustWait(): boolean {
+    this.#onWritable ??= (): void => {
+      this.#isStalled = false;
+      this.#core.owner.wantPump();
+    };
+    const mustWait = this.#core.accountClient.mustWait(this.#onWritable);
+    this.#isStalled ||= mustWait;
+    return mustWait;
   }
 
   #pumpAgain(): void {
@@ -123,11 +178,6 @@ export class Delivery {
     const receiver = this.#receiver;
     const stored = core.deps.stream.storedFor(core.owner);
     const { now } = core;
-    this.#onWritable ??= (): void => {
-      this.#isStalled = false;
-      core.owner.wantPump();
-    };
-    const onWritable = this.#onWritable;
     const { cursor, deps } = core;
     let bytes = 0;
     let passed = 0;
@@ -141,8 +191,7 @@ export class Delivery {
       if (step >= 0) {
         messages += this.#stepMessages;
         bytes += step;
-        if (core.accountClient.mustWait(onWritable)) {
-          this.#isStalled = true;
+        if (this.#isDeferring ? this.#mustAwaitDeferred() : this.#mustWait()) {
           return step;
         }
       } else if (step !== outcome.again) {
@@ -201,7 +250,7 @@ export class Delivery {
 
   /** Sends a batch that begins with the message in `view`. Returns its size, or 0 if that message must be sent alone. */
   #sendBatch(max: number, pending: number, now: number): number {
-    if (pending < 2) {
+    if (pending < 2 || this.#isDeferring) {
       return 0;
     }
     this.#batches ??= new BatchSender(this.#core, this.#receiver);
@@ -235,7 +284,7 @@ export class Delivery {
     if (receiver.pinId !== "") {
       size = sender.addPin(receiver.pinId);
     }
-    if (sender.send(to) === 0) {
+    if ((this.#isDeferring ? sender.defer(to, receiver.destination) : sender.send(to)) === 0) {
       receiver.lost();
       return outcome.again;
     }

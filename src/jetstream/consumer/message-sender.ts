@@ -5,6 +5,7 @@ import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { AckSubject, type AckSubjectParts } from "./ack/ack-subject.ts";
+import { DeferredDeliveries } from "./deferred-deliveries.ts";
 import { AddedHeader, type AddedKey, messageSizeKey, pinIdKey } from "./receive/status-headers.ts";
 
 const none: Uint8Array = new Uint8Array(0);
@@ -15,6 +16,8 @@ const statusMessage: OutgoingMessage = new OutgoingMessage();
 const addedHeader: AddedHeader = new AddedHeader();
 
 export class MessageSender {
+  /** Null until the first call to `defer`. */
+  deferred: DeferredDeliveries | null = null;
   readonly #accountClient: AccountClient;
   readonly #names: { readonly ackParts: AckSubjectParts };
   #ackSubject: AckSubject | null = null;
@@ -62,11 +65,22 @@ export class MessageSender {
 
   /** Sends the prepared message and returns the number of subscribers that received it. */
   send(to: Uint8Array): number {
+    this.#address(to);
+    return this.#accountClient.deliver(message);
+  }
+
+  /** Keeps the prepared message to send it later. `destination` is `to` as byte text. Returns 0 if it has no subscriber. */
+  defer(to: Uint8Array, destination: string): number {
+    this.#address(to);
+    this.deferred ??= new DeferredDeliveries(this.#accountClient);
+    return this.deferred.add(message, destination) ? 1 : 0;
+  }
+
+  #address(to: Uint8Array): void {
     const offset = this.#ackSubject?.offsetOf(to) ?? -1;
     message.toBytes = offset < 0 ? to : message.replyBytes;
     message.toStart = Math.max(0, offset);
     message.toLength = to.length;
-    return this.#accountClient.deliver(message);
   }
 
   sendStatus(to: Uint8Array, header: Uint8Array, reply: Uint8Array = none): number {
@@ -76,7 +90,7 @@ export class MessageSender {
     statusMessage.replyLength = reply.length;
     statusMessage.headerBytes = header;
     statusMessage.headerLength = header.length;
-    return this.#accountClient.deliver(statusMessage);
+    return this.deferred?.addStatus(statusMessage) ? 1 : this.#accountClient.deliver(statusMessage);
   }
 }
 

@@ -86,8 +86,12 @@ export class ConsumerRecorder implements ConsumerLog {
     this.#changes.clear();
   }
 
-  whenCommitted(onDone: () => void): void {
-    this.flush();
+  whenCommitted(onDone: () => void, name?: string): void {
+    if (name === undefined) {
+      this.flush();
+    } else {
+      this.#flushOne(name, this.#changes.get(name));
+    }
     this.#whenCommitted(onDone);
   }
 
@@ -101,12 +105,16 @@ export class ConsumerRecorder implements ConsumerLog {
   /** Writes the buffered changes as log entries. */
   flush(): void {
     for (const [name, changes] of this.#changes) {
-      changes.settle();
-      if (!changes.isEmpty) {
-        const ledger = changes.take();
-        if (!this.#share(name, ledger)) {
-          this.#write(name, consumerChange.ledger, ledger);
-        }
+      this.#flushOne(name, changes);
+    }
+  }
+
+  #flushOne(name: string, changes: ChangeWriter | undefined): void {
+    changes?.settle();
+    if (changes?.isEmpty === false) {
+      const ledger = changes.take();
+      if (!this.#share(name, ledger)) {
+        this.#write(name, consumerChange.ledger, ledger);
       }
     }
   }

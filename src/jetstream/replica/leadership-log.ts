@@ -1,16 +1,20 @@
 // Wraps the log of a stream's consumers for one period of leadership. After that period ends, their changes are discarded and
-// their commit callbacks never run, even if this server becomes the leader again.
+// their commit callbacks never run, even if this server becomes the leader again. A callback also waits until the lease
+// confirms the leadership, because a replaced leader with nothing to commit would otherwise vouch for an outdated state.
 
 import { assert } from "../../base/assert.ts";
+import type { Lease } from "../../replication/lease.ts";
 import type { ConsumerLog, LoggedConsumer } from "../consumer/consumer-log.ts";
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
 
 export class LeadershipLog implements ConsumerLog {
+  readonly lease: Lease;
   /** Null once the leadership has ended. */
   #log: ConsumerLog | null;
   readonly #onTurnEnded: () => void;
 
-  constructor(log: ConsumerLog, onTurnEnded: () => void) {
+  constructor(log: ConsumerLog, lease: Lease, onTurnEnded: () => void) {
+    this.lease = lease;
     this.#log = log;
     this.#onTurnEnded = onTurnEnded;
   }
@@ -42,11 +46,13 @@ export class LeadershipLog implements ConsumerLog {
     }
   }
 
-  whenCommitted(onDone: () => void): void {
+  whenCommitted(onDone: () => void, name?: string): void {
+    const { lease } = this;
+    const sinceMillis = lease.nowMillis;
     this.#log?.whenCommitted(() => {
       if (this.#log !== null) {
-        onDone();
+        lease.whenConfirmed(sinceMillis, onDone);
       }
-    });
+    }, name);
   }
 }

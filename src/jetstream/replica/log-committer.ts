@@ -26,8 +26,6 @@ export interface ReplicatedLog {
   append(entry: Uint8Array): number;
   /** This leader commits the entries from `first` to `last`, appended in this turn, in one step. */
   commitTogether(first: number, last: number): void;
-  /** See `Committer.hasLease`. */
-  hasLease(nowMillis: number): boolean;
   /** Requests a call to `LogCommitter.appendChanges` at the end of the turn. */
   wantAppend(): void;
   /** Whether every replica can read entries of kind `changes`. */
@@ -124,10 +122,6 @@ export class LogCommitter implements Committer {
     this.consumers.flush();
     this.#addChange(entry, true);
     return true;
-  }
-
-  hasLease(nowMillis: number): boolean {
-    return this.#log.hasLease(nowMillis);
   }
 
   evict(sequence: number, subject: TextBytes | null): boolean {

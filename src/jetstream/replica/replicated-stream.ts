@@ -7,6 +7,7 @@ import type { CopyBytes } from "../../base/bytes.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { ReplicaMessage } from "../../replication/frame.ts";
+import type { Lease } from "../../replication/lease.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type {
   CommittedEntry,
@@ -34,7 +35,7 @@ import { eachEntry, isOfEnd, StreamSnapshot } from "./stream-snapshot.ts";
 /** Runs a stream's consumers while this server is the stream leader. */
 export interface ConsumerHost {
   /** Starts the consumers from the state that the log gives them. */
-  lead(replica: StreamReplica, log: ConsumerLog): void;
+  lead(replica: StreamReplica, log: ConsumerLog, lease: Lease): void;
   /** Stops the consumers. Changes that are not in the log are discarded. */
   stopLeading(): void;
 }
@@ -130,7 +131,6 @@ export class ReplicatedStream implements ReplicatedState {
         assert(this.group !== null, "the leader has no Raft group");
         return this.group.append(entry);
       },
-      hasLease: (nowMillis) => this.group?.hasLease(nowMillis) ?? false,
       commitTogether: (first, last) => this.group?.commitTogether(first, last),
       wantAppend: () => this.group?.wantFlush(),
       get takesChanges() {
@@ -186,7 +186,9 @@ export class ReplicatedStream implements ReplicatedState {
   lead(_term: number): void {
     this.#isLeading = true;
     this.replica.isLocalLeader = true;
-    this.#deps.consumers.lead(this.replica, this.#committer.consumers);
+    const lease = this.group?.lease ?? null;
+    assert(lease !== null, "the leader has no lease");
+    this.#deps.consumers.lead(this.replica, this.#committer.consumers, lease);
     this.stream.start();
     // The previous leader may have committed an acknowledgement but not the removal that follows from it.
     this.stream.reconcile();

@@ -37,8 +37,6 @@ export interface Committer {
   endEvictions(): void;
   /** Calls back when everything proposed so far has been applied or abandoned, at once if it already is. */
   whenApplied(onDone: () => void): void;
-  /** False if another server may already lead the stream without this one knowing. */
-  hasLease(nowMillis: number): boolean;
   /** The ticket of the last proposed entry. A reply that depends on the entry waits until this ticket is settled. */
   readonly proposed: number;
   /** All entries up to this ticket are committed, applied and durable. */
@@ -127,10 +125,6 @@ export class LocalCommitter implements Committer {
 
   endEvictions(): void {
     // Each one has been applied, and all changes of a turn are synced together.
-  }
-
-  hasLease(): boolean {
-    return true;
   }
 
   whenApplied(onDone: () => void): void {

@@ -25,8 +25,6 @@ export interface StreamAccess {
   /** For reading only. All writes go through stream/apply.ts. */
   readonly store: MessageStore;
   readonly accountClient: AccountClient;
-  /** Absent if the stream is offline. */
-  readonly committer?: { hasLease(nowMillis: number): boolean };
   /** Absent or null if the local store is always up to date. */
   readonly readGate?: ReadGate | null;
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */

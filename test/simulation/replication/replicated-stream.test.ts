@@ -45,7 +45,6 @@ class StreamState implements ReplicatedState {
       makeCommitter: (target) => {
         const log = {
           append: (entry: Uint8Array): number => this.group?.append(entry) ?? 0,
-          hasLease: (): boolean => true,
           commitTogether: (first: number, last: number) => this.group?.commitTogether(first, last),
           wantAppend: () => this.group?.wantFlush(),
           takesChanges: true,

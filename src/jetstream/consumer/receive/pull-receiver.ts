@@ -1,6 +1,7 @@
 // Manages the requests of a pull consumer. It accepts or rejects them, chooses one for each message, and sends their heartbeats
 // and final statuses. It does not handle the messages themselves.
 
+import { byteTextBytes } from "../../../base/byte-text.ts";
 import {
   type DeliveryBatch,
   maxAllowanceBytes,
@@ -74,6 +75,10 @@ export class PullReceiver implements Receiver {
 
   get waiting(): number {
     return this.#queue.size;
+  }
+
+  get destination(): string {
+    return this.#chosen?.reply ?? "";
   }
 
   get pinId(): string {
@@ -229,14 +234,24 @@ export class PullReceiver implements Receiver {
     return wanted;
   }
 
-  /** Ends the waiting requests because the consumer is stopping or was deleted. */
-  endAll(reason: Exclude<StopReason, "none"> | "deleted"): void {
-    for (const { to, left, bytesLeft } of this.#queue.drain()) {
+  /**
+   * Ends the waiting requests because the consumer is stopping or was deleted. `unserved` holds the reply subjects of requests whose
+   * messages will not be sent after all, so they get the same status.
+   */
+  endAll(reason: Exclude<StopReason, "none"> | "deleted", unserved: Set<string> = new Set()): void {
+    const end = (to: Uint8Array, left: number, bytesLeft: number): void => {
       const header =
         reason === "shutdown"
           ? endOfRequest("409 Server Shutdown", left, bytesLeft)
           : block(reason === "deleted" ? "409 Consumer Deleted" : "409 Leadership Change");
       this.#core.sender.sendStatus(to, header);
+    };
+    for (const { to, reply, left, bytesLeft } of this.#queue.drain()) {
+      unserved.delete(reply);
+      end(to, left, bytesLeft);
+    }
+    for (const reply of unserved) {
+      end(byteTextBytes(reply), 0, 0);
     }
   }
 

@@ -99,6 +99,10 @@ export class PushReceiver implements Receiver, Subscriber {
     return this.#to;
   }
 
+  get destination(): string {
+    return this.#core.config.deliverSubject;
+  }
+
   delivered(size: number): void {
     if (this.#hasFlowControl) {
       this.#countInFlight(size + this.#to.length);

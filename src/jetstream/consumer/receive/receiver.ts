@@ -13,6 +13,8 @@ export interface Receiver {
    * monotonic time. After sending, the caller calls delivered() or lost().
    */
   choose(size: number, now: number): Uint8Array | null;
+  /** The subject that `choose` has just returned, as byte text. */
+  readonly destination: string;
   /** The Nats-Pin-Id value for the message that `choose` was just called for, or "" if there is none. */
   readonly pinId: string;
   /** `size` is the size of the message as sent. */

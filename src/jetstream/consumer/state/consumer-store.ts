@@ -1,6 +1,7 @@
 // Defines the store in which a consumer persists its delivery state: its own journal (journal-consumer-store.ts), the Raft log of
 // its stream (log-consumer-store.ts), or none.
 
+import type { Lease } from "../../../replication/lease.ts";
 import type { LoggedConsumer } from "../consumer-log.ts";
 import type { ConsumerLedger } from "./consumer-ledger.ts";
 import { readSnapshot, type SnapshotDeps } from "./consumer-state.ts";
@@ -21,6 +22,8 @@ export interface StoredConsumer extends SnapshotDeps {
 export interface ConsumerStore {
   /** Why nothing can be persisted any more; null while it works. */
   readonly failure: string | null;
+  /** The lease of the stream leader, if the state is replicated. */
+  readonly lease?: Lease | undefined;
   /** Loads the stored state into the ledger and returns `resume`. Returns null for a new consumer or, after `report`, for unreadable state. */
   recover(report: (problem: string) => void): number | null;
   /** Called when the consumer starts running. Every change to its ledger is recorded from now on. */

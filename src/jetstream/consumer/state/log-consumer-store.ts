@@ -1,16 +1,19 @@
 // Persists the state of a replicated stream's consumer as entries in that stream's Raft log.
 
+import type { Lease } from "../../../replication/lease.ts";
 import type { ConsumerLog } from "../consumer-log.ts";
 import { type ConsumerStore, recoverSnapshot, type StoredConsumer } from "./consumer-store.ts";
 
 export class LogConsumerStore implements ConsumerStore {
   readonly failure: null = null;
+  readonly lease: Lease | undefined;
   readonly #log: ConsumerLog;
   readonly #consumer: StoredConsumer;
   #snapshot: Uint8Array | null;
 
   /** `snapshot` is the committed state, or null for a new consumer. */
   constructor(log: ConsumerLog, snapshot: Uint8Array | null, consumer: StoredConsumer) {
+    this.lease = log.lease;
     this.#log = log;
     this.#snapshot = snapshot;
     this.#consumer = consumer;
@@ -43,7 +46,7 @@ export class LogConsumerStore implements ConsumerStore {
   }
 
   whenDurable(onDone: (failure: string | null) => void): void {
-    this.#log.whenCommitted(() => onDone(null));
+    this.#log.whenCommitted(() => onDone(null), this.#consumer.logged.name);
   }
 
   close(): Promise<void> {

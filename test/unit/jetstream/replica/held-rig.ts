@@ -22,7 +22,6 @@ export class HeldRig extends StreamRig {
       refusal: null,
       takesChanges,
       wantAppend: (): void => this.time.endOfTurn(() => this.committer.appendChanges(this.mayWait)),
-      hasLease: (): boolean => true,
       commitTogether: (): void => {},
       append: (entry: Uint8Array): number => {
         follow(entry);

@@ -1,0 +1,138 @@
+// Keeps copies of a replicated consumer's outgoing messages until the record of their delivery is committed. A replaced leader commits
+// nothing, so it never sends them, and a new leader knows of every one that was sent.
+
+import { byteTextAt } from "../../base/byte-text.ts";
+import { OutgoingMessage } from "../../base/outgoing-message.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
+import type { AccountClient } from "../client/account-client.ts";
+
+/** While this many bytes of a consumer's deliveries wait for their commit, it delivers nothing more. */
+const maxDeferredBytes = 1024 * 1024;
+/** The most statuses that wait after the deliveries of one turn. Further ones are sent at once. */
+const maxDeferredStatuses = 4096;
+
+/** The messages of one turn. */
+interface Group {
+  readonly messages: VarintWriter;
+  /** The subjects that they are sent to, as byte text. */
+  readonly destinations: Set<string>;
+  statuses: number;
+}
+
+/** All consumers in the process share one object, because the account client copies it at once. */
+const outgoing: OutgoingMessage = new OutgoingMessage();
+
+export class DeferredDeliveries {
+  readonly #accountClient: AccountClient;
+  /** Oldest first. */
+  readonly #groups: Group[] = [];
+  /** The last group, until its turn ends. */
+  #open: Group | null = null;
+  #bytes = 0;
+  /** True while messages are being sent. A subscriber inside the server may call the consumer meanwhile. */
+  #isSending = false;
+
+  constructor(accountClient: AccountClient) {
+    this.#accountClient = accountClient;
+  }
+
+  /** Whether further deliveries must wait until earlier ones are sent. */
+  get isBlocking(): boolean {
+    return this.#isSending || this.#bytes >= maxDeferredBytes;
+  }
+
+  /** `destination` is the message's `to` subject. Returns false, and keeps nothing, if it has no subscription interest. */
+  add(message: OutgoingMessage, destination: string): boolean {
+    const isKnown = this.#open?.destinations.has(destination) === true;
+    if (!(isKnown || this.#accountClient.hasInterest(destination))) {
+      return false;
+    }
+    if (this.#open === null) {
+      this.#open = { messages: new VarintWriter(), destinations: new Set(), statuses: 0 };
+      this.#groups.push(this.#open);
+    }
+    this.#open.destinations.add(destination);
+    this.#write(this.#open, message);
+    return true;
+  }
+
+  /** Keeps a status if it would otherwise overtake a message to the same subject. Returns whether it was kept. */
+  addStatus(status: OutgoingMessage): boolean {
+    if (this.#groups.length === 0) {
+      return false;
+    }
+    const destination = byteTextAt(status.toBytes, status.toStart, status.toLength);
+    const group = this.#groups.findLast(({ destinations }) => destinations.has(destination));
+    if (group === undefined || group.statuses === maxDeferredStatuses) {
+      return false;
+    }
+    group.statuses++;
+    this.#write(group, status);
+    return true;
+  }
+
+  /** Returns a function that sends the messages up to those of this turn, or null if this turn has added none. */
+  endTurn(): (() => void) | null {
+    const group = this.#open;
+    this.#open = null;
+    return group === null ? null : (): void => this.#send(this.#groups.indexOf(group) + 1);
+  }
+
+  /** Sends all messages without waiting for their commit. */
+  sendAll(): void {
+    if (this.#groups.length > 0 && !this.#isSending) {
+      this.#open = null;
+      this.#send(this.#groups.length);
+    }
+  }
+
+  /** Drops all messages, and returns the subjects that they were for. */
+  discard(): Set<string> {
+    this.#open = null;
+    this.#bytes = 0;
+    return new Set(this.#groups.splice(0).flatMap(({ destinations }) => [...destinations]));
+  }
+
+  #write({ messages }: Group, message: OutgoingMessage): void {
+    const before = messages.length;
+    messages.range(message.toBytes, message.toStart, message.toLength);
+    messages.range(message.subjectBytes, message.subjectStart, message.subjectLength);
+    messages.range(message.replyBytes, message.replyStart, message.replyLength);
+    messages.range(message.headerBytes, message.headerStart, message.headerLength);
+    messages.range(message.bodyBytes, message.bodyStart, message.bodyLength);
+    this.#bytes += messages.length - before;
+  }
+
+  #send(groupCount: number): void {
+    this.#isSending = true;
+    for (const { messages } of this.#groups.splice(0, groupCount)) {
+      const { bytes } = messages;
+      const reader = new VarintReader(bytes);
+      this.#bytes -= bytes.length;
+      while (!reader.isAtEnd) {
+        readOutgoing(reader, bytes);
+        this.#accountClient.deliver(outgoing);
+      }
+    }
+    this.#isSending = false;
+  }
+}
+
+function readOutgoing(reader: VarintReader, bytes: Uint8Array): void {
+  outgoing.toBytes = bytes;
+  outgoing.toLength = reader.size();
+  outgoing.toStart = reader.skip(outgoing.toLength);
+  outgoing.subjectBytes = bytes;
+  outgoing.subjectLength = reader.size();
+  outgoing.subjectStart = reader.skip(outgoing.subjectLength);
+  outgoing.replyBytes = bytes;
+  outgoing.replyLength = reader.size();
+  outgoing.replyStart = reader.skip(outgoing.replyLength);
+  outgoing.headerBytes = bytes;
+  outgoing.headerLength = reader.size();
+  outgoing.headerStart = reader.skip(outgoing.headerLength);
+  outgoing.bodyBytes = bytes;
+  outgoing.bodyLength = reader.size();
+  outgoing.bodyStart = reader.skip(outgoing.bodyLength);
+}
