@@ -1,11 +1,24 @@
 // Encodes JSON like Go's encoding/json, with the same escapes, `omitempty` and sorted map keys.
 
 const escaped = /[<>&\u2028\u2029]/g;
+/** Matches a text in which JSON.stringify may have printed a large integer with other digits than it has. */
+const longNumber = /\d{16}|\de\+/;
+const maxInt64 = 2n ** 63n - 1n;
 
 /** Keys whose value is undefined are left out. With an indent, one member per line. */
 export function goJson(value: unknown, indent = ""): string {
+  const plain = JSON.stringify(value, null, indent);
+  const text = longNumber.test(plain) ? JSON.stringify(value, asInt64, indent) : plain;
   // In JSON these characters can only occur inside strings, so replacing them everywhere is safe.
-  return JSON.stringify(value, null, indent).replace(escaped, escapeOf);
+  return text.replace(escaped, escapeOf);
+}
+
+/** The double that is nearest to the largest int64 is 2^63, and clients reject a whole response that contains it. */
+function asInt64(_key: string, value: unknown): unknown {
+  if (typeof value !== "number" || !Number.isInteger(value) || Number.isSafeInteger(value)) {
+    return value;
+  }
+  return JSON.rawJSON(`${value >= 2 ** 63 ? maxInt64 : BigInt(Math.max(value, -(2 ** 63)))}`);
 }
 
 /** Undefined for "", 0, false, null, and an empty list or map: what `omitempty` leaves out. */

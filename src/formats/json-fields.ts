@@ -103,6 +103,14 @@ export class Fields {
       : this.#otherwise(name, "integer", value, otherwise);
   }
 
+  /** A limit in the range of an int64. Beyond 2^53, the result is the nearest double. */
+  limit(name: string, otherwise: number): number {
+    const value = this.#value(name);
+    return typeof value === "number" && Number.isInteger(value) && Math.abs(value) <= 2 ** 63
+      ? value
+      : this.#otherwise(name, "integer", value, otherwise);
+  }
+
   number(name: string, otherwise: number): number {
     const value = this.#value(name);
     // JSON.parse turns 1e400 into Infinity.

@@ -168,7 +168,7 @@ export const flag: Kind<boolean> = {
   },
 };
 
-/** A signed 64-bit integer. Values outside the safe range of a double are clamped to it. */
+/** A signed 64-bit integer. Values outside the safe range of a double are clamped to it, but a `record` writes them back exactly. */
 export const count: Kind<number> = integerKind("int64");
 export const integer: Kind<number> = integerKind("int");
 export const smallCount: Kind<number> = numberKind("int32", -(1n << 31n), (1n << 31n) - 1n);
@@ -298,6 +298,13 @@ export function shape<Fields extends KindsOf>(
   return record<Shape<Fields>>(typeName, Object.fromEntries(fields));
 }
 
+const exactValues: unique symbol = Symbol("exact values");
+
+/** A decoded record keeps the original values of its clamped fields. They are copied with the record when it is spread. */
+interface WithExactValues {
+  [exactValues]?: Readonly<Record<string, bigint>>;
+}
+
 /** Decodes and encodes an object. Field names match case-insensitively, as in Go. */
 export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T> {
   const fields = Object.entries<Field<unknown>>(table).map(([key, each]) => ({ key, ...each }));
@@ -311,7 +318,7 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
         return value === null ? this.zero : refusedType(value, state, this);
       }
       const map: JsonMap = value;
-      const filled = { ...zero };
+      const filled: Record<string, unknown> & WithExactValues = { ...zero };
       for (const [name, each] of map) {
         const found = byName.get(name.toLowerCase());
         if (found === undefined) {
@@ -319,7 +326,9 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
             state.refuse(`json: unknown field ${goQuote(name)}`);
           }
         } else if (each !== null) {
-          filled[found.key] = state.inside(name, false, () => found.kind.read(each, state));
+          const read = state.inside(found.name, false, () => found.kind.read(each, state));
+          filled[found.key] = read;
+          keepExactValue(filled, found.key, each, read);
         }
       }
       return filled as T;
@@ -329,7 +338,12 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
       for (const { key, name, kind, omitsEmpty } of fields) {
         const each = value[key as keyof T];
         const isEmpty = each === kind.zero || (Array.isArray(each) && each.length === 0);
-        json[name] = omitsEmpty && isEmpty ? undefined : written(kind, each);
+        const exact = (value as WithExactValues)[exactValues]?.[key];
+        if (exact !== undefined && each === clamped(exact)) {
+          json[name] = exactInteger(exact);
+        } else {
+          json[name] = omitsEmpty && isEmpty ? undefined : written(kind, each);
+        }
       }
       return json;
     },
@@ -341,6 +355,16 @@ export function integerKind(typeName: string): Kind<number> {
   return numberKind(typeName, -(1n << 63n), (1n << 63n) - 1n);
 }
 
+function keepExactValue(to: WithExactValues, key: string, source: JsonValue, read: unknown): void {
+  if (typeof source === "bigint" && typeof read === "number") {
+    to[exactValues] = { ...to[exactValues], [key]: source };
+  }
+}
+
+function clamped(value: bigint): number {
+  return Math.min(Math.max(Number(value), Number.MIN_SAFE_INTEGER), Number.MAX_SAFE_INTEGER);
+}
+
 function numberKind(typeName: string, min: bigint, max: bigint): Kind<number> {
   const exact = bigintKind(typeName, min, max);
   return {
@@ -350,8 +374,7 @@ function numberKind(typeName: string, min: bigint, max: bigint): Kind<number> {
       if (typeof value === "number" && value >= min && value <= max) {
         return value;
       }
-      const number = Number(exact.read(value, state));
-      return Math.min(Math.max(number, Number.MIN_SAFE_INTEGER), Number.MAX_SAFE_INTEGER);
+      return clamped(exact.read(value, state));
     },
   };
 }

@@ -87,8 +87,9 @@ export class VarintReader {
   }
 
   signed(): number {
-    const value = this.number();
-    return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
+    const first = this.byte();
+    const magnitude = ((first & 0x7f) >> 1) + (first < 0x80 ? 0 : this.number() * 0x40);
+    return this.#checked((first & 1) === 0 ? magnitude : -magnitude - 1);
   }
 
   /** Reads a length-prefixed byte range and returns a view of it, without copying. */

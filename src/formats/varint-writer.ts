@@ -70,9 +70,14 @@ export class VarintWriter {
     this.#length = at + 1;
   }
 
-  /** Writes a signed integer with zigzag encoding. Its magnitude is limited to half the unsigned range. */
+  /** Writes a signed integer with zigzag encoding. The first byte is written separately, because twice the value may be inexact. */
   signed(value: number): void {
-    this.number(value < 0 ? -value * 2 - 1 : value * 2);
+    const magnitude = value < 0 ? -value - 1 : value;
+    const low = ((magnitude & 0x3f) << 1) | (value < 0 ? 1 : 0);
+    this.byte(magnitude > 0x3f ? low | 0x80 : low);
+    if (magnitude > 0x3f) {
+      this.number(Math.floor(magnitude / 0x40));
+    }
   }
 
   /** Writes the length, followed by bytes[start, start + length). */

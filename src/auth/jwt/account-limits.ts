@@ -55,12 +55,12 @@ function isAnything({ maxMemory, maxStore }: JetStreamLimitOptions): boolean {
 function limitsIn(object: JsonObject, diagnostics: ClaimDiagnostics): JetStreamLimitOptions {
   const fields = new Fields(object);
   const limitOf = (name: string): number => {
-    const value = fields.integer(name, 0);
+    const value = fields.limit(name, 0);
     return value > 0 ? value : -1;
   };
   const options: JetStreamLimitOptions = {
-    maxMemory: fields.integer("mem_storage", 0),
-    maxStore: fields.integer("disk_storage", 0),
+    maxMemory: fields.limit("mem_storage", 0),
+    maxStore: fields.limit("disk_storage", 0),
     maxStreams: limitOf("streams"),
     maxConsumers: limitOf("consumer"),
     maxAckPending: limitOf("max_ack_pending"),

@@ -40,6 +40,21 @@ export const number: Codec<number> = {
   read: (reader) => reader.number(),
 };
 
+/** A limit of up to 64 bits. Any value from 2^53 - 1 on means "no limit", and is written and read as that number. */
+export const limit: Codec<number> = {
+  write: (writer, value) => writer.number(Math.min(value, Number.MAX_SAFE_INTEGER)),
+  read: (reader) => {
+    // Earlier releases wrote larger values, so their logs may contain them.
+    let value = 0;
+    for (let shift = 0, byte = 0x80; byte >= 0x80 && !reader.isBroken; shift += 7) {
+      byte = reader.byte();
+      value += (byte & 0x7f) * 2 ** shift;
+      reader.isBroken ||= shift > 63;
+    }
+    return Math.min(value, Number.MAX_SAFE_INTEGER);
+  },
+};
+
 export const flag: Codec<boolean> = {
   write: (writer, value) => writer.byte(value ? 1 : 0),
   read: (reader) => reader.byte() === 1,

@@ -9,6 +9,7 @@ import {
   decode,
   encode,
   flag,
+  limit,
   list,
   number,
   record,
@@ -88,8 +89,8 @@ export const serverCodec: Codec<MetaServer> = record<MetaServer>({
   name: text(),
   cluster: text(),
   tags: list(text()),
-  fileBytes: number,
-  memoryBytes: number,
+  fileBytes: limit,
+  memoryBytes: limit,
 });
 
 export const streamCodec: Codec<MetaStream> = record<MetaStream>({

@@ -20,3 +20,15 @@ test("after truncated input every number reads as 0", () => {
   expect(reader.isBroken).toBe(true);
   expect(reader.number()).toBe(0);
 });
+
+test("every safe integer survives as a signed number", () => {
+  const max = Number.MAX_SAFE_INTEGER;
+  const values = [0, -1, 63, 64, -64, -65, 2 ** 52 + 1, -(2 ** 52) - 1, max, -max];
+  const writer = new VarintWriter();
+  for (const value of values) {
+    writer.signed(value);
+  }
+  const reader = new VarintReader(writer.bytes);
+  expect(values.map(() => reader.signed())).toEqual(values);
+  expect([...writer.bytes.subarray(0, 8)]).toEqual([0, 1, 126, 128, 1, 127, 129, 1]);
+});

@@ -57,3 +57,14 @@ test.each<[string, object]>([
   expect<object | null>(message).toEqual(expected);
   expect(message && encodeMetaMessage(message).toHex()).toBe(hex);
 });
+
+test("a storage limit beyond 2^53 is stored as the largest safe integer, and read so from an earlier release's log", () => {
+  const entry = (limit: number): never =>
+    ({
+      kind: "server",
+      server: { peer: "a", name: "n", cluster: "C", tags: [], fileBytes: limit, memoryBytes: 6 },
+    }) as never;
+  const earlier = Uint8Array.fromHex(`01000161016e014300${"80".repeat(9)}0106`);
+  expect(readMetaEntry(earlier)).toEqual(entry(Number.MAX_SAFE_INTEGER));
+  expect(encodeMetaEntry(entry(2 ** 63))).toEqual(encodeMetaEntry(entry(Number.MAX_SAFE_INTEGER)));
+});
