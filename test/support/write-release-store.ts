@@ -54,10 +54,17 @@ async function write(connection: NatsConnection): Promise<void> {
     await waitUntil(`stream ${name}`, () => manager.streams.add(stream).catch(() => null), 30_000);
     await manager.consumers.add(name, { durable_name: "C", ack_policy: "explicit" });
   }
+  // The deletion makes every server save its meta state, which then predates the update.
+  const edited = { name: "EDITED", subjects: ["EDITED"], num_replicas: names.length, max_msgs: 3 };
+  await manager.streams.add(edited);
+  await manager.streams.add({ name: "DELETED", num_replicas: names.length });
+  await manager.streams.delete("DELETED");
+  await Bun.sleep(1000);
+  await manager.streams.update(edited.name, { max_msgs: 100 });
   const bucket = await new Kvm(connection).create("B", { history: 5, replicas: names.length });
   const publish = async (first: number, last: number): Promise<void> => {
     for (let count = first; count <= last; count++) {
-      for (const { name } of configs) {
+      for (const { name } of [...configs, edited]) {
         await streams.publish(name, `m${count}|${"x".repeat(2000)}`, { msgID: `m${count}` });
       }
     }

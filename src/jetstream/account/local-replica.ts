@@ -1,9 +1,7 @@
 // Opens a replica of a replicated stream: it is listed among its account's streams and driven by a Raft group.
 
 import { assert } from "../../base/assert.ts";
-import type { CopyBytes } from "../../base/bytes.ts";
-import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
-import { ReplicatedStream } from "../replica/replicated-stream.ts";
+import { ReplicatedStream, type ReplicatedStreamDeps } from "../replica/replicated-stream.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import type { StreamDescription } from "../stream/config/stream-config-json.ts";
 import type { AccountAssets } from "./account-assets.ts";
@@ -11,19 +9,17 @@ import type { AccountDeps } from "./account-deps.ts";
 import type { AccountStream } from "./account-stream.ts";
 import { LeaderConsumers } from "./leader-consumers.ts";
 
-export interface ReplicaToHost {
+export interface ReplicaToHost
+  extends Omit<ReplicatedStreamDeps, "makeStream" | "createdNanos" | "clock" | "consumers"> {
   readonly description: StreamDescription;
   /** The replica's directory, which need not be named after the stream. */
   readonly files: StreamLocation;
   /** The caller is about to write the stream's current configuration to that directory. */
   readonly isNew: boolean;
-  readonly openFile: (content: () => Uint8Array) => ReplacedFile;
   /** Called when the replica becomes the leader. It accepts messages from the end of this turn. */
   readonly onLead: () => void;
   /** Called when consumers have changes in this turn. */
   readonly onTurnEnded: () => void;
-  readonly onHalted: (reason: string) => void;
-  readonly copyBytes: CopyBytes;
 }
 
 export interface LocalReplica {
@@ -35,7 +31,7 @@ export interface LocalReplica {
 export function hostReplica(
   assets: AccountAssets,
   deps: AccountDeps,
-  { description, files, isNew, openFile, onLead, onTurnEnded, onHalted, copyBytes }: ReplicaToHost,
+  { description, files, isNew, onLead, onTurnEnded, ...replicaDeps }: ReplicaToHost,
 ): LocalReplica {
   const { config, createdNanos } = description;
   const { storage, compression, firstSequence } = config;
@@ -81,9 +77,7 @@ export function hostReplica(
       },
       stopLeading: () => consumers.stopLeading(),
     },
-    openFile,
-    onHalted,
-    copyBytes,
+    ...replicaDeps,
   });
   consumers.replica = replicated.replica;
   assert(made.local !== null, "the stream was not created");

@@ -16,7 +16,13 @@ import { eraseReplica } from "./replica-erasure.ts";
 import { createStandalone, openReplicated } from "./replica-opening.ts";
 import { type LocalReplicasDeps, ReplicaRegistry } from "./replica-registry.ts";
 import { demote, openDemoted, promote } from "./replica-scaling.ts";
-import { isClosed, type Replica, type Standalone } from "./replica-state.ts";
+import {
+  isClosed,
+  isIdle,
+  type Recovered,
+  type Replica,
+  type Standalone,
+} from "./replica-state.ts";
 import { UnassignedStreams } from "./unassigned-streams.ts";
 
 /** The time that the other initial members get to open their replicas before the first one campaigns. */
@@ -88,7 +94,8 @@ export class LocalReplicas implements ReplicaHost {
     const replica = this.#registry.get(id);
     if (replica !== null) {
       const { state } = replica;
-      if (state.kind === "standalone") {
+      // The stored configuration may be newer than a meta state that is not current.
+      if (isIdle(state) && service().meta.isCurrent) {
         this.#reconfigure(replica, state, stream);
       }
       return "local" in state ? !("replicated" in state) : !hasGroup;
@@ -100,14 +107,14 @@ export class LocalReplicas implements ReplicaHost {
     if (hasGroup || (hadGroup && stream.isInMemory)) {
       return false;
     }
-    if (account?.isEnabled && this.#registry.named(place) === null) {
+    if (account?.isEnabled && this.#registry.named(place) === null && service().meta.isCurrent) {
       if (hadGroup) {
         void openDemoted(
           this.#registry,
           this.#registry.add(id, account, stream.name, { kind: "opening" }),
           stream,
         );
-      } else if (service().meta.isCurrent && this.isFree(stream.account, stream.name)) {
+      } else if (this.isFree(stream.account, stream.name)) {
         createStandalone(this.#registry, id, account, stream);
       }
     }
@@ -119,13 +126,19 @@ export class LocalReplicas implements ReplicaHost {
     return state?.kind === "standalone" && state.description === description;
   }
 
-  #reconfigure(replica: Replica, state: Standalone, stream: MetaStream): void {
+  #reconfigure(replica: Replica, state: Standalone | Recovered, stream: MetaStream): void {
     const { local } = state;
     const config = descriptionOf(stream)?.config;
     if (state.description === stream.description || config === undefined) {
       return;
     }
-    this.#registry.update(replica, { ...state, description: stream.description }, (done) => {
+    this.#registry.update(replica, { ...state, description: stream.description }, (settle) => {
+      const done = (): void => {
+        settle();
+        if (state.kind === "recovered") {
+          this.unassigned.recheck();
+        }
+      };
       if (local.stream === null || sameStreamConfig(local.access.config, config)) {
         done();
         return;
@@ -146,7 +159,8 @@ export class LocalReplicas implements ReplicaHost {
     if (replica !== null) {
       const { state } = replica;
       // A stream that could not be opened has no consumer state to start its group with. It is promoted after a restart.
-      if (state.kind === "standalone" && state.local.stream !== null) {
+      const { isCurrent } = this.#deps.service().meta;
+      if (isCurrent && isIdle(state) && state.local.stream !== null) {
         void promote(this.#registry, replica, state.local, stream);
       }
       return state.kind === "replicated" && state.replicated.group === null
@@ -204,22 +218,27 @@ export class LocalReplicas implements ReplicaHost {
 
   /** Has each leader apply its assignment. Returns the replicas that became leader or whose assignment changed. */
   followAssignments(): readonly LocalReplica[] {
-    const { state: assigned } = this.#deps.service().meta;
+    const { meta } = this.#deps.service();
     const news = [...this.#registry.changed].flatMap((id) => this.#registry.all.get(id) ?? []);
     this.#registry.changed.clear();
-    return news.flatMap(({ account, state }) => {
+    return news.flatMap(({ id, account, state }) => {
       if (state.kind !== "replicated") {
         return [];
       }
       const { local, replicated, followed } = state;
       const { group, isLeading } = replicated;
-      const stream = group === null ? undefined : assigned?.streams.get(group.name)?.stream;
+      const stream = group === null ? undefined : meta.state?.streams.get(group.name)?.stream;
       if (isLeading && group !== null && stream !== undefined) {
         const isDone =
           followed?.term === group.term && equalBytes(followed.description, stream.description);
         const config = isDone ? undefined : descriptionOf(stream)?.config;
+        const differs = config !== undefined && !sameStreamConfig(local.latestConfig, config);
+        if (differs && !meta.isCurrentFor(group)) {
+          this.#registry.changed.add(id);
+          return state;
+        }
         state.followed = { description: stream.description, term: group.term };
-        if (config !== undefined && !sameStreamConfig(local.latestConfig, config)) {
+        if (differs) {
           account.host.reconfigure(local, config, () => this.#deps.onLead());
         }
       }

@@ -1,5 +1,6 @@
 // Opens the stream of a local replica: a new or stored one without a Raft group, or one that a group will drive.
 
+import { equalBytes } from "../../base/bytes.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import { ReplacedFile } from "../../storage/file/replaced-file.ts";
@@ -7,7 +8,10 @@ import type { AccountAssets } from "../account/account-assets.ts";
 import { recoverStream } from "../account/account-recovery.ts";
 import { hostReplica } from "../account/local-replica.ts";
 import type { MetaStream } from "../meta/meta-entry.ts";
+import { readEntry } from "../replica/entry-reader.ts";
+import { readProgress, type SavedProgress } from "../replica/replicated-stream.ts";
 import { replicaFiles, type StreamLocation } from "../store/stores.ts";
+import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import { descriptionOf } from "./cluster-streams.ts";
 import type { ReplicaRegistry } from "./replica-registry.ts";
 import type { Replica, Replicated } from "./replica-state.ts";
@@ -55,6 +59,10 @@ export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): v
   registry.settle(replica, local && { kind: "standalone", local, description: null });
 }
 
+/**
+ * The replica gets the configuration that it saved with its log position, because the meta state may be older after a restart.
+ * Returns null if it cannot be opened yet.
+ */
 export function openReplicated(
   registry: ReplicaRegistry,
   id: ReplicaId,
@@ -62,21 +70,41 @@ export function openReplicated(
   stream: MetaStream,
 ): Replicated | null {
   const { storage, accountDeps, markers } = registry.deps;
-  const description = descriptionOf(stream);
-  if (description === null) {
+  const assigned = descriptionOf(stream);
+  if (assigned === null) {
     return null;
   }
   const place = { account: stream.account, stream: stream.name };
-  const files = markers.claim(id, stream) ?? filesOf(id);
-  const isNew = !markers.isDescribed(files, stream.description);
   let opened: Replicated | null = null;
   const failure = failureOf(() => {
+    const saved = savedProgress(registry, id);
+    const entry = saved?.configuration ? readEntry(saved.configuration) : null;
+    // Earlier releases saved no configuration. Only a current meta state has the last update that their log has dropped.
+    if (saved !== null && entry === null && !registry.deps.service().meta.isProvenCurrent) {
+      return;
+    }
+    const { createdNanos } = assigned;
+    const config = entry?.kind === "configure" ? entry.config : assigned.config;
+    const files = markers.claim(id, stream) ?? filesOf(id);
+    let described = encodeStreamDescription({ config, createdNanos });
+    const describe = (): void =>
+      accountDeps.stores.describeStream(files, described, () => undefined);
+    const isNew = !markers.isDescribed(files, described);
     const local = hostReplica(account, accountDeps, {
-      description,
+      description: { config, createdNanos },
       files,
       isNew,
       copyBytes: storage.copyBytes,
       openFile: (content) => progressFile(registry, id, content),
+      saved,
+      // `doctor` and a standalone server read the configuration from the stream's directory.
+      onConfigured: () => {
+        const before = described;
+        described = encodeStreamDescription({ config: local.local.access.config, createdNanos });
+        if (!equalBytes(before, described)) {
+          describe();
+        }
+      },
       onLead: () => {
         registry.changed.add(id);
         registry.deps.onLead();
@@ -86,16 +114,22 @@ export function openReplicated(
     });
     local.replicated.onStarted = (): void => registry.endHold(id, local.replicated.stream);
     opened = { kind: "replicated", followed: null, ...local };
+    if (isNew) {
+      describe();
+    }
   });
   if (failure !== null) {
     registry.logError(place, `its replica cannot be opened: ${failure.message}`);
-  } else if (isNew) {
-    accountDeps.stores.describeStream(files, stream.description, () => undefined);
   }
   return opened;
 }
 
-/** Records a replica's log position and its consumers. */
+export function savedProgress(registry: ReplicaRegistry, id: ReplicaId): SavedProgress | null {
+  const bytes = progressFile(registry, id, () => new Uint8Array(0)).read();
+  return bytes && readProgress(bytes);
+}
+
+/** Records a replica's log position, its configuration and its consumers. */
 export function progressFile(
   registry: ReplicaRegistry,
   id: ReplicaId,

@@ -4,12 +4,18 @@
 import type { AccountStream } from "../account/account-stream.ts";
 import type { MetaStream } from "../meta/meta-entry.ts";
 import { entriesOf } from "../replica/consumer-recorder.ts";
-import { originEntries } from "../replica/entry-writer.ts";
-import { progressOf, readProgress } from "../replica/replicated-stream.ts";
+import { EntryWriter, originEntries } from "../replica/entry-writer.ts";
+import { progressOf } from "../replica/replicated-stream.ts";
 import { StreamSnapshot } from "../replica/stream-snapshot.ts";
 import { writeConsumers } from "../replica/written-consumers.ts";
 import type { OnDone } from "../store/stores.ts";
-import { openReplicated, progressFile, reopenStandalone } from "./replica-opening.ts";
+import { descriptionOf } from "./cluster-streams.ts";
+import {
+  openReplicated,
+  progressFile,
+  reopenStandalone,
+  savedProgress,
+} from "./replica-opening.ts";
 import type { ReplicaRegistry } from "./replica-registry.ts";
 import type { Replica, Replicated } from "./replica-state.ts";
 
@@ -43,7 +49,10 @@ export async function promote(
   const origins = local.stream === null ? [] : originEntries(local.stream);
   const entries = [...origins, ...entriesOf(local.consumerSet.logged)];
   const { lastSequence } = local.access.store.state;
-  const progress = progressOf({ index: firstIndex, stored: firstIndex, lastSequence, entries });
+  const { config, createdNanos } = descriptionOf(stream) ?? local.access;
+  const configuration = new EntryWriter(createdNanos).write({ kind: "configure", config });
+  const position = { index: firstIndex, stored: firstIndex, lastSequence };
+  const progress = progressOf({ ...position, configuration, entries });
   let failure = await completion((done) =>
     progressFile(registry, id, () => progress).replace(done),
   );
@@ -105,12 +114,12 @@ export async function openDemoted(
   const { id, place } = replica;
   const { accountDeps, markers } = registry.deps;
   const { stores } = accountDeps;
-  const progress = progressFile(registry, id, () => new Uint8Array(0)).read();
+  const progress = savedProgress(registry, id);
   const failure =
     progress === null
       ? "the state of its consumers cannot be read"
-      : ((await writeConsumers(stores, place, readProgress(progress).entries)) ??
-        // Updates of a replicated stream are not written to its directory, whose older limits would remove messages.
+      : ((await writeConsumers(stores, place, progress.entries)) ??
+        // The directory may lack the last update, and older limits would remove messages.
         (await completion((done) => stores.describeStream(place, description, done))) ??
         (await completion((done) => markers.write(place, { id, isShared: false }, done))));
   failure === null ? reopenStandalone(registry, replica) : registry.fail(replica, failure);

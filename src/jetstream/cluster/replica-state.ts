@@ -23,8 +23,8 @@ export type Standalone = {
   local: AccountStream;
   description: Uint8Array | null;
 };
-/** It may have been deleted while this server was down, so it takes no messages yet. */
-export type Recovered = { kind: "recovered"; local: AccountStream };
+/** It may have been deleted or updated while this server was down, so it takes no messages yet. */
+export type Recovered = Omit<Standalone, "kind"> & { kind: "recovered" };
 /** `followed` is the assignment that it last applied as leader. What it proposed in an earlier term may be lost. */
 export type Replicated = {
   kind: "replicated";

@@ -3,8 +3,10 @@
 
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { AccountAssets } from "../account/account-assets.ts";
+import { sameStreamConfig } from "../account/account-checks.ts";
 import type { AssetFailure } from "../account/account-deps.ts";
 import type { AccountStream } from "../account/account-stream.ts";
+import type { MetaStream } from "../meta/meta-entry.ts";
 import type { PlacedStream } from "../meta/meta-state.ts";
 import {
   decodeStreamDescription,
@@ -14,7 +16,7 @@ import { descriptionOf } from "./cluster-streams.ts";
 import type { LocalReplicasDeps, ReplicaRegistry } from "./replica-registry.ts";
 import { isIdle, type Recovered, type Replica, type Standalone } from "./replica-state.ts";
 
-/** Without a meta leader to confirm that it still exists, a recovered stream starts after this long. */
+/** Without a meta leader to confirm that it still exists, a recovered stream starts after this long, unless its configuration is in doubt. */
 const confirmationWaitMillis = 5000;
 /** The most unassigned streams that are reported to the meta leader in one pass. */
 const maxReportsPerPass = 1000;
@@ -30,6 +32,8 @@ export class UnassignedStreams {
   readonly #startMillis: number;
   /** Some unreplicated stream may be unknown to the meta group, or waiting for it. */
   #hasUnassigned = true;
+  /** The last assignment of each replica in this server's meta log, committed or not. It is read once, when first needed. */
+  #logged: ReadonlyMap<ReplicaId, MetaStream> | null = null;
 
   constructor(registry: ReplicaRegistry) {
     this.#registry = registry;
@@ -50,7 +54,7 @@ export class UnassignedStreams {
       | undefined;
     this.#hasUnassigned = true;
     if (id !== undefined && peerOf(id) === replicator.peer) {
-      this.#registry.add(id, account, local.name, { kind: "recovered", local });
+      this.#registry.add(id, account, local.name, { kind: "recovered", local, description: null });
     } else {
       this.#registry.add(replicator.newReplica(), account, local.name, {
         kind: "standalone",
@@ -82,7 +86,12 @@ export class UnassignedStreams {
       const placed = meta.state?.find(place.account, place.stream);
       const isAssigned =
         placed !== undefined && [...placed.replicas, ...placed.leaving].includes(id);
-      const state = this.#startIfWanted(replica, replica.state, isAssigned || placed === undefined);
+      // A stream enforces its limits when it starts, so it gets the assigned configuration first.
+      const { description, local } = replica.state;
+      const isWanted = isAssigned
+        ? description === placed.stream.description || local.stream === null
+        : placed === undefined;
+      const state = this.#startIfWanted(replica, replica.state, isWanted);
       this.#hasUnassigned ||= !isAssigned || state.kind === "recovered";
       if (isAssigned || !mayReport) {
         continue;
@@ -101,16 +110,29 @@ export class UnassignedStreams {
     isWanted: boolean,
   ): Standalone | Recovered {
     const waited = this.#deps.storage.clock.monotonicMillis() - this.#startMillis;
-    const mayStart = this.#deps.service().meta.isCurrent
-      ? isWanted
-      : waited > confirmationWaitMillis;
-    if (state.kind === "standalone" || !mayStart) {
+    const mayStart = (): boolean =>
+      this.#deps.service().meta.isCurrent
+        ? isWanted
+        : waited > confirmationWaitMillis && !this.#mayBeOutdated(replica.id, state.local);
+    if (state.kind === "standalone" || !mayStart()) {
       return state;
     }
-    const started: Standalone = { kind: "standalone", local: state.local, description: null };
+    const started: Standalone = { ...state, kind: "standalone" };
     state.local.start();
     this.#registry.settle(replica, started);
     return started;
+  }
+
+  /** Whether the meta log ends with another configuration than the stored one, whose limits might then remove too much. */
+  #mayBeOutdated(id: ReplicaId, { access }: AccountStream): boolean {
+    this.#logged ??= new Map(
+      (this.#deps.service().meta.history()?.streams ?? []).flatMap(({ stream, replicas }) =>
+        replicas.map((replica) => [replica, stream] as const),
+      ),
+    );
+    const logged = this.#logged.get(id);
+    const config = logged && descriptionOf(logged)?.config;
+    return config !== undefined && !sameStreamConfig(config, access.config);
   }
 
   #report(replica: Replica, state: Standalone | Recovered): void {

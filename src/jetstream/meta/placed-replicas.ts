@@ -136,7 +136,7 @@ export class PlacedReplicas {
     state: MetaState,
     hasLost: boolean,
   ): boolean {
-    const { replicator, host } = this.#deps;
+    const { replicator, host, meta } = this.#deps;
     const group = replicator.group(assignment.group) ?? this.#begin(assignment, placed, state);
     if (group === null) {
       return host.isSettled(assignment.replica, placed.stream);
@@ -154,7 +154,7 @@ export class PlacedReplicas {
       return false;
     }
     const isDone = this.#lead(group, placed);
-    if (isOnly(placed) && isLeftAlone(group, state)) {
+    if (isOnly(placed) && isLeftAlone(group, state) && meta.isCurrentFor(group)) {
       host.separate(assignment.replica, () => {
         this.#leave(assignment.group, () => undefined);
         this.#deps.lookSoon();
@@ -299,7 +299,7 @@ export class PlacedReplicas {
     const hasCaughtUp = (id: ReplicaId): boolean =>
       group.matchOf(id) + maxLagEntries > group.log.lastIndex;
     const step = nextMembership(group.members, replicas, hasCaughtUp);
-    if (step.kind === "change") {
+    if (step.kind === "change" && this.#deps.meta.isCurrentFor(group)) {
       group.changeMembers(step.voters, step.learners);
     } else if (step.kind === "done" && group.committed >= group.log.membersIndex) {
       for (const replica of leaving) {

@@ -41,6 +41,10 @@ export const entryKind = {
   changes: 11,
 } as const;
 
+export function isConfiguration(entry: Uint8Array): boolean {
+  return entry[1] === entryKind.configure && entry[0] === entryVersion;
+}
+
 /** The protocol level from which a server can read entries of kind `changes`. */
 export const changesLevel = 2;
 

@@ -22,7 +22,7 @@ import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer
 import { readModeOf } from "../stream/config/read-config.ts";
 import type { Stream } from "../stream/stream.ts";
 import { isChanges } from "./changes-reader.ts";
-import { changesLevel } from "./entry-layout.ts";
+import { changesLevel, isConfiguration } from "./entry-layout.ts";
 import { ErasedMessages, isErasure } from "./erased-messages.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
 import { lastSequenceIn } from "./log-coverage.ts";
@@ -51,6 +51,9 @@ export interface ReplicatedStreamDeps {
    * Opens the file that records the replica's progress. If null, nothing is saved and the replica starts empty after a restart.
    */
   readonly openFile: ((content: () => Uint8Array) => ReplacedFile) | null;
+  /** The contents of that file. If it has a configuration, `makeStream` must use it. */
+  readonly saved: SavedProgress | null;
+  readonly onConfigured?: () => void;
   readonly onHalted: (reason: string) => void;
 }
 
@@ -70,6 +73,8 @@ export class ReplicatedStream implements ReplicatedState {
   readonly #reads: ReplicaReads;
   readonly #repair: ReplicaRepair | null;
   readonly #erased: ErasedMessages = new ErasedMessages();
+  /** The last `configure` entry and its log index. It is saved with the progress, because the log drops it. */
+  #configuration: { readonly entry: Uint8Array; readonly index: number } | null = null;
   #applied = 0;
   /** The log index up to which the message store is durable, and the stream's last sequence at that index. */
   #stored = 0;
@@ -95,9 +100,8 @@ export class ReplicatedStream implements ReplicatedState {
     const { integrity } = this.stream.store;
     this.#repair = integrity === undefined ? null : new ReplicaRepair(this, integrity);
     this.#file = deps.openFile?.(() => this.#content()) ?? null;
-    const bytes = this.#file?.read() ?? null;
-    if (bytes !== null) {
-      this.#recover(bytes);
+    if (deps.saved !== null) {
+      this.#recover(deps.saved);
     }
   }
 
@@ -157,29 +161,40 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   apply(entries: readonly CommittedEntry[], index: number): boolean {
-    for (const { index: place, bytes } of entries) {
+    const configuration = this.#configuration;
+    for (const { index: at, bytes } of entries) {
+      if (!this.#isLeading && isConfiguration(bytes) && at <= (configuration?.index ?? 0)) {
+        // After a restart the log is replayed from before the saved configuration.
+        continue;
+      }
       // The leader's own stream entries are applied together below, by the committer.
       const isApplied = this.#isLeading
-        ? this.replica.applyToConsumers(place, bytes)
-        : this.replica.apply(place, bytes);
+        ? this.replica.applyToConsumers(at, bytes)
+        : this.replica.apply(at, bytes);
       if (!isApplied) {
         return false;
       }
-      this.#noteErasure(place, bytes);
+      this.#note(at, bytes);
     }
     this.#applied = index;
     if (this.#isLeading) {
       this.#committer.committed(index);
     }
+    if (this.#configuration !== configuration) {
+      this.#deps.onConfigured?.();
+    }
     this.#reads.applied(index);
     return this.stream.failure === null;
   }
 
-  /** The entry that stored an erased message must not stay readable in the journal. */
-  #noteErasure(index: number, entry: Uint8Array): void {
+  /** Keeps the entries whose effect the message store does not record. */
+  #note(index: number, entry: Uint8Array): void {
     if (isErasure(entry)) {
       this.#erased.add(entry);
+      // The entry that stored the erased message must not stay readable in the journal.
       this.group?.purge(index);
+    } else if (isConfiguration(entry)) {
+      this.#configuration = { entry: entry.slice(), index };
     }
   }
 
@@ -190,6 +205,10 @@ export class ReplicatedStream implements ReplicatedState {
     assert(lease !== null, "the leader has no lease");
     this.#deps.consumers.lead(this.replica, this.#committer.consumers, lease);
     this.stream.start();
+    if (this.#configuration === null) {
+      // Each replica was opened with the assignment that its server had then, and those may differ.
+      this.stream.update(this.stream.config);
+    }
     // The previous leader may have committed an acknowledgement but not the removal that follows from it.
     this.stream.reconcile();
     this.#reads.lead(this.group);
@@ -290,13 +309,14 @@ export class ReplicatedStream implements ReplicatedState {
       lastSequence: this.#storedSequence,
       idsIndex: this.#idsIndex,
       removals: this.#storedRemovals,
+      configuration: this.#configuration?.entry ?? null,
       entries: [...this.#erased.entries, ...this.replica.entries()],
     });
   }
 
-  #recover(bytes: Uint8Array): void {
-    const { index, stored, lastSequence, idsIndex, removals, entries, erasures } =
-      readProgress(bytes);
+  #recover(saved: SavedProgress): void {
+    const { index, stored, lastSequence, idsIndex, removals, entries, erasures } = saved;
+    this.#configuration = saved.configuration && { entry: saved.configuration, index };
     const { state } = this.stream.store;
     this.hasLostRemovals = state.lastSequence - state.messages < removals;
     for (const erasure of erasures) {
@@ -339,7 +359,7 @@ export class ReplicatedStream implements ReplicatedState {
         last.push(entry.slice());
         return true;
       }
-      this.#noteErasure(index, entry);
+      this.#note(index, entry);
       return receiver.take(entry);
     };
     let isWhole = true;
@@ -354,6 +374,7 @@ export class ReplicatedStream implements ReplicatedState {
         }
         if (isWhole) {
           this.#applied = index;
+          this.#deps.onConfigured?.();
           this.#save(onDone);
         } else {
           onDone(false);
@@ -378,17 +399,22 @@ export interface ReplicaProgress {
   readonly idsIndex?: number;
   /** How many sequences up to `lastSequence` had been removed at index `stored`. */
   readonly removals?: number;
-  /** Entries that restore the replica's state other than its messages. */
+  /** The last `configure` entry up to `index`. Null if the group has committed none, or if an earlier release wrote the file. */
+  readonly configuration: Uint8Array | null;
+  /** Entries that restore the rest of the replica's state other than its messages. */
   readonly entries: readonly Uint8Array[];
 }
 
-export function readProgress(
-  bytes: Uint8Array,
-): Required<ReplicaProgress> & { readonly erasures: readonly Uint8Array[] } {
+export type SavedProgress = Required<ReplicaProgress> & {
+  readonly erasures: readonly Uint8Array[];
+};
+
+export function readProgress(bytes: Uint8Array): SavedProgress {
   const reader = new VarintReader(bytes);
   const [index, stored] = [reader.number(), reader.number()];
   const entries: Uint8Array[] = [];
   const erasures: Uint8Array[] = [];
+  let configuration: Uint8Array | null = null;
   let lastSequence = 0;
   let idsIndex = 0;
   let removals = 0;
@@ -399,16 +425,26 @@ export function readProgress(
       lastSequence = numbers.number();
       idsIndex = numbers.isAtEnd ? 0 : numbers.number();
       removals = numbers.isAtEnd ? 0 : numbers.number();
+    } else if (isConfiguration(entry)) {
+      configuration = entry;
     } else {
       (isErasure(entry) ? erasures : entries).push(entry);
     }
   }
-  return { index, stored, lastSequence, idsIndex, removals, entries, erasures };
+  return { index, stored, lastSequence, idsIndex, removals, configuration, entries, erasures };
 }
 
 /** Encodes the contents of a replica's progress file. */
 export function progressOf(progress: ReplicaProgress): Uint8Array {
-  const { index, stored, lastSequence, idsIndex = 0, removals = 0, entries } = progress;
+  const {
+    index,
+    stored,
+    lastSequence,
+    idsIndex = 0,
+    removals = 0,
+    configuration,
+    entries,
+  } = progress;
   const sequence = new VarintWriter();
   sequence.byte(sequenceRecordTag);
   sequence.number(lastSequence);
@@ -418,7 +454,7 @@ export function progressOf(progress: ReplicaProgress): Uint8Array {
   writer.number(index);
   writer.number(stored);
   writer.range(sequence.bytes, 0, sequence.length);
-  for (const entry of entries) {
+  for (const entry of configuration === null ? entries : [configuration, ...entries]) {
     writer.range(entry, 0, entry.length);
   }
   return writer.bytes.slice();

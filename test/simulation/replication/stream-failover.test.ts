@@ -78,6 +78,7 @@ class StreamCluster {
       },
       consumers: { lead: () => undefined, stopLeading: () => undefined },
       openFile: null,
+      saved: null,
       onHalted: () => undefined,
     });
     this.streams.set(server, replicated);

@@ -3,10 +3,12 @@
 
 import { expect, test } from "bun:test";
 import { store as clustered } from "../../support/release-stores/6f5ed1f.ts";
+import { store as edited } from "../../support/release-stores/8ef10403.ts";
 import { store as standalone } from "../../support/release-stores/fae3a15.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
 import { untilHealthy } from "./server-health.ts";
+import { lead } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 import { idOf, sequenceOf, success } from "./workload.ts";
 
@@ -49,6 +51,7 @@ async function checkStream(cluster: StreamCluster, name: string, replicas: numbe
 }
 
 test.each([
+  ["a cluster of commit 8ef10403", edited, 3],
   ["a cluster of commit 6f5ed1f", clustered, 3],
   ["a standalone server of commit fae3a15", standalone, 1],
 ])("the store of %s opens with all its data", async (_, store, size) => {
@@ -73,3 +76,22 @@ test.each([
     expect(logged.filter((line) => /JetStream|Replication/.test(line))).toEqual([]);
   });
 });
+
+test.each([1, 2, 3])(
+  "replicas of commit 8ef10403 whose log has dropped an update open with the new limit (seed %d)",
+  async (seed) => {
+    const cluster = new StreamCluster(seed, []);
+    await unpack(cluster, edited);
+    for (const at of [0, 1, 2]) {
+      cluster.start(at);
+    }
+    await cluster.play(async () => {
+      await untilHealthy(cluster);
+      for (const at of [0, 1, 2]) {
+        await lead(cluster, at, "EDITED");
+        const messages = await untilReplicasAgree(cluster, "EDITED");
+        expect(messages.map(({ sequence }) => sequence)).toEqual(all);
+      }
+    });
+  },
+);
