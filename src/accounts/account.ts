@@ -5,9 +5,8 @@ import { assert } from "../base/assert.ts";
 import type { Brand } from "../base/brand.ts";
 import type { AccountLimits, AccountOptions } from "../config/options/options.ts";
 import type { PermissionOptions } from "../config/options/user-options.ts";
-import type { ImportsAndExports, StreamImport } from "./imports.ts";
+import { type ImportsAndExports, mappedImports, type StreamImport } from "./imports.ts";
 import { isLimitReached } from "./limits.ts";
-import { mappedImports } from "./mapped-imports.ts";
 import type { Mappings } from "./mappings.ts";
 
 /** The index of an account in the fabric (the WASM core). */

@@ -3,7 +3,7 @@
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Options } from "../config/options/options.ts";
 import type { Crypto } from "../ports/crypto.ts";
-import { Passwords } from "./passwords.ts";
+import { Passwords } from "./password.ts";
 import { listLeafnodeUsers, listUsers, type UserList } from "./user-list.ts";
 
 export class KnownUsers {

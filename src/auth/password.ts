@@ -1,6 +1,7 @@
-// Holds one configured secret, plaintext or bcrypt, and checks client input against it. The secret cannot be read back, and
+// Holds configured secrets, plaintext or bcrypt, and checks client input against them. A secret cannot be read back, and
 // plaintext secrets are compared in constant time.
 
+import type { UserOptions } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 
 const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
@@ -41,4 +42,27 @@ export function isSameText(one: string, other: string, crypto: Crypto): boolean 
 
 function digestOf(text: string, crypto: Crypto): Uint8Array {
   return crypto.sha256(encoder.encode(text));
+}
+
+/** Caches the passwords of configured users, so that each is hashed once and not again on every reload. */
+export class Passwords {
+  readonly #crypto: Crypto;
+  readonly #known: WeakMap<UserOptions, Password> = new WeakMap();
+
+  readonly empty: Password;
+
+  constructor(crypto: Crypto) {
+    this.#crypto = crypto;
+    this.empty = new Password("", crypto);
+  }
+
+  of(user: UserOptions): Password {
+    const known = this.#known.get(user);
+    if (known !== undefined) {
+      return known;
+    }
+    const made = new Password(user.password ?? "", this.#crypto);
+    this.#known.set(user, made);
+    return made;
+  }
 }

@@ -5,7 +5,6 @@
 import type { Options } from "../config/options/options.ts";
 import type { ConnectionType } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
-import { allowsAnonymousGlobal } from "./anonymous-global.ts";
 import type { KnownUsers } from "./known-users.ts";
 import { Password } from "./password.ts";
 import { isLeafnode, isMqtt } from "./transport-info.ts";
@@ -35,6 +34,8 @@ export interface Realm {
   /** Whether the single user, or the token, must come through a trusted proxy. */
   readonly needsProxy: boolean;
 }
+
+const defaultSystemAccount = "$SYS";
 
 export function realmOf(
   options: Options,
@@ -88,4 +89,34 @@ function withListenerOverrides(options: Options, type: ConnectionType): Options 
     return { ...options, noAuthUser, authorization };
   }
   return type === "LEAFNODE_WS" && noAuthUser ? { ...options, noAuthUser } : options;
+}
+
+/**
+ * A configuration that only gives the system account users is meant to enable monitoring, not to lock out other clients, so
+ * clients without credentials may still join the global account. This does not apply if there is an authorization block, another
+ * account or a no_auth_user.
+ */
+export function allowsAnonymousGlobal(options: Options): boolean {
+  const { user, password, token, users, defaultPermissions, timeoutMillis, callout } =
+    options.authorization;
+  const hasBlock =
+    isGiven(user) ||
+    isGiven(password) ||
+    isGiven(token) ||
+    users.length > 0 ||
+    defaultPermissions !== null ||
+    timeoutMillis !== 0 ||
+    callout !== null;
+  const [only, ...others] = options.accounts;
+  return (
+    !hasBlock &&
+    !isGiven(options.noAuthUser) &&
+    only !== undefined &&
+    others.length === 0 &&
+    only.name === (options.systemAccount ?? defaultSystemAccount)
+  );
+}
+
+function isGiven(text: string | null): boolean {
+  return text !== null && text !== "";
 }

@@ -8,8 +8,7 @@ import type {
   UserOptions,
 } from "../config/options/user-options.ts";
 import { isConnectionTypeAllowed } from "./identity.ts";
-import type { Password } from "./password.ts";
-import type { Passwords } from "./passwords.ts";
+import type { Password, Passwords } from "./password.ts";
 import { isLeafnode, isMqtt } from "./transport-info.ts";
 
 export const globalAccount = "$G";

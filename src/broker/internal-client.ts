@@ -1,6 +1,7 @@
 // Lets the server itself publish, subscribe and send requests in one account. An internal client has no connection and no
 // permission checks. Its messages are written by the flush at the end of the turn.
 
+import type { Account } from "../accounts/account.ts";
 import type { Answers } from "../base/answers.ts";
 import type { DeliveryBatch } from "../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
@@ -308,4 +309,39 @@ function randomName(random: Random): string {
     name += inboxAlphabet.charAt(random.below(inboxAlphabet.length));
   }
   return name;
+}
+
+/** Holds the server's internal clients, one per account, created on first use. */
+export class InternalClients {
+  readonly #delivery: InternalDelivery;
+  readonly #shadowsOf: InternalShadowsOf;
+  readonly #clients: Map<AccountIndex, InternalClient> = new Map();
+
+  constructor(delivery: InternalDelivery, shadowsOf: InternalShadowsOf) {
+    this.#delivery = delivery;
+    this.#shadowsOf = shadowsOf;
+  }
+
+  of(account: AccountIndex): InternalClient {
+    let client = this.#clients.get(account);
+    if (client === undefined) {
+      client = new InternalClient(this.#delivery, account, this.#shadowsOf);
+      this.#clients.set(account, client);
+    }
+    return client;
+  }
+
+  /** Call this before the account is closed in the fabric. */
+  close(account: AccountIndex): void {
+    this.#delivery.interests.closeAccount(account);
+    this.#clients.get(account)?.[Symbol.dispose]();
+    this.#clients.delete(account);
+  }
+
+  /** Call this after the stream imports of these accounts changed. */
+  renewShadows(accounts: readonly Account[]): void {
+    for (const { index } of accounts) {
+      this.#clients.get(index)?.renewShadows();
+    }
+  }
 }

@@ -5,7 +5,7 @@
 // subscribers should not wait while the kernel allocates that many pages.
 
 import type { Host } from "../ports/host.ts";
-import type { OutboxMemory } from "../wasm/outbox-memory.ts";
+import type { OutboxMemory } from "../wasm/fabric.ts";
 
 /** Outbox memory that has been idle this long is released. */
 const idleMillis = 2000;

@@ -9,7 +9,7 @@ import { violation } from "../protocol/violation.ts";
 import type { Admissions } from "./admission/admissions.ts";
 import type { ConnectionRegistry, OpenConnection } from "./connection/connection-registry.ts";
 import type { AccountImports } from "./imports/account-imports.ts";
-import type { InternalClients } from "./internal-clients.ts";
+import type { InternalClients } from "./internal-client.ts";
 import type { BrokerLimits } from "./session/session-deps.ts";
 
 /** The parts of the broker that these functions use. */

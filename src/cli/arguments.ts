@@ -3,7 +3,7 @@
 
 import { nearestWord } from "../base/nearest-word.ts";
 import { type FlagDefinition, type Flags, flagDefinitions } from "../config/flags.ts";
-import { isPort, portForm } from "../config/options/port.ts";
+import { isPort, portForm } from "../config/options/listen-options.ts";
 
 /** What the command line asks for. */
 export type Request =

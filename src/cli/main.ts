@@ -22,8 +22,7 @@ import { deadLettersCommand } from "./dead-letters-command.ts";
 import { doctorCommand } from "./doctor-command.ts";
 import { importCommand } from "./import-command.ts";
 import { handleSignals, type ProcessTable, sendSignal } from "./signals.ts";
-import { tlsHelp } from "./tls-help.ts";
-import { usage } from "./usage.ts";
+import { tlsHelp, usage } from "./usage.ts";
 
 const host: BunHost = new BunHost("midge");
 const program: string = host.process.executableName;

@@ -3,8 +3,9 @@
 
 import { trimEnd } from "../base/trim.ts";
 import { Fields, parseJsonObject } from "../formats/json-fields.ts";
-import { type Diagnostic, readFindings } from "../monitor/diagnosis/diagnostic.ts";
-import { objectsIn, timeIn } from "../monitor/diagnosis/page-fields.ts";
+import { type ConsumerSample, checkConsumer } from "../monitor/diagnosis/consumer-checks.ts";
+import { type Diagnostic, type Finding, readFindings } from "../monitor/diagnosis/diagnostic.ts";
+import { inside, objectsIn, timeIn } from "../monitor/diagnosis/page-fields.ts";
 import {
   checkCertificate,
   checkConnections,
@@ -12,8 +13,14 @@ import {
   checkRoutes,
   checkStorage,
 } from "../monitor/diagnosis/server-checks.ts";
+import {
+  checkLeader,
+  checkReplicaFiles,
+  type FollowerSample,
+  leaderless,
+  type OriginSample,
+} from "../monitor/diagnosis/stream-checks.ts";
 import type { HttpClient } from "../ports/http-client.ts";
-import { checkStreamDetail } from "./stream-detail.ts";
 
 const timeoutMillis = 30_000;
 const maxReplyBytes = 512 * 1024 * 1024;
@@ -56,4 +63,70 @@ export async function* examineServer(
       yield* checkStreamDetail(account.string("name", ""), stream, wallMillis);
     }
   }
+}
+
+/** Runs the stream and consumer checks on one entry of `stream_detail` in a /jsz response. */
+function* checkStreamDetail(
+  account: string,
+  stream: Fields,
+  wallMillis: number,
+): Iterable<Finding> {
+  const named = { account, name: stream.string("name", "") };
+  const [state, config] = [inside(stream, "state"), inside(stream, "config")];
+  const [cluster, integrity] = [inside(stream, "cluster"), inside(stream, "integrity")];
+  yield* checkReplicaFiles(named, {
+    lostSequences: inside(state, "lost").array("msgs").map(Number),
+    damagedSegments: integrity.integer("damaged_segments", 0),
+    divergentMessages: integrity.integer("divergent_messages", 0),
+    repairedMessages: integrity.integer("repaired_messages", 0),
+  });
+  if (cluster.has("raft_group") && cluster.string("leader", "") === "") {
+    yield leaderless(named);
+  }
+  const origins = stream.has("mirror") ? [inside(stream, "mirror")] : objectsIn(stream, "sources");
+  yield* checkLeader(named, {
+    rejectsWhenFull: config.string("discard", "old") === "new",
+    messages: state.number("messages", 0),
+    maxMessages: config.number("max_msgs", -1),
+    bytes: state.number("bytes", 0),
+    maxBytes: config.number("max_bytes", -1),
+    followers: Array.from(objectsIn(cluster, "replicas"), followerSample),
+    origins: Array.from(origins, originSample),
+  });
+  for (const consumer of objectsIn(stream, "consumer_detail")) {
+    yield* checkConsumer(named, consumerSample(consumer, wallMillis), wallMillis);
+  }
+}
+
+function followerSample(replica: Fields): FollowerSample {
+  const state = replica.boolean("current", true) ? "current" : "lagging";
+  return {
+    server: replica.string("name", ""),
+    state: replica.boolean("offline", false) ? "unreachable" : state,
+    lag: replica.integer("lag", 0),
+  };
+}
+
+function originSample(origin: Fields): OriginSample {
+  return {
+    name: origin.string("name", ""),
+    error: inside(origin, "error").string("description", ""),
+    silentNanos: origin.number("active", 0),
+  };
+}
+
+function consumerSample(consumer: Fields, wallMillis: number): ConsumerSample {
+  const lastDelivery = timeIn(inside(consumer, "delivered"), "last_active");
+  return {
+    name: consumer.string("name", ""),
+    maxAckPending: inside(consumer, "config").integer("max_ack_pending", -1),
+    ackPending: consumer.integer("num_ack_pending", 0),
+    redelivered: consumer.integer("num_redelivered", 0),
+    pending: consumer.integer("num_pending", 0),
+    hasClient: consumer.integer("num_waiting", 0) > 0 || consumer.boolean("push_bound", false),
+    isPaused: consumer.boolean("paused", false),
+    lastDeliveryMillis: lastDelivery ?? timeIn(consumer, "created") ?? wallMillis,
+    lastAckMillis: timeIn(inside(consumer, "ack_floor"), "last_active") ?? 0,
+    deadLetterProblem: "",
+  };
 }

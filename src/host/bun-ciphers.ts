@@ -1,8 +1,10 @@
-// Implements authenticated encryption: AES-GCM with Bun's crypto, and ChaCha20-Poly1305, which Bun lacks, with a library.
+// Implements authenticated encryption: AES-GCM with Bun's crypto, and ChaCha20-Poly1305 and NaCl boxes, which Bun lacks, with
+// libraries.
 
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import { chacha20poly1305, xchacha20, xchacha20poly1305 } from "@noble/ciphers/chacha.js";
-import type { CipherName, Ciphers } from "../ports/crypto.ts";
+import nacl from "tweetnacl";
+import type { Boxes, CipherName, Ciphers } from "../ports/crypto.ts";
 
 const tagBytes = 16;
 
@@ -64,4 +66,29 @@ function openAes(key: Uint8Array, nonce: Uint8Array, sealed: Uint8Array): Uint8A
   const bytes = opening.update(sealed.subarray(0, end));
   opening.final();
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/** Implements NaCl boxes with a library, because Bun has the X25519 key exchange but not the XSalsa20 cipher. */
+export class BunBoxes implements Boxes {
+  x25519PublicKey(secret: Uint8Array): Uint8Array {
+    return nacl.scalarMult.base(secret);
+  }
+
+  sealBox(
+    bytes: Uint8Array,
+    nonce: Uint8Array,
+    recipient: Uint8Array,
+    secret: Uint8Array,
+  ): Uint8Array {
+    return nacl.box(bytes, nonce, recipient, secret);
+  }
+
+  openBox(
+    sealed: Uint8Array,
+    nonce: Uint8Array,
+    sender: Uint8Array,
+    secret: Uint8Array,
+  ): Uint8Array | null {
+    return nacl.box.open(sealed, nonce, sender, secret);
+  }
 }

@@ -1,8 +1,8 @@
 // Implements the clock and timer ports on Bun's event loop.
 
+import type { TurnWork } from "../base/turn-work.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
-import { DueAction } from "./due-actions.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { timerTurns } from "./loop-turns.ts";
 
@@ -63,5 +63,46 @@ export class BunTimers implements Timers {
 
   endOfTurn(action: () => void): void {
     setImmediate(exitingOnError, action);
+  }
+}
+
+/**
+ * A timer callback that runs within a turn's time budget. Thousands of timers, such as consumer heartbeats, may fire at once;
+ * those that exceed the budget run in later turns, in order. Disposing cancels the callback, even if it is already queued.
+ */
+export class DueAction implements Disposable {
+  readonly #work: TurnWork;
+  readonly #action: () => void;
+  #timer: ReturnType<typeof setTimeout> | null = null;
+  #isCancelled = false;
+
+  constructor(work: TurnWork, action: () => void) {
+    this.#work = work;
+    this.#action = action;
+  }
+
+  /** Sets the timer that calls `be` when the action is due. */
+  set timer(timer: ReturnType<typeof setTimeout>) {
+    this.#timer = timer;
+  }
+
+  be(): void {
+    const work = this.#work;
+    if (work.isEmpty && !work.isSpent) {
+      this.#action();
+    } else {
+      work.add(() => {
+        if (!this.#isCancelled) {
+          this.#action();
+        }
+      });
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#isCancelled = true;
+    if (this.#timer !== null) {
+      clearTimeout(this.#timer);
+    }
   }
 }

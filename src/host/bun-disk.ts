@@ -1,5 +1,6 @@
 // Implements the disk port with node:fs, mostly with its synchronous calls.
 
+import { dlopen, FFIType } from "bun:ffi";
 import {
   closeSync,
   existsSync,
@@ -29,18 +30,24 @@ import type {
   FileLock,
   OnSynced,
 } from "../ports/disk.ts";
-import { removeInBackground } from "./background-removal.ts";
 import { BunDiskFile } from "./bun-disk-file.ts";
 import { BunFileLock } from "./bun-file-lock.ts";
-import { syncVolume } from "./bun-volume.ts";
-import { attempt, failureOf } from "./disk-failure.ts";
+import { attempt, diskFailure, failureOf } from "./disk-failure.ts";
 import { exitingOnError } from "./fatal-errors.ts";
-import { FileRemoval } from "./file-removal.ts";
+import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { OpenLimit } from "./open-limit.ts";
-import { SharedSyncs } from "./shared-syncs.ts";
 
 /** Log files are readable by the owner and the group. */
 const appendMode = 0o640;
+
+type SyncVolume = (descriptor: number) => number;
+
+type Begin = (onSynced: OnSynced) => void;
+
+interface Sync {
+  readonly begin: Begin;
+  readonly callbacks: OnSynced[];
+}
 
 class BunAppendFile implements AppendFile {
   readonly #path: string;
@@ -223,4 +230,65 @@ function isSyncDone(cause: unknown): boolean {
   const code = cause instanceof Error && "code" in cause ? cause.code : null;
   const isUnknown = code === "EINVAL" || code === "ENOTSUP" || code === "EOPNOTSUPP";
   return cause === null || cause === undefined || isUnknown;
+}
+
+function findSync(): SyncVolume | null {
+  try {
+    const { symbols } = dlopen("libc.so.6", {
+      syncfs: { args: [FFIType.i32], returns: FFIType.i32 },
+    });
+    return symbols.syncfs as unknown as SyncVolume;
+  } catch {
+    return null;
+  }
+}
+
+/** Syncs a whole volume with syncfs, or with the `sync` command where syncfs is unavailable. */
+function syncVolume(path: string): void {
+  const descriptor = attempt("open", path, () => openSync(path, "r"));
+  try {
+    const sync = findSync();
+    const isSynced = sync === null ? Bun.spawnSync(["sync"]).success : sync(descriptor) === 0;
+    if (!isSynced) {
+      throw diskFailure("sync", path, "EIO");
+    }
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/** Coalesces syncs of the same object. Requests that arrive while a sync is running all share the next sync. */
+export class SharedSyncs {
+  /** Has a key for each running sync. The value is the next sync for that key, or null if none is queued. */
+  readonly #running: Map<string, Sync | null> = new Map();
+
+  /**
+   * Requests a sync. Returns false if the request joined a sync that is already queued, in which case `begin` is never called.
+   */
+  join(key: string, begin: Begin, onDone: OnSynced): boolean {
+    const next = this.#running.get(key);
+    if (next === undefined) {
+      this.#start(key, { begin, callbacks: [onDone] });
+    } else if (next === null) {
+      this.#running.set(key, { begin, callbacks: [onDone] });
+    } else {
+      next.callbacks.push(onDone);
+    }
+    return next === undefined || next === null;
+  }
+
+  #start(key: string, { begin, callbacks }: Sync): void {
+    this.#running.set(key, null);
+    begin((failure: DiskError | null) => {
+      const next = this.#running.get(key) ?? null;
+      if (next === null) {
+        this.#running.delete(key);
+      } else {
+        this.#start(key, next);
+      }
+      for (const onDone of callbacks) {
+        onDone(failure);
+      }
+    });
+  }
 }

@@ -3,10 +3,8 @@
 import type { Compression } from "../ports/compression.ts";
 import type { Host } from "../ports/host.ts";
 import type { Pipe, Socket } from "../ports/network.ts";
-import { BunBoxes } from "./bun-boxes.ts";
-import { BunCiphers } from "./bun-ciphers.ts";
+import { BunBoxes, BunCiphers } from "./bun-ciphers.ts";
 import { BunClock, BunTimers } from "./bun-clock.ts";
-import { BunCompression } from "./bun-compression.ts";
 import { BunCrypto } from "./bun-crypto.ts";
 import { BunDisk } from "./bun-disk.ts";
 import { BunHttp } from "./bun-http.ts";
@@ -16,7 +14,7 @@ import { BunNetwork } from "./bun-network.ts";
 import { BunProcess } from "./bun-process.ts";
 import { BunRandom } from "./bun-random.ts";
 import { BunTls } from "./bun-tls.ts";
-import { checksumModule, fabricModule } from "./bun-wasm.ts";
+import { checksumModule, compressionModule, fabricModule } from "./bun-wasm.ts";
 import { BunWebsockets } from "./bun-websocket.ts";
 import { ConsoleLog } from "./console-log.ts";
 import { openPipe } from "./in-process-network.ts";
@@ -56,5 +54,16 @@ export class BunHost implements Host {
 
   get checksumModule(): WebAssembly.Module {
     return checksumModule();
+  }
+}
+
+/** Implements the compression port: gzip with Bun, and S2, which Bun lacks, with Midge's own WASM module. */
+export class BunCompression implements Compression {
+  gzip(bytes: Uint8Array): Uint8Array {
+    return Bun.gzipSync(new Uint8Array(bytes));
+  }
+
+  get s2Module(): WebAssembly.Module {
+    return compressionModule();
   }
 }

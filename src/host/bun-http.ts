@@ -13,12 +13,17 @@ import type {
 import type { TlsSettings } from "../ports/tls.ts";
 import { tlsVersions } from "./bun-tls-context.ts";
 import { rethrowFatal } from "./fatal-errors.ts";
-import { bodyOf } from "./gradual-body.ts";
 import { listenOn } from "./listening.ts";
+import { loopTurns } from "./loop-turns.ts";
 import { plainAddress } from "./network-failure.ts";
 import { targetOf } from "./request-target.ts";
 
 type RequestHandler = (request: HttpRequest) => HttpReply;
+
+/** The number of characters collected before they are sent as one chunk. */
+const partLength = 64 * 1024;
+
+const { work } = loopTurns;
 
 /** A path with invalid percent escapes is returned unchanged. */
 function decodedPath(path: string): string {
@@ -131,4 +136,80 @@ export class BunHttp implements Http {
   serve(address: HttpAddress, handler: RequestHandler): HttpListener {
     return new BunHttpListener(address, handler);
   }
+}
+
+/**
+ * Streams an HTTP response body that is generated lazily, a few pieces per turn and no faster than the client reads. Returns a
+ * plain string if the text fits in one part and the current turn, and a stream otherwise.
+ */
+function bodyOf(text: string | Iterable<string>): string | ReadableStream<Uint8Array> {
+  if (typeof text === "string") {
+    return text;
+  }
+  const pieces = text[Symbol.iterator]();
+  const first = new Part();
+  while (!first.isFull && !work.isSpent) {
+    if (!first.take(pieces)) {
+      return first.text;
+    }
+  }
+  return streamOf(pieces, first);
+}
+
+class Part {
+  text = "";
+
+  get isFull(): boolean {
+    return this.text.length >= partLength;
+  }
+
+  /** Appends the next piece. Returns false if there are no more. */
+  take(pieces: Iterator<string>): boolean {
+    const piece = pieces.next();
+    if (piece.done !== true) {
+      this.text += piece.value;
+    }
+    return piece.done !== true;
+  }
+}
+
+function streamOf(pieces: Iterator<string>, first: Part): ReadableStream<Uint8Array> {
+  const encoder = new TextEncoder();
+  let part = first;
+  let isRead = true;
+  /** Fills and sends the current part. Returns true if it needs another turn. */
+  const goOn = (controller: ReadableStreamDefaultController<Uint8Array>): boolean => {
+    let isOver = !isRead;
+    while (!part.isFull && !isOver && !work.isSpent) {
+      isOver = !part.take(pieces);
+    }
+    if (!part.isFull && !isOver) {
+      return true;
+    }
+    if (isRead && part.text !== "") {
+      controller.enqueue(encoder.encode(part.text));
+    }
+    part = new Part();
+    if (isRead && isOver) {
+      controller.close();
+    }
+    return false;
+  };
+  return new ReadableStream<Uint8Array>({
+    pull: (controller): Promise<void> =>
+      new Promise((resolve) => {
+        work.add(() => {
+          const needsMore = goOn(controller);
+          if (!needsMore) {
+            resolve();
+          }
+          return needsMore;
+        });
+      }),
+    // The client has disconnected.
+    cancel: (): void => {
+      isRead = false;
+      pieces.return?.();
+    },
+  });
 }

@@ -13,8 +13,7 @@ import type {
 } from "../ports/network.ts";
 import { type Accept, type BunSocket, placeholderHandlers, sharedHandlers } from "./bun-socket.ts";
 import { exitingOnError } from "./fatal-errors.ts";
-import { raiseBacklog } from "./listen-backlog.ts";
-import { listenOn } from "./listening.ts";
+import { listenOn, raiseBacklog } from "./listening.ts";
 import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";
 
 /** The backlog is raised after this many connections, because loading libc through FFI costs a small server 1 MiB. */

@@ -1,6 +1,7 @@
 // Writes the log to stderr, a file or syslog, as JSON or in nats-server's format: `[pid] 2026/11/22 21:45:52.349810 [INF] text`.
 
-import { writeSync } from "node:fs";
+import { fstatSync, statSync, writeSync } from "node:fs";
+import { devNull } from "node:os";
 import { goTime } from "../formats/go-time.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Disk } from "../ports/disk.ts";
@@ -8,7 +9,6 @@ import type { AdjustableLog, LogSettings } from "../ports/log.ts";
 import { localOffsetMinutes } from "./local-time.ts";
 import { LogFile, type RotationNotes } from "./log-file.ts";
 import { type Severity, Syslog, type SyslogNames } from "./syslog.ts";
-import { isTerminal } from "./terminal.ts";
 
 type Level = "INF" | "DBG" | "WRN" | "ERR" | "FTL" | "TRC";
 
@@ -245,5 +245,16 @@ export class ConsoleLog implements AdjustableLog, RotationNotes {
     const day = [shifted.getUTCMonth() + 1, shifted.getUTCDate()].map(twoDigits);
     const time = [shifted.getUTCHours(), shifted.getUTCMinutes(), shifted.getUTCSeconds()];
     return `${[shifted.getUTCFullYear(), ...day].join("/")} ${time.map(twoDigits).join(":")}`;
+  }
+}
+
+/** Detects whether a descriptor is a terminal. It uses fstat, because importing node:tty loads much of Node's networking code. */
+export function isTerminal(descriptor: number): boolean {
+  try {
+    const found = fstatSync(descriptor);
+    return found.isCharacterDevice() && found.rdev !== statSync(devNull).rdev;
+  } catch {
+    // The descriptor is closed.
+    return false;
   }
 }

@@ -1,7 +1,10 @@
-// Removes files by unlinking them immediately and freeing their space in the background, because freeing a large file takes tens
-// of milliseconds. Files are freed one at a time, so that a pool thread remains available for syncs.
+// Removes files and directory trees without blocking the event loop. A file is unlinked immediately and its space is freed in the
+// background, because freeing a large file takes tens of milliseconds. Files are freed one at a time, so that a pool thread
+// remains available for syncs.
 
 import { close, closeSync, openSync, rmSync, statSync } from "node:fs";
+import { readdir, rm, stat } from "node:fs/promises";
+import { join } from "node:path";
 
 type Close = (descriptor: number, onClosed: () => void) => void;
 
@@ -11,6 +14,9 @@ const largeBytes = 1024 * 1024;
 const maxWaiting = 1024;
 /** The largest share of the process's descriptor limit that waiting files may use. */
 const largestShare = 1 / 16;
+
+/** The rate limit for removing large files, in bytes per millisecond. */
+const bytesAMilli = 1024 * 1024;
 
 export class FileRemoval {
   readonly #close: Close;
@@ -62,4 +68,23 @@ function openLarge(path: string): number | null {
   } catch {
     return null;
   }
+}
+
+/**
+ * Removes a directory tree off the main thread, because on a busy disk each unlink can take milliseconds. Large files are removed
+ * one at a time with pauses, because freeing their space slows down other disk I/O. Rejects with the system error. A missing
+ * directory is not an error.
+ */
+export async function removeInBackground(directory: string): Promise<void> {
+  const entries = await readdir(directory, { recursive: true }).catch(() => []);
+  for (const entry of entries) {
+    // Entries are processed sequentially, because there may be very many.
+    const path = join(directory, entry);
+    const found = await stat(path).catch(() => null);
+    if (found?.isFile() && found.size >= largeBytes) {
+      await rm(path, { force: true });
+      await Bun.sleep(found.size / bytesAMilli);
+    }
+  }
+  await rm(directory, { recursive: true, force: true });
 }

@@ -1,7 +1,19 @@
-// Chooses the address that Bun listens on for a configured host, matching the behaviour of nats-server.
+// Makes Bun listen as nats-server does: on the same address for a configured host, and with the same backlog.
 
-import { ipv4OfName } from "./ipv4-of-name.ts";
+import { dlopen, FFIType, type Pointer, read } from "bun:ffi";
+import { isIP } from "node:net";
 import { listenFailure } from "./network-failure.ts";
+
+type Find = (name: Uint8Array) => Pointer | null;
+
+/** The offset of h_addr_list in struct hostent, on both 64-bit Linux and macOS. */
+const addressListOffset = 24;
+const addressBytes = 4;
+
+let lookup: Find | null | undefined;
+
+/** The kernel lowers this to net.core.somaxconn. */
+const backlog = 65_535;
 
 /** Calls `open` for each candidate address and returns the first success. Throws NetworkError if none can be bound. */
 export function listenOn<T>(host: string, port: number, open: (hostname: string) => T): T {
@@ -23,4 +35,54 @@ export function listenOn<T>(host: string, port: number, open: (hostname: string)
 /** 0.0.0.0 means all IPv4 and IPv6 addresses. A host name means its IPv4 address, if it has one. */
 function hostnamesOf(host: string): readonly string[] {
   return host === "0.0.0.0" ? ["::", host] : [ipv4OfName(host) ?? host];
+}
+
+/** Loads gethostbyname, which returns only IPv4 addresses. Returns null if the system lacks it. */
+function findLookup(): Find | null {
+  const library = process.platform === "darwin" ? "libSystem.dylib" : "libc.so.6";
+  try {
+    const { symbols } = dlopen(library, {
+      gethostbyname: { args: [FFIType.ptr], returns: FFIType.ptr },
+    });
+    return symbols.gethostbyname as unknown as Find;
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * Resolves a host name to an IPv4 address with the system resolver. Bun listens on whichever address of a name the system returns
+ * first, and has no option to prefer IPv4. Returns null if `host` is already an IP address or has no IPv4 address.
+ */
+export function ipv4OfName(host: string): string | null {
+  if (host === "" || isIP(host) !== 0) {
+    return null;
+  }
+  lookup ??= findLookup();
+  const found = lookup?.(Buffer.from(`${host}\0`)) ?? null;
+  if (found === null) {
+    return null;
+  }
+  const list = read.ptr(found, addressListOffset) as Pointer;
+  const first = read.ptr(list, 0) as Pointer;
+  return Array.from({ length: addressBytes }, (_, at) => read.u8(first, at)).join(".");
+}
+
+/**
+ * Raises a listener's queue of connections that await accept from Bun's 512 to the system's limit, as nats-server has it. When
+ * thousands of clients reconnect at once, each one that does not fit waits a second or more before it tries again. Linux applies
+ * a second `listen` to a socket that already listens. Elsewhere the queue stays as it is.
+ */
+export function raiseBacklog(listener: object): void {
+  if (!("fd" in listener) || typeof listener.fd !== "number") {
+    return;
+  }
+  try {
+    const { symbols } = dlopen("libc.so.6", {
+      listen: { args: [FFIType.i32, FFIType.i32], returns: FFIType.i32 },
+    });
+    symbols.listen(listener.fd, backlog);
+  } catch {
+    // This system has no glibc.
+  }
 }

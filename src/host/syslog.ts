@@ -1,12 +1,15 @@
 // Sends log lines to a local or remote syslog in the format of Go's log/syslog, so that existing filters keep working. Sending
 // never blocks: lines that cannot be sent are dropped.
 
+import { dlopen, FFIType, type Pointer, ptr, read } from "bun:ffi";
 import { createSocket, type Socket as DatagramSocket } from "node:dgram";
+import { closeSync } from "node:fs";
 import { connect, isIPv6, type Socket } from "node:net";
+import { constants } from "node:os";
 import { DiskError, failureOf } from "../base/server-error.ts";
 import { parseSyslogAddress, type SyslogAddress } from "../formats/syslog-address.ts";
+import { diskFailure } from "./disk-failure.ts";
 import { localOffsetMinutes } from "./local-time.ts";
-import { UnixDatagrams } from "./unix-datagrams.ts";
 
 /** Severity codes from RFC 5424. */
 export type Severity = 2 | 3 | 4 | 5 | 7;
@@ -31,6 +34,22 @@ export interface SyslogNames {
   readonly pid: number;
   readonly machine: string;
 }
+
+/** AF_UNIX and SOCK_DGRAM are the same on Linux and macOS. */
+const unixFamily = 1;
+const datagrams = 2;
+/** MSG_DONTWAIT, so that a stalled receiver does not block the server. */
+const dontWait = process.platform === "darwin" ? 0x80 : 0x40;
+const maxPathBytes = 104;
+
+interface Calls {
+  socket(family: number, type: number, protocol: number): number;
+  connect(descriptor: number, address: Pointer, length: number): number;
+  send(descriptor: number, bytes: Pointer, length: number, flags: number): number;
+  readonly errnoLocation: Pointer;
+}
+
+let found: Calls | undefined;
 
 export class Syslog implements Disposable {
   readonly #names: SyslogNames;
@@ -224,4 +243,69 @@ function fullTime(wallMillis: number): string {
   );
   const zone = offset === 0 ? "Z" : `${offset < 0 ? "-" : "+"}${hour}:${minute}`;
   return `${date.toISOString().slice(0, 19)}${zone}`;
+}
+
+function systemCalls(): Calls {
+  found ??= findCalls();
+  return found;
+}
+
+function findCalls(): Calls {
+  const isDarwin = process.platform === "darwin";
+  const errorName = isDarwin ? "__error" : "__errno_location";
+  const { i32, u64, ptr: pointer } = FFIType;
+  const { symbols } = dlopen(isDarwin ? "libSystem.dylib" : "libc.so.6", {
+    socket: { args: [i32, i32, i32], returns: i32 },
+    connect: { args: [i32, pointer, i32], returns: i32 },
+    send: { args: [i32, pointer, u64, i32], returns: i32 },
+    [errorName]: { args: [], returns: pointer },
+  });
+  const errnoLocation = (symbols[errorName] as unknown as () => Pointer)();
+  return { ...(symbols as unknown as Omit<Calls, "errnoLocation">), errnoLocation };
+}
+
+/** Sends datagrams to a Unix domain socket, as syslog requires. It calls libc, because Bun supports only stream Unix sockets. */
+class UnixDatagrams implements Disposable {
+  readonly #descriptor: number;
+
+  /** Throws DiskError if no datagram socket is listening at the path. */
+  constructor(path: string) {
+    const { socket, connect: connectTo, errnoLocation } = systemCalls();
+    const address = addressOf(path);
+    this.#descriptor = socket(unixFamily, datagrams, 0);
+    if (this.#descriptor < 0 || connectTo(this.#descriptor, ptr(address), address.length) !== 0) {
+      const code = read.i32(errnoLocation, 0);
+      this[Symbol.dispose]();
+      throw diskFailure("connect", path, codeName(code));
+    }
+  }
+
+  /** Returns false, and drops the datagram, if it cannot be sent immediately. */
+  send(bytes: Uint8Array): boolean {
+    return (
+      systemCalls().send(this.#descriptor, ptr(bytes), bytes.length, dontWait) === bytes.length
+    );
+  }
+
+  [Symbol.dispose](): void {
+    if (this.#descriptor >= 0) {
+      closeSync(this.#descriptor);
+    }
+  }
+}
+
+/** struct sockaddr_un. */
+function addressOf(path: string): Uint8Array {
+  const bytes = new TextEncoder().encode(path);
+  if (bytes.length >= maxPathBytes) {
+    throw new DiskError("ENAMETOOLONG", `connect ${path}: the path is too long for a socket`);
+  }
+  const address = new Uint8Array(2 + maxPathBytes);
+  address.set(process.platform === "darwin" ? [address.length, unixFamily] : [unixFamily, 0]);
+  address.set(bytes, 2);
+  return address;
+}
+
+function codeName(code: number): string {
+  return Object.entries(constants.errno).find(([, number]) => number === code)?.[0] ?? `${code}`;
 }

@@ -3,10 +3,12 @@
 
 import type { NetworkError } from "../base/server-error.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
+import { hostAndPort } from "../formats/address.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
+import { tlsError } from "../tls/dial-security.ts";
 
 export const firstRetryMillis = 25;
 /** The longest interval between attempts to reach a server that is expected to be there. */
@@ -45,6 +47,15 @@ export interface DialPlan {
   open(socket: Socket, to: DialUrl): SocketHandlers;
   failed(to: DialUrl, error: NetworkError, round: number): void;
 }
+
+const words: Readonly<Record<string, string>> = {
+  ECONNREFUSED: "connect: connection refused",
+  ECONNRESET: "connect: connection reset by peer",
+  EHOSTUNREACH: "connect: no route to host",
+  ENETUNREACH: "connect: network is unreachable",
+  ENOTFOUND: "lookup: no such host",
+  ETIMEDOUT: "i/o timeout",
+};
 
 export class Dialler implements Disposable {
   readonly #deps: DiallerDeps;
@@ -156,4 +167,12 @@ export class Dialler implements Disposable {
     this.#backOff += 1;
     return Math.max(1, wait - this.#deps.random.below(Math.max(1, Math.floor(wait * jitterShare))));
   }
+}
+
+/** Formats a failure to dial another server with the wording found in nats-server logs. */
+export function dialError(to: LinkUrl, { code, message }: NetworkError): string {
+  if (code === tlsError) {
+    return message;
+  }
+  return `dial tcp ${hostAndPort(to)}: ${words[code] ?? message}`;
 }

@@ -17,10 +17,10 @@ import {
   defaultLeafnodeOptions,
   type LeafnodeOptions,
   type LeafnodeRemote,
+  remoteIdentity,
 } from "../config/options/leafnode-options.ts";
 import type { CompressionOptions } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
-import { remoteIdentity } from "../config/options/remote-name.ts";
 import { addressOf, hostAndPort } from "../formats/address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";

@@ -61,7 +61,7 @@ export interface LinkInfo {
   readonly meshVersion: number;
   /** Midge only: this INFO carries nothing but `peers`. */
   readonly isPeerList: boolean;
-  /** The servers that the sender has routes to. See route/peer-lists.ts. */
+  /** The servers that the sender has routes to. See route/gossip.ts. */
   readonly peers: readonly string[];
   readonly gatewayUrl: string;
   readonly leafnodeUrls: readonly string[];

@@ -21,16 +21,17 @@ import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import { redactedInput } from "../protocol/redaction.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
 import {
+  type AccountIndex,
   type LinkMessage,
   opKind,
   type PendingOp,
   parseError,
+  type SlotIndex,
   type SlotOptions,
 } from "../wasm/fabric.ts";
 import type { LinkCompression } from "./compression/link-compression.ts";
 import { type LinkConnect, readLinkConnect } from "./link-connect.ts";
 import { type LinkInfo, readLinkInfo } from "./link-info.ts";
-import { messageOf, originOf } from "./link-message.ts";
 
 /** The first PING measures the round-trip time. It is delayed at random by up to a fifth. */
 const firstPingMillis = 1000;
@@ -68,6 +69,15 @@ export interface LinkTiming {
   readonly probesIdle: boolean;
   readonly writeLimits: WriteLimits;
 }
+
+interface NamedOrigin {
+  /** "" when the link belongs to one account. */
+  readonly account: string;
+  /** The cluster of the leaf node where the message originated, or "". */
+  readonly cluster: string;
+}
+
+const whitespace = /[ \t]+/;
 
 export abstract class LinkSession implements Link {
   abstract readonly kind: Link["kind"];
@@ -428,4 +438,40 @@ export abstract class LinkSession implements Link {
   protected log(level: "error" | "warn" | "notice" | "debug", text: string): void {
     this.deps.log[level](`${this.connection.label} - ${text}`);
   }
+}
+
+/** Parses the fields of a link message that precede the subject, as byte text. */
+function originOf(op: PendingOp, namesAccount: boolean): NamedOrigin {
+  const words = wordsAt(op, op.sidStart, op.sidLength);
+  const account = namesAccount ? (words.pop() ?? "") : "";
+  return { account, cluster: words[0] ?? "" };
+}
+
+/**
+ * Extracts a link message that the fabric passed to TypeScript, so that it can be published again. The result does not refer to
+ * the bytes of `op`.
+ */
+function messageOf(
+  op: PendingOp,
+  link: SlotIndex,
+  account: AccountIndex,
+  cluster: string,
+): LinkMessage {
+  const bodyStart = op.headerStart + op.headerLength;
+  return {
+    link,
+    account,
+    cluster,
+    subject: byteTextAt(op.bytes, op.subjectStart, op.subjectLength),
+    reply: byteTextAt(op.bytes, op.replyStart, op.replyLength),
+    queues: wordsAt(op, op.queueStart, op.queueLength),
+    headers: op.bytes.slice(op.headerStart, bodyStart),
+    body: op.bytes.slice(bodyStart, op.headerStart + op.bodyLength),
+  };
+}
+
+function wordsAt({ bytes }: PendingOp, start: number, length: number): string[] {
+  return byteTextAt(bytes, start, length)
+    .split(whitespace)
+    .filter((word) => word !== "");
 }

@@ -1,10 +1,10 @@
 // Authenticates a server that connects to the route or gateway port, by its certificate or by the configured user and password.
 
+import { alternativeNames, userOfCertificate } from "../auth/certificate-user.ts";
 import { isSameText, Password } from "../auth/password.ts";
 import type { LinkUrl, MeshOptions } from "../config/options/link-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { PeerCertificate } from "../ports/tls-session.ts";
-import { isKnownCertificate } from "./known-certificate.ts";
 import type { LinkConnect } from "./link-connect.ts";
 
 export interface MeshLoginRules {
@@ -30,4 +30,42 @@ export function authenticateServer(
   return typeof matches === "boolean"
     ? isUser && matches
     : matches.then((isRight) => isUser && isRight);
+}
+
+/**
+ * Authenticates an inbound route or gateway by its certificate, which must match the host of a configured URL or name the
+ * configured user. Returns null if certificate authentication is not configured, so that a password may apply. `urls` are the
+ * configured peer URLs.
+ */
+export function isKnownCertificate(
+  certificate: PeerCertificate | null,
+  { tls, tlsChecksKnownUrls, login }: Pick<MeshOptions, "tls" | "tlsChecksKnownUrls" | "login">,
+  urls: readonly LinkUrl[],
+): boolean | null {
+  const mapsUsers = tls?.mapsUsers === true;
+  if (!mapsUsers && !tlsChecksKnownUrls) {
+    return null;
+  }
+  if (certificate === null) {
+    return false;
+  }
+  const names = alternativeNames(certificate.alternativeNames);
+  const isForUrl = names.some(
+    ([kind, name]) => kind === "DNS" && urls.some(({ host }) => isFor(name, host)),
+  );
+  if (tlsChecksKnownUrls && isForUrl) {
+    return true;
+  }
+  const users = new Map(login === null ? [] : [[login.user, { name: login.user }] as const]);
+  return mapsUsers && userOfCertificate(certificate, users) !== null;
+}
+
+/** A `*` matches exactly the first label. */
+function isFor(name: string, host: string): boolean {
+  const labels = name.toLowerCase().split(".");
+  const wanted = host.toLowerCase().split(".");
+  return (
+    labels.length === wanted.length &&
+    labels.every((label, index) => label === wanted[index] || (index === 0 && label === "*"))
+  );
 }

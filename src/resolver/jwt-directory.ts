@@ -5,9 +5,9 @@ import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import { decodeJwt, issueTimeOf } from "../auth/jwt/jwt.ts";
 import type { ResolverOptions } from "../config/options/operator-mode-options.ts";
 import { isPublicNkey } from "../formats/nkey.ts";
+import type { Crypto } from "../ports/crypto.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
-import { JwtDigest } from "./jwt-digest.ts";
 
 export type JwtDirectoryOptions = Extract<ResolverOptions, { readonly kind: "full" | "cache" }>;
 
@@ -19,6 +19,9 @@ const requestEnding = ".deletion";
 const deletionMillis = 10_000;
 /** Readable by owner and group. */
 const fileMode = 0o640;
+
+const digestBytes = 32;
+const encoder: TextEncoder = new TextEncoder();
 
 export class JwtDirectory implements AccountResolver {
   readonly #disk: Disk;
@@ -267,5 +270,41 @@ export class JwtDirectory implements AccountResolver {
 
   #pathOf(publicKey: string): string {
     return `${this.#options.directory}/${publicKey}${ending}`;
+  }
+}
+
+/**
+ * Computes the digest with which servers compare their sets of JWTs. It is the XOR of the SHA-256 of each JWT, so order does not
+ * matter and removing a JWT is the same operation as adding it.
+ */
+class JwtDigest {
+  readonly #crypto: Pick<Crypto, "sha256">;
+  readonly #digests: Map<string, Uint8Array> = new Map();
+  readonly #mixed: Uint8Array = new Uint8Array(digestBytes);
+
+  constructor(crypto: Pick<Crypto, "sha256">) {
+    this.#crypto = crypto;
+  }
+
+  /** All zeros if there are no JWTs. */
+  get value(): Uint8Array {
+    return this.#mixed.slice();
+  }
+
+  /** Records the current JWT of an account; null removes it. */
+  set(account: string, jwt: string | null): void {
+    this.#mix(this.#digests.get(account));
+    this.#digests.delete(account);
+    if (jwt !== null) {
+      const digest = this.#crypto.sha256(encoder.encode(jwt));
+      this.#digests.set(account, digest);
+      this.#mix(digest);
+    }
+  }
+
+  #mix(digest: Uint8Array | undefined): void {
+    for (const [index, byte] of (digest ?? []).entries()) {
+      this.#mixed[index] = (this.#mixed[index] ?? 0) ^ byte;
+    }
   }
 }

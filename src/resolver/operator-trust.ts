@@ -1,9 +1,13 @@
-// Determines the trusted operators and the system account from an operator mode configuration, without loading any account.
+// Determines the trusted operators and the system account from an operator mode configuration, and validates its default
+// sentinel.
 
-import { sentinelError } from "../auth/jwt/sentinel.ts";
+import { decodeJwtOf } from "../auth/jwt/jwt.ts";
 import { Trust, type TrustContext } from "../auth/jwt/trust.ts";
+import { readUserClaims } from "../auth/jwt/user-claims.ts";
+import { isUnspecified } from "../auth/jwt/user-grants.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { OperatorModeOptions } from "../config/options/operator-mode-options.ts";
+import type { Crypto } from "../ports/crypto.ts";
 import type { Host } from "../ports/host.ts";
 import { serverVersion } from "../protocol/version.ts";
 
@@ -40,4 +44,21 @@ export function operatorTrustOf(
   return named.length > 0 && !named.includes(systemAccount)
     ? refused("system_account in config and operator JWT must be identical")
     : accepted({ trust: trust.value, systemAccount });
+}
+
+/**
+ * Validates default_sentinel, the JWT used for clients that present none. It must be a bearer JWT, because those clients cannot
+ * sign the nonce. Returns a configuration error, or null if the JWT is usable.
+ */
+function sentinelError(text: string, crypto: Crypto): string | null {
+  const jwt = decodeJwtOf("user", text, crypto);
+  const claims = jwt.ok ? readUserClaims(jwt.value) : jwt;
+  if (!jwt.ok || !claims.ok) {
+    return "default sentinel JWT not valid";
+  }
+  // The permissions of a scoped user are unknown until its account is loaded.
+  const isScoped = jwt.value.issuerAccount !== "" && isUnspecified(claims.value.grants);
+  return claims.value.grants.isBearer || isScoped
+    ? null
+    : "default sentinel must be a bearer token";
 }

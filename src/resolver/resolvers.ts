@@ -1,21 +1,34 @@
-// Creates the configured account resolver. JWTs come from the configuration file, a directory, an account server, or other
-// servers reached through the system account.
+// Implements the account resolvers, and creates the configured one. JWTs come from the configuration file, a directory, an
+// account server, or other servers reached through the system account.
 
 import { type AccountResolver, MemoryResolver } from "../auth/jwt/account-resolver.ts";
-import { issueTimeOf } from "../auth/jwt/jwt.ts";
-import { UrlResolver } from "../auth/jwt/url-resolver.ts";
+import { issueTimeOf, maxJwtBytes } from "../auth/jwt/jwt.ts";
+import { messageOf } from "../base/server-error.ts";
+import { withoutLogin } from "../config/options/link-url.ts";
 import type { ResolverOptions } from "../config/options/operator-mode-options.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { Host } from "../ports/host.ts";
+import type { HttpClient } from "../ports/http-client.ts";
 import type { TlsSettings } from "../ports/tls.ts";
-import { CacheResolver } from "./cache-resolver.ts";
-import { FullResolver } from "./full-resolver.ts";
 import { JwtDirectory } from "./jwt-directory.ts";
-import type { JwtLookup } from "./jwt-lookup.ts";
 
 export interface ResolverDeps extends JwtLookup {
   readonly resolver: ResolverOptions;
   /** The TLS settings for requests to an account server. */
   readonly tls: () => TlsSettings | null;
+}
+
+const fetchTimeoutMillis = 1900;
+const found = 200;
+
+type CacheOptions = Extract<ResolverOptions, { readonly kind: "cache" }>;
+
+/** How a resolver with a directory gets a missing account JWT from other servers. */
+interface JwtLookup {
+  /** Whether a JWT is valid and may be stored. */
+  isGood(publicKey: string, text: string): boolean;
+  /** Requests a JWT from other servers. Null if none has it or no request can be sent. */
+  ask(publicKey: string, timeoutMillis: number): Promise<string | null> | null;
 }
 
 export class Resolvers {
@@ -66,5 +79,123 @@ export class Resolvers {
     return resolver.kind === "cache"
       ? new CacheResolver(directory, resolver, this.#deps, this.#host.clock)
       : new FullResolver(directory, resolver.timeoutMillis, this.#deps);
+  }
+}
+
+/** Fetches account JWTs from an account server, with one GET of the base URL followed by the account's public key. */
+class UrlResolver implements AccountResolver {
+  readonly #client: HttpClient;
+  readonly #url: string;
+  readonly #tls: () => TlsSettings | null;
+
+  /** `tls` is called for each request, because certificates can be renewed. */
+  constructor(client: HttpClient, url: string, tls: () => TlsSettings | null) {
+    this.#client = client;
+    this.#tls = tls;
+    this.#url = url.endsWith("/") ? url : `${url}/`;
+  }
+
+  async fetch(publicKey: string): Promise<string> {
+    const options = { timeoutMillis: fetchTimeoutMillis, maxBytes: maxJwtBytes, tls: this.#tls() };
+    const { status, body } = await this.#client
+      .get(`${this.#url}${publicKey}`, options)
+      .catch((cause: unknown) => {
+        throw new Error(`could not fetch ${this.#loggedUrl}: ${messageOf(cause)}`, { cause });
+      });
+    if (status !== found) {
+      throw new Error(`could not fetch ${this.#loggedUrl}: status ${status}`);
+    }
+    return body.trim();
+  }
+
+  /** The URL for messages, without user name and password. */
+  get #loggedUrl(): string {
+    return withoutLogin(this.#url);
+  }
+}
+
+/** Implements the cache resolver, which requests account JWTs from other servers and keeps each for a limited time. */
+class CacheResolver implements AccountResolver {
+  readonly #directory: JwtDirectory;
+  readonly #options: CacheOptions;
+  readonly #others: JwtLookup;
+  readonly #clock: Pick<Clock, "monotonicMillis">;
+  /** The time each JWT was fetched, least recently used first. JWTs found at startup count as just fetched. */
+  readonly #had: Map<string, number>;
+
+  constructor(
+    directory: JwtDirectory,
+    options: CacheOptions,
+    others: JwtLookup,
+    clock: Pick<Clock, "monotonicMillis">,
+  ) {
+    this.#directory = directory;
+    this.#options = options;
+    this.#others = others;
+    this.#clock = clock;
+    this.#had = new Map(directory.names().map((name) => [name, clock.monotonicMillis()]));
+  }
+
+  fetch(publicKey: string): string | null | Promise<string | null> {
+    const { ttlMillis } = this.#options;
+    const now = this.#clock.monotonicMillis();
+    const had = this.#had.get(publicKey) ?? now;
+    const kept = ttlMillis > 0 && now - had >= ttlMillis ? null : this.#directory.fetch(publicKey);
+    if (kept === null) {
+      return this.#ask(publicKey);
+    }
+    this.#use(publicKey, had);
+    return kept;
+  }
+
+  async #ask(publicKey: string): Promise<string | null> {
+    const { timeoutMillis, limit } = this.#options;
+    const text = (await this.#others.ask(publicKey, timeoutMillis))?.trim() ?? "";
+    const isDeleted = this.#directory.wasJustDeleted(publicKey);
+    if (text === "" || isDeleted || !this.#others.isGood(publicKey, text)) {
+      return null;
+    }
+    const [oldest] = this.#had.keys();
+    if (limit > 0 && this.#had.size >= limit && !this.#had.has(publicKey) && oldest !== undefined) {
+      this.#had.delete(oldest);
+      await this.#directory.remove(oldest);
+    }
+    await this.#directory.save(publicKey, text);
+    this.#use(publicKey, this.#clock.monotonicMillis());
+    return text;
+  }
+
+  #use(publicKey: string, had: number): void {
+    this.#had.delete(publicKey);
+    this.#had.set(publicKey, had);
+  }
+}
+
+/**
+ * Implements the full resolver, which stores all account JWTs in a directory. A missing JWT is requested from other servers,
+ * because it may have just been pushed to one of them.
+ */
+export class FullResolver implements AccountResolver {
+  readonly #directory: JwtDirectory;
+  readonly #timeoutMillis: number;
+  readonly #others: JwtLookup;
+
+  constructor(directory: JwtDirectory, timeoutMillis: number, others: JwtLookup) {
+    this.#directory = directory;
+    this.#timeoutMillis = timeoutMillis;
+    this.#others = others;
+  }
+
+  fetch(publicKey: string): string | null | Promise<string | null> {
+    const kept = this.#directory.fetch(publicKey);
+    const asked = kept === null ? this.#others.ask(publicKey, this.#timeoutMillis) : null;
+    return asked === null ? kept : this.#take(publicKey, asked);
+  }
+
+  async #take(publicKey: string, asked: Promise<string | null>): Promise<string | null> {
+    const text = (await asked)?.trim() ?? "";
+    return text !== "" && this.#others.isGood(publicKey, text)
+      ? this.#directory.add(publicKey, text)
+      : null;
   }
 }

@@ -1,12 +1,13 @@
-// Applies a new configuration atomically. The differences are computed first, and if any of them requires a restart, the whole
-// reload is rejected.
+// Applies a new configuration atomically, one reload at a time. The differences are computed first, and if any of them requires a
+// restart, the whole reload is rejected.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry, PreparedAccounts } from "../accounts/account-registry.ts";
 import { mapsCertificates } from "../auth/user-list.ts";
-import { atOnce, type Gradual } from "../base/gradual.ts";
+import { atOnce, type Gradual, overTurns } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
+import { TurnWork } from "../base/turn-work.ts";
 import type { Broker } from "../broker/broker.ts";
 import { closeUnpinned } from "../broker/reloading.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
@@ -21,8 +22,11 @@ import type { ServerTls } from "../tls/server-tls.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { ClientInfoService } from "./client-info.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
-import type { Services } from "./service.ts";
+import type { Service, Services } from "./service.ts";
 import type { SystemService } from "./system-service.ts";
+
+/** Time per turn spent on a reload. It can be small because only the operator waits for the result. */
+export const reloadBudgetMillis = 2;
 
 /** The new configuration was rejected; the old one remains in effect. */
 export class ReloadRefused extends ServerError {}
@@ -202,4 +206,66 @@ function applyChange(server: ReloadTarget, change: ConfigChange): void {
     broker.applyTracing();
   }
   server.services.reload(change);
+}
+
+/** Runs configuration reloads one at a time, either spread over turns while the server keeps serving, or synchronously. */
+export class ReloadQueue implements Service {
+  readonly #reload: () => Gradual<void>;
+  readonly #turns: TurnWork;
+  /** The reload that is running or about to run. */
+  #running: Promise<void> | null = null;
+  /** The reload queued after the running one. */
+  #next: Promise<void> | null = null;
+  #isStopped = false;
+
+  constructor({ clock, timers }: Host, reloadSteps: () => Gradual<void>) {
+    this.#reload = reloadSteps;
+    this.#turns = new TurnWork(clock, (run) => timers.endOfTurn(run), reloadBudgetMillis);
+  }
+
+  /**
+   * Reloads synchronously. Throws ServerError if the new configuration is rejected; the old one then stays fully in effect. A
+   * reload that is already running detects the change and starts again.
+   */
+  now(): void {
+    atOnce(this.#reload());
+  }
+
+  /**
+   * Reloads in the background, and rejects where `now` throws. A running reload may have read the files before the caller changed
+   * them, so all callers that arrive meanwhile share the next reload.
+   */
+  add(): Promise<void> {
+    if (this.#running === null) {
+      return this.#run();
+    }
+    const next = (): Promise<void> => {
+      this.#next = null;
+      return this.#run();
+    };
+    this.#next ??= this.#running.then(next, next);
+    return this.#next;
+  }
+
+  #run(): Promise<void> {
+    const done = overTurns(this.#unlessStopped(), this.#turns).finally(() => {
+      this.#running = this.#next;
+    });
+    this.#running = done;
+    return done;
+  }
+
+  *#unlessStopped(): Gradual<void> {
+    const work = this.#reload();
+    while (work.next().done !== true) {
+      yield;
+      if (this.#isStopped) {
+        throw new ReloadRefused("reload", "the server is shutting down");
+      }
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
 }

@@ -10,6 +10,7 @@ import type {
   SubscriptionRecord,
 } from "../broker/connection/connection-record.ts";
 import type { OpenClient } from "../broker/connection/connection-registry.ts";
+import { reportedFeatureFlags } from "../config/options/feature-flags.ts";
 import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
 import type { MappingOptions, Options } from "../config/options/options.ts";
 import { domainNames } from "../jetstream/api/domain-subjects.ts";
@@ -19,7 +20,6 @@ import type { Gateways } from "../links/gateways.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { MissingLink } from "../links/missing-links.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";
-import { reportedFeatureFlags } from "../monitor/feature-flags.ts";
 import { gatewayStatus } from "../monitor/gateway-status.ts";
 import type {
   AccountDetail,

@@ -22,6 +22,8 @@ import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { gitCommit, runtime, serverVersion } from "../protocol/version.ts";
 import { CertificateWatch } from "../tls/certificate-watch.ts";
 import { ServerTls } from "../tls/server-tls.ts";
+import { FabricFull } from "../wasm/fabric.ts";
+import { WasmFabric } from "../wasm/wasm-fabric.ts";
 import { AccountSource } from "./account-source.ts";
 import { ClientInfoService } from "./client-info.ts";
 import { TcpClients, WebsocketClients } from "./client-listeners.ts";
@@ -32,9 +34,7 @@ import { JetStreamService } from "./jetstream-service.ts";
 import { gatewayService, openCluster, openLeafnodes, routeService } from "./link-services.ts";
 import { MonitorPort } from "./monitor-port.ts";
 import { MqttService } from "./mqtt-service.ts";
-import { openFabric } from "./open-fabric.ts";
-import { reload } from "./reload.ts";
-import { ReloadQueue } from "./reload-queue.ts";
+import { ReloadQueue, reload } from "./reload.ts";
 import { type RunningState, ServerStatus } from "./server-status.ts";
 import { backgroundTask, type Pending, Services } from "./service.ts";
 import { openSystemService, type SystemService } from "./system-service.ts";
@@ -379,4 +379,18 @@ function accountsOf(options: Options, { random }: Host): AccountRegistry {
     throw new StartError("accounts", built.refusal.join("\n"));
   }
   return built.value;
+}
+
+/** Retries once after a garbage collection, because the WASM memories of stopped servers may still occupy the address space. */
+function openFabric({ fabricModule, fabricBytes, memory }: Host, seed: number): WasmFabric {
+  const make = (): WasmFabric => new WasmFabric(fabricModule, seed, fabricBytes, memory.copy);
+  try {
+    return make();
+  } catch (failure) {
+    if (!(failure instanceof FabricFull)) {
+      throw failure;
+    }
+    memory.collect();
+    return make();
+  }
 }

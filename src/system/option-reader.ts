@@ -1,4 +1,5 @@
-// Reads a system request's options from its JSON body, with the error messages of Go's decoder. Keys are case-insensitive.
+// Reads a system request's options from its JSON body, including the filters that select the servers which respond. Keys are
+// case-insensitive, and the error messages are those of Go's decoder.
 
 import { utf8Text } from "../base/bytes.ts";
 import { type JsonValue, parseJsonText, syntaxErrorText } from "../formats/exact-json.ts";
@@ -11,6 +12,7 @@ import {
   plainText,
   sequence,
 } from "../formats/json-kinds.ts";
+import type { ServerIdentity } from "./server-stats.ts";
 
 export class OptionReader {
   readonly #type: string;
@@ -75,4 +77,20 @@ export class OptionReader {
     }
     return option;
   }
+}
+
+/** Decides whether a request sent to all servers applies to this one, by its name, host, cluster, tags and domain filters. */
+export function matchesServerFilter(identity: ServerIdentity, options: OptionReader): boolean {
+  const isExact = options.flag("exact_match");
+  const fits = (wanted: string, name: string): boolean =>
+    wanted === "" || (isExact ? wanted === name : name.includes(wanted));
+  const domain = options.text("domain");
+  const tags = identity.tags.map((tag) => tag.toLowerCase());
+  return (
+    fits(options.text("server_name"), identity.name) &&
+    fits(options.text("host"), identity.host) &&
+    fits(options.text("cluster"), identity.cluster) &&
+    options.texts("tags").every((tag) => tags.includes(tag.toLowerCase())) &&
+    (domain === "" || domain === identity.domain)
+  );
 }

@@ -8,8 +8,8 @@ import type { Answers } from "../base/answers.ts";
 import type { Brand } from "../base/brand.ts";
 import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
+import { ServerError } from "../base/server-error.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
-import type { OutboxMemory } from "./outbox-memory.ts";
 
 /** A connection inside the fabric. 0 is never allocated: it means "from inside the server". */
 export type SlotIndex = Brand<number, "SlotIndex">;
@@ -688,7 +688,31 @@ export interface MqttPackets {
   deliverAs(slot: SlotIndex, version: 0 | 4 | 5): void;
 }
 
+/** An operation on the memory pages of bytes[offset, offset + length). */
+export type OnPages = (bytes: Uint8Array, offset: number, length: number) => void;
+
+/** The pool of outbox blocks, used to release idle blocks and to pre-fault those that will be needed. */
+export interface OutboxMemory {
+  /** The size of one block. */
+  readonly blockBytes: number;
+  /** Bytes written to sockets since the last call. Only correct for less than 4 GiB. */
+  takenBytes(): number;
+  /**
+   * Sets the number of idle blocks to keep pre-faulted. Passes up to `max` of the missing ones to `prepare`, which faults their
+   * pages in and may destroy their contents. Returns whether all are ready.
+   */
+  keepReady(blocks: number, max: number, prepare: OnPages): boolean;
+  /**
+   * Passes to `release` each block that no outbox has used since the last call and that need not be kept ready. Its pages may
+   * then be returned to the operating system, and its contents are lost.
+   */
+  releaseIdle(release: OnPages): void;
+}
+
 /** The start of the INFO line that introduces an account to a gateway, up to the base64 account name. */
 export function accountIntroduction(cluster: string): string {
   return `INFO {"gateway_cmd":2,"gateway":${JSON.stringify(cluster)},"gateway_cmd_payload":"`;
 }
+
+/** Thrown when the fabric's memory has no space for more connections or more bytes. */
+export class FabricFull extends ServerError {}

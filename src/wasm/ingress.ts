@@ -1,8 +1,7 @@
 // Copies socket input into the WASM module: into the input window, or directly into the buffer of a large message that is being
 // assembled.
 
-import { type Outcome, outcome, type SlotIndex } from "./fabric.ts";
-import { FabricFull } from "./fabric-full.ts";
+import { FabricFull, type Outcome, outcome, type SlotIndex } from "./fabric.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 
 /** The largest chunk passed to the module in one call (CHUNK_BYTES in assembly/memory/layout.ts). */

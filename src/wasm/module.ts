@@ -2,7 +2,7 @@
 // them signed; `unsigned` is the one place that converts them.
 
 import { AssertionError } from "../base/assert.ts";
-import { FabricFull } from "./fabric-full.ts";
+import { FabricFull } from "./fabric.ts";
 
 /** What assembly/fabric.ts exports. Handles and addresses are numbers; booleans are 0 and 1. */
 export interface FabricExports {

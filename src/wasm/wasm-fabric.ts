@@ -2,6 +2,7 @@
 // character.
 
 import type { Answers } from "../base/answers.ts";
+import { assert } from "../base/assert.ts";
 import { type CopyBytes, copyBytes } from "../base/bytes.ts";
 import type { DeliveryBatch } from "../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
@@ -10,6 +11,7 @@ import {
   type AccountCounters,
   type AccountIndex,
   type Fabric,
+  FabricFull,
   type HandoffRows,
   type InterestChange,
   type InterestStatistics,
@@ -20,7 +22,10 @@ import {
   type MqttPackets,
   noPermissions,
   noSlot,
+  type OnPages,
+  type OutboxMemory,
   type Outcome,
+  outcome,
   type PendingOp,
   type PermissionsRef,
   type PermissionsSpec,
@@ -33,23 +38,29 @@ import {
   type SubscriptionPage,
   type SubscriptionRef,
 } from "./fabric.ts";
-import { FabricFull } from "./fabric-full.ts";
 import { WasmOp, WasmRows } from "./handoff.ts";
-import { Ingress } from "./ingress.ts";
+import { Ingress, maxChunkBytes } from "./ingress.ts";
 import { InternalMessages } from "./internal-messages.ts";
 import { type FabricExports, instantiate, unsigned, viewsOf } from "./module.ts";
-import type { OutboxMemory } from "./outbox-memory.ts";
-import { optionFlags } from "./slot-flags.ts";
 import { Stage } from "./staged-text.ts";
 import { SubscriptionReader } from "./subscription-reader.ts";
 import { WasmAnswerTable } from "./wasm-answers.ts";
 import { WasmBatches } from "./wasm-batches.ts";
 import { WasmLinks } from "./wasm-links.ts";
-import { WasmMqttPackets } from "./wasm-mqtt-packets.ts";
-import { WasmOutboxMemory } from "./wasm-outbox-memory.ts";
 
 /** A larger payload would not fit in the module's address space along with everything else. */
 const maxPayloadBytes = 1024 * 1024 * 1024;
+
+// A slot's option bits, which must match assembly/connection/slot.ts.
+const flagConnected = 2;
+const flagVerbose = 4;
+const flagPedantic = 8;
+const flagEcho = 16;
+const flagHeaders = 32;
+const flagNoResponders = 64;
+const flagDecides = 128;
+const flagFirstPing = 256;
+const flagSystem = 512;
 
 export class WasmFabric implements Fabric {
   readonly #exports: FabricExports;
@@ -534,5 +545,85 @@ export class WasmFabric implements Fabric {
   /** Bytes currently allocated in the arena, for detecting leaks. */
   bytesInUse(): number {
     return unsigned(this.#exports.arenaInUse());
+  }
+}
+
+/** Packs the boolean options into one word. */
+function optionFlags(options: SlotOptions): number {
+  return (
+    (options.connected ? flagConnected : 0) |
+    (options.verbose ? flagVerbose : 0) |
+    (options.pedantic ? flagPedantic : 0) |
+    (options.echo ? flagEcho : 0) |
+    (options.headers ? flagHeaders : 0) |
+    (options.noResponders ? flagNoResponders : 0) |
+    (options.decidesSubscriptions ? flagDecides : 0) |
+    (options.reportsFirstPing ? flagFirstPing : 0) |
+    (options.isSystem ? flagSystem : 0)
+  );
+}
+
+class WasmMqttPackets implements MqttPackets {
+  taken = 0;
+  readonly #exports: FabricExports;
+  readonly #bytes: Uint8Array;
+  readonly #target: number;
+
+  constructor(exports: FabricExports, bytes: Uint8Array) {
+    this.#exports = exports;
+    this.#bytes = bytes;
+    this.#target = unsigned(exports.mqttTarget());
+  }
+
+  ingest(slot: SlotIndex, version: 4 | 5, packets: Uint8Array, nowMillis: number): Outcome {
+    const exports = this.#exports;
+    assert(packets.length <= maxChunkBytes, "the packets fit in the input window");
+    this.#bytes.set(packets, this.#target);
+    this.taken = exports.translateMqtt(slot, packets.length, version);
+    return this.taken === 0
+      ? outcome.done
+      : (exports.ingest(slot, exports.mqttFrameBytes(), nowMillis) as Outcome);
+  }
+
+  deliverAs(slot: SlotIndex, version: 0 | 4 | 5): void {
+    this.#exports.setMqttVersion(slot, version);
+  }
+}
+
+class WasmOutboxMemory implements OutboxMemory {
+  readonly #exports: FabricExports;
+  readonly #bytes: Uint8Array;
+  readonly blockBytes: number;
+
+  constructor(exports: FabricExports, bytes: Uint8Array) {
+    this.#exports = exports;
+    this.#bytes = bytes;
+    this.blockBytes = exports.blockLength();
+  }
+
+  takenBytes(): number {
+    return unsigned(this.#exports.takenBytes());
+  }
+
+  keepReady(blocks: number, max: number, prepare: OnPages): boolean {
+    const missing = this.#exports.missingBlocks(blocks);
+    for (let left = Math.min(missing, max); left > 0; left--) {
+      const offset = unsigned(this.#exports.takeCold());
+      if (offset === 0) {
+        return true;
+      }
+      prepare(this.#bytes, offset, this.blockBytes);
+      this.#exports.giveWarm(offset);
+    }
+    return missing <= max;
+  }
+
+  releaseIdle(release: OnPages): void {
+    for (let left = this.#exports.idleBlocks(); left > 0; left--) {
+      const offset = unsigned(this.#exports.coolBlock());
+      if (offset !== 0) {
+        release(this.#bytes, offset, this.blockBytes);
+      }
+    }
   }
 }

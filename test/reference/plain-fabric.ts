@@ -18,6 +18,7 @@ import {
   linkKind,
   type MemoryStatistics,
   noSlot,
+  type OutboxMemory,
   type Outcome,
   outcome,
   type PendingOp,
@@ -32,7 +33,6 @@ import {
   type SubscriptionPage,
   type SubscriptionRef,
 } from "../../src/wasm/fabric.ts";
-import type { OutboxMemory } from "../../src/wasm/outbox-memory.ts";
 import { PlainAnswers } from "./plain-answers.ts";
 import { deliverBatchPlainly } from "./plain-batches.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";

@@ -5,7 +5,7 @@ import type { Account } from "../../src/accounts/account.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import type { Connection } from "../../src/broker/connection/connection.ts";
 import { type ConnectionRecord, recordOf } from "../../src/broker/connection/connection-record.ts";
-import type { Decoder } from "../../src/broker/connection/decoder.ts";
+import type { Decoder } from "../../src/broker/connection/connection-session.ts";
 import type { PassingMessage } from "../../src/broker/message.ts";
 import type { Link, SessionFactory } from "../../src/broker/session/session.ts";
 import type { Subscriber } from "../../src/broker/subscriber.ts";

@@ -13,12 +13,11 @@ import type { Random } from "../../ports/random.ts";
 import type { PeerCertificate } from "../../ports/tls-session.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { headerBlock } from "../../protocol/headers.ts";
-import { decodeJwtOf, type Jwt, jwtPrefix, timeError } from "../jwt/jwt.ts";
+import { decodeJwtOf, type Jwt, jwtPrefix, signClaims, timeError } from "../jwt/jwt.ts";
 import { readUserClaims, type UserClaims } from "../jwt/user-claims.ts";
 import type { ServerIdentity } from "../server-identity.ts";
 import { isLeafnode, isMqtt, type TransportInfo } from "../transport-info.ts";
 import { CurveBox } from "./curve-box.ts";
-import { signClaims } from "./sign-claims.ts";
 
 /** The server details included in a callout request. */
 export interface CalloutServer {

@@ -3,8 +3,7 @@
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
-import type { AuthCalloutOptions } from "../../config/options/auth-callout-options.ts";
-import type { PermissionOptions } from "../../config/options/user-options.ts";
+import type { AuthCalloutOptions, PermissionOptions } from "../../config/options/user-options.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type Claim, claimOf, displayUser } from "../claim.ts";
 import type { Identity } from "../identity.ts";

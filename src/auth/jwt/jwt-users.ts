@@ -14,7 +14,6 @@ import type { Identity, Proof } from "../identity.ts";
 import type { TransportInfo } from "../transport-info.ts";
 import type { AccountClaims, ExternalAuthorization } from "./account-claims.ts";
 import { decodeJwtOf, type Jwt, timeError } from "./jwt.ts";
-import { JwtCache } from "./jwt-cache.ts";
 import { calloutProof, identityOfJwt } from "./jwt-identity.ts";
 import { expandTemplate } from "./permission-template.ts";
 import { readUserClaims, type UserClaims } from "./user-claims.ts";
@@ -56,6 +55,10 @@ export interface JwtUsersDeps {
   /** Logs warnings, for example about JWT fields that have no effect. */
   readonly warn: (text: string) => void;
 }
+
+export const maxCachedJwts = 1024;
+/** Longer JWTs are not cached. */
+const maxLength: number = 8 * 1024;
 
 export class JwtUsers {
   readonly #deps: JwtUsersDeps;
@@ -346,4 +349,34 @@ function isRevoked(revocations: AccountClaims["revocations"], user: UserClaims):
 
 function denied(detail: string): { readonly ok: false; readonly refusal: JwtRefusal } {
   return refused({ violation: violation.authorization, detail });
+}
+
+/**
+ * Caches recently verified JWTs. Many connections present the same JWT and most reconnect with it, and verifying the signature is
+ * the most expensive part of processing it.
+ */
+export class JwtCache {
+  /** Ordered from least to most recently used. */
+  readonly #jwts: Map<string, Jwt> = new Map();
+
+  find(text: string): Jwt | null {
+    const jwt = this.#jwts.get(text);
+    if (jwt === undefined) {
+      return null;
+    }
+    this.#jwts.delete(text);
+    this.#jwts.set(text, jwt);
+    return jwt;
+  }
+
+  keep(text: string, jwt: Jwt): void {
+    if (text.length > maxLength) {
+      return;
+    }
+    const [oldest] = this.#jwts.keys();
+    if (this.#jwts.size >= maxCachedJwts && oldest !== undefined) {
+      this.#jwts.delete(oldest);
+    }
+    this.#jwts.set(text, jwt);
+  }
 }

@@ -1,5 +1,5 @@
-// Decodes a NATS JWT: three base64url parts, signed with the nkey named as its issuer. A returned JWT has a valid signature. The
-// caller decides whether to trust the issuer and interprets the claims.
+// Decodes and signs NATS JWTs: three base64url parts, signed with the nkey named as the issuer. A decoded JWT has a valid
+// signature. The caller decides whether to trust the issuer and interprets the claims.
 
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -202,4 +202,21 @@ function bytesIn(part: string): Uint8Array | null {
   } catch {
     return null;
   }
+}
+
+/** Encodes claims as a JWT and signs it with an nkey seed. */
+export function signClaims(
+  crypto: Crypto,
+  seed: Uint8Array,
+  claims: Readonly<Record<string, unknown>>,
+): string {
+  // The JWT ID is a hash of all other claims.
+  const jti = crypto.sha256(encoder.encode(JSON.stringify(claims))).toHex();
+  const header = encoded(encoder.encode('{"typ":"JWT","alg":"ed25519-nkey"}'));
+  const text = `${header}.${encoded(encoder.encode(JSON.stringify({ ...claims, jti })))}`;
+  return `${text}.${encoded(crypto.signEd25519(seed, encoder.encode(text)))}`;
+}
+
+function encoded(bytes: Uint8Array): string {
+  return bytes.toBase64({ alphabet: "base64url", omitPadding: true });
 }

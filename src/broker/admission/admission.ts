@@ -24,7 +24,6 @@ import { type ClosingViolation, type Violation, violation } from "../../protocol
 import type { Fabric, SlotOptions } from "../../wasm/fabric.ts";
 import type { Connection } from "../connection/connection.ts";
 import type { LogThrottle } from "../log-throttle.ts";
-import { AuthenticationProgress, type AuthenticationState } from "./authentication-progress.ts";
 
 /** What admission needs from a session. */
 export interface AdmittedSession {
@@ -61,6 +60,24 @@ export interface AdmissionDeps {
 }
 
 const noServerLimits: SlotLimits = { maxPayload: 2 ** 30, maxSubscriptions: 0 };
+
+/** A second CONNECT takes a joined connection back to "judging". */
+type AuthenticationState = "greeted" | "judging" | "joined";
+
+/** A check that must complete before the connection continues. */
+export interface AuthenticationCheck<Outcome> {
+  /** `signal` is aborted when the result is no longer needed. */
+  run(signal: AbortSignal): Outcome | Promise<Outcome>;
+  /** Receives a result that was not available at once. */
+  onResult(outcome: Outcome): void;
+  /** The check was rejected with an exception. */
+  failed(failure: unknown): void;
+}
+
+interface PendingCheck<Outcome> {
+  readonly check: AuthenticationCheck<Outcome>;
+  readonly waiting: AbortController;
+}
 
 /** The lowest of the server's limits and those of the account and the user. */
 export function slotLimitsOf(server: SlotLimits, limits: AccountLimits): SlotLimits {
@@ -299,5 +316,70 @@ export class Admission {
     if (level === "error" || log.isDebug) {
       log[level](`${this.session.connection.label} - ${text}`);
     }
+  }
+}
+
+/**
+ * Tracks a connection's authentication, from the greeting until it has joined an account. It delivers only the result of the
+ * latest check, and none after the connection has closed.
+ */
+export class AuthenticationProgress<Outcome> {
+  #state: AuthenticationState = "greeted";
+  #open: PendingCheck<Outcome> | null = null;
+
+  get state(): AuthenticationState {
+    return this.#state;
+  }
+
+  /** Returns an immediate result. Null means that `onResult` or `failed` will be called later. */
+  run(check: AuthenticationCheck<Outcome>): Outcome | null {
+    const waiting = new AbortController();
+    const outcome = check.run(waiting.signal);
+    if (!(outcome instanceof Promise)) {
+      return outcome;
+    }
+    this.#state = "judging";
+    this.#await({ check, waiting }, outcome);
+    return null;
+  }
+
+  /**
+   * Restarts a pending check after a reload and discards the earlier result. The new check starts in a microtask, so that it
+   * sees the complete reload.
+   */
+  restart(): void {
+    if (this.#open === null) {
+      return;
+    }
+    const { check, waiting: former } = this.#open;
+    const waiting = new AbortController();
+    const outcome = Promise.resolve().then(() => check.run(waiting.signal));
+    this.#await({ check, waiting }, outcome);
+    former.abort();
+  }
+
+  joined(): void {
+    this.#state = "joined";
+  }
+
+  /** Cancels a pending check. */
+  end(): void {
+    const former = this.#open;
+    this.#open = null;
+    former?.waiting.abort();
+  }
+
+  #await(pending: PendingCheck<Outcome>, outcome: Promise<Outcome>): void {
+    this.#open = pending;
+    const onResult = (notify: () => void): void => {
+      if (this.#open === pending) {
+        this.#open = null;
+        notify();
+      }
+    };
+    outcome.then(
+      (value) => onResult(() => pending.check.onResult(value)),
+      (failure: unknown) => onResult(() => pending.check.failed(failure)),
+    );
   }
 }

@@ -1,10 +1,9 @@
-// Declares what a connection needs from its session, and from the handshake that may precede it. A session makes the protocol
-// decisions for one connection, while the connection only moves bytes.
+// Declares what a connection needs from its session and its decoder, and from the handshake that may precede them. A session
+// makes the protocol decisions for one connection, while the connection only moves bytes.
 
 import type { Account } from "../../accounts/account.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
-import type { PendingOp } from "../../wasm/fabric.ts";
-import type { Decoder } from "./decoder.ts";
+import type { Outcome, PendingOp, SlotIndex } from "../../wasm/fabric.ts";
 
 /** Tells the connection how to proceed after the session has handled an operation. */
 export const opResult = {
@@ -50,4 +49,23 @@ export interface PendingHandshake {
   onDue(): void;
   /** Called when the connection closes. */
   end(): void;
+}
+
+/**
+ * Parses a peer's input. The fabric implements this for the protocols parsed in WASM; a protocol parsed in TypeScript supplies
+ * its own decoder.
+ */
+export interface Decoder {
+  /** Whether the decoder still reads a chunk after `ingest` returns. If not, the chunk's memory is freed at that point. */
+  readonly keepsChunks?: boolean;
+  /**
+   * Processes a chunk; never called before the previous one is `done`. After publishing one or more messages, the decoder returns
+   * `rows` and is resumed once they are routed and the receivers have space. To wait for an asynchronous result, it holds the
+   * connection and returns `done`.
+   */
+  ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome;
+  /** Continues after the last outcome. */
+  resume(slot: SlotIndex): Outcome;
+  /** The connection is being held, so other connections are read before resume(slot). */
+  hold(slot: SlotIndex): void;
 }

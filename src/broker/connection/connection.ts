@@ -9,18 +9,21 @@ import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { TlsSession } from "../../ports/tls-session.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { errorLine, type Violation } from "../../protocol/violation.ts";
-import type { Fabric } from "../../wasm/fabric.ts";
-import { noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
+import { type Fabric, noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
 import { freeChunk } from "./chunk-memory.ts";
 import type { ClosingSlots } from "./closing-slots.ts";
 import { connectionLabel } from "./connection-label.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
-import type { ConnectionSession, PendingHandshake } from "./connection-session.ts";
-import { type OpResult, opResult } from "./connection-session.ts";
+import {
+  type ConnectionSession,
+  type Decoder,
+  type OpResult,
+  opResult,
+  type PendingHandshake,
+} from "./connection-session.ts";
 import type { DeadlineWheel, WheelItem } from "./deadline-wheel.ts";
-import type { Decoder } from "./decoder.ts";
 import { FinalWrites, takeFinalWrites, withoutFinalWrites } from "./final-writes.ts";
 import type { FlushList, FlushTarget } from "./flush-list.ts";
 import type { Lingering } from "./lingering.ts";

@@ -11,7 +11,6 @@ import { type Fabric, noSlot, type SlotIndex, type SubscriptionRef } from "../..
 import type { PassingMessage } from "../message.ts";
 import { mappedSubject, nowhere } from "../session/mapped-publish.ts";
 import type { Subscriber } from "../subscriber.ts";
-import { actsOnStreams, isBorrowed } from "./borrowed-requests.ts";
 import { importKey } from "./import-key.ts";
 import type { LatencyReporter, Measurement } from "./latency-reporter.ts";
 import { isPullRequest } from "./pull-replies.ts";
@@ -124,6 +123,10 @@ export interface SharedServiceState {
 
 /** Direct gets return raw messages, so an empty one can occur mid-batch. A status message marks the end instead. */
 const directGet = /^\$JS\.(?:[^.]+\.)?API\.DIRECT\.GET\./;
+
+const acting = /^\$JS\.(?:ACK|FC|SNAPSHOT|EVENT|(?:[^.]*\.)?API)\./;
+/** The prefix that a gateway adds to a reply subject, with two hashes of six characters each. */
+const gatewayPrefix = "_GR_.cccccc.ssssss.";
 
 /** One service import of one account. */
 export class ServiceImportForwarder implements Subscriber {
@@ -552,3 +555,28 @@ function firstOf(hop: Hop): Hop {
 }
 
 const noDisclosure: Disclosure = { isDetailed: false, namesServer: false, service: "" };
+
+/**
+ * Whether a message on this subject controls JetStream or poses as a JetStream event. An import can expose `$JS.API.>` under
+ * another subject, which the checks on reply and deliver subjects do not recognize. A client could use that subject to make the
+ * server or a service send a request on its behalf.
+ */
+function actsOnStreams(subject: string): boolean {
+  return subject.startsWith("$JS.") && acting.test(subject);
+}
+
+/**
+ * Whether a message that reaches JetStream under an imported subject is an unintended request. A server's own requests (mirrors,
+ * sources) and those it forwards for clients have a reply subject. Its deliveries have none, or an acknowledgement subject.
+ */
+function isBorrowed(publisher: Publisher, reply: string): boolean {
+  return publisher === "server" ? reply === "" || isForJetStream(reply) : publisher === "answerer";
+}
+
+function isForJetStream(reply: string): boolean {
+  let at = 0;
+  while (reply.startsWith("_GR_.", at)) {
+    at += gatewayPrefix.length;
+  }
+  return reply.startsWith("$JS.", at);
+}

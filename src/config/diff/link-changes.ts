@@ -4,11 +4,15 @@
 import { pushAll } from "../../base/lists.ts";
 import type { ClusterOptions } from "../options/cluster-options.ts";
 import type { GatewayOptions } from "../options/gateway-options.ts";
-import type { LeafnodeOptions, LeafnodeRemote } from "../options/leafnode-options.ts";
+import {
+  type LeafnodeOptions,
+  type LeafnodeRemote,
+  remoteIdentity,
+  remoteName,
+} from "../options/leafnode-options.ts";
 import type { CompressionOptions, LinkUrl } from "../options/link-options.ts";
 import type { ListenOptions } from "../options/listen-options.ts";
 import type { Options } from "../options/options.ts";
-import { remoteIdentity, remoteName } from "../options/remote-name.ts";
 import type { TlsOptions } from "../options/tls-options.ts";
 import { formatDuration } from "../syntax/quantity.ts";
 import { sameValue } from "./same-value.ts";

@@ -1,4 +1,4 @@
-// Lists the `feature_flags` that nats-server knows, and builds the log lines for those that a configuration sets.
+// Lists the `feature_flags` that nats-server knows, and describes those of a configuration for the log and for monitoring.
 
 /** The known flags and their default values. */
 export const knownFeatureFlags: Readonly<Record<string, boolean>> = {
@@ -29,4 +29,16 @@ function choiceOf(name: string, isOn: boolean): string {
     return isOn ? "enabled" : "disabled";
   }
   return isOn ? "opt-in" : "opt-out";
+}
+
+/**
+ * Lists the feature flags reported by monitoring endpoints and events: those of nats-server, with its defaults. `js_ack_fc_v2`
+ * takes effect in src/server/jetstream-settings.ts; the others only concern nats-server's internals. Unknown flags are omitted.
+ */
+export function reportedFeatureFlags(
+  configured: Readonly<Record<string, boolean>>,
+): Readonly<Record<string, boolean>> {
+  return Object.fromEntries(
+    Object.entries(knownFeatureFlags).map(([flag, isOn]) => [flag, configured[flag] ?? isOn]),
+  );
 }

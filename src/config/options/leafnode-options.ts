@@ -1,5 +1,7 @@
 // Defines the options of the leafnodes block: which leaf nodes may connect, and the remotes (hubs) that this server dials.
 
+import { hostAndPort } from "../../formats/address.ts";
+import { goQuote, goQuoteAll } from "../../formats/go-quote.ts";
 import {
   type CompressionOptions,
   type DialTlsOptions,
@@ -139,3 +141,19 @@ export const defaultLeafnodeOptions: LeafnodeOptions = {
   writeTimeout: "default",
   remotes: [],
 };
+
+/** Returns a key that identifies a remote. It contains secrets, so use it only for comparisons. */
+export function remoteIdentity({ urls, account, credentialsFile, nkey }: LeafnodeRemote): string {
+  return JSON.stringify([urls, account, credentialsFile, nkey]);
+}
+
+/** Describes a remote for messages, without secrets. */
+export function remoteName({ urls, account, credentialsFile, nkey }: LeafnodeRemote): string {
+  const key = nkey === null ? "" : ', nkey="[REDACTED]"';
+  const login = credentialsFile === null ? key : `, credentials=${goQuote(credentialsFile)}`;
+  return `urls=${formatUrls(urls)}, account=${goQuote(account ?? "$G")}${login}`;
+}
+
+export function formatUrls(urls: readonly LinkUrl[]): string {
+  return goQuoteAll(urls.map((url) => `${url.scheme}://${hostAndPort(url)}`));
+}

@@ -1,7 +1,6 @@
 // Defines `Options`, the typed form of a configuration, and its defaults. Field names include their units. The decoders in
 // sections/ fill it in. Null means "not set" where that differs from every value.
 
-import type { AuthCalloutOptions } from "./auth-callout-options.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
 import type { GatewayOptions } from "./gateway-options.ts";
 import type { LeafnodeOptions } from "./leafnode-options.ts";
@@ -9,7 +8,7 @@ import type { ListenOptions } from "./listen-options.ts";
 import type { MqttOptions } from "./mqtt-options.ts";
 import type { OperatorModeOptions } from "./operator-mode-options.ts";
 import type { TlsOptions } from "./tls-options.ts";
-import type { PermissionOptions, UserOptions } from "./user-options.ts";
+import type { AuthCalloutOptions, PermissionOptions, UserOptions } from "./user-options.ts";
 import type { WebsocketOptions } from "./websocket-options.ts";
 
 /** One weighted destination of a mapping. */

@@ -1,4 +1,4 @@
-// Defines the options of a configured user and its permissions.
+// Defines the options of configured users: their credentials and permissions, and the auth callout that can replace them.
 
 /** The permissions of a user. A subscribe entry may name a queue: "foo q1". A null allow list allows everything. */
 export interface PermissionOptions {
@@ -32,4 +32,18 @@ export interface UserOptions {
   readonly allowedConnectionTypes: readonly ConnectionType[];
   /** The user may connect only through a trusted proxy. */
   readonly needsProxy?: boolean;
+}
+
+/** With auth callout, an external service authenticates clients. */
+export interface AuthCalloutOptions {
+  /** The account public key (A...) that signs the service's responses. */
+  readonly issuer: string;
+  /** The account in which the service subscribes. */
+  readonly account: string;
+  /** The names or public keys of the users that bypass the callout, including the service's own user. */
+  readonly users: readonly string[];
+  /** The public xkey (X...) for encrypting requests. Null sends them in plaintext. */
+  readonly xkey: string | null;
+  /** The accounts whose users go through the callout, in addition to users without an account. Empty means all accounts. */
+  readonly accounts: readonly string[];
 }

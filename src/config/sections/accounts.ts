@@ -2,15 +2,18 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { goQuote } from "../../formats/go-quote.ts";
+import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import {
+  type AccountJetStreamOptions,
   type AccountLimits,
   type AccountOptions,
   emptyAccount,
+  type MessageTraceOptions,
   noLimits,
+  unlimitedJetStream,
 } from "../options/options.ts";
 import type { UserOptions } from "../options/user-options.ts";
-import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
-import { decodeAccountJetStream } from "./account-jetstream.ts";
+import { type ConfigEntries, type ConfigNode, locationOf } from "../syntax/tree.ts";
 import {
   aliases,
   type BlockKey,
@@ -22,17 +25,66 @@ import {
 } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
-import { entriesOf, integerOf, publicKeyOf, stringOf } from "./expect.ts";
+import {
+  booleanOf,
+  choiceOf,
+  entriesOf,
+  integerOf,
+  percentOf,
+  publicKeyOf,
+  stringOf,
+} from "./expect.ts";
 import { decodeExports } from "./exports.ts";
 import { decodeImports } from "./imports.ts";
+import { isJetStreamOn } from "./jetstream.ts";
 import { decodeMappings } from "./mappings.ts";
-import { decodeMessageTrace } from "./message-trace.ts";
 import { decodePermissions } from "./permissions.ts";
 import { decodeUsers, withDefaults } from "./users.ts";
 
 const reservedAccount = "$G";
 
 type AccountKeys = LongBlockKeys<AccountOptions>;
+
+type NumberField = Exclude<
+  keyof AccountJetStreamOptions,
+  "maxBytesRequired" | "clusterTraffic" | "tiers"
+>;
+
+interface Reading {
+  readonly destination: string | null;
+  readonly sampling: number | null;
+}
+
+const traceKeys: BlockKeys<Reading> = {
+  dest: (reading, node, diagnostics) => {
+    reading.destination = decodeDestination(node, diagnostics);
+  },
+  sampling: (reading, node, diagnostics) => {
+    reading.sampling = diagnostics.guard(() => percentOf(node, 1));
+  },
+};
+
+const keys: BlockKeys<AccountJetStreamOptions> = {
+  ...aliases("max_memory max_mem mem memory", numberFor("maxMemory")),
+  ...aliases("max_store max_file max_disk store disk", numberFor("maxStore")),
+  ...aliases("max_streams streams", numberFor("maxStreams")),
+  ...aliases("max_consumers consumers", numberFor("maxConsumers")),
+  ...aliases("mem_max_stream_bytes memory_max_stream_bytes", numberFor("memoryMaxStreamBytes")),
+  ...aliases("disk_max_stream_bytes store_max_stream_bytes", numberFor("storeMaxStreamBytes")),
+  max_ack_pending: numberFor("maxAckPending"),
+  ...aliases<BlockKey<AccountJetStreamOptions>>(
+    "max_bytes_required max_stream_bytes max_bytes",
+    (limits, node) => {
+      limits.maxBytesRequired = booleanOf(node);
+    },
+  ),
+  cluster_traffic: (limits, node, diagnostics) => {
+    limits.clusterTraffic = choiceOf(node, ["system", "owner", ""]) || "system";
+    if (limits.clusterTraffic === "owner") {
+      diagnostics.noEffect(node, "replication traffic always uses the system account");
+    }
+  },
+};
 
 const accountKeys: AccountKeys = {
   nkey: (account, node, diagnostics) => {
@@ -192,4 +244,78 @@ export function refuseDuplicates(
     }
     names.add(name);
   }
+}
+
+function numberFor(field: NumberField): BlockKey<AccountJetStreamOptions> {
+  return (limits, node) => {
+    limits[field] = integerOf(node, "a number or a size like 10GB");
+  };
+}
+
+/**
+ * Decodes an account's jetstream setting, which is enabled, disabled, or a block of limits. Returns null if JetStream is disabled
+ * for the account.
+ */
+function decodeAccountJetStream(
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): AccountJetStreamOptions | null {
+  if (node.content.kind !== "map") {
+    return isJetStreamOn(node) ? unlimitedJetStream : null;
+  }
+  const limits: Writable<AccountJetStreamOptions> = { ...unlimitedJetStream };
+  readEntries(node.content.entries, keys, limits, diagnostics);
+  return limits;
+}
+
+/**
+ * Decodes an account's destination and sampling rate for the traces that a `traceparent` header requests. Accepts a subject,
+ * which samples every message, or a block with dest and sampling. Null means no tracing.
+ */
+function decodeMessageTrace(
+  node: ConfigNode,
+  key: string,
+  diagnostics: Diagnostics,
+): MessageTraceOptions | null {
+  if (node.content.kind === "map") {
+    return decodeBlock(node, node.content.entries, key, diagnostics);
+  }
+  const destination = decodeDestination(node, diagnostics);
+  return destination === null ? null : { destination, sampling: 100 };
+}
+
+function decodeBlock(
+  node: ConfigNode,
+  entries: ConfigEntries,
+  blockKey: string,
+  diagnostics: Diagnostics,
+): MessageTraceOptions | null {
+  const reading: Writable<Reading> = { destination: null, sampling: null };
+  const where = `parsing account message trace map/struct ${goQuote(blockKey)}`;
+  readEntries(
+    entries,
+    traceKeys,
+    reading,
+    diagnostics,
+    (key) => `Unknown field ${goQuote(key)} ${where}`,
+  );
+  const { destination, sampling } = reading;
+  if (destination !== null) {
+    return { destination, sampling: sampling ?? 100 };
+  }
+  if (sampling !== null) {
+    diagnostics.warning(
+      `${locationOf(node)}: Trace destination sampling ignored since no destination was set`,
+    );
+  }
+  return null;
+}
+
+function decodeDestination(node: ConfigNode, diagnostics: Diagnostics): string | null {
+  const text = stringOf(node);
+  if (!isValidSubject(text) || hasWildcard(text)) {
+    diagnostics.wrongValue(node, "a subject without wildcards");
+    return null;
+  }
+  return text;
 }

@@ -1,15 +1,33 @@
-// Decodes the authorization block: a single user, a token or the users of the global account, and the authentication timeout.
+// Decodes the authorization block: a single user, a token or the users of the global account, the authentication timeout, and
+// auth callout.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { type AuthorizationOptions, defaultOptions } from "../options/options.ts";
-import type { UserOptions } from "../options/user-options.ts";
+import type { AuthCalloutOptions, UserOptions } from "../options/user-options.ts";
 import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { refuseDuplicates } from "./accounts.ts";
-import { decodeAuthCallout } from "./auth-callout.ts";
-import { aliases, type LongBlockKeys, readLongBlock, type Writable } from "./block-keys.ts";
+import {
+  aliases,
+  type BlockKey,
+  type BlockKeys,
+  field,
+  type LongBlockKeys,
+  readBlock,
+  readLongBlock,
+  type Writable,
+} from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
-import { booleanOf, entriesOf, formatValue, secondsOf, stringOrNull } from "./expect.ts";
+import {
+  booleanOf,
+  entriesOf,
+  formatValue,
+  itemsOf,
+  publicKeyOf,
+  secondsOf,
+  stringOf,
+  stringOrNull,
+} from "./expect.ts";
 import { decodePermissions } from "./permissions.ts";
 import { decodeUsers, withDefaults } from "./users.ts";
 
@@ -19,6 +37,28 @@ type Reading = Omit<Writable<AuthorizationOptions>, "users"> & {
 };
 
 const highTimeoutSeconds = 60;
+
+const globalAccount = "$G";
+
+type CalloutKey = BlockKey<AuthCalloutOptions>;
+
+const account: CalloutKey = (read, node) => {
+  read.account = stringOf(node) || globalAccount;
+};
+const calloutUsers: CalloutKey = field("users", textsOf);
+const xkey: CalloutKey = (read, node) => {
+  read.xkey = publicKeyOf(node, "curve");
+};
+
+const calloutKeys: BlockKeys<AuthCalloutOptions> = {
+  issuer: (read, node) => {
+    read.issuer = publicKeyOf(node, "account");
+  },
+  ...aliases("account acc", account),
+  ...aliases("auth_users users", calloutUsers),
+  ...aliases("xkey key", xkey),
+  allowed_accounts: field("accounts", textsOf),
+};
 
 export function* readAuthorization(
   node: ConfigNode,
@@ -118,4 +158,30 @@ export function decodeTimeout(node: ConfigNode, key: string, diagnostics: Diagno
     );
   }
   return seconds * 1000;
+}
+
+function textsOf(node: ConfigNode): readonly string[] {
+  return itemsOf(node).map((item) => stringOf(item));
+}
+
+/** Decodes the auth_callout block, which delegates client authentication to an external service. */
+function decodeAuthCallout(node: ConfigNode, diagnostics: Diagnostics): AuthCalloutOptions | null {
+  const read: Writable<AuthCalloutOptions> = {
+    issuer: "",
+    account: globalAccount,
+    users: [],
+    xkey: null,
+    accounts: [],
+  };
+  entriesOf(node, "a block with issuer and auth_users");
+  readBlock(node, calloutKeys, read, diagnostics);
+  if (diagnostics.hasErrors) {
+    return null;
+  }
+  if (read.issuer === "") {
+    diagnostics.error(node, "Authorization callouts require an issuer to be specified");
+  } else if (read.users.length === 0) {
+    diagnostics.error(node, "Authorization callouts require authorized users to be specified");
+  }
+  return read;
 }

@@ -1,7 +1,7 @@
 // Converts a value in the configuration tree to the type that its key requires, or throws WrongType.
 
 import { isPublicNkey } from "../../formats/nkey.ts";
-import { isPort, portForm } from "../options/port.ts";
+import { isPort, portForm } from "../options/listen-options.ts";
 import { parseDuration } from "../syntax/quantity.ts";
 import { type ConfigEntries, type ConfigNode, takeText } from "../syntax/tree.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";

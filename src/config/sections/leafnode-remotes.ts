@@ -5,11 +5,13 @@ import { decodeNkeySeed } from "../../formats/nkey.ts";
 import {
   defaultLeafnodePort,
   defaultLeafnodeRemote,
+  formatUrls,
   type LeafnodeProxy,
   type LeafnodeRemote,
+  remoteIdentity,
+  remoteName,
 } from "../options/leafnode-options.ts";
 import type { LinkUrl } from "../options/link-options.ts";
-import { formatUrls, remoteIdentity, remoteName } from "../options/remote-name.ts";
 import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";

@@ -1,6 +1,6 @@
 // Decodes a listen address, which is either a port or a "host:port" string.
 
-import { isPort } from "../options/port.ts";
+import { isPort } from "../options/listen-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { portOf } from "./expect.ts";

@@ -1,10 +1,12 @@
 // Decodes the top-level keys for the client listener, its TLS, the monitoring port, and the PID and ports files.
 
 import { clientPort } from "../flags.ts";
-import { defaultOptions } from "../options/options.ts";
+import { defaultOptions, type HttpLogin } from "../options/options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import { aliases, type BlockKey, type BlockKeys, readBlock } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
 import { type KeyReader, type KeyTable, named } from "./draft.ts";
 import { booleanOf, portOf, stringOf, stringOrNull } from "./expect.ts";
-import { decodeHttpAuth } from "./http-auth.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeTls, refuseOcsp } from "./tls.ts";
 
@@ -14,6 +16,17 @@ const host: KeyReader = (node, draft) => {
 
 const httpPort: KeyReader = (node, draft) => {
   draft.httpPort = portOf(node);
+};
+
+type Key = BlockKey<HttpLogin>;
+
+const keys: BlockKeys<HttpLogin> = {
+  ...aliases<Key>("user username", (reading, node) => {
+    reading.user = stringOrNull(node) ?? "";
+  }),
+  ...aliases<Key>("pass password", (reading, node) => {
+    reading.password = stringOrNull(node) ?? "";
+  }),
 };
 
 export const networkKeys: KeyTable = {
@@ -74,3 +87,16 @@ export const networkKeys: KeyTable = {
     draft.portsFileDir = stringOrNull(node);
   },
 };
+
+/**
+ * Decodes the http_auth block, which sets the credentials for the monitoring port. Both the user and the password must be
+ * non-empty, so that an empty variable cannot leave the port unprotected.
+ */
+function decodeHttpAuth(node: ConfigNode, diagnostics: Diagnostics): HttpLogin | null {
+  const login = { user: "", password: "" };
+  readBlock(node, keys, login, diagnostics);
+  if (login.user === "" || login.password === "") {
+    diagnostics.error(node, "http_auth needs a user and a password");
+  }
+  return login;
+}

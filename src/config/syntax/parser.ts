@@ -3,7 +3,6 @@
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { ConfigError } from "../config-error.ts";
-import { BlockBuilder } from "./block-builder.ts";
 import type { ConfigSources, SourceFile } from "./include.ts";
 import { Lexer } from "./lexer.ts";
 import { parseInteger } from "./quantity.ts";
@@ -49,6 +48,8 @@ const freeBlocks: ReadonlySet<string> = new Set([
   "maps",
   "server_metadata",
 ]);
+
+const maxKeysWithoutIndex = 12;
 
 /** Throws ConfigError with a message for the operator. */
 export function parseFile(path: string, sources: ConfigSources): Gradual<ConfigEntries> {
@@ -304,4 +305,47 @@ function daysOf(year: number, month: number): number {
     return (year % 4 === 0 && year % 100 !== 0) || year % 400 === 0 ? 29 : 28;
   }
   return [4, 6, 9, 11].includes(month) ? 30 : 31;
+}
+
+/**
+ * Collects the entries of a block in source order during parsing. Most blocks have few keys, so a hash table is created only for
+ * large ones.
+ */
+class BlockBuilder {
+  readonly #few: ConfigNode[] = [];
+  #many: Map<string, ConfigNode> | null = null;
+
+  get(key: string): ConfigNode | undefined {
+    return this.#many === null ? this.#few[this.#find(key)] : this.#many.get(key);
+  }
+
+  /** A repeated key replaces the earlier entry and takes the later position. */
+  set(node: ConfigNode): void {
+    if (this.#many === null && this.#few.length === maxKeysWithoutIndex) {
+      this.#many = new Map(this.#few.map((one) => [one.key, one]));
+    }
+    if (this.#many !== null) {
+      this.#many.delete(node.key);
+      this.#many.set(node.key, node);
+      return;
+    }
+    const former = this.#find(node.key);
+    if (former >= 0) {
+      this.#few.splice(former, 1);
+    }
+    this.#few.push(node);
+  }
+
+  entries(): ConfigEntries {
+    return this.#many === null ? this.#few : [...this.#many.values()];
+  }
+
+  #find(key: string): number {
+    for (let index = 0; index < this.#few.length; index++) {
+      if (this.#few[index]?.key === key) {
+        return index;
+      }
+    }
+    return -1;
+  }
 }

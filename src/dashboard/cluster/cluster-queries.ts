@@ -5,17 +5,19 @@ import { utf8Bytes } from "../../base/bytes.ts";
 import { type Gradual, overTurns } from "../../base/gradual.ts";
 import { containedError } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { bigNanosPerMilli } from "../../base/time-units.ts";
 import { TurnWork } from "../../base/turn-work.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { ClusterRoster } from "../../monitor/diagnosis/cluster-roster.ts";
+import type { Finding } from "../../monitor/diagnosis/diagnostic.ts";
 import type { LocalDiagnosis } from "../../monitor/diagnosis/local-diagnosis.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
 import type { Host } from "../../ports/host.ts";
+import { productVersion } from "../../protocol/version.ts";
 import { AssetHistory } from "./asset-history.ts";
-import { serverReport } from "./server-report.ts";
 import { type IndexEntry, streamDetail, streamIndex, streamRows } from "./stream-reports.ts";
 
 const replyTimeoutMillis = 1500;
@@ -42,6 +44,9 @@ export interface ClusterQueriesDeps {
 
 export type QueryKind = "report" | "index" | "rows" | "stream";
 export type Reply = Result<JsonObject, string>;
+
+/** One failed server can cause a finding for every stream. Further findings of a check are only counted. */
+const maxFindingsPerCheck = 100;
 
 export class ClusterQueries implements Disposable {
   readonly roster: ClusterRoster;
@@ -217,4 +222,32 @@ function replyIn(text: string): Reply {
   }
   const { error } = parsed.value;
   return typeof error === "string" ? refused(error) : accepted(parsed.value);
+}
+
+/** Builds this server's report for the dashboard's cluster status: its key metrics and its findings. */
+function* serverReport(view: ServerView, diagnosis: LocalDiagnosis): Gradual<object> {
+  const findings: Finding[] = [];
+  const counts: Record<string, number> = {};
+  yield* diagnosis.run((finding) => {
+    const count = (counts[finding.check] ?? 0) + 1;
+    counts[finding.check] = count;
+    if (count <= maxFindingsPerCheck) {
+      findings.push(finding);
+    }
+  });
+  const { connections, received, sent } = view.traffic();
+  const { residentBytes, cpuPercent } = view.process();
+  const stored = view.jetStreamStats();
+  const stats = {
+    version: productVersion,
+    start: Number(view.startNanos / bigNanosPerMilli),
+    is_meta_leader: view.jetStream()?.context.cluster?.status.isLeading ?? false,
+    connections,
+    in_msgs: received.messages,
+    out_msgs: sent.messages,
+    mem: residentBytes,
+    cpu: cpuPercent,
+    stored: stored === null ? undefined : stored.storage + stored.memory,
+  };
+  return { stats, findings, counts, others: diagnosis.roster.others() };
 }

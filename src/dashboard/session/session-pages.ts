@@ -5,13 +5,13 @@ import { utf8Text } from "../../base/bytes.ts";
 import { type ClientConnection, protocolWord } from "../../client/client-connection.ts";
 import { DeadLetterStream } from "../../client/dead-letter-stream.ts";
 import { StoredMessages } from "../../client/stored-messages.ts";
+import { splitHostPort } from "../../formats/http-origin.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { HttpRequest, HttpResponse } from "../../ports/http.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { violation } from "../../protocol/violation.ts";
 import { jsonResponse } from "../json-response.ts";
-import { crossSiteRefusal, openRefusal } from "./allowed-requests.ts";
 import { LiveSubscriptions } from "./live-subscriptions.ts";
 import { Sessions, type SessionsDeps, tooManyLogins } from "./sessions.ts";
 
@@ -48,6 +48,11 @@ export interface LoginPolicy {
 
 type Answer = (fields: Fields, request: HttpRequest) => Promise<HttpResponse>;
 type InSession = (fields: Fields, client: ClientConnection) => Promise<HttpResponse>;
+
+type CheckedRequest = Pick<HttpRequest, "header" | "remoteAddress">;
+
+const loopback = /^(?:127\.|::1$|::ffff:127\.|localhost$)/;
+const address = /^[\d.]+$|:/;
 
 export class SessionPages implements Disposable {
   readonly #deps: SessionPagesDeps;
@@ -248,4 +253,38 @@ function bytesOf(base64: string): Uint8Array | null {
 
 function refusal(status: number, error: string): HttpResponse {
   return jsonResponse({ error }, status);
+}
+
+/**
+ * Returns why a request is rejected as cross-site, or null if it is allowed. Browsers cannot send JSON cross-origin without a
+ * preflight, and they report the page's origin in headers.
+ */
+export function crossSiteRefusal(request: CheckedRequest): string | null {
+  if (!request.header("content-type").startsWith("application/json")) {
+    return "the request must be JSON";
+  }
+  const site = request.header("sec-fetch-site");
+  const origin = request.header("origin");
+  const hosts = [request.header("host"), request.header("x-forwarded-host")];
+  const isOwn = origin === "" || hosts.some((host) => host !== "" && origin.endsWith(`://${host}`));
+  return (site === "" || site === "same-origin") && isOwn
+    ? null
+    : "cross-origin requests are not allowed";
+}
+
+/**
+ * Returns why a login without credentials is rejected, or null if it is allowed. On a server without authentication, access
+ * depends on reaching the client port, and the dashboard must not widen that: not for remote users of a server that listens on
+ * loopback, not through a proxy, and not through DNS rebinding.
+ */
+export function openRefusal(request: CheckedRequest, clientHost: string): string | null {
+  const host = splitHostPort(request.header("host"), false)?.host ?? "";
+  const isPlainHost = address.test(host) || !host.includes(".") || host.endsWith(".localhost");
+  const isProxied = ["forwarded", "x-forwarded-for", "via"].some(
+    (name) => request.header(name) !== "",
+  );
+  const isNear = !loopback.test(clientHost) || loopback.test(request.remoteAddress);
+  return isPlainHost && !isProxied && isNear
+    ? null
+    : "without credentials, this is allowed only through the server's own address: configure users or http_auth";
 }

@@ -8,8 +8,13 @@ import { hostAndPort } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import { dialError } from "../dial-error.ts";
-import { Dialler, type DiallerDeps, slowRetryMillis, steadyRetryMillis } from "../dialler.ts";
+import {
+  Dialler,
+  type DiallerDeps,
+  dialError,
+  slowRetryMillis,
+  steadyRetryMillis,
+} from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 

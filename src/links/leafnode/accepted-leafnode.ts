@@ -17,7 +17,6 @@ import type { LinkTiming } from "../link-session.ts";
 import { denying, permissionsOfUser, subjectListsForInfo } from "./leafnode-permissions.ts";
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
-import { isOlder } from "./version-order.ts";
 
 export interface AcceptedDeps extends LeafnodeDeps {
   /** "" accepts any version. */
@@ -26,6 +25,8 @@ export interface AcceptedDeps extends LeafnodeDeps {
   /** Called when authentication fails. */
   refused(record: ConnectionRecord, reason: ClosedReason): void;
 }
+
+const form = /^v?(\d+)\.(\d+)\.(\d+)/;
 
 export class AcceptedLeafnode extends LeafnodeSession {
   readonly #deps: AcceptedDeps;
@@ -206,4 +207,16 @@ function credentialsOf(connect: LinkConnect): ConnectOptions {
     name,
     version,
   };
+}
+
+/** Compares server versions. A malformed version is older than any valid one. */
+function isOlder(version: string, than: string): boolean {
+  const [one, other] = [version, than].map((text) => form.exec(text)?.slice(1).map(Number) ?? []);
+  for (let part = 0; part < 3; part++) {
+    const difference = (one?.[part] ?? -1) - (other?.[part] ?? -1);
+    if (difference !== 0) {
+      return difference < 0;
+    }
+  }
+  return false;
 }

@@ -2,13 +2,17 @@
 // link closes.
 
 import type { Account } from "../../accounts/account.ts";
-import type { NetworkError } from "../../base/server-error.ts";
+import { decoratedValues } from "../../base/decorated-text.ts";
+import { accepted, type Result, refused } from "../../base/result.ts";
+import { type NetworkError, ServerError } from "../../base/server-error.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import { ignoringHandlers } from "../../broker/connection/connection-opener.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import type { CompressionOptions, LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
 import { hostAndPort } from "../../formats/address.ts";
+import { decodeNkeySeed, encodePublicNkey } from "../../formats/nkey.ts";
+import type { Crypto } from "../../ports/crypto.ts";
 import type { Network, Socket, SocketHandlers } from "../../ports/network.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { type DialSecurity, securedDialling } from "../../tls/dial-security.ts";
@@ -20,7 +24,6 @@ import type { LinkTiming } from "../link-session.ts";
 import { throughProxy } from "../proxy-tunnel.ts";
 import { type DialledContext, DialledLeafnode } from "./dialled-leafnode.ts";
 import { gateFirstInfo } from "./first-info-gate.ts";
-import { type CredentialDeps, hubCredentials } from "./hub-credentials.ts";
 import type { LeafnodeDeps } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 
@@ -47,6 +50,19 @@ export interface HubDeps extends DiallerDeps, CredentialDeps {
   hasJetStream(account: Account): boolean;
   extensionOf(remote: LeafnodeRemote, hub: LinkInfo | null, isBarred: boolean): Extension;
 }
+
+interface CredentialDeps {
+  readonly crypto: Crypto;
+  /** Throws ServerError. */
+  readText(path: string): string;
+}
+
+type HubCredentials = Pick<
+  LinkConnect,
+  "user" | "password" | "token" | "nkey" | "jwt" | "signature"
+>;
+
+const encoder: TextEncoder = new TextEncoder();
 
 export class ConfiguredHub implements Disposable {
   #remote: LeafnodeRemote;
@@ -306,4 +322,76 @@ function shuffled(urls: readonly LinkUrl[], { random }: DiallerDeps): readonly L
     mixed.push(...left.splice(random.below(left.length), 1));
   }
   return mixed;
+}
+
+/**
+ * Builds the credentials for connecting to a hub: a signature of its nonce from a credentials file or an nkey, and any user name
+ * and password from the URL. The error message contains no secrets.
+ */
+function hubCredentials(
+  remote: LeafnodeRemote,
+  to: LinkUrl,
+  nonce: string,
+  deps: CredentialDeps,
+): Result<HubCredentials, string> {
+  const login = loginOf(remote, to);
+  if (remote.credentialsFile !== null) {
+    return byFile(remote.credentialsFile, nonce, deps, login);
+  }
+  if (remote.nkey === null) {
+    return accepted(login);
+  }
+  const signed = signedBy(remote.nkey, nonce, deps.crypto);
+  return signed === null
+    ? refused("Remote nkey has malformed seed")
+    : accepted({ ...login, nkey: signed.key, signature: signed.signature });
+}
+
+/** URLs advertised by the hub have no credentials, so they use those of a configured URL. */
+function loginOf({ urls }: LeafnodeRemote, to: LinkUrl): HubCredentials {
+  const named = to.user === "" ? urls.find((url) => url.user !== "") : to;
+  const { user = "", password = "" } = named ?? {};
+  const token = password === "" ? user : "";
+  return { user, password, token, nkey: "", jwt: "", signature: "" };
+}
+
+function byFile(
+  path: string,
+  nonce: string,
+  { crypto, readText }: CredentialDeps,
+  login: HubCredentials,
+): Result<HubCredentials, string> {
+  let text: string;
+  try {
+    text = readText(path);
+  } catch (failure) {
+    if (failure instanceof ServerError) {
+      return refused(failure.message);
+    }
+    throw failure;
+  }
+  const [jwt, seed] = decoratedValues(text);
+  if (jwt === undefined || seed === undefined) {
+    return refused("Credentials file malformed");
+  }
+  const signed = signedBy(seed, nonce, crypto);
+  return signed === null
+    ? refused("Credentials file has malformed seed")
+    : accepted({ ...login, jwt, signature: signed.signature });
+}
+
+function signedBy(
+  text: string,
+  nonce: string,
+  crypto: Crypto,
+): { readonly key: string; readonly signature: string } | null {
+  const decoded = decodeNkeySeed(text);
+  if (decoded === null) {
+    return null;
+  }
+  const signature = crypto.signEd25519(decoded.seed, encoder.encode(nonce));
+  return {
+    key: encodePublicNkey(decoded.role, crypto.ed25519PublicKey(decoded.seed)),
+    signature: signature.toBase64({ alphabet: "base64url", omitPadding: true }),
+  };
 }

@@ -24,14 +24,21 @@ import {
   type DedicatedAccountsDeps,
   requestToMove,
 } from "./dedicated-accounts.ts";
-import { directAddress, gossipMode, gossipOf, isAmong, isGossiped } from "./gossip.ts";
-import { missingServers, readPeerList, writePeerList } from "./peer-lists.ts";
+import {
+  directAddress,
+  gossipMode,
+  gossipOf,
+  isAmong,
+  isGossiped,
+  missingServers,
+  readPeerList,
+  writePeerList,
+} from "./gossip.ts";
 import type { AnnouncedServer, RouteDials } from "./route-dials.ts";
 import { type IntroductionDeps, RouteIntroduction } from "./route-introduction.ts";
 import type { RouteManager, RoutePoolSlot, RouteSession } from "./route-session.ts";
 import type { MeshView, RouteDialTarget, RouteNeeds } from "./route-target.ts";
 import { RoutedServer } from "./routed-server.ts";
-import { supersedes } from "./tie-break.ts";
 
 /** Ordinary gossip gets this long to connect a listed server, so that both sides do not dial at once. */
 const listedServerDelayMillis = 200;
@@ -620,4 +627,25 @@ function poolIndexError(route: RouteSession, server: RoutedServer, info: LinkInf
   return index >= 0 && index < server.poolSize
     ? null
     : `Invalid route pool index: ${index} - pool size is ${info.routePoolSize}`;
+}
+
+/**
+ * Whether `added` replaces `holder`, a connection to the same server that has the pool index which `added` asks for. Both servers
+ * must reach the same decision: if each closed a different connection, both would be lost.
+ */
+function supersedes(added: RouteSession, holder: RouteSession, own: LinkInfo): boolean {
+  if (added.isDialled) {
+    // The other server has not been sent an INFO on it, so it can be closed without any effect there.
+    return false;
+  }
+  const { meshVersion, serverId, routePoolSize, routeAccount } = added.info;
+  if (holder.provenMillis === null) {
+    // Both servers dialled at once. The connection dialled by the server with the lower id wins. nats-server and older
+    // Midge versions always keep the connection that they dialled, so this server yields to them.
+    return holder.isDialled && (meshVersion === 0 || serverId < own.serverId);
+  }
+  // The other server asks for a place only if that place is free on its side when it receives the greeting. If it had
+  // confirmed the holder before then, it has lost the holder since.
+  const asksAfterGreeting = meshVersion > 0 || (routePoolSize > 0 && routeAccount === "");
+  return asksAfterGreeting && holder.provenMillis < added.connection.startMillis;
 }

@@ -7,11 +7,11 @@ import type { Options } from "../../config/options/options.ts";
 import { hostAndPort } from "../../formats/address.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import { dialError } from "../dial-error.ts";
 import {
   Dialler,
   type DiallerDeps,
   type DialUrl,
+  dialError,
   slowRetryMillis,
   steadyRetryMillis,
 } from "../dialler.ts";

@@ -17,7 +17,6 @@ import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { roundedRttNanos } from "../../system/round-trip.ts";
 import type { ServerView } from "../server-view.ts";
-import { compareBy, isOrder, type Listed, needsClosedConnections } from "./connz-order.ts";
 import type { PageResult } from "./page-result.ts";
 import { type Window, windowOf } from "./window.ts";
 
@@ -44,6 +43,31 @@ export interface ConnzOptions {
   readonly account: string;
   readonly filterSubject: string;
 }
+
+/** An open or a closed connection. */
+type Listed = ConnectionRecord | ClosedConnectionRecord;
+
+type Compare = (first: Listed, second: Listed) => number;
+
+type OrderAt = (nowNanos: bigint) => Compare;
+
+/** The sort orders. Ties are listed oldest first. */
+const orders: ReadonlyMap<string, OrderAt> = new Map([
+  ["cid", always(rising((one) => one.id))],
+  ["start", always(rising((one) => one.id))],
+  ["subs", always(falling((one) => one.subscriptions))],
+  ["pending", always(falling((one) => one.pendingBytes))],
+  ["msgs_to", always(falling((one) => one.sent.messages))],
+  ["msgs_from", always(falling((one) => one.received.messages))],
+  ["bytes_to", always(falling((one) => one.sent.bytes))],
+  ["bytes_from", always(falling((one) => one.received.bytes))],
+  ["last", always(falling((one) => one.lastActivityNanos))],
+  ["idle", always(rising((one) => one.lastActivityNanos))],
+  ["uptime", (now: bigint): Compare => rising((one) => endOf(one, now) - one.startNanos)],
+  ["stop", always(falling((one) => endOf(one, 0n)))],
+  ["reason", always(rising((one) => ("reason" in one ? one.reason : "")))],
+  ["rtt", always(falling((one) => one.rttNanos))],
+]);
 
 export function connz(view: ServerView, options: ConnzOptions): PageResult {
   const refusal = refusalOf(options);
@@ -266,4 +290,43 @@ export function subscriptionBody(
     max: omitEmpty(subscription.max),
     cid: connectionId,
   };
+}
+
+function rising(key: (connection: Listed) => number | bigint | string): Compare {
+  return (first, second) => {
+    const one = key(first);
+    const other = key(second);
+    if (one === other) {
+      return first.id - second.id;
+    }
+    return one < other ? -1 : 1;
+  };
+}
+
+function falling(key: (connection: Listed) => number | bigint | string): Compare {
+  const compare = rising(key);
+  return (first, second) =>
+    key(first) === key(second) ? first.id - second.id : compare(second, first);
+}
+
+function always(compare: Compare): OrderAt {
+  return () => compare;
+}
+
+/** Whether this sort order applies only to closed connections. */
+function needsClosedConnections(order: string): boolean {
+  return order === "stop" || order === "reason";
+}
+
+function isOrder(order: string): boolean {
+  return orders.has(order);
+}
+
+/** An unknown sort order leaves the connections unsorted. */
+function compareBy(order: string, nowNanos: bigint): Compare {
+  return orders.get(order)?.(nowNanos) ?? ((): number => 0);
+}
+
+function endOf(connection: Listed, nowNanos: bigint): bigint {
+  return "stopNanos" in connection ? connection.stopNanos : nowNanos;
 }

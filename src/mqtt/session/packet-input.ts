@@ -3,7 +3,7 @@
 
 import { containedError } from "../../base/input-guard.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
-import type { Decoder } from "../../broker/connection/decoder.ts";
+import type { Decoder } from "../../broker/connection/connection-session.ts";
 import { type Fabric, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import {
   PacketError,

@@ -6,7 +6,7 @@ import { subjectText } from "../../../src/formats/distinguished-name.ts";
 import { BunNetwork } from "../../../src/host/bun-network.ts";
 import { placeholderHandlers } from "../../../src/host/bun-socket.ts";
 import { BunTls } from "../../../src/host/bun-tls.ts";
-import { HeadReader } from "../../../src/host/upgrade-head.ts";
+import { HeadReader } from "../../../src/host/bun-websocket.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import type { Handshake, TlsSettings } from "../../../src/ports/tls.ts";
 import type { TlsSession } from "../../../src/ports/tls-session.ts";

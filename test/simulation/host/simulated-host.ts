@@ -3,10 +3,9 @@
 
 import { refused } from "../../../src/base/result.ts";
 import { NetworkError } from "../../../src/base/server-error.ts";
-import { BunBoxes } from "../../../src/host/bun-boxes.ts";
-import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
-import { BunCompression } from "../../../src/host/bun-compression.ts";
+import { BunBoxes, BunCiphers } from "../../../src/host/bun-ciphers.ts";
 import { BunCrypto } from "../../../src/host/bun-crypto.ts";
+import { BunCompression } from "../../../src/host/bun-host.ts";
 import { checksumModule, fabricModule } from "../../../src/host/bun-wasm.ts";
 import { openPipe } from "../../../src/host/in-process-network.ts";
 import type { Clock } from "../../../src/ports/clock.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { crossSiteRefusal, openRefusal } from "../../../src/dashboard/session/allowed-requests.ts";
+import { crossSiteRefusal, openRefusal } from "../../../src/dashboard/session/session-pages.ts";
 
 type Headers = Readonly<Record<string, string>>;
 

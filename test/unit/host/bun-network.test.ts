@@ -4,7 +4,7 @@ import { NetworkError } from "../../../src/base/server-error.ts";
 import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
 import { addressOf } from "../../../src/formats/address.ts";
 import { BunNetwork } from "../../../src/host/bun-network.ts";
-import { ipv4OfName } from "../../../src/host/ipv4-of-name.ts";
+import { ipv4OfName } from "../../../src/host/listening.ts";
 import { plainAddress } from "../../../src/host/network-failure.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import { DeafListener } from "../../support/deaf-listener.ts";

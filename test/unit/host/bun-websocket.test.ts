@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { constants, deflateRawSync, inflateRawSync } from "node:zlib";
 import { NetworkError } from "../../../src/base/server-error.ts";
-import { BunWebsockets } from "../../../src/host/bun-websocket.ts";
+import { BunWebsockets, HeadReader } from "../../../src/host/bun-websocket.ts";
 import type {
   UpgradeRequest,
   UpgradeResponse,
@@ -440,4 +440,16 @@ describe("a close", () => {
     expect(await peer.untilClosed()).toStartWith("1001");
     expect(kept.heard).toEqual(["still here", "<close>"]);
   });
+});
+
+function headerIn(line: string): string | number | undefined {
+  const head = new HeadReader().take(Buffer.from(`GET / HTTP/1.1\r\n${line}\r\n\r\n`));
+  return typeof head === "number" ? head : head?.headers.get("x");
+}
+
+test("a header value is trimmed, however many spaces it has", () => {
+  const spaces = " ".repeat(300_000);
+  expect(headerIn("X: \t a b\t ")).toBe("a b");
+  expect(headerIn(`X:${spaces}a${spaces}b${spaces}`)).toBe(`a${spaces}b`);
+  expect(headerIn(`X:${spaces}\nb`)).toBe(400);
 });

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { devNull, tmpdir } from "node:os";
 import { join } from "node:path";
 import { BunDisk } from "../../../src/host/bun-disk.ts";
-import { ConsoleLog } from "../../../src/host/console-log.ts";
+import { ConsoleLog, isTerminal } from "../../../src/host/console-log.ts";
 import type { LogSettings } from "../../../src/ports/log.ts";
 
 const settings: LogSettings = {
@@ -247,5 +247,34 @@ describe("the log", () => {
     disk.writeText(file, "x".repeat(100));
     log.configure({ ...settings, logTime: false, file, sizeLimit: 50 });
     expect(disk.list(directory).length).toBe(2);
+  });
+});
+
+/** Opening this device creates a new pseudo-terminal. */
+const terminalMaker = "/dev/ptmx";
+
+function answerFor(path: string): boolean {
+  const descriptor = openSync(path, "r");
+  try {
+    return isTerminal(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+describe("a terminal", () => {
+  test.skipIf(!existsSync(terminalMaker))("is detected", () => {
+    expect(answerFor(terminalMaker)).toBeTrue();
+  });
+
+  test("is not detected for a file or the null device", () => {
+    expect(answerFor(import.meta.path)).toBeFalse();
+    expect(answerFor(devNull)).toBeFalse();
+  });
+
+  test("is not detected for a closed descriptor", () => {
+    const descriptor = openSync(devNull, "r");
+    closeSync(descriptor);
+    expect(isTerminal(descriptor)).toBeFalse();
   });
 });

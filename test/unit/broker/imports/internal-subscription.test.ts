@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { InternalClients } from "../../../../src/broker/internal-clients.ts";
+import { InternalClients } from "../../../../src/broker/internal-client.ts";
 import { describeFabrics } from "../../../contract/fabric/fabric-implementations.ts";
 import { account, stream, takesStream } from "../../accounts/account-options.ts";
 import { AccountTable } from "../account-table.ts";

@@ -1,5 +1,8 @@
 import { expect, test } from "bun:test";
-import { featureFlagLines } from "../../../../src/config/options/feature-flags.ts";
+import {
+  featureFlagLines,
+  reportedFeatureFlags,
+} from "../../../../src/config/options/feature-flags.ts";
 
 /** The expected lines are those that nats-server logs. */
 test("feature flags that are set are logged at startup, with unknown ones listed separately", () => {
@@ -13,4 +16,15 @@ test("feature flags that are set are logged at startup, with unknown ones listed
   expect(featureFlagLines({ js_raft_delete_range: true })[1]).toEndWith("range (enabled)");
   expect(featureFlagLines({ js_raft_delete_range: false })[1]).toEndWith("range (opt-out)");
   expect(featureFlagLines({ x: true })[1]).toBe("    Configured:    none");
+});
+
+test("known flags are shown, as configured or by default; others are not", () => {
+  expect(
+    reportedFeatureFlags({ js_ack_fc_v2: true, js_raft_delete_range: false, mine: true }),
+  ).toEqual({
+    js_ack_fc_v2: true,
+    js_api_reply_v2: false,
+    js_raft_delete_range: false,
+    js_snapshot_sources: false,
+  });
 });

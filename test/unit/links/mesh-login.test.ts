@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { DialTlsOptions, LinkUrl } from "../../../src/config/options/link-options.ts";
 import { defaultTlsOptions } from "../../../src/config/options/tls-options.ts";
-import { isKnownCertificate } from "../../../src/links/known-certificate.ts";
+import { isKnownCertificate } from "../../../src/links/mesh-login.ts";
 import type { PeerCertificate } from "../../../src/ports/tls-session.ts";
 
 const tls: DialTlsOptions = { ...defaultTlsOptions, isInsecure: false };

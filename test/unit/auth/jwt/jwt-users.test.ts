@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { createAccount } from "@nats-io/nkeys";
 import { decodeJwt, type Jwt } from "../../../../src/auth/jwt/jwt.ts";
-import { JwtCache, maxCachedJwts } from "../../../../src/auth/jwt/jwt-cache.ts";
+import { JwtCache, maxCachedJwts } from "../../../../src/auth/jwt/jwt-users.ts";
 import { signToken } from "../../../support/tokens.ts";
 import { TestCrypto } from "../test-crypto.ts";
 

@@ -3,7 +3,7 @@ import { Authenticator } from "../../../../src/auth/authenticator.ts";
 import {
   type AuthenticationCheck,
   AuthenticationProgress,
-} from "../../../../src/broker/admission/authentication-progress.ts";
+} from "../../../../src/broker/admission/admission.ts";
 import { authTimeoutMillis } from "../../../../src/config/options/auth-timeout.ts";
 import { defaultOptions, type Options } from "../../../../src/config/options/options.ts";
 import type { UserOptions } from "../../../../src/config/options/user-options.ts";

@@ -3,7 +3,7 @@ import type { CompressionMode } from "../../../../src/config/options/link-option
 import {
   modeByRoundTrip,
   selectCompression,
-} from "../../../../src/links/compression/compression-mode.ts";
+} from "../../../../src/links/compression/link-compression.ts";
 
 const ways: readonly (readonly [own: CompressionMode, told: string, agreed: string])[] = [
   ["accept", "", "not supported"],

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { DiskError } from "../../../src/base/server-error.ts";
-import { SharedSyncs } from "../../../src/host/shared-syncs.ts";
+import { SharedSyncs } from "../../../src/host/bun-disk.ts";
 import type { OnSynced } from "../../../src/ports/disk.ts";
 
 interface Stage {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
-import { DueAction } from "../../../src/host/due-actions.ts";
+import { DueAction } from "../../../src/host/bun-clock.ts";
 import { Loop } from "../base/loop.ts";
 
 test("actions that are due together run in order, over as many turns as needed", () => {
