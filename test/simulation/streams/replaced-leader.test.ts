@@ -75,11 +75,13 @@ test.each([
     const received = story.inbox(old, "late");
     await story.publish(old, ...bodies);
     cluster.machine(old).freeze(clock);
-    await workElsewhere(story, old, 3);
-    story.pull(old, "late", { batch: 3 });
+    // Heartbeats wait in the old leader's sockets, but nothing about the election does.
+    await cluster.pause(500);
     cluster.cutOff(old);
-    await cluster.pause(10);
+    await workElsewhere(story, old, 3);
     cluster.machine(old).thaw();
+    await cluster.pause(5);
+    story.pull(old, "late", { batch: 3 });
     await cluster.pause(3000);
     expect(bodiesOf(received)).toEqual([]);
   }),
@@ -149,7 +151,7 @@ test("the old leader sends no dead letter for a message that was processed elsew
     const letters = story.inbox(old, "dead");
     await story.publish(old, "terminated");
     await story.acknowledge(old, (await story.fetch(old))[0], "+TERM");
-    await cluster.pause(100);
+    await cluster.pause(1000);
     await story.publish(old, "processed");
     cluster.cutOffUnaware(old);
     await workElsewhere(story, old, 1);
