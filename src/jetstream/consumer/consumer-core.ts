@@ -17,6 +17,7 @@ import type { Pacing } from "./pacing.ts";
 import { idleHeartbeat } from "./receive/status-headers.ts";
 import { ConsumerLedger } from "./state/consumer-ledger.ts";
 import type { ConsumerStore } from "./state/consumer-store.ts";
+import type { RemovalObserver } from "./state/removals.ts";
 
 /** The reason given in the advisory when a pending message is deleted from the stream. */
 const deletedReason = "Unacknowledged message was deleted";
@@ -42,7 +43,7 @@ export interface CoreOrder {
   retry(sequence: number): void;
 }
 
-export class ConsumerCore {
+export class ConsumerCore implements RemovalObserver {
   readonly deps: ConsumerDeps;
   readonly owner: CoreOwner;
   readonly accountClient: AccountClient;
@@ -244,20 +245,19 @@ export class ConsumerCore {
     }
   }
 
-  /** Drops a pending message that has been deleted from the stream. */
-  terminateDeleted(index: number, shouldNotify = true): void {
-    const { pending } = this.ledger;
-    const sequence = pending.sequence(index);
-    const consumerSequence = pending.consumerSequence(index);
-    const deliveries = pending.deliveries(index);
+  onPendingRemoved(
+    sequence: number,
+    consumerSequence: number,
+    deliveries: number,
+    isPurged: boolean,
+  ): void {
+    const { maxAckPending } = this.config;
     this.hasAcknowledged = true;
-    if (this.isFull) {
+    this.removedTicket = this.deps.stream.store.written;
+    if (maxAckPending > 0 && this.ledger.pending.size + 1 >= maxAckPending) {
       this.owner.wantPump();
     }
-    this.removedTicket = this.deps.stream.store.written;
-    this.ledger.dropRemoved(index, this.removedTicket);
-    this.owner.touch();
-    if (shouldNotify) {
+    if (!isPurged) {
       this.advisories.terminated(consumerSequence, sequence, deliveries, deletedReason);
     }
   }

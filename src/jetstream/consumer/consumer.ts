@@ -2,7 +2,6 @@
 
 import { bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
 import type { ApiError } from "../api-error.ts";
-import { firstExisting } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
@@ -28,7 +27,7 @@ import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
 import { startOfReset } from "./reset-start.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
-import { dropMissing, dropMissingOrdered } from "./state/missing-messages.ts";
+import { applyMissedRemovals, applyPurge, applyRemoval } from "./state/removals.ts";
 
 /** Why a consumer is deleted: by request, for inactivity, or together with its stream. */
 export type DeleteReason = "asked" | "inactive" | "stream";
@@ -343,38 +342,27 @@ export class Consumer implements StreamListener, CoreOwner {
 
   onRemoved(sequence: number, isPurged = false): void {
     const core = this.#core;
-    core.cursor.removed(sequence);
-    this.#order?.onRemoved(sequence, isPurged);
-    if (sequence <= core.ledger.deliveredStream) {
-      const index = core.ledger.pending.find(sequence);
-      if (index !== -1) {
-        core.terminateDeleted(index, !isPurged);
-      } else if (core.ledger.exceeded.has(sequence)) {
-        core.ledger.forget(sequence);
-        this.touch();
-      }
+    const { store } = this.#deps.stream;
+    if (isPurged || this.#order !== null) {
+      core.removedTicket = store.written;
     }
-    if (isPurged) {
-      this.#purgeBelowFirst();
+    core.cursor.removed(sequence);
+    if (isPurged && core.isUndelivered(sequence)) {
+      this.#order?.onPurged();
+    }
+    if (applyRemoval(core.ledger, store, sequence, isPurged, core)) {
+      this.touch();
     }
   }
 
   onPurged(isPrefix = false): void {
-    const { ledger, cursor } = this.#core;
-    this.#purgeBelowFirst();
-    dropMissing(ledger, this.#deps.stream.store, (index) => ledger.dropPurged(index));
-    if (!isPrefix) {
-      dropMissingOrdered(ledger, this.#deps.stream.store);
-    }
-    this.#order?.onPurged();
-    cursor.recount();
-    this.wantPump();
-  }
-
-  #purgeBelowFirst(): void {
+    const core = this.#core;
     const { store } = this.#deps.stream;
-    this.#core.removedTicket = store.written;
-    this.#core.ledger.purgeBelow(firstExisting(store));
+    core.removedTicket = store.written;
+    applyPurge(core.ledger, store, isPrefix);
+    this.#order?.onPurged();
+    core.cursor.recount();
+    this.wantPump();
   }
 
   needs(sequence: number): boolean {
@@ -539,15 +527,7 @@ export class Consumer implements StreamListener, CoreOwner {
         ledger.cutTo(lastSequence);
         core.stateStore.moved();
       }
-      const firstSequence = firstExisting(store);
-      if (ledger.deliveredStream < firstSequence - 1) {
-        ledger.purgeBelow(firstSequence);
-      } else {
-        ledger.dropBelow(firstSequence);
-      }
-      // The stream may have lost pending messages, or removed them before the consumer recorded that.
-      dropMissing(ledger, store, (_, sequence) => ledger.acknowledge(sequence));
-      dropMissingOrdered(ledger, store);
+      applyMissedRemovals(ledger, store);
       cursor.moveTo(ledger.nextInStream, this.#recovered);
     }
     if (config.replay === "original") {

@@ -222,7 +222,7 @@ export class Delivery {
         return outcome.cannotBeRead;
       }
       if (result === "absent") {
-        core.terminateDeleted(index);
+        core.owner.onRemoved(sequence);
         return outcome.again;
       }
       deliveries = ledger.pending.deliveries(index) + 1;

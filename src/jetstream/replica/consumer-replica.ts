@@ -12,12 +12,7 @@ import {
   type StateClock,
   snapshotOf,
 } from "../consumer/state/consumer-state.ts";
-import {
-  dropMissing,
-  dropMissingHeldBack,
-  dropMissingOrdered,
-} from "../consumer/state/missing-messages.ts";
-import { firstExisting } from "../store/message-reads.ts";
+import { applyPurge, applyRemoval, dropMissingHeldBack } from "../consumer/state/removals.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
@@ -90,27 +85,11 @@ export class ConsumerReplica implements StreamListener {
   }
 
   onRemoved(sequence: number, isPurged = false): void {
-    const { ledger } = this;
-    const index = ledger.pending.find(sequence);
-    if (index !== -1) {
-      ledger.dropPurged(index);
-    } else {
-      ledger.forget(sequence);
-      ledger.dropHeldBack(sequence);
-    }
-    if (isPurged) {
-      ledger.purgeBelow(firstExisting(this.#stream.store));
-    }
+    applyRemoval(this.ledger, this.#stream.store, sequence, isPurged);
   }
 
   onPurged(isPrefix = false): void {
-    const { ledger } = this;
-    const { store } = this.#stream;
-    ledger.purgeBelow(firstExisting(store));
-    dropMissing(ledger, store, (index) => ledger.dropPurged(index));
-    if (!isPrefix) {
-      dropMissingOrdered(ledger, store);
-    }
+    applyPurge(this.ledger, this.#stream.store, isPrefix);
   }
 
   needs(): boolean {

@@ -265,15 +265,6 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return ledger.pending.find(sequence) !== -1;
   }
 
-  onRemoved(sequence: number, isPurged: boolean): void {
-    const core = this.#core;
-    core.removedTicket = core.deps.stream.store.written;
-    const wasHeldBack = core.ledger.dropHeldBack(sequence);
-    if (isPurged && (wasHeldBack || sequence >= core.cursor.next)) {
-      this.onPurged();
-    }
-  }
-
   /** Messages were purged. A crash could bring them back, so no later message is delivered until the purge is durable. */
   onPurged(): void {
     if (!this.#awaitsPurge) {

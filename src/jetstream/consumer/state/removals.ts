@@ -1,0 +1,107 @@
+// Updates a consumer's ledger for messages that were removed from its stream. Removals are not in a consumer's log, so a running
+// consumer and its replicas agree only because both use these functions.
+
+import { firstExisting } from "../../store/message-reads.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import type { ConsumerLedger } from "./consumer-ledger.ts";
+
+export interface RemovalObserver {
+  /** A pending message was dropped from the ledger. */
+  onPendingRemoved(
+    sequence: number,
+    consumerSequence: number,
+    deliveries: number,
+    isPurged: boolean,
+  ): void;
+}
+
+/** See `StreamListener.onRemoved`. Returns true if the change was reported to the ledger's recorder. */
+export function applyRemoval(
+  ledger: ConsumerLedger,
+  store: MessageStore,
+  sequence: number,
+  isPurged: boolean,
+  observer?: RemovalObserver,
+): boolean {
+  const { pending } = ledger;
+  const isDelivered = !ledger.dropHeldBack(sequence) && sequence <= ledger.deliveredStream;
+  const index = isDelivered ? pending.find(sequence) : -1;
+  const isExceeded = isDelivered && ledger.exceeded.has(sequence);
+  if (index !== -1) {
+    const consumerSequence = pending.consumerSequence(index);
+    const deliveries = pending.deliveries(index);
+    ledger.dropRemoved(index, store.written);
+    observer?.onPendingRemoved(sequence, consumerSequence, deliveries, isPurged);
+  } else if (isExceeded) {
+    ledger.forget(sequence);
+  }
+  if (isPurged) {
+    ledger.purgeBelow(firstExisting(store));
+  }
+  return index !== -1 || isExceeded;
+}
+
+/** See `StreamListener.onPurged`. */
+export function applyPurge(ledger: ConsumerLedger, store: MessageStore, isPrefix: boolean): void {
+  ledger.purgeBelow(firstExisting(store));
+  dropMissingPending(ledger, store, (index) => ledger.dropPurged(index));
+  if (!isPrefix) {
+    dropMissingOrdered(ledger, store);
+  }
+}
+
+/** Updates a recovered ledger. The stream may have lost messages, or removed them before the consumer recorded that. */
+export function applyMissedRemovals(ledger: ConsumerLedger, store: MessageStore): void {
+  const firstSequence = firstExisting(store);
+  if (ledger.deliveredStream < firstSequence - 1) {
+    ledger.purgeBelow(firstSequence);
+  } else {
+    ledger.dropBelow(firstSequence);
+  }
+  dropMissingPending(ledger, store, (index) => ledger.acknowledge(ledger.pending.sequence(index)));
+  dropMissingOrdered(ledger, store);
+}
+
+/** `drop` may remove the entry that it is called for, but must not move other entries. */
+function dropMissingPending(
+  { pending }: ConsumerLedger,
+  store: MessageStore,
+  drop: (index: number) => void,
+): void {
+  for (let index = pending.first(); index !== -1 && store.state.deleted > 0; ) {
+    const sequence = pending.sequence(index);
+    if (isMissing(store, sequence)) {
+      drop(index);
+    }
+    index = pending.firstFrom(sequence + 1);
+  }
+}
+
+/** For a consumer with ordering per key, drops the missing held-back messages at or after `from`. */
+export function dropMissingHeldBack(ledger: ConsumerLedger, store: MessageStore, from = 0): void {
+  const heldBack = ledger.order?.heldBack;
+  const { deleted, firstSequence } = store.state;
+  const end = deleted > 0 ? store.state.lastSequence + 1 : firstSequence;
+  for (let at = heldBack?.nextPresent(from) ?? -1; at >= 0 && at < end; ) {
+    if (isMissing(store, at)) {
+      ledger.dropHeldBack(at);
+    }
+    at = heldBack?.nextPresent(at + 1) ?? -1;
+  }
+}
+
+/** For a consumer with ordering per key, drops the missing messages that are held back or were given up. */
+function dropMissingOrdered(ledger: ConsumerLedger, store: MessageStore): void {
+  if (ledger.order !== null) {
+    dropMissingHeldBack(ledger, store);
+    for (const sequence of ledger.exceeded.keys()) {
+      if (sequence <= store.state.lastSequence && isMissing(store, sequence)) {
+        ledger.forget(sequence);
+      }
+    }
+  }
+}
+
+function isMissing(store: MessageStore, sequence: number): boolean {
+  return !store.isPresent(sequence) && !store.integrity?.awaited.has(sequence);
+}
