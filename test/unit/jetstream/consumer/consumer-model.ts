@@ -97,6 +97,10 @@ export class ConsumerModel {
       this.exceeded = this.exceeded.filter((other) => other > sequence);
       this.floorConsumer = consumer;
       this.floorStream = sequence;
+    } else {
+      for (const waiting of this.pending.filter((one) => one.sequence <= sequence)) {
+        this.#letGo(waiting.sequence);
+      }
     }
     this.serve();
   }
