@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { BunCrypto } from "../../../src/host/bun-crypto.ts";
 import { SilentLog } from "../../../src/host/silent-log.ts";
-import { FullResolver } from "../../../src/resolver/full-resolver.ts";
 import { JwtDirectory } from "../../../src/resolver/jwt-directory.ts";
 import { JwtUpdates, type PushTarget } from "../../../src/resolver/jwt-updates.ts";
+import { FullResolver } from "../../../src/resolver/resolvers.ts";
 import { SimulatedDisk } from "../../simulation/host/simulated-disk.ts";
 import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
