@@ -4,6 +4,7 @@
 
 import { concatBytes, equalBytes, utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { failureOf } from "../base/server-error.ts";
+import { TicketQueue } from "../base/ticket-queue.ts";
 import { ByDirectory, directoriesAbove } from "./by-directory.ts";
 import { type OnReplaced, readWhole, replaceFile, replaceUnsynced } from "./file/atomic-file.ts";
 import { JournalFile } from "./file/journal-file.ts";
@@ -23,7 +24,6 @@ interface Entry {
 }
 
 interface Waiting {
-  readonly ticket: number;
   readonly entry: Entry;
   readonly onDone: OnReplaced;
 }
@@ -40,7 +40,7 @@ export class SmallFiles {
   readonly #settled: Set<Entry> = new Set();
   /** The ticket of the journal snapshot that omits the settled entries. */
   #leavingWith = Number.POSITIVE_INFINITY;
-  readonly #waiting: Waiting[] = [];
+  readonly #waiting: TicketQueue<Waiting> = new TicketQueue();
   #isFlushDue = false;
   #settling: PromiseWithResolvers<void> | null = null;
   #isClosed = false;
@@ -82,7 +82,7 @@ export class SmallFiles {
     const inside = this.#inside(path);
     if (
       this.#entries.get(inside) !== undefined ||
-      this.#waiting.some(({ entry }) => entry.path === inside)
+      this.#waiting.items.some(({ entry }) => entry.path === inside)
     ) {
       this.replace(path, content, () => undefined);
     }
@@ -92,7 +92,7 @@ export class SmallFiles {
   forget(directory: string, onDone: OnReplaced): void {
     const path = this.#inside(directory);
     if (
-      this.#waiting.some(({ entry }) => isWithin(entry.path, path)) ||
+      this.#waiting.items.some(({ entry }) => isWithin(entry.path, path)) ||
       this.#entries.hasWithin(path)
     ) {
       this.#put({ path, content: null }, onDone);
@@ -148,7 +148,7 @@ export class SmallFiles {
     });
     journal.onDurable = (): void => this.#onDurable();
     journal.onFailed = (reason): void => {
-      for (const { onDone } of this.#waiting.splice(0)) {
+      for (const { onDone } of this.#waiting.takeAll()) {
         onDone(reason);
       }
     };
@@ -170,7 +170,7 @@ export class SmallFiles {
       return;
     }
     journal.append(encoded([entry]));
-    this.#waiting.push({ ticket: journal.written, entry, onDone });
+    this.#waiting.add(journal.written, { entry, onDone });
     this.#flushSoon();
   }
 
@@ -196,8 +196,7 @@ export class SmallFiles {
       this.#settled.clear();
       this.#settling = null;
     }
-    const later = this.#waiting.findIndex(({ ticket }) => ticket > durable);
-    for (const { entry, onDone } of this.#waiting.splice(0, later < 0 ? Infinity : later)) {
+    for (const { entry, onDone } of this.#waiting.takeUpTo(durable)) {
       this.#note(entry);
       this.#write(entry);
       onDone(null);
@@ -307,7 +306,7 @@ export class SmallFiles {
     return [
       ...[...this.#gone].map((path) => ({ path, content: null })),
       ...[...this.#entries.values()].filter((entry) => !this.#settled.has(entry)),
-      ...this.#waiting.map(({ entry }) => entry),
+      ...this.#waiting.items.map(({ entry }) => entry),
     ];
   }
 }

@@ -3,6 +3,7 @@
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
+import { TicketQueue } from "../../base/ticket-queue.ts";
 import { hasWildcard, hasWildcardBytes } from "../../subjects/subject.ts";
 import { unavailableOrRethrow } from "../store/unreadable.ts";
 import type { CommitRefusal, CommitTarget, Committer, OnCommitted } from "../stream/committer.ts";
@@ -33,11 +34,6 @@ export interface ReplicatedLog {
   readonly refusal: CommitRefusal | null;
 }
 
-interface Waiting {
-  readonly ticket: number;
-  readonly onDone: () => void;
-}
-
 /** A log entry that is not applied yet. */
 interface Proposal {
   readonly index: number;
@@ -63,9 +59,9 @@ export class LogCommitter implements Committer {
   readonly #view: ProposedView;
   #proposals: Proposal[] = [];
   /** Replies of consumers, in order. They are dropped when the leadership ends. */
-  #waiting: Waiting[] = [];
+  readonly #waiting: TicketQueue<() => void> = new TicketQueue();
   /** Callers of `whenApplied`, in order. */
-  #awaitingApply: Waiting[] = [];
+  readonly #awaitingApply: TicketQueue<() => void> = new TicketQueue();
   /** The ticket of the last change of the stream or of a consumer, and of the last one that is in the log. */
   #last = 0;
   #appended = 0;
@@ -147,7 +143,7 @@ export class LogCommitter implements Committer {
     if (this.proposed <= this.settled) {
       onDone();
     } else {
-      this.#awaitingApply.push({ ticket: this.proposed, onDone });
+      this.#awaitingApply.add(this.proposed, onDone);
       this.#hurry();
     }
   }
@@ -187,16 +183,19 @@ export class LogCommitter implements Committer {
       }
     }
     this.#target.onSettled();
-    release(this.#waiting, this.settled);
-    release(this.#awaitingApply, this.settled);
+    for (const onDone of this.#waiting.takeUpTo(this.settled)) {
+      onDone();
+    }
+    for (const onDone of this.#awaitingApply.takeUpTo(this.settled)) {
+      onDone();
+    }
   }
 
   /** This server no longer leads the stream. Uncommitted entries may be lost, so they are not acknowledged to clients. */
   abandon(): void {
-    const awaiting = this.#awaitingApply;
+    const awaiting = this.#awaitingApply.takeAll();
     this.#proposals = [];
-    this.#waiting = [];
-    this.#awaitingApply = [];
+    this.#waiting.takeAll();
     this.#changes.clear();
     this.#isAwaited = false;
     this.#view.clear();
@@ -205,7 +204,7 @@ export class LogCommitter implements Committer {
     this.#appended = this.settled;
     this.consumers.forget();
     this.#target.onAbandoned();
-    for (const { onDone } of awaiting) {
+    for (const onDone of awaiting) {
       onDone();
     }
   }
@@ -311,7 +310,7 @@ export class LogCommitter implements Committer {
     if (this.#last <= this.settled) {
       onDone();
     } else {
-      this.#waiting.push({ ticket: this.#last, onDone });
+      this.#waiting.add(this.#last, onDone);
       this.#hurry();
     }
   }
@@ -328,14 +327,4 @@ function hasWildcardSubject(entry: MessageDraft | DraftRun): boolean {
     isFound = hasWildcardBytes(entry.subject);
   }
   return isFound;
-}
-
-/** Removes and calls the callbacks whose ticket is at most `last`. */
-function release(queue: Waiting[], last: number): void {
-  if (queue.length > 0) {
-    const end = queue.findIndex(({ ticket }) => ticket > last);
-    for (const { onDone } of queue.splice(0, end < 0 ? queue.length : end)) {
-      onDone();
-    }
-  }
 }

@@ -1,17 +1,13 @@
 // Tracks the callers that wait for a sync of messages that were acknowledged without one.
 
+import { TicketQueue } from "../../base/ticket-queue.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
-
-interface Waiting {
-  readonly ticket: number;
-  readonly onDone: () => void;
-}
 
 export class WaitingSyncs {
   readonly #log: SegmentedLog;
   readonly #timers: Timers;
-  #all: Waiting[] = [];
+  readonly #waiting: TicketQueue<() => void> = new TicketQueue();
 
   constructor(log: SegmentedLog, timers: Timers) {
     this.#log = log;
@@ -20,26 +16,22 @@ export class WaitingSyncs {
 
   /** Calls `onDone` once all changes so far are synced. It is never called if the disk fails first. */
   add(onDone: () => void): void {
-    this.#all.push({ ticket: this.#log.written, onDone });
+    this.#waiting.add(this.#log.written, onDone);
     this.#log.flush();
     this.advance();
   }
 
   /** Called after each write or sync. Completes the satisfied waiters, and starts a sync if any remain. */
   advance(): void {
-    if (this.#all.length === 0) {
-      return;
-    }
-    const done = this.#all.filter(({ ticket }) => ticket <= this.#log.synced);
+    const done = this.#waiting.takeUpTo(this.#log.synced);
     if (done.length > 0) {
-      this.#all = this.#all.filter((one) => !done.includes(one));
       this.#timers.endOfTurn(() => {
-        for (const { onDone } of done) {
+        for (const onDone of done) {
           onDone();
         }
       });
     }
-    if (this.#all.length > 0) {
+    if (this.#waiting.items.length > 0) {
       this.#log.syncWritten();
     }
   }

@@ -1,6 +1,7 @@
 // Tracks which messages are durable and may therefore be delivered. Each message is stored with a ticket, and the store reports
 // the highest durable ticket. It also counts the messages and bytes that are still waiting.
 
+import { TicketQueue } from "../../base/ticket-queue.ts";
 import type { ApiError } from "../api-error.ts";
 import type { OnStreamDone } from "./stream-access.ts";
 
@@ -8,11 +9,6 @@ const noDoubles: Float64Array = new Float64Array(0);
 const noInts: Int32Array = new Int32Array(0);
 const firstCapacity = 16;
 const keptCapacity = 16_384;
-
-interface Waiting {
-  readonly ticket: number;
-  readonly onDone: OnStreamDone;
-}
 
 export class Visibility {
   /** Messages up to this sequence may be delivered. */
@@ -27,7 +23,7 @@ export class Visibility {
   #mask = -1;
   #first = 0;
   #count = 0;
-  readonly #waiting: Waiting[] = [];
+  readonly #waiting: TicketQueue<OnStreamDone> = new TicketQueue();
 
   constructor(lastSequence: number) {
     this.visibleSequence = lastSequence;
@@ -49,7 +45,7 @@ export class Visibility {
   }
 
   whenDurable(ticket: number, onDone: OnStreamDone): void {
-    this.#waiting.push({ ticket, onDone });
+    this.#waiting.add(ticket, onDone);
   }
 
   /** Advances to the durable ticket. Returns whether any message became visible. */
@@ -71,14 +67,14 @@ export class Visibility {
 
   /** Runs, in order, the callbacks whose ticket is durable. */
   releaseWaiting(durable: number): void {
-    while ((this.#waiting[0]?.ticket ?? Number.POSITIVE_INFINITY) <= durable) {
-      this.#waiting.shift()?.onDone(null);
+    for (const onDone of this.#waiting.takeUpTo(durable)) {
+      onDone(null);
     }
   }
 
   /** Passes the error to all waiting callbacks and changes nothing else. */
   abandon(error: ApiError): void {
-    for (const { onDone } of this.#waiting.splice(0)) {
+    for (const onDone of this.#waiting.takeAll()) {
       onDone(error);
     }
   }

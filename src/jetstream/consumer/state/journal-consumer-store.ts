@@ -1,6 +1,7 @@
 // Persists a consumer's ledger in a dedicated journal. It collects the changes of a turn, appends them at its end, and replaces
 // them with a snapshot when they have grown long.
 
+import { TicketQueue } from "../../../base/ticket-queue.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import { ChangeWriter, replay, snapshotOf } from "./consumer-state.ts";
 import { type ConsumerStore, recoverSnapshot, type StoredConsumer } from "./consumer-store.ts";
@@ -14,11 +15,6 @@ const restMillis = 100;
 
 type JournalledConsumer = Omit<StoredConsumer, "logged">;
 
-interface Waiting {
-  readonly ticket: number;
-  readonly onDone: (failure: string | null) => void;
-}
-
 export class JournalConsumerStore implements ConsumerStore {
   readonly #journal: StateJournal;
   readonly #deps: JournalledConsumer;
@@ -30,8 +26,7 @@ export class JournalConsumerStore implements ConsumerStore {
   #isWriteDue = false;
   #isClosed = false;
   #onWriteDue: (() => void) | null = null;
-  /** In ticket order. */
-  #waiting: Waiting[] = [];
+  readonly #waiting: TicketQueue<(failure: string | null) => void> = new TicketQueue();
 
   /** `initial` is a snapshot that the caller has written to the journal. It replaces the state that the journal had on opening. */
   constructor(journal: StateJournal, deps: JournalledConsumer, initial: Uint8Array | null = null) {
@@ -142,7 +137,7 @@ export class JournalConsumerStore implements ConsumerStore {
       onDone(this.#failure);
       return;
     }
-    this.#waiting.push({ ticket: journal.written, onDone });
+    this.#waiting.add(journal.written, onDone);
     journal.wantDurable();
   }
 
@@ -155,14 +150,8 @@ export class JournalConsumerStore implements ConsumerStore {
   }
 
   #release(): void {
-    if (this.#waiting.length === 0) {
-      return;
-    }
-    const { durable } = this.#journal;
-    const isDone = ({ ticket }: Waiting): boolean => ticket <= durable || this.#failure !== null;
-    const done = this.#waiting.filter(isDone);
-    this.#waiting = this.#waiting.slice(done.length);
-    for (const { onDone } of done) {
+    const last = this.#failure === null ? this.#journal.durable : Number.POSITIVE_INFINITY;
+    for (const onDone of this.#waiting.takeUpTo(last)) {
       onDone(this.#failure);
     }
   }

@@ -7,6 +7,7 @@
 // A snapshot and each change are a version byte followed by ids as DuplicateWindow writes them. A checkpoint ends with a marker: an
 // id with sequence 0 whose time is the Raft index. Earlier releases skip it as an expired id.
 
+import { TicketQueue } from "../../../base/ticket-queue.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import { type DuplicateWindow, writtenIdBytes } from "./duplicate-window.ts";
@@ -52,7 +53,7 @@ export class RemovedIds {
   #timer: Disposable | null = null;
   /** The ids of all lower sequences are in a checkpoint. */
   #checkpointedBelow = 0;
-  readonly #waiting: { readonly ticket: number; readonly onDone: () => void }[] = [];
+  readonly #waiting: TicketQueue<() => void> = new TicketQueue();
 
   constructor(duplicates: DuplicateWindow, timers: Timers, open: OpenIds) {
     this.#duplicates = duplicates;
@@ -132,7 +133,7 @@ export class RemovedIds {
     }
     journal.onDurable = (): void => this.#release(journal);
     journal.onFailed = journal.onDurable;
-    this.#waiting.push({ ticket: journal.written, onDone: () => onDone(checkpointIndex) });
+    this.#waiting.add(journal.written, () => onDone(checkpointIndex));
     journal.wantDurable();
     this.#release(journal);
   }
@@ -165,8 +166,8 @@ export class RemovedIds {
   }
 
   #release({ durable, failure }: StateJournal): void {
-    const later = this.#waiting.findIndex(({ ticket }) => failure === null && ticket > durable);
-    for (const { onDone } of this.#waiting.splice(0, later < 0 ? this.#waiting.length : later)) {
+    const last = failure === null ? durable : Number.POSITIVE_INFINITY;
+    for (const onDone of this.#waiting.takeUpTo(last)) {
       onDone();
     }
   }

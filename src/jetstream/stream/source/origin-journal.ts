@@ -2,21 +2,17 @@
 // after the messages it accounts for are durable: otherwise a crash could skip messages of the origin.
 
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
+import { TicketQueue } from "../../../base/ticket-queue.ts";
 import { parseJson } from "../../../formats/json-fields.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import type { StreamCore } from "../stream-core.ts";
 
 type SourcingStream = Pick<StreamCore, "whenDurable" | "failure">;
 
-interface Waiting {
-  readonly ticket: number;
-  readonly onDurable: () => void;
-}
-
 export class OriginJournal {
   readonly #journal: StateJournal;
   #state: readonly unknown[];
-  #waiting: Waiting[] = [];
+  readonly #waiting: TicketQueue<() => void> = new TicketQueue();
   readonly #stream: SourcingStream;
   /** States that wait for their messages, oldest first, each with the callers of `whenDurable` that wait for it. */
   readonly #unwritten: { readonly state: readonly unknown[]; readonly waiting: (() => void)[] }[] =
@@ -71,7 +67,7 @@ export class OriginJournal {
       onDurable();
       return;
     }
-    this.#waiting.push({ ticket: journal.written, onDurable });
+    this.#waiting.add(journal.written, onDurable);
     journal.wantDurable();
   }
 
@@ -84,9 +80,7 @@ export class OriginJournal {
   }
 
   #release(upTo: number): void {
-    const ready = this.#waiting.filter(({ ticket }) => ticket <= upTo);
-    this.#waiting = this.#waiting.filter(({ ticket }) => ticket > upTo);
-    for (const { onDurable } of ready) {
+    for (const onDurable of this.#waiting.takeUpTo(upTo)) {
       onDurable();
     }
   }
