@@ -43,6 +43,8 @@ export function resourcesExceeded(storage: Storage): ApiError {
 
 export type Amounts = { [Kind in Storage]: number };
 
+const noAmounts: Readonly<Amounts> = { memory: 0, file: 0 };
+
 /** The limits and usage of the whole server. */
 export class ServerResources {
   readonly used: Amounts = { memory: 0, file: 0 };
@@ -73,13 +75,18 @@ export class ServerResources {
   }
 }
 
+/** An account's usage by the streams that have one replica count. */
+interface TierAmounts {
+  readonly replicas: number;
+  readonly here: Amounts;
+  /** The usage on the other servers of a cluster, as last reported. */
+  elsewhere: Readonly<Amounts>;
+}
+
 /** The limits and usage of one account, within those of the server. */
 export class AccountResources {
   readonly used: Amounts = { memory: 0, file: 0 };
-  /** The account's usage on the other servers of a cluster, as last reported. */
-  elsewhere: Readonly<Amounts> = { memory: 0, file: 0 };
-  /** In a cluster with tiered limits: the remaining space of each tier, keyed by replica count. */
-  tierRoom: ReadonlyMap<number, Readonly<Amounts>> | null = null;
+  readonly #tiers: TierAmounts[] = [];
   readonly server: ServerResources;
   /** As configured, possibly by tier. */
   granted: AccountUsageLimits;
@@ -114,12 +121,52 @@ export class AccountResources {
 
   /** The bytes that streams with this replica count may still store, summed over all replicas. */
   roomFor(storage: Storage, replicas: number): number {
-    if (this.tierRoom !== null) {
-      return this.tierRoom.get(replicas)?.[storage] ?? 0;
-    }
     const max = this.maxOf(storage, replicas);
-    const total = this.isTiered ? max * replicas : max;
-    return max < 0 ? Infinity : total - this.used[storage] - this.elsewhere[storage];
+    if (max < 0) {
+      return Infinity;
+    }
+    let room = this.isTiered ? max * replicas : max;
+    for (const tier of this.#tiers) {
+      if (!this.isTiered || tier.replicas === replicas) {
+        // Reports are late, but the other replicas store whatever this server stores.
+        const here = tier.here[storage];
+        room -= Math.max(here + tier.elsewhere[storage], here * tier.replicas);
+      }
+    }
+    return room;
+  }
+
+  /** The usage on this server, plus what the others last reported. */
+  usedInCluster(storage: Storage): number {
+    return this.#tiers.reduce((sum, { elsewhere }) => sum + elsewhere[storage], this.used[storage]);
+  }
+
+  /** Counts a change in the local usage of a stream with this replica count. */
+  add(storage: Storage, replicas: number, bytes: number): void {
+    this.#tierOf(replicas).here[storage] += bytes;
+    this.used[storage] += bytes;
+    this.server.used[storage] += bytes;
+  }
+
+  /** Replaces the usage on the other servers, which is keyed by replica count. */
+  setElsewhere(usage: ReadonlyMap<number, Readonly<Amounts>>): void {
+    for (const tier of this.#tiers) {
+      tier.elsewhere = noAmounts;
+    }
+    for (const [replicas, amounts] of usage) {
+      this.#tierOf(replicas).elsewhere = amounts;
+    }
+  }
+
+  #tierOf(replicas: number): TierAmounts {
+    for (const tier of this.#tiers) {
+      if (tier.replicas === replicas) {
+        return tier;
+      }
+    }
+    const tier = { replicas, here: { ...noAmounts }, elsewhere: noAmounts };
+    this.#tiers.push(tier);
+    return tier;
   }
 }
 
@@ -127,8 +174,7 @@ export class AccountResources {
 export class StreamBudget implements StorageBudget, Disposable {
   readonly #account: AccountResources;
   readonly #storage: Storage;
-  /** The stream's replica count. */
-  replicas = 1;
+  #replicas = 1;
   #bytes = 0;
   #reserved = 0;
 
@@ -137,21 +183,29 @@ export class StreamBudget implements StorageBudget, Disposable {
     this.#storage = storage;
   }
 
-  mayStore(bytes: number, bytesInLine: number, overdraftBytes = 0): ApiError | null {
+  /** Sets the stream's replica count, which decides its tier and how often its bytes count. */
+  setReplicas(replicas: number): void {
+    this.#account.add(this.#storage, this.#replicas, -this.#bytes);
+    this.#account.add(this.#storage, replicas, this.#bytes);
+    this.#replicas = replicas;
+  }
+
+  mayStore(bytes: number, bytesInFlight: number, overdraftBytes = 0): ApiError | null {
     const storage = this.#storage;
     const account = this.#account;
     const { server } = account;
     // Pending messages cannot grow the stream beyond its `max_bytes`, because they push out older messages.
-    const maxGrowth = this.#reserved > 0 ? Math.max(this.#reserved - this.#bytes, 0) : bytesInLine;
-    const growth = Math.min(bytesInLine, maxGrowth) - overdraftBytes;
+    const maxGrowth =
+      this.#reserved > 0 ? Math.max(this.#reserved - this.#bytes, 0) : bytesInFlight;
+    const growth = Math.min(bytesInFlight, maxGrowth) - overdraftBytes;
     if (server.used[storage] + growth > server.max[storage]) {
       server.alert(storage);
       return apiErrors.insufficientResources;
     }
-    if ((growth + bytes) * this.replicas <= account.roomFor(storage, this.replicas)) {
+    if ((growth + bytes) * this.#replicas <= account.roomFor(storage, this.#replicas)) {
       return null;
     }
-    const isLimited = account.limitsFor(this.replicas) !== null;
+    const isLimited = account.limitsFor(this.#replicas) !== null;
     return isLimited ? apiErrors.accountResourcesExceeded : apiErrors.noLimits;
   }
 
@@ -159,13 +213,12 @@ export class StreamBudget implements StorageBudget, Disposable {
     const storage = this.#storage;
     const { server } = this.#account;
     const ofServer = server.max[storage] - server.used[storage];
-    return Math.min(ofServer, this.#account.roomFor(storage, this.replicas) / this.replicas);
+    return Math.min(ofServer, this.#account.roomFor(storage, this.#replicas) / this.#replicas);
   }
 
   changed(_messages: number, bytes: number): void {
     this.#bytes += bytes;
-    this.#account.used[this.#storage] += bytes;
-    this.#account.server.used[this.#storage] += bytes;
+    this.#account.add(this.#storage, this.#replicas, bytes);
   }
 
   reserve(maxBytes: number): void {

@@ -95,11 +95,11 @@ export class AccountAssets implements ApiAccount {
   }
 
   bytesUsed(): AccountBytes {
-    const { used, elsewhere, granted } = this.resources;
+    const { resources } = this;
     return {
-      memory: used.memory + elsewhere.memory,
-      storage: used.file + elsewhere.file,
-      limits: granted,
+      memory: resources.usedInCluster("memory"),
+      storage: resources.usedInCluster("file"),
+      limits: resources.granted,
     };
   }
 

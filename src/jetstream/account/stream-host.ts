@@ -251,7 +251,7 @@ export class StreamHost {
     if (this.#streams.get(config.name) === local) {
       this.claims.set(config.name, config);
       local.budget.reserve(config.maxBytes);
-      local.budget.replicas = local.isReplicated ? config.replicas : 1;
+      local.budget.setReplicas(local.isReplicated ? config.replicas : 1);
     }
   }
 

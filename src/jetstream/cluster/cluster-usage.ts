@@ -1,6 +1,6 @@
 // Tracks each account's usage across the cluster. Every server periodically publishes the changes in its local usage, and adds
 // the other servers' usage to its own. Limits are enforced on these totals, so an account can exceed them by what it writes
-// between updates.
+// between updates to streams that have no replica on this server.
 
 import type { PassingMessage } from "../../broker/message.ts";
 import { goJson } from "../../formats/go-json.ts";
@@ -8,10 +8,9 @@ import { Fields, isJsonObject, parseJsonObject } from "../../formats/json-fields
 import type { Timers } from "../../ports/timers.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 import type { AccountAssets } from "../account/account-assets.ts";
-import type { AccountUsage, AccountUsageLimits } from "../api/api-context.ts";
+import type { AccountUsage } from "../api/api-context.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MetaGroup } from "../meta/meta-group.ts";
-import type { Amounts } from "../resources.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
 
 const subject = "$MIDGE.USAGE";
@@ -103,7 +102,7 @@ export class ClusterUsage implements Disposable {
     const tiers: Record<string, TierUsage> = {};
     for (const { access, consumerCount, budget } of account.streams()) {
       const { storage, replicas } = access.config;
-      budget.replicas = replicas;
+      budget.setReplicas(replicas);
       const { bytes } = access.store.state;
       const isLeader = consumerCount > 0 && isLocalLeader(access.account, access.name);
       const own = {
@@ -142,11 +141,15 @@ export class ClusterUsage implements Disposable {
 
   /** Updates the account's usage on other servers, which limits what it may store here. */
   #count(account: AccountAssets): void {
-    const { resources } = account;
-    const { memory, storage: file } = totalOf(sumOf(this.#others(account.name)));
-    const { tiers } = resources.granted;
-    resources.elsewhere = { memory, file };
-    resources.tierRoom = tiers === undefined ? null : roomIn(tiers, this.#of(account));
+    const tiers = Object.entries(sumOf(this.#others(account.name)));
+    account.resources.setElsewhere(
+      new Map(
+        tiers.map(([replicas, { memory, storage }]) => [
+          Number(replicas),
+          { memory, file: storage },
+        ]),
+      ),
+    );
   }
 
   #onUsage(text: string): void {
@@ -186,22 +189,6 @@ function reservedOf(streams: readonly StreamConfig[], storage: Storage): number 
   return streams
     .filter((one) => one.storage === storage)
     .reduce((sum, { maxBytes }) => sum + Math.max(maxBytes, 0), 0);
-}
-
-/** The remaining space for each replica count. A tier's limits apply to one replica of each stream, so they are multiplied. */
-function roomIn(
-  tiers: Readonly<Record<string, AccountUsageLimits>>,
-  usage: Usage,
-): ReadonlyMap<number, Readonly<Amounts>> {
-  return new Map(
-    Object.entries(tiers).map(([name, { maxMemory, maxStorage }]) => {
-      const replicas = Number(name.slice(1));
-      const { memory, storage } = usage[replicas] ?? noUsage;
-      const room = (max: number, used: number): number =>
-        max < 0 ? Infinity : max * replicas - used;
-      return [replicas, { memory: room(maxMemory, memory), file: room(maxStorage, storage) }];
-    }),
-  );
 }
 
 function readUsage(value: unknown): Usage {

@@ -6,7 +6,7 @@ import { encodeConsumerDescription } from "../consumer/config/consumer-config-js
 import type { ConsumerLog, LoggedConsumer } from "../consumer/consumer-log.ts";
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
 import { ChangeWriter, snapshotOf } from "../consumer/state/consumer-state.ts";
-import type { StreamEntry } from "../stream/stream-entry.ts";
+import { mayRemove, type StreamEntry } from "../stream/stream-entry.ts";
 import { consumerChange, entryKind, entryVersion } from "./entry-layout.ts";
 
 /** Calls `onDone` once all entries written so far are committed. */
@@ -97,7 +97,7 @@ export class ConsumerRecorder implements ConsumerLog {
 
   /** Called before `entry` is appended. Flushes the buffered changes first if the entry may remove messages. */
   before(entry: StreamEntry): void {
-    if (removes(entry)) {
+    if (mayRemove(entry)) {
       this.flush();
     }
   }
@@ -142,18 +142,3 @@ export function entriesOf(consumers: Iterable<LoggedConsumer>): readonly Uint8Ar
 }
 
 const noBytes: Uint8Array = new Uint8Array(0);
-
-/** Whether the entry may remove messages that are pending for a consumer. */
-function removes(entry: StreamEntry): boolean {
-  switch (entry.kind) {
-    case "append":
-      return entry.rollup !== "" || entry.purgesSchedule !== "";
-    case "run":
-    case "skip":
-    case "configure":
-    case "origins":
-      return false;
-    default:
-      return true;
-  }
-}

@@ -201,14 +201,15 @@ export class ProjectedMessages {
 
   #addDraft(draft: MessageDraft, isKept: boolean): void {
     const { rollup, subject, sequence, purgesSchedule } = draft;
+    if (draft.isUnwanted) {
+      return;
+    }
     if (rollup !== "") {
       this.#purge(rollup === "sub" ? subject : "", 0, sequence);
     }
-    if (!draft.isUnwanted) {
-      this.#addMessage(draft, this.#key.set(subject));
-      if (isKept) {
-        this.#drafts.set(sequence, draft);
-      }
+    this.#addMessage(draft, this.#key.set(subject));
+    if (isKept) {
+      this.#drafts.set(sequence, draft);
     }
     if (purgesSchedule !== "") {
       this.#purge(purgesSchedule, 0, sequence + 1);

@@ -10,7 +10,7 @@ import type { DraftRun } from "../stream/publish/draft-run.ts";
 import { DuplicateWindow } from "../stream/publish/duplicate-window.ts";
 import { IdHash } from "../stream/publish/id-hash.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
-import type { StreamEntry } from "../stream/stream-entry.ts";
+import { mayRemove, type StreamEntry } from "../stream/stream-entry.ts";
 import type { RetentionView } from "../stream/stream-view.ts";
 import { ChangesReader } from "./changes-reader.ts";
 import type { FrequentChange } from "./changes-writer.ts";
@@ -59,8 +59,8 @@ export class ProposedView implements StagedView, RetentionView {
   #projection: ProjectedMessages | null = null;
   #appliedSinceBuilt = 0;
   #countsSubjects = false;
-  #hasEvicted = false;
-  #hasReplaced = false;
+  /** Whether a change that may remove messages was proposed since the view was last empty. */
+  #hasRemovals = false;
   /** True from an eviction until its entry is added. */
   #isEvicting = false;
 
@@ -82,7 +82,7 @@ export class ProposedView implements StagedView, RetentionView {
   /** Adds a change that shares a log entry with others. With `replaces`, each message removes the earlier ones on its subject. */
   addChange(change: FrequentChange, replaces: boolean): void {
     this.#add(change);
-    this.#hasReplaced ||= replaces;
+    this.#hasRemovals ||= replaces;
     this.#projectAdded(change, false, replaces);
   }
 
@@ -137,7 +137,7 @@ export class ProposedView implements StagedView, RetentionView {
     this.#wake();
     this.#isEvicting = true;
     const projection = this.#project();
-    this.#hasEvicted = true;
+    this.#hasRemovals = true;
     return projection.remove(sequence, knownSubject);
   }
 
@@ -162,15 +162,16 @@ export class ProposedView implements StagedView, RetentionView {
     return this.#hasOwnLastId ? this.#lastId.text : this.#stored.lastMessageId;
   }
 
-  /** Subtracting replaced messages needs the projection, so that is done only when the storage budget is nearly used up. */
-  get bytesInLine(): number {
-    const mustSubtract =
-      this.#hasEvicted || (this.#hasReplaced && !this.#target.hasAmpleRoom(this.#proposedBytes));
+  get addedBytesInFlight(): number {
+    return this.#proposedBytes;
+  }
+
+  get bytesInFlight(): number {
     try {
-      return mustSubtract ? Math.max(this.bytes - this.#stored.bytes, 0) : this.#proposedBytes;
+      return this.#hasRemovals ? this.bytes - this.#stored.bytes : this.#proposedBytes;
     } catch (failure) {
       unavailableOrRethrow(failure);
-      // This upper bound ignores the evictions.
+      // This upper bound ignores the removals.
       return this.#proposedBytes;
     }
   }
@@ -237,13 +238,13 @@ export class ProposedView implements StagedView, RetentionView {
   #rest(): void {
     this.#dropProjection();
     this.#countsSubjects = false;
-    this.#hasEvicted = false;
-    this.#hasReplaced = false;
+    this.#hasRemovals = false;
   }
 
   #add(entry: StreamEntry): void {
     this.#wake();
     const before = this.proposedMessages;
+    this.#hasRemovals ||= mayRemove(entry);
     if (entry.kind === "append") {
       this.#addDraft(entry);
     } else if (entry.kind === "run") {

@@ -95,7 +95,7 @@ export class Apply {
       this.#takeAgain(draft);
       return;
     }
-    if (draft.headerLength > 0 && draft.rollup === "all") {
+    if (!draft.isUnwanted && draft.rollup === "all") {
       this.#deps.removal.makeWay(draft.sequence);
     }
     if (draft.isUnwanted) {
@@ -106,10 +106,8 @@ export class Apply {
     if (draft.messageId !== "" && view.windowMicros > 0) {
       view.duplicates.add(draft.messageId, draft.sequence, draft.timeMicros);
     }
-    if (draft.headerLength > 0) {
-      this.#rollUp(draft);
-    }
     if (!draft.isUnwanted) {
+      this.#rollUp(draft);
       this.#deps.removal.schedules?.stored(draft);
     }
     view.lastId.set(draft.messageId);
@@ -124,11 +122,11 @@ export class Apply {
     const { messageId, sequence, timeMicros } = draft;
     if (!draft.isUnwanted) {
       this.#store.restore?.(draft);
+      this.#rollUp(draft);
     }
     if (messageId !== "" && view.windowMicros > 0 && view.duplicates.find(messageId) < sequence) {
       view.duplicates.add(messageId, sequence, timeMicros);
     }
-    this.#rollUp(draft);
     if (sequence === this.#store.state.lastSequence) {
       view.lastId.set(messageId);
     }

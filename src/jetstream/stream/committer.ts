@@ -53,8 +53,6 @@ export interface CommitTarget {
   readonly store: MessageStore;
   /** A view of the applied state, without the entries in flight. */
   readonly stored: RetentionView & { readonly config: StreamConfig };
-  /** Whether the storage budget has room for these bytes and for any further message. */
-  hasAmpleRoom(bytes: number): boolean;
   apply(entry: StreamEntry): Removed;
   /** Lets the leader act on an entry that was applied. It may propose further entries. */
   follow(entry: StreamEntry): void;

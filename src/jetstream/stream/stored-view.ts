@@ -26,7 +26,8 @@ export class StoredView implements RetentionView {
   /** Only apply.ts sets this field and the configuration. */
   readonly lastId: TextBytes = new TextBytes();
   #config: StreamConfig;
-  readonly bytesInLine = 0;
+  readonly bytesInFlight = 0;
+  readonly addedBytesInFlight = 0;
   readonly proposedSubjects: Iterable<string> = [];
   #windowMicros = 0;
   readonly duplicates: DuplicateWindow = new DuplicateWindow();

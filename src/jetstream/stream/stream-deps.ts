@@ -19,10 +19,10 @@ import type { StreamAccess } from "./stream-access.ts";
 /** The storage limits of the account and the server, as they apply to one stream. */
 export interface StorageBudget {
   /**
-   * Checks that `bytes` fit in addition to the `bytesInLine` that are in flight. Called for every publish. Returns null if they
+   * Checks that `bytes` fit in addition to the `bytesInFlight`, which are negative if the stream is shrinking. Returns null if they
    * do. The limits may be exceeded by `overdraftBytes`.
    */
-  mayStore(bytes: number, bytesInLine: number, overdraftBytes: number): ApiError | null;
+  mayStore(bytes: number, bytesInFlight: number, overdraftBytes: number): ApiError | null;
   /** Returns the number of bytes that may be stored without calling `mayStore`. */
   room(): number;
   /** Reports a change in the stream's usage. The values may be negative. */

@@ -87,3 +87,18 @@ export interface OriginsEntry {
  * then finishes the removal.
  */
 export type Removed = number | "unavailable";
+
+/** Whether the entry may remove messages. */
+export function mayRemove(entry: StreamEntry): boolean {
+  switch (entry.kind) {
+    case "append":
+      return entry.rollup !== "" || entry.purgesSchedule !== "";
+    case "run":
+    case "skip":
+    case "configure":
+    case "origins":
+      return false;
+    default:
+      return true;
+  }
+}

@@ -1,5 +1,5 @@
 // Defines the read-only view of a stream that the admission rules use. It covers stored messages and those still in flight.
-// All members except `lastSequence`, `lastMessageId`, `sequenceOfMessageId` and `bytesInLine` may throw UnreadableError.
+// All members except `lastSequence`, `lastMessageId`, `sequenceOfMessageId` and the bytes in flight may throw UnreadableError.
 
 import type { TextBytes } from "../../base/text-bytes.ts";
 import type { IdHash } from "./publish/id-hash.ts";
@@ -19,8 +19,10 @@ export interface StreamView {
   readonly messages: number;
   /** The size of the stream as its limits count it. */
   readonly bytes: number;
-  /** The part of `bytes` that is still in flight, and so not yet known to the store or the storage budget. */
-  readonly bytesInLine: number;
+  /** How much the entries in flight will change `bytes`. The store and the storage budget do not know of this yet. */
+  readonly bytesInFlight: number;
+  /** An upper bound of `bytesInFlight` that ignores removals, and is therefore always cheap. */
+  readonly addedBytesInFlight: number;
 }
 
 /** What the limit planner needs to know in addition. */

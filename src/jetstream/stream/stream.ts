@@ -423,7 +423,6 @@ export class Stream implements StreamCore {
       config: this.#view.config,
       store: this.store,
       stored: this.#view,
-      hasAmpleRoom: (bytes) => this.budget.room() >= bytes + 2 * this.settings.maxPayload,
       apply: (entry) => this.#apply.apply(entry),
       follow: (entry) => this.#follow(entry),
       onSettled: () => this.#onDurable(),

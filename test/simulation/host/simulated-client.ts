@@ -102,6 +102,11 @@ export class SimulatedClient {
     }
   }
 
+  /** Sends protocol text in one write. */
+  write(text: string): void {
+    this.#send(text);
+  }
+
   /** Publishes all messages in one write, like a client that does not wait for replies. */
   publishAll(subjects: readonly string[], body: string): void {
     this.#send(

@@ -23,7 +23,6 @@ interface SubjectInBatch {
 }
 
 export class BatchView implements StagedView {
-  bytesInLine: number;
   readonly #stored: StreamView;
   readonly #costKind: CostKind;
   readonly #before: number;
@@ -31,12 +30,12 @@ export class BatchView implements StagedView {
   readonly #subjects: Map<string, SubjectInBatch> = new Map();
   readonly #messageIds: Set<string> = new Set();
   #bytes = 0;
+  #wantedBytes = 0;
 
   constructor(stored: StreamView, costKind: CostKind) {
     this.#stored = stored;
     this.#costKind = costKind;
     this.#before = stored.lastSequence;
-    this.bytesInLine = stored.bytesInLine;
   }
 
   get drafts(): readonly MessageDraft[] {
@@ -53,7 +52,7 @@ export class BatchView implements StagedView {
       draft.bodyLength,
     );
     this.#bytes += cost;
-    this.bytesInLine += draft.isUnwanted ? 0 : cost;
+    this.#wantedBytes += draft.isUnwanted ? 0 : cost;
     if (draft.messageId !== "") {
       this.#messageIds.add(draft.messageId);
     }
@@ -119,5 +118,13 @@ export class BatchView implements StagedView {
 
   get bytes(): number {
     return this.#stored.bytes + this.#bytes;
+  }
+
+  get bytesInFlight(): number {
+    return this.#stored.bytesInFlight + this.#wantedBytes;
+  }
+
+  get addedBytesInFlight(): number {
+    return this.#stored.addedBytesInFlight + this.#wantedBytes;
   }
 }

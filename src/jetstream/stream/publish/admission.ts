@@ -151,7 +151,9 @@ export class Admission {
     const cost = costOf(draft, config);
     tag(draft);
     return (
-      budget.mayStore(cost, view.bytesInLine, overdraftOf(draft, config)) ??
+      (cost <= budget.room() - view.addedBytesInFlight
+        ? null
+        : budget.mayStore(cost, view.bytesInFlight, overdraftOf(draft, config))) ??
       recordSizeRefusal(cost, config) ??
       fullRefusal(draft, config, view, cost)
     );

@@ -143,7 +143,7 @@ export class PublishRuns {
   get #maxCost(): number {
     const { stream, visibility } = this.#deps;
     const { maxBytes } = stream.config;
-    const room = stream.budget.room() - stream.view.bytesInLine;
+    const room = stream.budget.room() - stream.view.addedBytesInFlight;
     const max = Math.min(stream.settings.maxBufferedBytes - visibility.waitingBytes, room);
     return this.#rules === "belowLimits" && maxBytes > 0
       ? Math.min(max, maxBytes - stream.view.bytes)

@@ -108,9 +108,7 @@ export class Publishing {
     } else {
       this.#commitAndRepublish([draft], draft, this.#republisher);
     }
-    if (!draft.isUnwanted) {
-      this.#expiry.stored(draft);
-    }
+    this.#followUp(draft);
   }
 
   /** Like `commit`, for messages that are stored atomically. */
@@ -126,9 +124,23 @@ export class Publishing {
       this.#commitAndRepublish(drafts, entry, this.#republisher);
     }
     for (const draft of drafts) {
-      if (!draft.isUnwanted) {
-        this.#expiry.stored(draft);
-      }
+      this.#followUp(draft);
+    }
+  }
+
+  /** A message that is not stored still rolls up others, as in nats-server. Replicas expect that as a separate entry. */
+  #followUp(draft: MessageDraft): void {
+    if (!draft.isUnwanted) {
+      this.#expiry.stored(draft);
+      return;
+    }
+    const { rollup, purgesSchedule, sequence: below } = draft;
+    if (rollup !== "") {
+      const filter = rollup === "sub" ? draft.subject : "";
+      this.#stream.propose({ kind: "purge", filter, below, isFew: false });
+    }
+    if (purgesSchedule !== "") {
+      this.#stream.propose({ kind: "purge", filter: purgesSchedule, below, isFew: false });
     }
   }
 

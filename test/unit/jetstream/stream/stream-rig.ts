@@ -8,7 +8,12 @@ import { InterestFeed } from "../../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../../src/broker/message.ts";
 import { Router } from "../../../../src/broker/router.ts";
-import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
+import {
+  AccountResources,
+  noAccountLimits,
+  ServerResources,
+  type StreamBudget,
+} from "../../../../src/jetstream/resources.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import type { SubjectTotals } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
@@ -184,10 +189,12 @@ export class StreamRig {
   readonly failures: string[] = [];
   /** The messages and bytes reported to the budget. */
   readonly usage: { messages: number; bytes: number } = { messages: 0, bytes: 0 };
-  /** If set, every publish is rejected with this error. */
-  overBudget: ApiError | null = null;
-  /** Publishes above it are refused. */
-  maxBytes: number = Number.POSITIVE_INFINITY;
+  /** The account has no limits until a test sets them. */
+  readonly account: AccountResources = new AccountResources(
+    new ServerResources({ memory: Infinity, file: Infinity }, silentLog, this.time),
+    noAccountLimits,
+  );
+  readonly budget: StreamBudget;
   /** While set, nothing becomes durable. */
   isHolding = false;
   readonly settings: StreamSettings;
@@ -222,6 +229,7 @@ export class StreamRig {
       cost: whole.storage,
       onWritten: () => this.time.endOfTurn(() => this.#settle()),
     });
+    this.budget = this.account.budgetFor(whole.storage);
     this.settings = { ...defaultStreamSettings, ...settings };
     this.stream = this.open(whole);
   }
@@ -249,12 +257,10 @@ export class StreamRig {
       random: new CountingRandom(),
       log: silentLog,
       budget: {
-        mayStore: (bytes) =>
-          this.usage.bytes + bytes > this.maxBytes
-            ? apiErrors.accountResourcesExceeded
-            : this.overBudget,
-        room: () => (this.overBudget === null ? this.maxBytes - this.usage.bytes : 0),
+        mayStore: (...amounts) => this.budget.mayStore(...amounts),
+        room: () => this.budget.room(),
         changed: (messages, bytes) => {
+          this.budget.changed(messages, bytes);
           this.usage.messages += messages;
           this.usage.bytes += bytes;
         },

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { apiErrors } from "../../../../src/jetstream/api-error.ts";
+import { zeroLimits } from "../../../../src/jetstream/resources.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import { StreamRig, TestListener } from "./stream-rig.ts";
 
@@ -90,7 +91,7 @@ describe("a publish", () => {
     const rig = new StreamRig();
     rig.publish("s.a", "12345");
     expect(rig.usage).toEqual({ messages: 1, bytes: 30 + 3 + 5 });
-    rig.overBudget = apiErrors.accountResourcesExceeded;
+    rig.account.granted = zeroLimits;
     expect(rig.publish("s.a")).toBe(error(400, 10002, "resource limits exceeded for account"));
     rig.stream.purgeNow({ filter: "", sequence: 0, keep: 0 });
     expect(rig.usage).toEqual({ messages: 0, bytes: 0 });
