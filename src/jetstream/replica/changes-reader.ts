@@ -2,13 +2,13 @@
 // that describe messages and removals are reused. Malformed input ends the reading and never throws.
 
 import { VarintReader } from "../../formats/varint-reader.ts";
-import { DraftRun, maxRunMessages } from "../stream/publish/draft-run.ts";
+import { messageTag } from "../store/message-store.ts";
+import { MessageDraft, maxRunMessages } from "../stream/publish/message-draft.ts";
 import type { PurgeEntry, RemoveEntry } from "../stream/stream-entry.ts";
 import { changeKind, consumerChange, entryKind, entryVersion, runFlag } from "./entry-layout.ts";
-import type { ConsumerEntry } from "./entry-reader.ts";
-import { readGroup } from "./run-entry.ts";
+import { type ConsumerEntry, readGroup } from "./entry-reader.ts";
 
-export type Change = DraftRun | RemoveEntry | PurgeEntry | ConsumerEntry;
+export type Change = MessageDraft | RemoveEntry | PurgeEntry | ConsumerEntry;
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const headBytes = 3;
@@ -25,7 +25,7 @@ export function hasConsumerChanges(entry: Uint8Array): boolean {
 export class ChangesReader {
   readonly #reader: VarintReader = new VarintReader(noBytes);
   #entry: Uint8Array = noBytes;
-  readonly #run: DraftRun = new DraftRun();
+  readonly #run: MessageDraft = new MessageDraft();
   readonly #removal: RemoveEntry = removal(false);
   readonly #acknowledged: RemoveEntry = removal(true);
 
@@ -38,8 +38,7 @@ export class ChangesReader {
     this.#reader.open(entry);
     this.#reader.skip(headBytes);
     this.#entry = entry;
-    this.#run.total = 0;
-    this.#run.startSequence = 0;
+    this.#run.begin(entry);
     return this;
   }
 
@@ -51,7 +50,7 @@ export class ChangesReader {
       // An idle stream must not keep its last entry in memory.
       reader.open(noBytes);
       this.#entry = noBytes;
-      this.#run.end();
+      this.#run.release();
     }
     return reader.isBroken ? null : change;
   }
@@ -88,17 +87,20 @@ export class ChangesReader {
   }
 
   /** Reads a change of kind `run`, and those directly after it that continue it with other subjects. */
-  #readRun(reader: VarintReader): DraftRun {
+  #readRun(reader: VarintReader): MessageDraft {
     const run = this.#run;
     const entry = this.#entry;
     const flags = reader.byte();
     const follows = (flags & runFlag.follows) !== 0;
-    run.startSequence = follows ? run.startSequence + run.total : reader.number();
-    run.startMicros = follows ? run.startMicros + run.total : reader.number();
-    run.begin(entry, (flags & runFlag.hasHeaders) !== 0, (flags & runFlag.hasIds) !== 0);
+    const sequence = follows ? run.sequence + run.total : reader.number();
+    const timeMicros = follows ? run.timeMicros + run.total : reader.number();
+    run.begin(entry);
+    run.sequence = sequence;
+    run.timeMicros = timeMicros;
+    run.tags = (flags & runFlag.hasIds) === 0 ? 0 : messageTag.messageId;
     run.replaces = (flags & runFlag.replaces) !== 0;
-    reader.isBroken ||= run.startSequence === 0;
-    readGroup(reader, run);
+    reader.isBroken ||= sequence === 0;
+    readGroup(reader, run, flags);
     while (
       run.total < maxRunMessages &&
       !reader.isAtEnd &&
@@ -106,7 +108,7 @@ export class ChangesReader {
       entry[reader.offset + 1] === (flags | runFlag.follows)
     ) {
       reader.skip(2);
-      readGroup(reader, run);
+      readGroup(reader, run, flags);
     }
     return run;
   }

@@ -2,28 +2,21 @@
 // proposed, and these bytes are what the journal, the followers and the leader's own store receive.
 
 import type { CopyBytes } from "../../base/bytes.ts";
-import { TextBytes } from "../../base/text-bytes.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import { type MessageContent, messageTag } from "../store/message-store.ts";
-import { isFastBatchReplyAt } from "../stream/batch/fast-batch-reply.ts";
-import type { DraftRun } from "../stream/publish/draft-run.ts";
-import type { MessageDraft } from "../stream/publish/message-draft.ts";
-import { natsHeader } from "../stream/publish/nats-headers.ts";
+import type { MessageDraft, SubjectGroup } from "../stream/publish/message-draft.ts";
 import type { PurgeEntry, RemoveEntry, StreamEntry } from "../stream/stream-entry.ts";
 import { changeKind, entryKind, entryVersion, runFlag } from "./entry-layout.ts";
 
 /** A larger buffer is released after its entry is taken. */
 const maxKeptBytes = 1024 * 1024;
 
-export type FrequentChange = MessageDraft | DraftRun | RemoveEntry | PurgeEntry;
+export type FrequentChange = MessageDraft | RemoveEntry | PurgeEntry;
 
 /** Whether a `changes` entry can express the change. */
 export function isFrequent(entry: StreamEntry): entry is FrequentChange {
   switch (entry.kind) {
     case "append":
-      return isPlain(entry);
-    case "run":
-      return true;
+      return entry.isPlain;
     case "remove":
       return !entry.erases;
     case "purge":
@@ -33,20 +26,6 @@ export function isFrequent(entry: StreamEntry): entry is FrequentChange {
   }
 }
 
-function isPlain(draft: MessageDraft): boolean {
-  const { messageId, headers } = draft;
-  return (
-    draft.rollup === "" &&
-    draft.purgesSchedule === "" &&
-    !draft.isUnwanted &&
-    draft.expiresMicros === 0 &&
-    draft.restNanos === 0 &&
-    draft.tags === (messageId === "" ? 0 : messageTag.messageId) &&
-    (messageId === "" || headers.isParsedFrom(draft.headerBytes)) &&
-    !isFastBatchReplyAt(draft.replyBytes, draft.replyStart, draft.replyLength)
-  );
-}
-
 export class ChangesWriter {
   /** Whether the entry has a change of a consumer. */
   hasConsumers = false;
@@ -54,7 +33,6 @@ export class ChangesWriter {
   /** The sequence and time of a message that directly follows the last one written. */
   #nextSequence = 0;
   #nextMicros = 0;
-  readonly #subject: TextBytes = new TextBytes();
 
   constructor(copy?: CopyBytes) {
     this.#writer = new VarintWriter(copy);
@@ -70,14 +48,12 @@ export class ChangesWriter {
     return this.#writer.bytes;
   }
 
-  /** With `replaces`, each message removes the earlier ones on its subject. */
-  add(change: FrequentChange, replaces: boolean): void {
+  add(change: FrequentChange): void {
     const writer = this.#writer;
-    const flags = replaces ? runFlag.replaces : 0;
     if (change.kind === "append") {
-      this.#draft(change, flags);
-    } else if (change.kind === "run") {
-      this.#run(change, flags);
+      for (const group = change.groups(); group.next(); ) {
+        this.#addGroup(change, group);
+      }
     } else if (change.kind === "remove") {
       this.#begin(change.isAcknowledged ? changeKind.acknowledged : changeKind.remove);
       writer.number(change.sequence);
@@ -120,58 +96,39 @@ export class ChangesWriter {
     writer.byte(kind);
   }
 
-  #draft(draft: MessageDraft, flags: number): void {
-    const hasId = draft.messageId !== "";
-    const headerFlags =
-      (draft.headerLength > 0 ? runFlag.hasHeaders : 0) | (hasId ? runFlag.hasIds : 0);
-    this.#beginRun(flags | headerFlags, draft, this.#subject.set(draft.subject), 1);
-    if (hasId) {
-      this.#writer.number(draft.headers.startOf(natsHeader.messageId) - draft.headerStart);
-      this.#writer.number(draft.messageId.length);
-    }
-    this.#content(draft);
-  }
-
-  #run(run: DraftRun, flags: number): void {
-    const { hasHeaders, hasIds } = run;
-    const headerFlags = (hasHeaders ? runFlag.hasHeaders : 0) | (hasIds ? runFlag.hasIds : 0);
-    run.rewind();
-    for (let row = 0; run.next(); ) {
-      this.#beginRun(flags | headerFlags, run.select(0), run.subject, run.count);
-      for (let index = 0; index < run.count; index++, row++) {
-        if (hasIds) {
-          this.#writer.number(run.idOffset(row));
-          this.#writer.number(run.idLength(row));
-        }
-        this.#content(run.select(index));
-      }
-    }
-  }
-
-  #beginRun(
-    flags: number,
-    { sequence, timeMicros }: MessageContent,
-    subject: TextBytes,
-    count: number,
-  ): void {
+  #addGroup(draft: MessageDraft, group: SubjectGroup): void {
     const writer = this.#writer;
+    const { first, count } = group;
+    const { hasId } = draft;
+    const hasHeaders = draft.headerLength > 0;
+    const sequence = draft.sequence + first;
+    const timeMicros = draft.timeMicros + first;
     const follows = sequence === this.#nextSequence && timeMicros === this.#nextMicros;
     this.#begin(changeKind.run);
-    writer.byte(flags | (follows ? runFlag.follows : 0));
+    writer.byte(
+      (follows ? runFlag.follows : 0) |
+        (hasHeaders ? runFlag.hasHeaders : 0) |
+        (hasId ? runFlag.hasIds : 0) |
+        (draft.replaces ? runFlag.replaces : 0),
+    );
     if (!follows) {
       writer.number(sequence);
       writer.number(timeMicros);
     }
-    writer.textBytes(subject);
+    writer.textBytes(group.subject);
     writer.number(count);
+    for (let index = 0; index < count; index++) {
+      const message = group.select(index);
+      if (hasId) {
+        writer.number(draft.idStartOf(first + index) - message.headerStart);
+        writer.number(draft.idLengthOf(first + index));
+      }
+      if (hasHeaders) {
+        writer.range(message.headerBytes, message.headerStart, message.headerLength);
+      }
+      writer.range(message.bodyBytes, message.bodyStart, message.bodyLength);
+    }
     this.#nextSequence = sequence + count;
     this.#nextMicros = timeMicros + count;
-  }
-
-  #content(message: MessageContent): void {
-    if (message.headerLength > 0) {
-      this.#writer.range(message.headerBytes, message.headerStart, message.headerLength);
-    }
-    this.#writer.range(message.bodyBytes, message.bodyStart, message.bodyLength);
   }
 }

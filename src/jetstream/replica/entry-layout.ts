@@ -5,7 +5,8 @@
 //   messages    the count, then for each message: flags; sequence, time in microseconds, remaining nanoseconds; subject;
 //               expiry; tags; subject of the schedule that it ends; reply; message ID if the message is not stored;
 //               headers; body. The flags say which fields are present.
-//   run         see run-entry.ts
+//   run         messages without headers, while a member cannot read `changes`: the count, sequence and time of the first;
+//               then for each subject: the subject, its count and the bodies
 //   skip        the next sequence
 //   remove      flags, sequence
 //   purge       flags, filter, the sequence below which messages are removed

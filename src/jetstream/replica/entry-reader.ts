@@ -5,10 +5,15 @@ import { parseJson } from "../../formats/json-fields.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
-import { natsHeader } from "../stream/publish/nats-headers.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
-import { entryKind, entryVersion, messageFlag, purgeFlag, removeFlag } from "./entry-layout.ts";
-import { readRun } from "./run-entry.ts";
+import {
+  entryKind,
+  entryVersion,
+  messageFlag,
+  purgeFlag,
+  removeFlag,
+  runFlag,
+} from "./entry-layout.ts";
 
 export interface ConsumerEntry {
   readonly kind: "consumer";
@@ -37,7 +42,7 @@ function readKind(
     case entryKind.run:
       return readRun(reader, bytes);
     case entryKind.messages:
-      return readMessages(reader);
+      return readMessages(reader, bytes);
     case entryKind.skip:
       return { kind: "skip", next: reader.number() };
     case entryKind.remove: {
@@ -90,28 +95,65 @@ function readKind(
   }
 }
 
-function readMessages(reader: VarintReader): StreamEntry | null {
+function readRun(reader: VarintReader, bytes: Uint8Array): MessageDraft | null {
+  const run = new MessageDraft();
+  run.begin(bytes);
+  const total = reader.size();
+  run.sequence = reader.number();
+  run.timeMicros = reader.number();
+  while (run.total < total && !reader.isBroken) {
+    readGroup(reader, run, 0);
+  }
+  return total === 0 || run.total !== total ? null : run;
+}
+
+/** Adds a subject's messages to the run, in the form that entries of kind `run` and `changes` share. `flags` are `runFlag` values. */
+export function readGroup(reader: VarintReader, run: MessageDraft, flags: number): void {
+  const hasHeaders = (flags & runFlag.hasHeaders) !== 0;
+  const hasIds = (flags & runFlag.hasIds) !== 0;
+  const subjectLength = reader.size();
+  const subject = reader.skip(subjectLength);
+  const count = reader.size();
+  reader.isBroken ||= count === 0;
+  for (let left = count; left > 0 && !reader.isBroken; left--) {
+    const idOffset = hasIds ? reader.size() : 0;
+    const idLength = hasIds ? reader.size() : 0;
+    const headerLength = hasHeaders ? reader.size() : 0;
+    const header = reader.skip(headerLength);
+    const bodyLength = reader.size();
+    const body = reader.skip(bodyLength);
+    run.add(subject, subjectLength, header, headerLength, body, bodyLength, idOffset, idLength);
+    reader.isBroken ||= idOffset + idLength > headerLength || (hasHeaders && headerLength === 0);
+  }
+}
+
+function readMessages(reader: VarintReader, bytes: Uint8Array): StreamEntry | null {
   const drafts: MessageDraft[] = [];
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
-    drafts.push(readMessage(reader, drafts.at(-1)));
+    drafts.push(readMessage(reader, bytes, drafts.at(-1)));
   }
   const [first] = drafts;
   return first !== undefined && drafts.length === 1 ? first : { kind: "batch", drafts };
 }
 
-function readMessage(reader: VarintReader, before: MessageDraft | undefined): MessageDraft {
+function readMessage(
+  reader: VarintReader,
+  bytes: Uint8Array,
+  before: MessageDraft | undefined,
+): MessageDraft {
   const draft = new MessageDraft();
   const flags = reader.byte();
   const has = (flag: number): boolean => (flags & flag) !== 0;
   if (has(messageFlag.follows) && before !== undefined) {
     draft.sequence = before.sequence + 1;
     draft.timeMicros = before.timeMicros + 1;
-    draft.subject = before.subject;
+    draft.subjectBytes.point(bytes, before.subjectBytes.start, before.subjectBytes.length);
   } else {
     draft.sequence = reader.number();
     draft.timeMicros = reader.number();
     draft.restNanos = reader.number();
-    draft.subject = reader.text();
+    const length = reader.size();
+    draft.subjectBytes.point(bytes, reader.skip(length), length);
   }
   draft.expiresMicros = has(messageFlag.expires) ? reader.number() : 0;
   draft.tags = reader.number();
@@ -122,12 +164,11 @@ function readMessage(reader: VarintReader, before: MessageDraft | undefined): Me
   }
   draft.isUnwanted = has(messageFlag.isUnwanted);
   if (draft.isUnwanted) {
-    draft.messageId = reader.text();
+    draft.id.set(reader.text());
     return draft;
   }
   if (has(messageFlag.hasHeaders)) {
     draft.setHeaders(reader.range());
-    draft.messageId = draft.headers.text(natsHeader.messageId);
   }
   draft.setBody(reader.range());
   return draft;

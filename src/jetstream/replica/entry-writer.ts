@@ -2,16 +2,15 @@
 
 import { unreachable } from "../../base/assert.ts";
 import { type CopyBytes, copyBytes, utf8Bytes } from "../../base/bytes.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { MessageContent } from "../store/message-store.ts";
 import { isFastBatchReplyAt } from "../stream/batch/fast-batch-reply.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
-import type { DraftRun } from "../stream/publish/draft-run.ts";
 import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
 import { entryKind, entryVersion, messageFlag, purgeFlag, removeFlag } from "./entry-layout.ts";
-import { writeRun } from "./run-entry.ts";
 
 /** Encodes the stream's positions in its mirror and sources. Returns no entry if it has neither. */
 export function originEntries({ origins, createdNanos }: Stream): readonly Uint8Array[] {
@@ -35,21 +34,17 @@ export class EntryWriter {
     writer.byte(entryVersion);
     switch (entry.kind) {
       case "append":
-        this.#begin(1);
-        this.#draft(entry);
+        if (entry.total > 1 && entry.headerLength === 0) {
+          this.#run(entry);
+        } else {
+          this.#begin(entry.total);
+          this.#draft(entry);
+        }
         break;
       case "batch":
         this.#begin(entry.drafts.length);
         for (const draft of entry.drafts) {
           this.#draft(draft);
-        }
-        break;
-      case "run":
-        if (entry.hasHeaders) {
-          this.#run(entry);
-        } else {
-          writer.byte(entryKind.run);
-          writeRun(writer, entry);
         }
         break;
       case "skip":
@@ -108,43 +103,48 @@ export class EntryWriter {
   }
 
   #draft(draft: MessageDraft): void {
-    const writer = this.#writer;
-    const { rollup, purgesSchedule, isUnwanted } = draft;
-    const { replyBytes, replyStart, replyLength } = draft;
-    const isOfBatch = isFastBatchReplyAt(replyBytes, replyStart, replyLength);
-    const rollupFlag = rollup === "all" ? messageFlag.rollsUpAll : messageFlag.rollsUpSubject;
-    const flags =
-      (isUnwanted ? messageFlag.isUnwanted : 0) |
-      (rollup === "" ? 0 : rollupFlag) |
-      (purgesSchedule === "" ? 0 : messageFlag.endsSchedule) |
-      (isOfBatch ? messageFlag.isOfFastBatch : 0);
-    this.#message(draft, draft.subject, flags);
-    if (purgesSchedule !== "") {
-      writer.text(purgesSchedule);
-    }
-    if (isOfBatch) {
-      writer.range(replyBytes, replyStart, replyLength);
-    }
-    if (isUnwanted) {
-      writer.text(draft.messageId);
-    } else {
-      this.#content(draft);
-    }
-  }
-
-  #run(run: DraftRun): void {
-    this.#begin(run.total);
-    run.rewind();
-    while (run.next()) {
-      for (let index = 0; index < run.count; index++) {
-        const message = run.select(index);
-        this.#message(message, run.subject.text, index === 0 ? 0 : messageFlag.follows);
-        this.#content(message);
+    const flags = flagsOf(draft);
+    for (const group = draft.groups(); group.next(); ) {
+      for (let index = 0; index < group.count; index++) {
+        const message = group.select(index);
+        this.#message(message, group.subject, index === 0 ? flags : flags | messageFlag.follows);
+        this.#decisions(draft, flags);
+        if (!draft.isUnwanted) {
+          this.#content(message);
+        }
       }
     }
   }
 
-  #message(message: MessageContent, subject: string, flags: number): void {
+  #decisions(draft: MessageDraft, flags: number): void {
+    const writer = this.#writer;
+    if ((flags & messageFlag.endsSchedule) !== 0) {
+      writer.text(draft.purgesSchedule);
+    }
+    if ((flags & messageFlag.isOfFastBatch) !== 0) {
+      writer.range(draft.replyBytes, draft.replyStart, draft.replyLength);
+    }
+    if (draft.isUnwanted) {
+      writer.textBytes(draft.id);
+    }
+  }
+
+  #run(run: MessageDraft): void {
+    const writer = this.#writer;
+    writer.byte(entryKind.run);
+    writer.number(run.total);
+    writer.number(run.sequence);
+    writer.number(run.timeMicros);
+    for (const group = run.groups(); group.next(); ) {
+      writer.textBytes(group.subject);
+      writer.number(group.count);
+      for (let index = 0; index < group.count; index++) {
+        this.#content(group.select(index));
+      }
+    }
+  }
+
+  #message(message: MessageContent, subject: TextBytes, flags: number): void {
     const writer = this.#writer;
     const { headerLength, expiresMicros } = message;
     writer.byte(
@@ -156,7 +156,7 @@ export class EntryWriter {
       writer.number(message.sequence);
       writer.number(message.timeMicros);
       writer.number(message.restNanos);
-      writer.text(subject);
+      writer.textBytes(subject);
     }
     if (expiresMicros > 0) {
       writer.number(expiresMicros);
@@ -171,4 +171,15 @@ export class EntryWriter {
     }
     writer.range(message.bodyBytes, message.bodyStart, message.bodyLength);
   }
+}
+
+function flagsOf(draft: MessageDraft): number {
+  const { rollup, purgesSchedule, isUnwanted, replyBytes, replyStart, replyLength } = draft;
+  const rollupFlag = rollup === "all" ? messageFlag.rollsUpAll : messageFlag.rollsUpSubject;
+  return (
+    (isUnwanted ? messageFlag.isUnwanted : 0) |
+    (rollup === "" ? 0 : rollupFlag) |
+    (purgesSchedule === "" ? 0 : messageFlag.endsSchedule) |
+    (isFastBatchReplyAt(replyBytes, replyStart, replyLength) ? messageFlag.isOfFastBatch : 0)
+  );
 }

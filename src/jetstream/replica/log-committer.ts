@@ -4,11 +4,8 @@
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { TicketQueue } from "../../base/ticket-queue.ts";
-import { hasWildcard, hasWildcardBytes } from "../../subjects/subject.ts";
 import { unavailableOrRethrow } from "../store/unreadable.ts";
 import type { CommitRefusal, CommitTarget, Committer, OnCommitted } from "../stream/committer.ts";
-import type { DraftRun } from "../stream/publish/draft-run.ts";
-import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { Removed, StreamEntry } from "../stream/stream-entry.ts";
 import type { RetentionView } from "../stream/stream-view.ts";
 import { ChangesReader } from "./changes-reader.ts";
@@ -85,6 +82,11 @@ export class LogCommitter implements Committer {
     return this.#log.refusal;
   }
 
+  /** Only a `changes` entry can express `replaces`. */
+  get takesReplacing(): boolean {
+    return this.#mayShare;
+  }
+
   get waitingMessages(): number {
     return this.#view.proposedMessages;
   }
@@ -95,8 +97,8 @@ export class LogCommitter implements Committer {
 
   propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed {
     this.consumers.before(entry);
-    if (onCommitted === undefined && this.#mayShare(entry)) {
-      this.#addChange(entry, false);
+    if (onCommitted === undefined && this.#mayShare && isFrequent(entry)) {
+      this.#addChange(entry);
       return 0;
     }
     const bytes = this.#writer.write(entry).slice();
@@ -109,15 +111,6 @@ export class LogCommitter implements Committer {
     this.proposed = this.#last;
     this.#view.addEntry(kept);
     return 0;
-  }
-
-  proposeReplacing(entry: MessageDraft | DraftRun): boolean {
-    if (!this.#mayShare(entry) || hasWildcardSubject(entry)) {
-      return false;
-    }
-    this.consumers.flush();
-    this.#addChange(entry, true);
-    return true;
   }
 
   evict(sequence: number, subject: TextBytes | null): boolean {
@@ -215,17 +208,17 @@ export class LogCommitter implements Committer {
   }
 
   /** Counters and schedules read messages in flight, which is quick only for a message with its own entry. */
-  #mayShare(entry: StreamEntry): entry is FrequentChange {
+  get #mayShare(): boolean {
     const { allowCounter, allowSchedules } = this.#target.stored.config;
-    return this.#log.takesChanges && !allowCounter && !allowSchedules && isFrequent(entry);
+    return this.#log.takesChanges && !allowCounter && !allowSchedules;
   }
 
-  #addChange(change: FrequentChange, replaces: boolean): void {
+  #addChange(change: FrequentChange): void {
     this.#makeRoom();
-    this.#changes.add(change, replaces);
-    this.#view.addChange(change, replaces);
+    this.#changes.add(change);
+    this.#view.addChange(change);
     this.proposed = ++this.#last;
-    if (change.kind === "append" || change.kind === "run") {
+    if (change.kind === "append") {
       this.#hurry();
     }
   }
@@ -314,17 +307,4 @@ export class LogCommitter implements Committer {
       this.#hurry();
     }
   }
-}
-
-/** A client may publish to a subject with a literal "*", which the retry of a failed removal would take for a pattern. */
-function hasWildcardSubject(entry: MessageDraft | DraftRun): boolean {
-  if (entry.kind === "append") {
-    return hasWildcard(entry.subject);
-  }
-  let isFound = false;
-  entry.rewind();
-  while (!isFound && entry.next()) {
-    isFound = hasWildcardBytes(entry.subject);
-  }
-  return isFound;
 }

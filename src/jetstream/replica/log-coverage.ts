@@ -15,11 +15,9 @@ export function lastSequenceIn(entries: readonly CommittedEntry[]): number {
     const entry = readEntry(bytes);
     switch (entry?.kind) {
       case "append":
-        return entry.sequence;
+        return entry.endSequence;
       case "batch":
         return entry.drafts.at(-1)?.sequence ?? 0;
-      case "run":
-        return entry.endSequence;
       case "skip":
         return entry.next - 1;
       default:
@@ -32,7 +30,7 @@ function lastSequenceOfChanges(entry: Uint8Array): number {
   const reader = new ChangesReader().open(entry);
   let last = 0;
   for (let change = reader.next(); change !== null; change = reader.next()) {
-    last = change.kind === "run" ? change.endSequence : last;
+    last = change.kind === "append" ? change.endSequence : last;
   }
   return last;
 }

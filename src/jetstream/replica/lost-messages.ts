@@ -128,7 +128,8 @@ export class LostMessageRepair {
     if (entry?.kind !== "append" || entry.isUnwanted) {
       return;
     }
-    const { messageId, sequence, timeMicros } = entry;
+    const { sequence, timeMicros } = entry;
+    const messageId = entry.id.text;
     const isAbsent = sequence <= store.state.lastSequence && !store.isPresent(sequence);
     if (isAbsent && this.#unconfirmed.has(sequence)) {
       integrity.markLost(sequence, sequence);

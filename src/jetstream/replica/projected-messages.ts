@@ -9,7 +9,6 @@ import { type CostKind, messageCost } from "../store/message-cost.ts";
 import type { MessageContent, MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import type { DraftRun } from "../stream/publish/draft-run.ts";
 import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
 import { none, ProposedRows } from "./proposed-rows.ts";
@@ -133,25 +132,16 @@ export class ProjectedMessages {
     return last < this.#floor ? 0 : last;
   }
 
-  /**
-   * Does to the overlay what apply.ts will do to the store. `isKept` means that the entry stays valid after the call. With `replaces`,
-   * each message removes the earlier ones on its subject.
-   */
-  add(entry: StreamEntry, isKept: boolean, replaces: boolean): void {
+  /** Does to the overlay what apply.ts will do to the store. `isKept` means that the entry stays valid after the call. */
+  add(entry: StreamEntry, isKept: boolean): void {
     switch (entry.kind) {
       case "append":
         this.#addDraft(entry, isKept);
-        if (replaces) {
-          this.#purgeSubject(this.#key.set(entry.subject), 0, entry.sequence);
-        }
         break;
       case "batch":
         for (const draft of entry.drafts) {
           this.#addDraft(draft, isKept);
         }
-        break;
-      case "run":
-        this.#addRun(entry, replaces || entry.replaces);
         break;
       case "remove":
         this.remove(entry.sequence);
@@ -200,31 +190,26 @@ export class ProjectedMessages {
   }
 
   #addDraft(draft: MessageDraft, isKept: boolean): void {
-    const { rollup, subject, sequence, purgesSchedule } = draft;
+    const { rollup, sequence, purgesSchedule } = draft;
     if (draft.isUnwanted) {
       return;
     }
     if (rollup !== "") {
-      this.#purge(rollup === "sub" ? subject : "", 0, sequence);
+      this.#purge(rollup === "sub" ? draft.subject : "", 0, sequence);
     }
-    this.#addMessage(draft, this.#key.set(subject));
-    if (isKept) {
+    for (const group = draft.groups(); group.next(); ) {
+      for (let index = 0; index < group.count; index++) {
+        this.#addMessage(group.select(index), group.subject);
+      }
+      if (draft.replaces) {
+        this.#purgeSubject(group.subject, 0, group.lastSequence);
+      }
+    }
+    if (isKept && draft.total === 1) {
       this.#drafts.set(sequence, draft);
     }
     if (purgesSchedule !== "") {
       this.#purge(purgesSchedule, 0, sequence + 1);
-    }
-  }
-
-  #addRun(run: DraftRun, replaces: boolean): void {
-    run.rewind();
-    while (run.next()) {
-      for (let index = 0; index < run.count; index++) {
-        this.#addMessage(run.select(index), run.subject);
-      }
-      if (replaces) {
-        this.#purgeSubject(run.subject, 0, run.firstSequence + run.count - 1);
-      }
     }
   }
 

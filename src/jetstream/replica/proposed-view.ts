@@ -2,11 +2,10 @@
 // this view, so they decide exactly as they would on a stream that applies entries at once.
 
 import { TextBytes } from "../../base/text-bytes.ts";
-import { type CostKind, messageCost, runCost } from "../store/message-cost.ts";
+import type { CostKind } from "../store/message-cost.ts";
 import { unavailableOrRethrow } from "../store/unreadable.ts";
 import type { StagedView } from "../stream/batch/batch-view.ts";
 import type { CommitTarget } from "../stream/committer.ts";
-import type { DraftRun } from "../stream/publish/draft-run.ts";
 import { DuplicateWindow } from "../stream/publish/duplicate-window.ts";
 import { IdHash } from "../stream/publish/id-hash.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
@@ -75,15 +74,14 @@ export class ProposedView implements StagedView, RetentionView {
   /** Adds a change that has its own log entry, and keeps the object. */
   addEntry(entry: StreamEntry): void {
     this.#add(entry);
-    this.#projectAdded(entry, true, false);
+    this.#projectAdded(entry, true);
     this.#list(entry);
   }
 
-  /** Adds a change that shares a log entry with others. With `replaces`, each message removes the earlier ones on its subject. */
-  addChange(change: FrequentChange, replaces: boolean): void {
+  /** Adds a change that shares a log entry with others. */
+  addChange(change: FrequentChange): void {
     this.#add(change);
-    this.#hasRemovals ||= replaces;
-    this.#projectAdded(change, false, replaces);
+    this.#projectAdded(change, false);
   }
 
   /** The changes added since the last entry are now in this one. Returns false if there were none. */
@@ -200,13 +198,9 @@ export class ProposedView implements StagedView, RetentionView {
     return this.#project().draftAt(sequence) ?? this.#findMessage(sequence);
   }
 
-  sequenceOfMessageId(id: string): number {
-    const found = this.#ids.find(id);
-    return found > this.#stored.lastSequence ? found : this.#stored.sequenceOfMessageId(id);
-  }
-
-  knowsId(hash: IdHash): boolean {
-    return this.#ids.findHashed(hash) > this.#stored.lastSequence || this.#stored.knowsId(hash);
+  sequenceOfId(id: IdHash): number {
+    const found = this.#ids.findHashed(id);
+    return found > this.#stored.lastSequence ? found : this.#stored.sequenceOfId(id);
   }
 
   lastSequenceOf(subject: string): number {
@@ -247,8 +241,6 @@ export class ProposedView implements StagedView, RetentionView {
     this.#hasRemovals ||= mayRemove(entry);
     if (entry.kind === "append") {
       this.#addDraft(entry);
-    } else if (entry.kind === "run") {
-      this.#addRun(entry);
     } else if (entry.kind === "batch") {
       for (const draft of entry.drafts) {
         this.#addDraft(draft);
@@ -262,30 +254,15 @@ export class ProposedView implements StagedView, RetentionView {
   }
 
   #addDraft(draft: MessageDraft): void {
-    const { subject, sequence, messageId, headerLength, bodyLength } = draft;
-    this.proposedMessages++;
-    this.#lastSequence = sequence;
-    this.#lastId.set(messageId);
-    this.#hasOwnLastId = true;
-    if (messageId !== "") {
-      this.#ids.add(messageId, sequence, sequence);
-      this.#lastIdSequence = sequence;
-    }
-    if (!draft.isUnwanted) {
-      this.#proposedBytes += messageCost(this.#costKind, subject.length, headerLength, bodyLength);
-    }
-  }
-
-  #addRun(run: DraftRun): void {
-    const { total, startSequence } = run;
+    const { total, sequence } = draft;
     this.proposedMessages += total;
-    this.#lastSequence = run.endSequence;
-    run.copyLastId(this.#lastId);
+    this.#lastSequence = draft.endSequence;
+    draft.copyLastId(this.#lastId);
     this.#hasOwnLastId = true;
-    this.#proposedBytes += runCost(this.#costKind, run.hasHeaders, total, run.totalBytes);
-    for (let index = 0; run.hasIds && index < total; index++) {
-      this.#lastIdSequence = startSequence + index;
-      run.hashId(index, this.#id);
+    this.#proposedBytes += draft.isUnwanted ? 0 : draft.cost(this.#costKind);
+    for (let index = 0; draft.hasId && index < total; index++) {
+      this.#lastIdSequence = sequence + index;
+      draft.hashId(index, this.#id);
       this.#ids.addHashed(this.#id, this.#lastIdSequence, this.#lastIdSequence);
     }
   }
@@ -303,9 +280,9 @@ export class ProposedView implements StagedView, RetentionView {
   }
 
   /** Projecting a removal twice changes nothing, so the entries for evictions are added like any other. */
-  #projectAdded(entry: StreamEntry, isKept: boolean, replaces: boolean): void {
+  #projectAdded(entry: StreamEntry, isKept: boolean): void {
     try {
-      this.#projection?.add(entry, isKept, replaces);
+      this.#projection?.add(entry, isKept);
     } catch (failure) {
       unavailableOrRethrow(failure);
       // The entry is only partly projected, so the next query starts again.
@@ -340,8 +317,8 @@ export class ProposedView implements StagedView, RetentionView {
     if (sequence > this.#stored.lastSequence && this.isPresent(sequence)) {
       this.#eachChange((change) => {
         if (
-          change.kind === "run" &&
-          sequence >= change.startSequence &&
+          change.kind === "append" &&
+          sequence >= change.sequence &&
           sequence <= change.endSequence
         ) {
           found = draftIn(change, sequence);
@@ -363,7 +340,7 @@ export class ProposedView implements StagedView, RetentionView {
     if (this.#projection === null) {
       const { store } = this.#target;
       const projection = new ProjectedMessages(store, this.#costKind, this.#countsSubjects);
-      this.#eachChange((change, isKept) => projection.add(change, isKept, false));
+      this.#eachChange((change, isKept) => projection.add(change, isKept));
       this.#projection = projection;
       this.#appliedSinceBuilt = 0;
     }
@@ -377,17 +354,17 @@ export class ProposedView implements StagedView, RetentionView {
 }
 
 /** Copies a message of the run. */
-function draftIn(run: DraftRun, sequence: number): MessageDraft {
-  run.rewind();
+function draftIn(run: MessageDraft, sequence: number): MessageDraft {
+  const group = run.groups();
   do {
-    run.next();
-  } while (sequence >= run.firstSequence + run.count);
-  const message = run.select(sequence - run.firstSequence);
+    group.next();
+  } while (sequence > group.lastSequence);
+  const message = group.select(sequence - run.sequence - group.first);
   const { headerBytes, headerStart, headerLength, bodyBytes, bodyStart, bodyLength } = message;
   const draft = new MessageDraft();
   draft.sequence = message.sequence;
   draft.timeMicros = message.timeMicros;
-  draft.subject = run.subject.text;
+  draft.subject = group.subject.text;
   draft.setHeaders(headerBytes.slice(headerStart, headerStart + headerLength));
   draft.setBody(bodyBytes.slice(bodyStart, bodyStart + bodyLength));
   return draft;

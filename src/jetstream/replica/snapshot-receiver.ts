@@ -43,7 +43,7 @@ export class SnapshotReceiver {
     }
     if (entry.kind === "append") {
       this.#reach(entry.sequence);
-      this.#next = entry.sequence + 1;
+      this.#next = entry.endSequence + 1;
     } else if (entry.kind === "skip") {
       this.#reach(entry.next);
     }

@@ -145,7 +145,6 @@ export function draftedFrom(view: MessageView, draft: MessageDraft): MessageDraf
   draft.setBody(view.bytes.subarray(view.bodyStart, view.bodyStart + view.bodyLength));
   draft.expiresMicros = view.expiresMicros;
   draft.tags = tagsOf(draft.headers);
-  draft.messageId = draft.headers.text(natsHeader.messageId);
   return draft;
 }
 

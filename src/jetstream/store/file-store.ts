@@ -2,7 +2,7 @@
 // the log handles the disk layout. Messages are read through a bounded cache; the store itself holds none.
 
 import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
-import { TextBytes } from "../../base/text-bytes.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 import type { Block } from "../../storage/block/block.ts";
 import type { Records } from "../../storage/block/single-record.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
@@ -52,7 +52,6 @@ export class FileStore implements MessageStore {
   readonly #syncs: WaitingSyncs;
   /** A scratch view for internal reads. */
   readonly #own: MessageView = new MessageView();
-  readonly #subject: TextBytes = new TextBytes();
 
   /** Unreadable files do not throw; they leave the store in the failed state. */
   constructor(context: FileStoreContext) {
@@ -191,24 +190,14 @@ export class FileStore implements MessageStore {
 
   // --- writing
 
-  append(message: NewMessage): void {
-    if (this.#log.failure !== null) {
-      return;
-    }
-    const { headerLength, bodyLength } = message;
-    const subject = this.#subject.set(message.subject);
-    const cost = messageCost(this.#cost, subject.length, headerLength, bodyLength);
-    const previous = this.index.added(message, subject, cost);
-    this.#log.append(message, subject, previous);
-  }
-
-  appendRun(run: MessageRun): void {
+  append(run: MessageRun): void {
     if (this.#log.failure !== null) {
       return;
     }
     const { subject } = run;
-    const cost = runCost(this.#cost, run.hasHeaders, run.count, run.contentBytes);
-    let previous = this.index.added(run.select(0), subject, cost, run.count);
+    const first = run.select(0);
+    const cost = runCost(this.#cost, first.headerLength > 0, run.count, run.contentBytes);
+    let previous = this.index.added(first, subject, cost, run.count);
     for (let index = 0; index < run.count; index++) {
       const message = run.select(index);
       this.#log.append(message, subject, previous, index > 0);

@@ -14,7 +14,6 @@ import type {
   LostMessages,
   MessageRun,
   MessageStore,
-  NewMessage,
   StoreState,
   SubjectTotals,
 } from "./message-store.ts";
@@ -97,25 +96,13 @@ export class MemoryStore implements MessageStore {
 
   // --- writing
 
-  append(message: NewMessage): void {
-    const { cost: kind } = this.#options;
-    const { headerLength, bodyLength } = message;
-    const subject = this.#subject.set(message.subject);
-    const cost = messageCost(kind, subject.length, headerLength, bodyLength);
-    const previous = this.index.added(message, subject, cost);
-    if (previous > 0) {
-      this.#link(previous, message.sequence);
-    }
-    this.#blocks.append(message, subject, previous, 0);
-    this.#note();
-  }
-
-  appendRun(run: MessageRun): void {
-    const cost = runCost(this.#options.cost, run.hasHeaders, run.count, run.contentBytes);
+  append(run: MessageRun): void {
+    const first = run.select(0);
+    const cost = runCost(this.#options.cost, first.headerLength > 0, run.count, run.contentBytes);
     const { subject } = run;
-    let previous = this.index.added(run.select(0), subject, cost, run.count);
+    let previous = this.index.added(first, subject, cost, run.count);
     if (previous > 0) {
-      this.#link(previous, run.firstSequence);
+      this.#link(previous, first.sequence);
     }
     const last = run.count - 1;
     for (let index = 0; index <= last; index++) {

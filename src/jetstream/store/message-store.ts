@@ -3,7 +3,7 @@
 // tickets.
 
 import type { RecordRange } from "../../base/delivery-batch.ts";
-import type { TextBytes } from "../../base/text-bytes.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageView } from "./message-view.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
@@ -39,8 +39,6 @@ export interface MessageRun {
   /** The number of messages; at least one. */
   readonly count: number;
   readonly subject: TextBytes;
-  readonly firstSequence: number;
-  readonly hasHeaders: boolean;
   /** The total size of all subjects, headers and bodies. */
   readonly contentBytes: number;
   /** Returns one message of the run, valid until the next call. */
@@ -65,6 +63,15 @@ export function emptyMessage(): NewMessage {
     expiresMicros: 0,
     tags: 0,
   };
+}
+
+const subjectOfOne: TextBytes = new TextBytes();
+
+/** The result is valid until the next call. */
+export function runOfOne(message: NewMessage): MessageRun {
+  const subject = subjectOfOne.set(message.subject);
+  const contentBytes = subject.length + message.headerLength + message.bodyLength;
+  return { count: 1, subject, contentBytes, select: () => message };
 }
 
 export const messageTag = {
@@ -124,9 +131,8 @@ export interface MessageStore {
   readonly integrity?: StoreIntegrity;
 
   // --- writing. Every change gets a ticket, and `written` is the latest one.
-  append(message: NewMessage): void;
-  /** Like `append` for each message, with one ticket for the whole run. */
-  appendRun(run: MessageRun): void;
+  /** The whole run gets one ticket. */
+  append(run: MessageRun): void;
   /** Ensures that the next message has a sequence of at least `next`. The skipped sequences count as deleted. */
   skipTo(next: number): void;
   /**

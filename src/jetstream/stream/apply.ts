@@ -3,12 +3,10 @@
 // already has are skipped.
 
 import { unreachable } from "../../base/assert.ts";
-import { TextBytes } from "../../base/text-bytes.ts";
-import { emptyMessage, type MessageStore, type NewMessage } from "../store/message-store.ts";
+import type { MessageStore } from "../store/message-store.ts";
 import type { FilterGroups } from "./filter-groups.ts";
-import type { DraftRun } from "./publish/draft-run.ts";
 import { IdHash } from "./publish/id-hash.ts";
-import type { MessageDraft } from "./publish/message-draft.ts";
+import type { MessageDraft, SubjectGroup } from "./publish/message-draft.ts";
 import type { Removal } from "./removal.ts";
 import type { Origins } from "./source/source-origins.ts";
 import type { StoredView } from "./stored-view.ts";
@@ -31,9 +29,7 @@ export interface ApplyDeps {
 export class Apply {
   readonly #deps: ApplyDeps;
   readonly #store: MessageStore;
-  readonly #message: NewMessage = emptyMessage();
   readonly #id: IdHash = new IdHash();
-  readonly #subject: TextBytes = new TextBytes();
   #messages: number;
   #bytes: number;
 
@@ -45,24 +41,21 @@ export class Apply {
   }
 
   apply(entry: StreamEntry): Removed {
-    const removed = this.#do(entry);
-    this.#account();
+    const removed = this.#change(entry);
+    this.#reportUsage();
     this.#deps.origins.followed(entry);
     return removed;
   }
 
-  #do(entry: StreamEntry): Removed {
+  #change(entry: StreamEntry): Removed {
     const { removal, view } = this.#deps;
     switch (entry.kind) {
       case "append":
-        this.#take(entry);
-        return 0;
-      case "run":
-        this.#appendRun(entry);
+        this.#append(entry);
         return 0;
       case "batch":
         for (const draft of entry.drafts) {
-          this.#take(draft);
+          this.#append(draft);
         }
         return 0;
       case "skip":
@@ -89,122 +82,67 @@ export class Apply {
     }
   }
 
-  #take(draft: MessageDraft): void {
-    const { view } = this.#deps;
-    if (draft.sequence <= this.#store.state.lastSequence) {
-      this.#takeAgain(draft);
-      return;
+  /**
+   * A replayed draft may have messages that the store has already passed. Their IDs and rollups are applied again, because those are
+   * not written atomically with them.
+   */
+  #append(draft: MessageDraft): void {
+    const { view, removal } = this.#deps;
+    const { state } = this.#store;
+    const isNew = draft.sequence > state.lastSequence;
+    if (isNew && draft.rollup === "all" && !draft.isUnwanted) {
+      removal.makeWay(draft.sequence);
     }
-    if (!draft.isUnwanted && draft.rollup === "all") {
-      this.#deps.removal.makeWay(draft.sequence);
+    // The IDs come first, because the run may replace its own messages.
+    const ids = draft.hasId && view.windowMicros > 0 ? draft.total : 0;
+    for (let index = 0; index < ids; index++) {
+      draft.hashId(index, this.#id);
+      view.duplicates.addHashed(this.#id, draft.sequence + index, draft.timeMicros + index);
     }
     if (draft.isUnwanted) {
       this.#skipTo(draft.sequence + 1);
     } else {
-      this.#append(draft);
-    }
-    if (draft.messageId !== "" && view.windowMicros > 0) {
-      view.duplicates.add(draft.messageId, draft.sequence, draft.timeMicros);
-    }
-    if (!draft.isUnwanted) {
+      this.#storeGroups(draft);
       this.#rollUp(draft);
-      this.#deps.removal.schedules?.stored(draft);
+      if (isNew) {
+        removal.schedules?.stored(draft);
+      }
     }
-    view.lastId.set(draft.messageId);
-  }
-
-  /**
-   * Reapplies a message whose sequence the stream has already passed. Its side effects (message ID, rollup) may still be missing,
-   * because they are not written atomically with it.
-   */
-  #takeAgain(draft: MessageDraft): void {
-    const { view } = this.#deps;
-    const { messageId, sequence, timeMicros } = draft;
-    if (!draft.isUnwanted) {
-      this.#store.restore?.(draft);
-      this.#rollUp(draft);
-    }
-    if (messageId !== "" && view.windowMicros > 0 && view.duplicates.find(messageId) < sequence) {
-      view.duplicates.add(messageId, sequence, timeMicros);
-    }
-    if (sequence === this.#store.state.lastSequence) {
-      view.lastId.set(messageId);
+    if (draft.endSequence === state.lastSequence) {
+      draft.copyLastId(view.lastId);
     }
   }
 
-  #append(draft: MessageDraft): void {
-    const { groups, visibility } = this.#deps;
-    const store = this.#store;
-    const message = this.#message;
-    const before = store.state.bytes;
-    message.sequence = draft.sequence;
-    message.timeMicros = draft.timeMicros;
-    message.restNanos = draft.restNanos;
-    message.subject = draft.subject;
-    message.headerBytes = draft.headerBytes;
-    message.headerStart = draft.headerStart;
-    message.headerLength = draft.headerLength;
-    message.bodyBytes = draft.bodyBytes;
-    message.bodyStart = draft.bodyStart;
-    message.bodyLength = draft.bodyLength;
-    message.expiresMicros = draft.expiresMicros;
-    message.tags = draft.tags;
-    store.append(message);
-    visibility.stored(store.written, draft.sequence, store.state.bytes - before);
-    groups.stored(this.#subject.set(draft.subject), draft.sequence);
-  }
-
-  #appendRun(run: DraftRun): void {
-    const { groups, visibility, view, removal } = this.#deps;
+  #storeGroups(draft: MessageDraft): void {
+    const { groups, visibility, removal } = this.#deps;
     const store = this.#store;
     const { state } = store;
-    // The IDs come first, because the run may replace its own messages.
-    for (let row = 0; run.hasIds && row < run.total && view.windowMicros > 0; row++) {
-      run.hashId(row, this.#id);
-      view.duplicates.addHashed(this.#id, run.startSequence + row, run.startMicros + row);
-    }
-    let messages = 0;
+    const firstNew =
+      state.lastSequence < draft.sequence ? 0 : state.lastSequence + 1 - draft.sequence;
     let cost = 0;
-    run.rewind();
-    while (run.next()) {
-      const { subject, firstSequence, count } = run;
-      const last = firstSequence + count - 1;
-      const isNew = firstSequence > state.lastSequence;
+    for (const group = draft.groups(); group.next(firstNew); ) {
+      const { subject, lastSequence, count } = group;
+      const isNew = group.first >= firstNew;
       if (isNew) {
         const before = state.bytes;
-        store.appendRun(run);
-        messages += count;
+        store.append(group);
         cost += state.bytes - before;
-        groups.stored(subject, last, count);
+        groups.stored(subject, lastSequence, count);
       } else {
-        this.#appendMissing(run);
+        this.#restoreLost(group);
       }
-      if (run.replaces) {
-        removal.replace(subject, last, isNew);
+      if (draft.replaces) {
+        removal.replace(subject, lastSequence, isNew);
       }
     }
-    if (messages > 0) {
-      visibility.stored(store.written, state.lastSequence, cost, messages);
-    }
-    if (run.endSequence === state.lastSequence) {
-      run.copyLastId(view.lastId);
+    if (firstNew < draft.total) {
+      visibility.stored(store.written, state.lastSequence, cost, draft.total - firstNew);
     }
   }
 
-  /** Reapplies a group of messages of which some are already stored. */
-  #appendMissing(run: DraftRun): void {
-    const { groups, visibility } = this.#deps;
-    const store = this.#store;
-    for (let index = 0; index < run.count; index++) {
-      const sequence = run.firstSequence + index;
-      if (sequence > store.state.lastSequence) {
-        const before = store.state.bytes;
-        store.append({ ...run.select(index), subject: run.subject.text });
-        visibility.stored(store.written, sequence, store.state.bytes - before);
-        groups.stored(run.subject, sequence);
-      } else if (store.lost !== null) {
-        store.restore?.({ ...run.select(index), subject: run.subject.text });
-      }
+  #restoreLost(group: SubjectGroup): void {
+    for (let index = 0; index < group.count && this.#store.lost !== null; index++) {
+      this.#store.restore?.({ ...group.select(index), subject: group.subject.text });
     }
   }
 
@@ -217,17 +155,18 @@ export class Apply {
   }
 
   /** Removes the messages that a rollup replaces, as part of the entry that stores it. */
-  #rollUp({ rollup, subject, sequence, purgesSchedule }: MessageDraft): void {
+  #rollUp(draft: MessageDraft): void {
+    const { rollup, sequence, purgesSchedule } = draft;
     const { removal } = this.#deps;
     if (rollup !== "") {
-      removal.rollUp(rollup === "sub" ? subject : "", sequence);
+      removal.rollUp(rollup === "sub" ? draft.subject : "", sequence);
     }
     if (purgesSchedule !== "") {
       removal.rollUp(purgesSchedule, sequence + 1);
     }
   }
 
-  #account(): void {
+  #reportUsage(): void {
     const { messages, bytes } = this.#store.state;
     if (messages !== this.#messages || bytes !== this.#bytes) {
       this.#deps.budget.changed(messages - this.#messages, bytes - this.#bytes);

@@ -6,8 +6,6 @@ import type { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { UnreadableError } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
-import type { DraftRun } from "./publish/draft-run.ts";
-import type { MessageDraft } from "./publish/message-draft.ts";
 import type { Removed, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 
@@ -22,11 +20,8 @@ export interface Committer {
   readonly refusal: CommitRefusal | null;
   /** Returns the number of messages that a removal deleted, or 0 if the entry is not applied yet. */
   propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed;
-  /**
-   * Proposes messages that each replace the earlier ones on their subject, without looking those up first. Returns false, and proposes
-   * nothing, if the caller must use `propose` and `evict` instead.
-   */
-  proposeReplacing(entry: MessageDraft | DraftRun): boolean;
+  /** Whether a plain draft may be proposed with `replaces` set. If not, the caller must use `evict`. */
+  readonly takesReplacing: boolean;
   /**
    * Removes the oldest message of the stream or of a subject from the view at once. Returns false if it does not exist, and throws
    * UnreadableError if it cannot be read. `subject` is null if the caller does not know it.
@@ -72,6 +67,7 @@ export class LocalCommitter implements Committer {
   readonly refusal: null = null;
   readonly inFlight: null = null;
   readonly waitingMessages = 0;
+  readonly takesReplacing = true;
   readonly #target: CommitTarget;
   readonly #store: MessageStore;
   readonly #log: EntryLog | null;
@@ -106,10 +102,6 @@ export class LocalCommitter implements Committer {
     onCommitted?.(removed);
     this.#target.follow(entry);
     return removed;
-  }
-
-  proposeReplacing(): boolean {
-    return false;
   }
 
   evict(sequence: number): boolean {

@@ -15,7 +15,6 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { Committer, OnCommitted } from "./committer.ts";
 import type { HeldMessages } from "./held-messages.ts";
-import type { DraftRun } from "./publish/draft-run.ts";
 import type { MessageClock } from "./publish/message-clock.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
 import { neverExpires, parseTtl } from "./publish/message-ttl.ts";
@@ -129,25 +128,16 @@ export class Expiry {
     }
   }
 
-  /** Sets the timer for a message that was just stored. */
-  stored(draft: MessageDraft): void {
-    this.#armFor(draft.timeMicros, draft.messageId !== "");
-    if (draft.expiresMicros > 0) {
-      this.#arm(draft.expiresMicros);
-    }
-  }
-
-  /** Like `stored`, for a run. Its first message is the first to expire. */
-  storedRun({ startMicros, hasIds }: DraftRun): void {
-    this.#armFor(startMicros, hasIds);
-  }
-
-  #armFor(timeMicros: number, hasId: boolean): void {
+  /** Sets the timer for messages that were just stored. The first of a run is the first to expire. */
+  stored({ timeMicros, expiresMicros, hasId }: MessageDraft): void {
     if (this.#maxAgeMicros > 0) {
       this.#arm(timeMicros + this.#maxAgeMicros);
     }
     if (hasId) {
       this.#arm(this.#deps.view.dropTimeOf(timeMicros));
+    }
+    if (expiresMicros > 0) {
+      this.#arm(expiresMicros);
     }
   }
 

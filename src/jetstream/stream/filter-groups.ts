@@ -220,8 +220,8 @@ export class FilterGroups {
     return subset;
   }
 
-  isWanted(subject: string): boolean {
-    return this.matching(subject).length > 0;
+  isWanted(subject: TextBytes): boolean {
+    return this.matchingBytes(subject).length > 0;
   }
 
   /** Returns the groups whose filter overlaps the pattern. An empty pattern means all subjects. */

@@ -1,15 +1,17 @@
 // Decides which messages a stream's `max_msgs`, `max_bytes` and `max_msgs_per_subject` push out. It runs on the leader, against
-// a view that includes the entries in flight, so a replicated stream keeps exactly what an unreplicated one keeps. The
-// evictions that a publish causes are proposed directly after it, and its acknowledgement waits for them.
+// a view that includes the entries in flight, so a replicated stream keeps exactly what an unreplicated one keeps. A publish either
+// replaces the messages of its subject, or its evictions are proposed directly after it and its acknowledgement waits for them.
 
 import { TextBytes } from "../../base/text-bytes.ts";
+import { hasWildcardBytes } from "../../subjects/subject.ts";
 import type { MessageStore, SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
-import type { Committer } from "./committer.ts";
+import type { Committer, OnCommitted } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
-import type { StreamEntry } from "./stream-entry.ts";
+import type { MessageDraft } from "./publish/message-draft.ts";
+import type { BatchEntry, Removed, StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 
 /** The most subjects that one step compares with the per-subject limit. That takes about a millisecond. */
@@ -62,28 +64,57 @@ export class LimitPlanner {
     this.#keepsOnlyLast = !makesRoom && config.maxMessagesPerSubject === 1;
   }
 
-  /** Whether the only effect of the limits is that a new message replaces the one message on its subject. */
-  get onlyReplaces(): boolean {
+  /** Proposes an entry together with the evictions that its messages cause. */
+  propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed {
+    const isPublish = this.#hasLimits && (entry.kind === "append" || entry.kind === "batch");
+    if (
+      isPublish &&
+      entry.kind === "append" &&
+      onCommitted === undefined &&
+      this.#mayReplace(entry)
+    ) {
+      entry.replaces = true;
+      return this.#committer.propose(entry);
+    }
+    const removed = this.#committer.propose(entry, onCommitted);
+    if (isPublish) {
+      this.#enforceAfter(entry);
+    }
+    return removed;
+  }
+
+  /** Whether the limits have no other effect than that each message replaces the one on its subject, which needs no lookup here. */
+  #mayReplace(draft: MessageDraft): boolean {
     const isWithinLimits =
       !(this.#isBehind || this.#mustFindSubjects) &&
       this.#subjectsOver.length === 0 &&
       this.#scanAfter === null;
-    return this.#keepsOnlyLast && isWithinLimits;
+    if (
+      !(this.#keepsOnlyLast && isWithinLimits && this.#committer.takesReplacing && draft.isPlain)
+    ) {
+      return false;
+    }
+    for (const group = draft.groups(); group.next(); ) {
+      // A client may publish to a subject with a literal "*", which the retry of a failed removal would take for a pattern.
+      if (hasWildcardBytes(group.subject)) {
+        return false;
+      }
+    }
+    return true;
   }
 
-  /** Evicts what the messages of an entry that was just proposed push out. */
-  enforceAfter(entry: StreamEntry): void {
-    const added = this.#hasLimits ? messagesIn(entry) : 0;
-    if (added === 0) {
-      return;
-    }
+  #enforceAfter(entry: MessageDraft | BatchEntry): void {
     this.#isUnreadable = false;
     // While a backlog is being removed in steps, a publish evicts at most one message more than it adds.
     const extra = this.#isBehind ? 1 : Number.POSITIVE_INFINITY;
-    if (this.#config.maxMessagesPerSubject > 0) {
+    if (entry.kind === "append") {
       this.#enforceSubjectsOf(entry, extra);
+    } else {
+      for (const draft of entry.drafts) {
+        this.#enforceSubjectsOf(draft, extra);
+      }
     }
-    this.#evictOldest(null, added + extra);
+    this.#evictOldest(null, (entry.kind === "append" ? entry.total : entry.drafts.length) + extra);
     this.#endRound();
   }
 
@@ -149,25 +180,16 @@ export class LimitPlanner {
     }
   }
 
-  #enforceSubjectsOf(entry: StreamEntry, extra: number): void {
-    if (entry.kind === "append") {
-      this.#enforceSubject(this.#key.set(entry.subject), 1 + extra);
-    } else if (entry.kind === "batch") {
-      for (const { subject } of entry.drafts) {
-        this.#enforceSubject(this.#key.set(subject), 1 + extra);
-      }
-    } else if (entry.kind === "run") {
-      entry.rewind();
-      while (entry.next()) {
-        this.#enforceSubject(entry.subject, entry.count + extra);
-      }
+  #enforceSubjectsOf(draft: MessageDraft, extra: number): void {
+    if (this.#config.maxMessagesPerSubject <= 0) {
+      return;
     }
-  }
-
-  #enforceSubject(subject: TextBytes, maxEvictions: number): void {
-    this.#evictOldest(subject, maxEvictions);
-    if (this.#isUnreadable && this.#subjectsOver.at(-1) !== subject.text) {
-      this.#subjectsOver.push(subject.text);
+    for (const group = draft.groups(); group.next(); ) {
+      const { subject, count } = group;
+      this.#evictOldest(subject, count + extra);
+      if (this.#isUnreadable && this.#subjectsOver.at(-1) !== subject.text) {
+        this.#subjectsOver.push(subject.text);
+      }
     }
   }
 
@@ -237,18 +259,5 @@ export class LimitPlanner {
     };
     this.#store.eachSubject(SubjectFilter.all, visit, after);
     this.#scanAfter = left > 0 ? null : this.#scanAfter;
-  }
-}
-
-function messagesIn(entry: StreamEntry): number {
-  switch (entry.kind) {
-    case "append":
-      return 1;
-    case "run":
-      return entry.total;
-    case "batch":
-      return entry.drafts.length;
-    default:
-      return 0;
   }
 }

@@ -133,13 +133,10 @@ export class StoredView implements RetentionView {
     }
   }
 
-  sequenceOfMessageId(id: string): number {
-    return this.#inWindow(this.duplicates.find(id));
-  }
-
-  /** Whether the ID with this hash is in the duplicate window. */
-  knowsId(hash: IdHash): boolean {
-    return this.#inWindow(this.duplicates.findHashed(hash)) > 0;
+  sequenceOfId(id: IdHash): number {
+    const found = this.duplicates.findHashed(id);
+    // The clock is only read for a known ID, so new messages do not pay for it.
+    return found > 0 && this.duplicates.foundMicros >= this.windowStartMicros ? found : 0;
   }
 
   /** If a later message is lost and awaiting repair, the result is unknown, so this throws UnreadableError. */
@@ -178,10 +175,5 @@ export class StoredView implements RetentionView {
       message.headerLength,
       message.bodyLength,
     );
-  }
-
-  #inWindow(found: number): number {
-    // The clock is only read for a known ID, so new messages do not pay for it.
-    return found > 0 && this.duplicates.foundMicros >= this.windowStartMicros ? found : 0;
   }
 }

@@ -3,12 +3,10 @@
 // nothing.
 
 import type { StreamConfig } from "./config/stream-config.ts";
-import type { DraftRun } from "./publish/draft-run.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 
 export type StreamEntry =
   | MessageDraft
-  | DraftRun
   | BatchEntry
   | SkipEntry
   | RemoveEntry
@@ -92,8 +90,7 @@ export type Removed = number | "unavailable";
 export function mayRemove(entry: StreamEntry): boolean {
   switch (entry.kind) {
     case "append":
-      return entry.rollup !== "" || entry.purgesSchedule !== "";
-    case "run":
+      return entry.replaces || entry.rollup !== "" || entry.purgesSchedule !== "";
     case "skip":
     case "configure":
     case "origins":

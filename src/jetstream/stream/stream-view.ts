@@ -1,5 +1,5 @@
 // Defines the read-only view of a stream that the admission rules use. It covers stored messages and those still in flight.
-// All members except `lastSequence`, `lastMessageId`, `sequenceOfMessageId` and the bytes in flight may throw UnreadableError.
+// All members except `lastSequence`, `lastMessageId`, `sequenceOfId` and the bytes in flight may throw UnreadableError.
 
 import type { TextBytes } from "../../base/text-bytes.ts";
 import type { IdHash } from "./publish/id-hash.ts";
@@ -9,7 +9,7 @@ export interface StreamView {
   /** The ID of the last message, or "" if it had none. */
   readonly lastMessageId: string;
   /** Returns the sequence of the message with this ID in the duplicate window, or 0 if there is none. */
-  sequenceOfMessageId(id: string): number;
+  sequenceOfId(id: IdHash): number;
   /** Returns the last sequence on a subject, which may contain wildcards, or 0 if there is none. */
   lastSequenceOf(subject: string): number;
   /** Returns the number of messages on a literal subject. */
@@ -31,8 +31,6 @@ export interface RetentionView extends StreamView {
   readonly firstSequence: number;
   /** The oldest message of a literal subject if it has more than `max`, otherwise 0. */
   firstAbove(subject: TextBytes, max: number): number;
-  /** Whether the ID with this hash is in the duplicate window. */
-  knowsId(hash: IdHash): boolean;
   isPresent(sequence: number): boolean;
   /** The subjects of messages that are not stored yet. */
   readonly proposedSubjects: Iterable<string>;

@@ -2,6 +2,7 @@
 // on the JetStream API, and changes only through apply.ts.
 
 import { assert } from "../../base/assert.ts";
+import type { TextBytes } from "../../base/text-bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
@@ -28,7 +29,6 @@ import { Ingest } from "./publish/ingest.ts";
 import { MessageClock } from "./publish/message-clock.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 import { AckQueue } from "./publish/publish-ack.ts";
-import { PublishRuns } from "./publish/publish-runs.ts";
 import { Publishing } from "./publish/publishing.ts";
 import { purgeEntryOf } from "./purge-plan.ts";
 import { DirectGet } from "./read/direct-get.ts";
@@ -159,16 +159,15 @@ export class Stream implements StreamCore {
       storeMarker,
     });
     this.#queue = new AckQueue(deps.accountClient, config.name, deps.settings.domain);
-    const publishing = {
+    this.publishing = new Publishing({
       stream: this,
       clock,
       visibility,
       queue: this.#queue,
       expiry: this.#expiry,
-    };
-    this.publishing = new Publishing(publishing);
+    });
     this.publishing.configure(config, deps.random);
-    this.ingest = new Ingest(this.publishing, new PublishRuns(publishing, view, groups));
+    this.ingest = new Ingest(this.publishing);
     this.direct = new DirectGet(this, this.#queue);
     this.#openSchedules();
     this.#recover();
@@ -367,7 +366,7 @@ export class Stream implements StreamCore {
 
   // --- operations for features
 
-  isWanted(subject: string): boolean {
+  isWanted(subject: TextBytes): boolean {
     return this.#groups.isWanted(subject);
   }
 
@@ -405,17 +404,7 @@ export class Stream implements StreamCore {
   }
 
   propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed {
-    if (this.failure !== null) {
-      return 0;
-    }
-    const isPublish =
-      (entry.kind === "append" || entry.kind === "run") && onCommitted === undefined;
-    if (isPublish && this.#limits.onlyReplaces && this.committer.proposeReplacing(entry)) {
-      return 0;
-    }
-    const removed = this.committer.propose(entry, onCommitted);
-    this.#limits.enforceAfter(entry);
-    return removed;
+    return this.failure === null ? this.#limits.propose(entry, onCommitted) : 0;
   }
 
   #commitTarget(): CommitTarget {

@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { DeliveryBatch, maxAllowanceBytes } from "../../../src/base/delivery-batch.ts";
 import { AckNumbers, AckSubject } from "../../../src/jetstream/consumer/ack/ack-subject.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
+import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { MessageMetadata } from "../../../src/jetstream/stream/read/message-metadata.ts";
@@ -19,7 +20,7 @@ function storeOf(subjects: readonly string[], firstSequence = 1): MemoryStore {
   const store = new MemoryStore({ firstSequence, cost: "memory", onWritten: () => undefined });
   for (const [index, subject] of subjects.entries()) {
     const fields = { bodyBytes: bytes("body"), bodyLength: 4, restNanos: index % 1000 };
-    store.append(newMessage({ sequence: firstSequence + index, subject, ...fields }));
+    store.append(runOfOne(newMessage({ sequence: firstSequence + index, subject, ...fields })));
   }
   return store;
 }

@@ -2,6 +2,7 @@
 // cached count, or scan.
 
 import { expect, test } from "bun:test";
+import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { Dice, newMessage, type OpenStore } from "./message-store-contract.ts";
 
@@ -22,7 +23,7 @@ export function countContract(name: string, open: OpenStore): void {
     const append = (count: number): void => {
       for (let left = count; left > 0; left--) {
         const sequence = store.state.lastSequence + 1;
-        store.append(newMessage({ sequence, subject: subjectOf(sequence) }));
+        store.append(runOfOne(newMessage({ sequence, subject: subjectOf(sequence) })));
         there.push(sequence);
       }
     };
@@ -62,7 +63,7 @@ export function countContract(name: string, open: OpenStore): void {
     const { store } = opened;
     for (let sequence = 1; sequence <= 1000; sequence++) {
       const subject = sequence <= 3 || sequence >= 999 ? "key" : "other";
-      store.append(newMessage({ sequence, subject }));
+      store.append(runOfOne(newMessage({ sequence, subject })));
     }
     for (const sequence of [999, 1000, 1]) {
       store.remove(sequence, false);

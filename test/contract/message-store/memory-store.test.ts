@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
+import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { countContract } from "./count-contract.ts";
@@ -34,7 +35,7 @@ describe("the memory of a memory store", () => {
     const { store } = opened("memory", 1);
     expect(store.memoryBytes).toBeLessThan(4000);
     for (let sequence = 1; sequence <= 50_000; sequence++) {
-      store.append(newMessage({ sequence, subject: `k.${sequence}` }));
+      store.append(runOfOne(newMessage({ sequence, subject: `k.${sequence}` })));
     }
     expect(store.memoryBytes).toBeGreaterThan(1_000_000);
     store.removeBelow(50_001);
@@ -47,7 +48,7 @@ describe("the memory of a memory store", () => {
     const count = 100_000;
     for (let sequence = 1; sequence <= count; sequence++) {
       store.append(
-        newMessage({ sequence, subject: "orders.new", bodyBytes: body, bodyLength: 100 }),
+        runOfOne(newMessage({ sequence, subject: "orders.new", bodyBytes: body, bodyLength: 100 })),
       );
     }
     expect(store.memoryBytes / count).toBeLessThan(12);
@@ -60,7 +61,7 @@ describe("the memory of a memory store", () => {
     for (let sequence = 1; sequence <= 60_000; sequence++) {
       // A few keys are never overwritten, so they remain among the removed messages.
       const subject = sequence % 997 === 0 ? `cold.${sequence}` : `hot.${sequence % 50}`;
-      store.append(newMessage({ sequence, subject, bodyBytes: body, bodyLength: 200 }));
+      store.append(runOfOne(newMessage({ sequence, subject, bodyBytes: body, bodyLength: 200 })));
       const before = last.get(subject);
       if (before !== undefined) {
         store.remove(before, false);
@@ -83,7 +84,7 @@ describe("the memory of a memory store", () => {
     const { store } = opened("memory", 1);
     const body = new Uint8Array(500);
     for (let sequence = 1; sequence <= 40_000; sequence++) {
-      store.append(newMessage({ sequence, bodyBytes: body, bodyLength: 500 }));
+      store.append(runOfOne(newMessage({ sequence, bodyBytes: body, bodyLength: 500 })));
       store.removeBelow(sequence - 99);
     }
     expect(store.state.messages).toBe(100);
@@ -109,7 +110,7 @@ describe("the memory of a memory store", () => {
     const count = 40_000;
     for (let sequence = 1; sequence <= count; sequence++) {
       body.fill(sequence % 251);
-      store.append(newMessage({ sequence, bodyBytes: body, bodyLength: 1000 }));
+      store.append(runOfOne(newMessage({ sequence, bodyBytes: body, bodyLength: 1000 })));
       // Ranges of messages are removed entirely, partly or not at all.
       const old = sequence - 3000;
       const stretch = Math.floor(old / 1500) % 3;

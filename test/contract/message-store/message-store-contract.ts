@@ -9,6 +9,7 @@ import {
   type MessageStore,
   messageTag,
   type NewMessage,
+  runOfOne,
 } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
@@ -240,7 +241,7 @@ class Pair {
       },
     );
     this.plain.append(message);
-    this.store.append(message);
+    this.store.append(runOfOne(message));
   }
 
   #appendRun(): void {
@@ -262,11 +263,9 @@ class Pair {
     const count = bodies.length;
     const contentBytes = subject.length * count + [...headers, ...bodies].join("").length;
     const ticket = this.store.written + 1;
-    this.store.appendRun({
+    this.store.append({
       count,
       subject: new TextBytes().set(subject),
-      firstSequence,
-      hasHeaders,
       contentBytes,
       select,
     });
@@ -311,8 +310,8 @@ export function messageStoreContract(name: string, open: OpenStore): void {
     test("appending at a much higher sequence marks the gap as deleted", async () => {
       const opened = await open(1);
       const { store } = opened;
-      store.append(newMessage({ sequence: 1 }));
-      store.append(newMessage({ sequence: 1_000_000_000_000, subject: "b" }));
+      store.append(runOfOne(newMessage({ sequence: 1 })));
+      store.append(runOfOne(newMessage({ sequence: 1_000_000_000_000, subject: "b" })));
       expect(store.state.deleted).toBe(999_999_999_998);
       const view = new MessageView();
       expect(store.next(SubjectFilter.all, 2, view)).toBe(true);
@@ -328,8 +327,8 @@ export function messageStoreContract(name: string, open: OpenStore): void {
       const { store } = opened;
       const told: number[] = [];
       store.onDurable = () => told.push(store.durable);
-      store.append(newMessage({ sequence: 1 }));
-      store.append(newMessage({ sequence: 2 }));
+      store.append(runOfOne(newMessage({ sequence: 1 })));
+      store.append(runOfOne(newMessage({ sequence: 2 })));
       const ticket = store.written;
       expect(ticket).toBeGreaterThanOrEqual(2);
       expect(told).toEqual([]);
@@ -354,11 +353,11 @@ export function messageStoreContract(name: string, open: OpenStore): void {
     test("removing below a future sequence advances the next sequence to it", async () => {
       const opened = await open(1);
       const { store } = opened;
-      store.append(newMessage({ sequence: 1 }));
+      store.append(runOfOne(newMessage({ sequence: 1 })));
       expect(store.removeBelow(100)).toBe(1);
       expect(store.state.firstSequence).toBe(100);
       expect(store.state.lastSequence).toBe(99);
-      store.append(newMessage({ sequence: 100 }));
+      store.append(runOfOne(newMessage({ sequence: 100 })));
       expect(store.state.messages).toBe(1);
       await opened.dispose();
     });
@@ -366,7 +365,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
     test("a read or search that finds nothing returns false", async () => {
       const opened = await open(1);
       const { store } = opened;
-      store.append(newMessage({ sequence: 1, subject: "a" }));
+      store.append(runOfOne(newMessage({ sequence: 1, subject: "a" })));
       const view = new MessageView();
       expect(store.read(1, view)).toBe(true);
       expect(store.next(new SubjectFilter(["b"]), 1, view)).toBe(false);
@@ -382,7 +381,9 @@ export function messageStoreContract(name: string, open: OpenStore): void {
       for (const [index, size] of sizes.entries()) {
         const body = Uint8Array.from({ length: size }, (_, at) => (at * 7 + index) & 255);
         store.append(
-          newMessage({ sequence: index + 1, bodyBytes: body, bodyLength: size, subject: "s.t" }),
+          runOfOne(
+            newMessage({ sequence: index + 1, bodyBytes: body, bodyLength: size, subject: "s.t" }),
+          ),
         );
       }
       await opened.commit();
@@ -401,7 +402,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
       const count = 10_000;
       for (let sequence = 1; sequence <= count; sequence++) {
         const subject = sequence === 7000 ? "rare.one" : `often.${sequence % 10}`;
-        store.append(newMessage({ sequence, subject }));
+        store.append(runOfOne(newMessage({ sequence, subject })));
       }
       await opened.commit();
       const view = new MessageView();
@@ -427,7 +428,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
         for (let left = count; left > 0; left--) {
           const sequence = store.state.lastSequence + 1;
           const number = dice.below(50);
-          store.append(newMessage({ sequence, subject: `s.${number}` }));
+          store.append(runOfOne(newMessage({ sequence, subject: `s.${number}` })));
           if (number === 7) {
             there.push(sequence);
           }

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { DeliveryBatch, maxAllowanceBytes } from "../../../src/base/delivery-batch.ts";
-import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";
+import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { plainImplementation, wasmImplementationsFound } from "../fabric/fabric-implementations.ts";
@@ -16,17 +16,19 @@ function fill(store: MessageStore, dice: Dice, count: number): void {
     const headers = bytes(dice.below(4) === 0 ? `NATS/1.0\r\nN: ${sequence}\r\n\r\n` : "");
     const body = bytes(`${sequence};`.repeat(dice.below(200) === 0 ? 4000 : dice.below(60)));
     store.append(
-      newMessage({
-        sequence,
-        subject: `s.${dice.below(100)}`,
-        timeMicros: 1_700_000_000_000_000 + sequence,
-        restNanos: dice.below(1000),
-        headerBytes: headers,
-        headerLength: headers.length,
-        bodyBytes: body,
-        bodyLength: body.length,
-        expiresMicros: dice.below(10) === 0 ? 1_900_000_000_000_000 : 0,
-      }),
+      runOfOne(
+        newMessage({
+          sequence,
+          subject: `s.${dice.below(100)}`,
+          timeMicros: 1_700_000_000_000_000 + sequence,
+          restNanos: dice.below(1000),
+          headerBytes: headers,
+          headerLength: headers.length,
+          bodyBytes: body,
+          bodyLength: body.length,
+          expiresMicros: dice.below(10) === 0 ? 1_900_000_000_000_000 : 0,
+        }),
+      ),
     );
     if (dice.below(400) === 0) {
       store.remove(sequence - dice.below(Math.min(sequence, 300)), dice.below(2) === 0);
@@ -81,11 +83,13 @@ export function damagedRecordsContract(open: OpenStore, damage: () => void): voi
     const dice = new Dice(4);
     for (let sequence = 1; sequence <= 2000; sequence++) {
       opened.store.append(
-        newMessage({
-          sequence,
-          bodyBytes: bytes(`<${sequence}>`),
-          bodyLength: `<${sequence}>`.length,
-        }),
+        runOfOne(
+          newMessage({
+            sequence,
+            bodyBytes: bytes(`<${sequence}>`),
+            bodyLength: `<${sequence}>`.length,
+          }),
+        ),
       );
     }
     await opened.commit();

@@ -1,6 +1,7 @@
 // Checks that a compaction which is overtaken by removals leaves nothing behind.
 
 import { expect, test } from "bun:test";
+import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { newMessage } from "../../contract/message-store/message-store-contract.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -21,7 +22,7 @@ test("the temporary file is removed when the segment is emptied during its compa
     [...disk.files().keys()].filter((path) => path.endsWith(".log.tmp"));
   const body = { bodyBytes: new Uint8Array(1000), bodyLength: 1000 };
   for (let sequence = 1; sequence <= 15; sequence++) {
-    store.append(newMessage({ sequence, subject: "s", ...body }));
+    store.append(runOfOne(newMessage({ sequence, subject: "s", ...body })));
     await time.until(() => store.durable === store.written);
   }
   store.removeBelow(9);

@@ -2,7 +2,11 @@
 // unreported loss, and no loss beyond the damaged record.
 
 import { describe, expect, test } from "bun:test";
-import type { LostMessages, MessageStore } from "../../../src/jetstream/store/message-store.ts";
+import {
+  type LostMessages,
+  type MessageStore,
+  runOfOne,
+} from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
@@ -46,20 +50,22 @@ function open(disk: SimulatedDisk, time: SimulatedTime, variety: StoreVariety): 
 
 function append(store: MessageStore, sequence: number, text: string): void {
   const bodyBytes = encoder.encode(text);
-  store.append({
-    sequence,
-    timeMicros: 1_700_000_000_000_000 + sequence,
-    restNanos: sequence,
-    subject: `subject.${sequence % 3}`,
-    headerBytes: bodyBytes,
-    headerStart: 0,
-    headerLength: 0,
-    bodyBytes,
-    bodyStart: 0,
-    bodyLength: bodyBytes.length,
-    expiresMicros: 0,
-    tags: 0,
-  });
+  store.append(
+    runOfOne({
+      sequence,
+      timeMicros: 1_700_000_000_000_000 + sequence,
+      restNanos: sequence,
+      subject: `subject.${sequence % 3}`,
+      headerBytes: bodyBytes,
+      headerStart: 0,
+      headerLength: 0,
+      bodyBytes,
+      bodyStart: 0,
+      bodyLength: bodyBytes.length,
+      expiresMicros: 0,
+      tags: 0,
+    }),
+  );
 }
 
 /** Returns the store's files after a clean shutdown or after a process kill. */

@@ -5,7 +5,11 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { openFileStores } from "../../../src/jetstream/store/file-stores.ts";
 import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
-import type { MessageStore, NewMessage } from "../../../src/jetstream/store/message-store.ts";
+import {
+  type MessageStore,
+  type NewMessage,
+  runOfOne,
+} from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import { KeepingLog } from "../host/keeping-log.ts";
@@ -82,12 +86,12 @@ test("long messages are stored correctly, including those erased before they wer
   disk.makeDirectory("/data");
   const { stores, store } = open(disk, time, log);
   for (const sequence of [1, 2, 3]) {
-    store.append(longMessage(sequence));
+    store.append(runOfOne(longMessage(sequence)));
   }
   expect(store.remove(2, true)).toBe(true);
   stores.commitTurn();
   await time.until(() => store.durable === store.written);
-  store.append(longMessage(4));
+  store.append(runOfOne(longMessage(4)));
   stores.commitTurn();
   await time.until(() => store.durable === store.written);
   checkBodies(store, [1, 3, 4]);

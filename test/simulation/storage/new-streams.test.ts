@@ -1,8 +1,11 @@
 // Tests streams that accept messages while their stored configuration is not yet durable.
 
 import { expect, test } from "bun:test";
-import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";
-import { emptyMessage } from "../../../src/jetstream/store/message-store.ts";
+import {
+  emptyMessage,
+  type MessageStore,
+  runOfOne,
+} from "../../../src/jetstream/store/message-store.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import { seeds } from "../../support/seeds.ts";
 import { KeepingLog } from "../host/keeping-log.ts";
@@ -36,7 +39,7 @@ function begin(seed: number, syncIntervalMillis: number): Scene {
     isAsync: false,
     isNew: true,
   });
-  store.append({ ...emptyMessage(), sequence: 1, timeMicros: 1, subject: "s.early" });
+  store.append(runOfOne({ ...emptyMessage(), sequence: 1, timeMicros: 1, subject: "s.early" }));
   stores.commitTurn();
   return { disk, time, random, stores, store };
 }
@@ -129,7 +132,7 @@ test.each([
     firstSequence: 1,
     isAsync: false,
   });
-  store.append({ ...emptyMessage(), sequence: 1, timeMicros: 1, subject: "s.first" });
+  store.append(runOfOne({ ...emptyMessage(), sequence: 1, timeMicros: 1, subject: "s.first" }));
   stores.commitTurn();
   await time.until(() => store.durable === store.written);
   expect([log.complaints.length, store.state.messages, store.lost]).toEqual([complaints, 1, null]);

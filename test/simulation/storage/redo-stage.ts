@@ -2,7 +2,11 @@
 
 import { expect } from "bun:test";
 import { SilentLog } from "../../../src/host/silent-log.ts";
-import { emptyMessage, type MessageStore } from "../../../src/jetstream/store/message-store.ts";
+import {
+  emptyMessage,
+  type MessageStore,
+  runOfOne,
+} from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { StateJournal } from "../../../src/jetstream/store/state-journal.ts";
 import type { Stores, StreamLocation } from "../../../src/jetstream/store/stores.ts";
@@ -42,7 +46,7 @@ export class StagedStream {
     const bodyBytes = encoder.encode(text);
     const content = { subject: "s", bodyBytes, bodyLength: bodyBytes.length };
     if (store.failure === null) {
-      store.append({ ...emptyMessage(), ...content, sequence, timeMicros: sequence });
+      store.append(runOfOne({ ...emptyMessage(), ...content, sequence, timeMicros: sequence }));
       this.#messages.set(sequence, { text, added: store.written, removed: Infinity });
     }
     return sequence;

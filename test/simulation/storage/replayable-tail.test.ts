@@ -2,7 +2,7 @@
 // its earlier states, and never have a gap that replay would not fill.
 
 import { expect, test } from "bun:test";
-import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";
+import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageDraft } from "../../../src/jetstream/stream/publish/message-draft.ts";
 import { maxWriteDelayMillis } from "../../../src/storage/file/group-commit.ts";
 import { seeds } from "../../support/seeds.ts";
@@ -19,7 +19,7 @@ function append(store: MessageStore, bytes: number): void {
   draft.timeMicros = 1_700_000_000_000_000 + draft.sequence;
   draft.subject = "s";
   draft.setBody(new Uint8Array(bytes).fill(65));
-  store.append(draft);
+  store.append(runOfOne(draft));
 }
 
 test("after a power failure a replica's store ends before the first missing message, and reports no loss", () => {

@@ -1,7 +1,11 @@
 // Tests restoring damaged messages from another copy. They must be readable immediately and after the next restart.
 
 import { expect, test } from "bun:test";
-import type { MessageStore, NewMessage } from "../../../src/jetstream/store/message-store.ts";
+import {
+  type MessageStore,
+  type NewMessage,
+  runOfOne,
+} from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
@@ -50,7 +54,7 @@ async function storedFiles(variety: StoreVariety): Promise<ReadonlyMap<string, U
   const stores = openStores(disk, time, new SimulatedRandom(1), variety);
   const store = stores.openMessages(place, options);
   for (let sequence = 1; sequence <= count; sequence++) {
-    store.append(messageOf(sequence));
+    store.append(runOfOne(messageOf(sequence)));
     stores.commitTurn();
     await time.until(() => store.durable === store.written);
   }

@@ -1,7 +1,7 @@
 // Checks the scrubber on a single store: what it finds and repairs, how fast it reads, and that it resumes after a restart.
 
 import { expect, test } from "bun:test";
-import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";
+import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import { newMessage } from "../../contract/message-store/message-store-contract.ts";
@@ -37,7 +37,7 @@ class Stage {
 
   async fill(bodyLength = 100): Promise<void> {
     for (let sequence = 1; sequence <= count; sequence++) {
-      this.store.append(messageOf(sequence, bodyLength));
+      this.store.append(runOfOne(messageOf(sequence, bodyLength)));
       await this.time.until(() => this.store.durable === this.store.written);
     }
   }

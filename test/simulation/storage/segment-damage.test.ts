@@ -2,6 +2,7 @@
 // checkpoint, and the other segments must keep all of theirs.
 
 import { describe, expect, test } from "bun:test";
+import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { newMessage } from "../../contract/message-store/message-store-contract.ts";
@@ -33,7 +34,9 @@ async function filesOf(): Promise<Map<string, Uint8Array>> {
   };
   for (let sequence = 1; sequence <= count; sequence++) {
     const bodyBytes = new Uint8Array(50).fill(sequence);
-    store.append(newMessage({ sequence, subject: `s.${sequence % 4}`, bodyBytes, bodyLength: 50 }));
+    store.append(
+      runOfOne(newMessage({ sequence, subject: `s.${sequence % 4}`, bodyBytes, bodyLength: 50 })),
+    );
     if (sequence % 3 === 0) {
       await settle();
     }

@@ -13,6 +13,7 @@ import {
   type MessageStore,
   messageTag,
   type NewMessage,
+  runOfOne,
 } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
@@ -151,7 +152,7 @@ export class StoreStage {
       expiresMicros: random.isOne(5) ? this.#lastTimeMicros + 1000 : 0,
       tags,
     };
-    store.append(message);
+    store.append(runOfOne(message));
     const { subject } = message;
     this.#messages.set(sequence, {
       text: textOf(message),
@@ -191,11 +192,9 @@ export class StoreStage {
     };
     const count = lengths.length;
     const contentBytes = lengths.reduce((sum, length) => sum + subject.length + length, 0);
-    store.appendRun({
+    store.append({
       count,
       subject: new TextBytes().set(subject),
-      firstSequence,
-      hasHeaders: false,
       contentBytes,
       select,
     });

@@ -12,6 +12,7 @@ import {
   snapshotTag,
 } from "../../../src/jetstream/replica/stream-snapshot.ts";
 import { FileStore } from "../../../src/jetstream/store/file-store.ts";
+import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import type { Received } from "../host/simulated-client.ts";
 import type { SimulatedDisk } from "../host/simulated-disk.ts";
 import { agreedReplica } from "./replica-comparison.ts";
@@ -412,14 +413,17 @@ test("messages that a snapshot of the previous release omits are kept or fetched
 });
 
 test("a message with a valid checksum but different contents is replaced", async () => {
-  const { appendRun } = FileStore.prototype;
+  const { append } = FileStore.prototype;
   let appends = 0;
-  spyOn(FileStore.prototype, "appendRun").mockImplementation(function (this: FileStore, run) {
+  spyOn(FileStore.prototype, "append").mockImplementation(function (this: FileStore, run) {
     const message = run.select(0);
     if (message.sequence === 7 && ++appends === 2) {
-      this.append({ ...message, subject: run.subject.text, bodyStart: message.bodyStart - 1 });
+      append.call(
+        this,
+        runOfOne({ ...message, subject: run.subject.text, bodyStart: message.bodyStart - 1 }),
+      );
     } else {
-      appendRun.call(this, run);
+      append.call(this, run);
     }
   });
   const cluster = new StreamCluster(57);

@@ -1,6 +1,7 @@
 // A work queue or an interest stream with deduplication. Every acknowledged message must reach each consumer and then leave every
 // replica, and every replica must still recognise its id as a duplicate.
 
+import { sequenceOfId } from "../../support/jetstream/stream-difference.ts";
 import { CheckedConsumer } from "./checked-consumer.ts";
 import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
 import { type Load, Publisher, success, type Workload } from "./workload.ts";
@@ -58,7 +59,7 @@ export class QueueWorkload implements Workload {
     for (const [at, { view }] of localReplicas(cluster, "Q")) {
       const forgotten = [...acknowledged].filter(
         ([sequence, id]) =>
-          view.sequenceOfMessageId(id) !== sequence && !this.#mayBeForgotten(sequence, id),
+          sequenceOfId(view, id) !== sequence && !this.#mayBeForgotten(sequence, id),
       );
       if (forgotten.length > 0) {
         const ids = forgotten.map(([, id]) => id).join(" ");

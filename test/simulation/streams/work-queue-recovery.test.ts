@@ -2,6 +2,7 @@
 // stream.
 
 import { expect, test } from "bun:test";
+import { sequenceOfId } from "../../support/jetstream/stream-difference.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -50,7 +51,7 @@ async function expectAllIdsEverywhere(cluster: StreamCluster): Promise<void> {
   const replicas = [...localReplicas(cluster, "Q").values()];
   expect(replicas.map(({ store }) => store.state.messages)).toEqual([0, 0, 0]);
   const known = replicas.map(({ view }) =>
-    sequences.map((sequence) => view.sequenceOfMessageId(`m${sequence}`)),
+    sequences.map((sequence) => sequenceOfId(view, `m${sequence}`)),
   );
   expect(known).toEqual([sequences, sequences, sequences]);
 }

@@ -1,5 +1,6 @@
 // Records everything that happens to an unreplicated stream and its consumers as the log entries that a replica would follow.
 
+import { ChangesWriter } from "../../../src/jetstream/replica/changes-writer.ts";
 import { ConsumerRecorder } from "../../../src/jetstream/replica/consumer-recorder.ts";
 import { EntryWriter } from "../../../src/jetstream/replica/entry-writer.ts";
 import type { EntryLog } from "../../../src/jetstream/stream/committer.ts";
@@ -8,6 +9,7 @@ import type { StreamEntry } from "../../../src/jetstream/stream/stream-entry.ts"
 export class EntryRecorder implements EntryLog {
   readonly consumers: ConsumerRecorder;
   readonly #writer: EntryWriter;
+  readonly #changes: ChangesWriter = new ChangesWriter();
   readonly #keep: (entry: Uint8Array) => void;
 
   /** `keep` may retain the bytes that it receives; they are never modified. */
@@ -19,7 +21,12 @@ export class EntryRecorder implements EntryLog {
 
   add(entry: StreamEntry): void {
     this.consumers.before(entry);
-    this.#keep(this.#writer.write(entry).slice());
+    if (entry.kind === "append" && entry.replaces) {
+      this.#changes.add(entry);
+      this.#keep(this.#changes.take());
+    } else {
+      this.#keep(this.#writer.write(entry).slice());
+    }
   }
 
   /** Writes the consumers' pending changes. Called at the end of a turn. */

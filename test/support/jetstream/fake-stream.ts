@@ -3,6 +3,7 @@
 
 import type { AccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
+import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
@@ -40,20 +41,22 @@ export class FakeStream implements StreamAccess {
 
   /** Stores a message. It is not visible until show() is called. */
   add(subject: string, timeMicros: number, body: Uint8Array = encoder.encode("x")): void {
-    this.store.append({
-      sequence: this.store.state.lastSequence + 1,
-      timeMicros,
-      restNanos: 0,
-      subject,
-      headerBytes: none,
-      headerStart: 0,
-      headerLength: 0,
-      bodyBytes: body,
-      bodyStart: 0,
-      bodyLength: body.length,
-      expiresMicros: 0,
-      tags: 0,
-    });
+    this.store.append(
+      runOfOne({
+        sequence: this.store.state.lastSequence + 1,
+        timeMicros,
+        restNanos: 0,
+        subject,
+        headerBytes: none,
+        headerStart: 0,
+        headerLength: 0,
+        bodyBytes: body,
+        bodyStart: 0,
+        bodyLength: body.length,
+        expiresMicros: 0,
+        tags: 0,
+      }),
+    );
     for (const [listener, listening] of this.#listeners) {
       if (listener.filter.matches(subject)) {
         listening.stored++;

@@ -15,7 +15,11 @@ import type { Engine } from "../../../src/jetstream/engine.ts";
 import type { ConsumerRecorder } from "../../../src/jetstream/replica/consumer-recorder.ts";
 import { StreamReplica } from "../../../src/jetstream/replica/stream-replica.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
-import { type MessageStore, messageTag } from "../../../src/jetstream/store/message-store.ts";
+import {
+  type MessageStore,
+  messageTag,
+  runOfOne,
+} from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { StateJournal } from "../../../src/jetstream/store/state-journal.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
@@ -332,20 +336,22 @@ function checkHosted({ stream, consumerSet }: AccountStream): void {
 function copyMessages(from: MessageStore, to: MessageStore): void {
   const view = new MessageView();
   for (let next = 1; from.next(SubjectFilter.all, next, view); next = view.sequence + 1) {
-    to.append({
-      sequence: view.sequence,
-      timeMicros: view.timeMicros,
-      restNanos: view.restNanos,
-      subject: view.subject,
-      headerBytes: view.bytes,
-      headerStart: view.headerStart,
-      headerLength: view.headerLength,
-      bodyBytes: view.bytes,
-      bodyStart: view.bodyStart,
-      bodyLength: view.bodyLength,
-      expiresMicros: view.expiresMicros,
-      tags: view.headerLength > 0 ? messageTag.messageId : 0,
-    });
+    to.append(
+      runOfOne({
+        sequence: view.sequence,
+        timeMicros: view.timeMicros,
+        restNanos: view.restNanos,
+        subject: view.subject,
+        headerBytes: view.bytes,
+        headerStart: view.headerStart,
+        headerLength: view.headerLength,
+        bodyBytes: view.bytes,
+        bodyStart: view.bodyStart,
+        bodyLength: view.bodyLength,
+        expiresMicros: view.expiresMicros,
+        tags: view.headerLength > 0 ? messageTag.messageId : 0,
+      }),
+    );
   }
   to.removeBelow(from.state.firstSequence);
   to.skipTo(from.state.lastSequence + 1);

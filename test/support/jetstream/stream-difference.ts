@@ -4,7 +4,9 @@ import { equalBytes } from "../../../src/base/bytes.ts";
 import { sortedMap } from "../../../src/formats/go-json.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
+import { IdHash } from "../../../src/jetstream/stream/publish/id-hash.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
+import type { StreamView } from "../../../src/jetstream/stream/stream-view.ts";
 
 /** Describes the difference, or returns null if there is none. */
 export function streamDifference(one: Stream, other: Stream): string | null {
@@ -78,5 +80,12 @@ function messageDifference(one: Stream, other: Stream): string | null {
 function hasSameId(one: Stream, other: Stream, message: MessageView): boolean {
   const text = new TextDecoder("latin1").decode(message.headers);
   const id = /\r\nNats-Msg-Id: ?([^\r]*)\r\n/.exec(text)?.[1] ?? "";
-  return id === "" || one.view.sequenceOfMessageId(id) === other.view.sequenceOfMessageId(id);
+  return id === "" || sequenceOfId(one.view, id) === sequenceOfId(other.view, id);
+}
+
+/** Returns the sequence of the message with this ID in the duplicate window, or 0. */
+export function sequenceOfId(view: StreamView, id: string): number {
+  const hash = new IdHash();
+  hash.ofText(id);
+  return view.sequenceOfId(hash);
 }

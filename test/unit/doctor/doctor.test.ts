@@ -6,7 +6,7 @@ import { defaultJetStreamOptions } from "../../../src/config/options/options.ts"
 import { examineServer } from "../../../src/doctor/server-examination.ts";
 import { examineStore } from "../../../src/doctor/store-examination.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
-import { emptyMessage } from "../../../src/jetstream/store/message-store.ts";
+import { emptyMessage, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { encodeStreamDescription } from "../../../src/jetstream/stream/config/stream-config-json.ts";
 import { type Diagnostic, formatRanges } from "../../../src/monitor/diagnosis/diagnostic.ts";
 import { openStores } from "../../../src/server/jetstream-stores.ts";
@@ -37,7 +37,9 @@ beforeAll(async () => {
   stores.describeStream(place, description, () => described.resolve());
   const bodyBytes = new Uint8Array(1000).fill(120);
   for (let sequence = 1; sequence <= 100; sequence++) {
-    store.append({ ...emptyMessage(), sequence, subject: "s", bodyBytes, bodyLength: 1000 });
+    store.append(
+      runOfOne({ ...emptyMessage(), sequence, subject: "s", bodyBytes, bodyLength: 1000 }),
+    );
   }
   stores.commitTurn();
   await described.promise;

@@ -8,6 +8,7 @@ import {
   type MessageStore,
   messageTag,
   type NewMessage,
+  runOfOne,
 } from "../../store/message-store.ts";
 import { expiryOf, parseTtl } from "../../stream/publish/message-ttl.ts";
 import { NatsHeaders, natsHeader } from "../../stream/publish/nats-headers.ts";
@@ -68,7 +69,7 @@ export class RestoredMessages {
     if (message.expiresMicros > 0 && message.expiresMicros <= this.#nowMicros) {
       this.#store.skipTo(parts.sequence + 1);
     } else {
-      this.#store.append(message);
+      this.#store.append(runOfOne(message));
     }
   }
 

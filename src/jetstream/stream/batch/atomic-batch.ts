@@ -175,10 +175,7 @@ export class AtomicBatches {
       return apiErrors.atomicPublishUnsupportedHeaderBatch("Nats-Expected-Last-Msg-Id");
     }
     const admission = this.#core.publishing.admission.admit(draft, view);
-    if (
-      admission.duplicateOf > 0 ||
-      (draft.messageId !== "" && view.hasMessageId(draft.messageId))
-    ) {
+    if (admission.duplicateOf > 0 || (draft.hasId && view.hasMessageId(draft.id.text))) {
       return apiErrors.atomicPublishContainsDuplicateMessage;
     }
     const isRightSequence = admission.error === null;

@@ -3,7 +3,8 @@
 
 import { matches } from "../../../subjects/overlap.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
-import { type CostKind, messageCost } from "../../store/message-cost.ts";
+import type { CostKind } from "../../store/message-cost.ts";
+import type { IdHash } from "../publish/id-hash.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
 import type { StreamView } from "../stream-view.ts";
 
@@ -45,16 +46,11 @@ export class BatchView implements StagedView {
   /** Appends an admitted message to the view. */
   add(draft: MessageDraft): void {
     this.#drafts.push(draft);
-    const cost = messageCost(
-      this.#costKind,
-      draft.subject.length,
-      draft.headerLength,
-      draft.bodyLength,
-    );
+    const cost = draft.cost(this.#costKind);
     this.#bytes += cost;
     this.#wantedBytes += draft.isUnwanted ? 0 : cost;
-    if (draft.messageId !== "") {
-      this.#messageIds.add(draft.messageId);
+    if (draft.hasId) {
+      this.#messageIds.add(draft.id.text);
     }
     const found = this.#subjects.get(draft.subject);
     if (found === undefined) {
@@ -84,11 +80,11 @@ export class BatchView implements StagedView {
   }
 
   get lastMessageId(): string {
-    return this.#drafts.at(-1)?.messageId ?? this.#stored.lastMessageId;
+    return this.#drafts.at(-1)?.id.text ?? this.#stored.lastMessageId;
   }
 
-  sequenceOfMessageId(id: string): number {
-    return this.#stored.sequenceOfMessageId(id);
+  sequenceOfId(id: IdHash): number {
+    return this.#stored.sequenceOfId(id);
   }
 
   lastSequenceOf(subject: string): number {

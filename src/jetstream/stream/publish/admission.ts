@@ -1,21 +1,24 @@
-// Runs the admission rules for a message in order and stops at the first rejection. The rules change nothing but the draft.
-// Messages from a mirror, a source or the server itself skip the rules that apply only to clients.
+// Runs the admission rules for a run of messages in order. Each rule rejects the first message, or returns how many leading messages
+// it is certain to admit; the others start the next run. The rules change nothing but the draft. Messages from a mirror, a source or
+// the server itself skip the rules that apply only to clients.
 
 import { containedError, unexpectedErrorText } from "../../../base/input-guard.ts";
+import type { TextBytes } from "../../../base/text-bytes.ts";
 import type { Log } from "../../../ports/log.ts";
 import type { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../../api-error.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { UnreadableError } from "../../store/unreadable.ts";
+import type { StreamConfig } from "../config/stream-config.ts";
 import { type SchedulingStream, scheduleRefusal } from "../schedule/schedule-rules.ts";
 import type { StorageBudget, StreamSettings } from "../stream-deps.ts";
 import type { StreamView } from "../stream-view.ts";
 import { addToCounter, incrementRefusal } from "./counter.ts";
-import type { MessageDraft } from "./message-draft.ts";
+import { IdHash, RunIds } from "./id-hash.ts";
+import { type MessageDraft, maxRunMessages } from "./message-draft.ts";
 import { ttlDisabledRefusal, ttlRefusal } from "./message-ttl.ts";
 import { natsHeader } from "./nats-headers.ts";
 import {
-  duplicateOf,
   expectedMessageIdRefusal,
   expectedSequenceRefusal,
   expectedStreamRefusal,
@@ -24,12 +27,12 @@ import {
   sourceHeaderRefusal,
 } from "./rules/headers.ts";
 import {
-  costOf,
-  fullRefusal,
-  overdraftOf,
-  recordSizeRefusal,
-  sequenceRefusal,
-  sizeRefusal,
+  type Admitted,
+  budgetRule,
+  limitsRule,
+  recordSizeRule,
+  sequenceRule,
+  sizeRule,
 } from "./rules/limits.ts";
 
 /** The parts of the stream that the rules use. */
@@ -38,8 +41,12 @@ export interface AdmittingStream extends SchedulingStream {
   readonly settings: StreamSettings;
   readonly log: Log;
   /** Whether any consumer's filter matches this subject. */
-  isWanted(subject: string): boolean;
+  isWanted(subject: TextBytes): boolean;
 }
+
+// All streams share these, because one run is admitted and proposed at a time.
+const hash: IdHash = new IdHash();
+const runIds: RunIds = new RunIds(maxRunMessages);
 
 /** Holds the result of `admit` in its own fields, which are valid until the next call. */
 export class Admission {
@@ -53,18 +60,27 @@ export class Admission {
     this.#stream = stream;
   }
 
-  /** Records the rules' decisions in the draft, which must have its untransformed subject set and its headers parsed. */
+  /**
+   * Shortens the draft to the admitted messages, or to the first if it is rejected or a duplicate, and records the rules' decisions
+   * in it. The draft must have its untransformed subject set and its headers parsed.
+   */
   admit(draft: MessageDraft, view: StreamView): this {
+    this.error = null;
     this.duplicateOf = 0;
     draft.isUnwanted = false;
     try {
-      this.error = this.#refusal(draft, view);
+      this.#runRules(draft, view);
     } catch (error) {
-      this.duplicateOf = 0;
-      this.error =
-        error instanceof UnreadableError
-          ? apiErrors.streamStoreFailed(unreadableNow)
-          : this.contain(error);
+      const isUnreadable = error instanceof UnreadableError;
+      if (isUnreadable && draft.total > 1) {
+        // The first message may not depend on the read that failed.
+        draft.shorten(1);
+        return this.admit(draft, view);
+      }
+      this.#keeps(
+        draft,
+        isUnreadable ? apiErrors.streamStoreFailed(unreadableNow) : this.contain(error),
+      );
     }
     return this;
   }
@@ -76,57 +92,59 @@ export class Admission {
     return apiErrors.streamStoreFailed(unexpectedErrorText);
   }
 
-  #refusal(draft: MessageDraft, view: StreamView): ApiError | null {
-    const { config, store, settings } = this.#stream;
-    const { transform } = this;
-    if (transform !== null) {
-      draft.subject = transform.apply(draft.subject) ?? draft.subject;
-    }
-    if (config.sealed) {
-      return apiErrors.streamSealed;
-    }
-    const oversized = sizeRefusal(draft, config);
-    if (oversized !== null) {
-      return oversized;
-    }
-    if (draft.headers.count > 0) {
-      const refusal = this.#headerRefusal(draft, view);
-      if (refusal !== null || this.duplicateOf > 0) {
-        return refusal;
-      }
-    }
-    const broken = config.allowCounter
-      ? addToCounter(draft, view, store, settings.maxPayload)
-      : null;
-    // The size is checked again because counters and schedules can enlarge a message.
+  #runRules(draft: MessageDraft, view: StreamView): boolean {
+    const { config, budget } = this.#stream;
     return (
-      broken ??
-      sizeRefusal(draft, config) ??
-      sequenceRefusal(view) ??
-      this.#roomRefusal(draft, view)
+      this.#keeps(draft, this.#transformRule(draft)) &&
+      this.#keeps(draft, config.sealed ? apiErrors.streamSealed : draft.total) &&
+      this.#keeps(draft, sizeRule(draft, config)) &&
+      this.#keeps(draft, this.#headerRule(draft, view)) &&
+      this.#keeps(draft, this.#rewritingRule(draft, view)) &&
+      this.#keeps(draft, sequenceRule(draft, view)) &&
+      this.#keeps(draft, this.#interestRule(draft)) &&
+      this.#keeps(draft, storageHeaderRule(draft, config)) &&
+      this.#keeps(draft, budgetRule(draft, config, view, budget)) &&
+      this.#keeps(draft, recordSizeRule(draft, config)) &&
+      this.#keeps(draft, limitsRule(draft, config, view))
     );
   }
 
-  #headerRefusal(draft: MessageDraft, view: StreamView): ApiError | null {
+  /** Takes the result of a rule. Returns whether the next rule must run. */
+  #keeps(draft: MessageDraft, admitted: Admitted): boolean {
+    if (typeof admitted !== "number") {
+      this.error = admitted;
+      draft.shorten(1);
+      return false;
+    }
+    if (admitted < draft.total) {
+      draft.shorten(admitted);
+    }
+    return admitted > 0;
+  }
+
+  /** A transform may map the same subject differently each time. */
+  #transformRule(draft: MessageDraft): Admitted {
+    if (this.transform === null) {
+      return draft.total;
+    }
+    draft.subject = this.transform.apply(draft.subject) ?? draft.subject;
+    return 1;
+  }
+
+  #headerRule(draft: MessageDraft, view: StreamView): Admitted {
     const { config } = this.#stream;
-    const hasOnlyId = draft.headers.hasOnly(natsHeader.messageId);
-    const early = hasOnlyId
-      ? null
-      : (incrementRefusal(draft, config) ??
-        expectedStreamRefusal(draft, config.name) ??
-        ttlDisabledRefusal(draft, config));
-    if (early !== null) {
-      return early;
+    if (draft.headers.count === 0 || draft.headers.hasOnly(natsHeader.messageId)) {
+      return this.#duplicateRule(draft, view);
     }
     // Duplicates are checked before expected sequences, so that a retried publish is reported as a duplicate and not as a
     // conflict.
-    const known = duplicateOf(draft, view);
-    if (known > 0 && config.mirror === null) {
-      this.duplicateOf = known;
-      return null;
-    }
-    if (hasOnlyId) {
-      return null;
+    const admitted =
+      incrementRefusal(draft, config) ??
+      expectedStreamRefusal(draft, config.name) ??
+      ttlDisabledRefusal(draft, config) ??
+      this.#duplicateRule(draft, view);
+    if (admitted !== 1) {
+      return admitted;
     }
     return (
       expectedSubjectSequenceRefusal(draft, view) ??
@@ -134,37 +152,69 @@ export class Admission {
       scheduleRefusal(draft, view, this.#stream) ??
       sourceHeaderRefusal(draft) ??
       expectedMessageIdRefusal(draft, view) ??
-      rollupRefusal(draft, config)
+      rollupRefusal(draft, config) ??
+      1
     );
   }
 
-  #roomRefusal(draft: MessageDraft, view: StreamView): ApiError | null {
-    const { config, budget } = this.#stream;
-    if (config.retention === "interest" && !this.#stream.isWanted(draft.subject)) {
-      draft.isUnwanted = true;
-      return null;
+  /** Admits the messages before the first one whose ID is in the duplicate window or earlier in the run. */
+  #duplicateRule(draft: MessageDraft, view: StreamView): Admitted {
+    if (!draft.hasId || this.#stream.config.mirror !== null) {
+      return draft.total;
     }
-    const expiry = draft.headers.count > 0 ? ttlRefusal(draft, config) : null;
-    if (expiry !== null) {
-      return expiry;
+    draft.idHashes = null;
+    runIds.clear();
+    let count = 0;
+    for (; count < draft.total; count++) {
+      draft.hashId(count, hash);
+      const known = view.sequenceOfId(hash);
+      if (known > 0 || !runIds.add(hash)) {
+        this.duplicateOf = count === 0 ? known : 0;
+        break;
+      }
     }
-    const cost = costOf(draft, config);
-    tag(draft);
-    return (
-      (cost <= budget.room() - view.addedBytesInFlight
-        ? null
-        : budget.mayStore(cost, view.bytesInFlight, overdraftOf(draft, config))) ??
-      recordSizeRefusal(cost, config) ??
-      fullRefusal(draft, config, view, cost)
-    );
+    // The hashes last only until the next admission, and the messages of an atomic batch wait longer than that.
+    draft.idHashes = count > 1 ? runIds : null;
+    return count;
+  }
+
+  /** Counters and schedules depend on the previous message of a subject. They can enlarge a message, so its size is checked again. */
+  #rewritingRule(draft: MessageDraft, view: StreamView): Admitted {
+    const { config, store, settings } = this.#stream;
+    if (!config.allowCounter && !config.allowSchedules) {
+      return draft.total;
+    }
+    draft.shorten(1);
+    const broken = config.allowCounter
+      ? addToCounter(draft, view, store, settings.maxPayload)
+      : null;
+    return broken ?? sizeRule(draft, config);
+  }
+
+  /** A message that no consumer wants only takes a sequence, so the remaining rules do not apply to it. */
+  #interestRule(draft: MessageDraft): Admitted {
+    if (this.#stream.config.retention === "interest") {
+      for (const group = draft.groups(); group.next(); ) {
+        if (!this.#stream.isWanted(group.subject)) {
+          draft.isUnwanted = group.first === 0;
+          return group.first;
+        }
+      }
+    }
+    return draft.total;
   }
 }
 
-function tag(draft: MessageDraft): void {
-  if (draft.messageId !== "") {
+/** Reads the headers that only matter to a message that is stored: its TTL, and those that recovery finds by a tag. */
+function storageHeaderRule(draft: MessageDraft, config: StreamConfig): Admitted {
+  if (draft.headers.count === 0) {
+    return draft.total;
+  }
+  if (draft.hasId) {
     draft.tags |= messageTag.messageId;
   }
   if (draft.headers.has(natsHeader.streamSource)) {
     draft.tags |= messageTag.sourced;
   }
+  return ttlRefusal(draft, config) ?? draft.total;
 }

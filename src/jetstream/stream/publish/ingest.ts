@@ -1,7 +1,8 @@
-// Receives the publishes of a stream, as one internal subscriber on all of its subjects. Plain messages go to PublishRuns.
-// For any other, it points the stream's draft at the message, without copying it, and passes the draft to Publishing.
+// Receives the publishes of a stream, as one internal subscriber on all of its subjects. It points the stream's draft at a message
+// and the plain ones that directly follow it, without copying them, and passes the draft to Publishing.
 
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
 import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
 import type { KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
 import { Fields, parseJsonObject } from "../../../formats/json-fields.ts";
@@ -9,25 +10,34 @@ import { withOnlyHeader, withoutHeader } from "../../../protocol/headers.ts";
 import { collide, matches } from "../../../subjects/overlap.ts";
 import { calloutSubjects } from "../../../subjects/reserved.ts";
 import type { AccountClient } from "../../client/account-client.ts";
-import { MessageDraft } from "./message-draft.ts";
+import { MessageDraft, maxRunMessages } from "./message-draft.ts";
 import { natsHeader, natsHeaderNames } from "./nats-headers.ts";
-import type { PublishRuns } from "./publish-runs.ts";
 import type { Publishing } from "./publishing.ts";
+import { maxHeaderBytes } from "./rules/headers.ts";
 
 const versionLength = 8;
 const carriageReturn = 0x0d;
 /** Replaces the value of Nats-Trace-Dest. It is not a valid subject, so delivering the stored message starts no trace. */
 const traceDisabled = "trace disabled";
+/** Larger messages cost so much individually that a run gains nothing. */
+const maxRunMessageBytes = maxHeaderBytes;
+/** The offset of the ID in a header block that HandoffRows.plainRows accepts: the length of the version line and "Nats-Msg-Id: ". */
+const idOffset = 23;
+/** The length of the two CRLFs after the ID. */
+const idEnd = 4;
+
+/** The published subject of the last message that was added to a run. The router delivers to one stream at a time. */
+const lastSubject: TextBytes = new TextBytes();
 
 export class Ingest implements Subscriber {
   readonly #draft: MessageDraft = new MessageDraft();
   readonly #publishing: Publishing;
-  readonly #publishRuns: PublishRuns;
   readonly #subscriptions: Map<string, Disposable> = new Map();
+  /** The length of the next run. It follows what the rules admit, so that a stream that admits few does not collect many in vain. */
+  #runLength: number = maxRunMessages;
 
-  constructor(publishing: Publishing, publishRuns: PublishRuns) {
+  constructor(publishing: Publishing) {
     this.#publishing = publishing;
-    this.#publishRuns = publishRuns;
   }
 
   /** Subscribes to exactly these subjects and drops any other subscriptions. */
@@ -73,7 +83,7 @@ export class Ingest implements Subscriber {
       trace: (subject) => this.trace(subject),
       deliver: (message) => {
         if (!overlapping.some((reserved) => matches(reserved, message.subject))) {
-          this.#publish(message);
+          this.#publish(message, 1);
         }
       },
     };
@@ -84,9 +94,7 @@ export class Ingest implements Subscriber {
   }
 
   deliver(message: PassingMessage): void {
-    if (!this.#publishRuns.take(message)) {
-      this.#publish(message);
-    }
+    this.#publish(message, this.#runLength);
   }
 
   /** Publishes a message that arrived while the stream was not subscribed. */
@@ -99,47 +107,96 @@ export class Ingest implements Subscriber {
     draft.subject = subject;
     draft.setReply(Uint8Array.from(reply, (character) => character.charCodeAt(0)));
     draft.setBody(body);
-    this.#publishDraft(headers, 0, headers.length);
+    if (this.#readHeaders(headers, 0, headers.length)) {
+      this.#publishing.publish(draft);
+    }
   }
 
-  #publish(message: PassingMessage): void {
+  /** Publishes the message and up to `maxMessages - 1` after it. The router delivers those that are not taken in a later call. */
+  #publish(message: PassingMessage, maxMessages: number): void {
     const draft = this.#draft;
+    const { rows, row } = message;
+    const { bytes } = rows;
     draft.clear();
-    const { bytes } = message;
     draft.round = message.round;
-    draft.subject = message.subject;
-    draft.replyBytes = bytes;
-    draft.replyStart = message.replyStart;
-    draft.replyLength = message.replyLength;
-    draft.bodyBytes = bytes;
-    draft.bodyStart = message.bodyStart;
-    draft.bodyLength = message.bodyLength;
-    this.#publishDraft(bytes, message.headerStart, message.headerLength);
+    if (message.isShown) {
+      draft.subject = message.subject;
+    } else {
+      draft.subjectBytes.point(bytes, rows.subjectStart(row), rows.subjectLength(row));
+    }
+    draft.setReply(bytes, rows.replyStart(row), rows.replyLength(row));
+    draft.setBody(bytes, rows.bodyStart(row), rows.bodyLength(row));
+    if (!this.#readHeaders(bytes, rows.headerStart(row), rows.headerLength(row))) {
+      return;
+    }
+    extendRun(
+      draft,
+      message,
+      maxMessages > 1 ? rows.plainRows(row, maxRunMessageBytes, maxMessages) : 1,
+    );
+    const offered = draft.total;
+    this.#publishing.publish(draft, rows, row);
+    const taken = draft.total;
+    const next = taken < offered ? taken : Math.max(this.#runLength, 2 * taken);
+    this.#runLength = Math.min(next, maxRunMessages);
+    if (offered > 1) {
+      message.take(taken - 1);
+      draft.release();
+    }
   }
 
-  #publishDraft(headerBytes: Uint8Array, headerStart: number, headerLength: number): void {
-    const draft = this.#draft;
-    if (headerLength > 0) {
-      draft.headerBytes = headerBytes;
-      draft.headerStart = headerStart;
-      draft.headerLength = headerLength;
-      try {
-        readHeaders(draft);
-      } catch (error) {
-        this.#publishing.replyError(draft, this.#publishing.admission.contain(error));
+  /** Returns false, after replying with an error, if the headers cannot be read. */
+  #readHeaders(bytes: Uint8Array, start: number, length: number): boolean {
+    try {
+      if (length > 0) {
+        readHeaders(this.#draft, bytes, start, length);
+      }
+      return true;
+    } catch (error) {
+      this.#publishing.replyError(this.#draft, this.#publishing.admission.contain(error));
+      return false;
+    }
+  }
+}
+
+/** Adds the rows after the delivered one to the draft, until it has `total` messages. */
+function extendRun(draft: MessageDraft, message: PassingMessage, total: number): void {
+  const { rows, row: firstRow, isShown } = message;
+  const { bytes } = rows;
+  let subject = draft.subjectBytes.start;
+  let subjectLength = draft.subjectBytes.length;
+  lastSubject.point(bytes, rows.subjectStart(firstRow), rows.subjectLength(firstRow));
+  for (let row = firstRow + 1; row < firstRow + total; row++) {
+    if (!lastSubject.equalsAt(bytes, rows.subjectStart(row), rows.subjectLength(row))) {
+      if (isShown) {
+        // An import has renamed only the first subject.
         return;
       }
+      subject = rows.subjectStart(row);
+      subjectLength = rows.subjectLength(row);
+      lastSubject.point(bytes, subject, subjectLength);
     }
-    this.#publishing.publish(draft);
+    const headerLength = rows.headerLength(row);
+    const idLength = headerLength === 0 ? 0 : headerLength - idOffset - idEnd;
+    draft.add(
+      subject,
+      subjectLength,
+      rows.headerStart(row),
+      headerLength,
+      rows.bodyStart(row),
+      rows.bodyLength(row),
+      idOffset,
+      idLength,
+    );
   }
 }
 
 /** Parses the headers, removes the status and Nats-Request-Info, which must not be stored, and disables tracing. */
-function readHeaders(draft: MessageDraft): void {
-  if (draft.headerBytes[draft.headerStart + versionLength] !== carriageReturn) {
-    draft.setHeaders(withoutStatus(draft.headerBlock));
+function readHeaders(draft: MessageDraft, bytes: Uint8Array, start: number, length: number): void {
+  if (bytes[start + versionLength] === carriageReturn) {
+    draft.setHeaders(bytes, start, length);
   } else {
-    draft.headers.read(draft.headerBytes, draft.headerStart, draft.headerLength);
+    draft.setHeaders(withoutStatus(bytes.subarray(start, start + length)));
   }
   if (draft.headers.has(natsHeader.requestInfo)) {
     draft.publisherReply = fastReplyIn(draft.headers.text(natsHeader.requestInfo));

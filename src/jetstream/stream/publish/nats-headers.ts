@@ -4,6 +4,7 @@
 import type { Brand } from "../../../base/brand.ts";
 import { byteTextAt } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
+import type { TextBytes } from "../../../base/text-bytes.ts";
 
 const keys = {
   messageId: "Nats-Msg-Id",
@@ -115,13 +116,11 @@ export class NatsHeaders {
       : byteTextAt(this.#bytes, start, (this.#ends[header] ?? 0) - start);
   }
 
-  /** The offset of a header's value in the parsed buffer, or -1 if the header is absent. */
-  startOf(header: NatsHeader): number {
-    return this.#starts[header] ?? absent;
-  }
-
-  isParsedFrom(bytes: Uint8Array): boolean {
-    return bytes === this.#bytes;
+  /** Points `into` at the value, which is empty if the header is absent. */
+  locate(header: NatsHeader, into: TextBytes): void {
+    const start = this.#starts[header] ?? absent;
+    const length = start === absent ? 0 : (this.#ends[header] ?? 0) - start;
+    into.point(this.#bytes, Math.max(start, 0), length);
   }
 
   /** Returns a view of the value, or null if the header is absent. */

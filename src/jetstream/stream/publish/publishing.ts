@@ -1,6 +1,8 @@
 // Implements the path of a publish through a stream: check the buffering limits, divert batch messages, run the admission rules,
 // commit, and reply. Replies wait in the AckQueue until the message is durable.
 
+import type { ReplyRows } from "../../../base/answers.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
 import type { KeptTrace } from "../../../broker/subscriber.ts";
 import { type RandomNumbers, SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -72,12 +74,24 @@ export class Publishing {
   traceOf(subject: string): KeptTrace {
     const { config } = this.#stream;
     const kept = this.admission.transform?.apply(subject) ?? subject;
-    const hasNoInterest = config.retention === "interest" && !this.#stream.isWanted(kept);
+    const hasNoInterest =
+      config.retention === "interest" && !this.#stream.isWanted(new TextBytes().set(kept));
     return { stream: config.name, subject: kept, hasNoInterest };
   }
 
-  publish(draft: MessageDraft): void {
-    if (this.#isBusy(draft) || this.#isOfBatch(draft)) {
+  /**
+   * Handles the leading messages of a run that have the same outcome, and shortens the draft to them. That is only the first message
+   * unless it is admitted. `rows` has the reply subjects from `firstRow` on; a run of one can do without.
+   */
+  publish(draft: MessageDraft, rows: ReplyRows | null = null, firstRow = 0): void {
+    const buffered = this.#bufferRule(draft);
+    // Republishing looks up the previous message of each subject before the next one is stored.
+    draft.shorten(this.#republisher === null ? buffered : 1);
+    if (buffered === 0) {
+      this.#replyBusy(draft);
+      return;
+    }
+    if (this.#isOfBatch(draft)) {
       return;
     }
     const { error, duplicateOf } = this.admission.admit(draft, this.#stream.view);
@@ -90,19 +104,21 @@ export class Publishing {
       return;
     }
     this.commit(draft);
+    const ticket = this.#stream.committer.proposed;
     if (draft.counterValue !== "") {
       this.#acknowledgeWith(draft, draft.sequence, `,"val":"${draft.counterValue}"`);
+    } else if (rows !== null && !this.#stream.config.noAck) {
+      this.#queue.acknowledgeRows(ticket, draft.sequence, rows, firstRow, draft.total);
     } else if (this.#wantsReply(draft)) {
       const { replyBytes, replyStart, replyLength } = draft;
-      const ticket = this.#stream.committer.proposed;
       this.#queue.acknowledge(ticket, draft.sequence, replyBytes, replyStart, replyLength);
-      this.#releaseIdle();
     }
+    this.#releaseIdle();
   }
 
-  /** Assigns the sequence and timestamp of an admitted message, unless they are preset, and proposes it. Sends no reply. */
+  /** Assigns the sequence and timestamp of admitted messages, unless they are preset, and proposes them. Sends no reply. */
   commit(draft: MessageDraft): void {
-    this.#settle(draft, this.#stream.view.lastSequence + 1);
+    this.#stamp(draft, this.#stream.view.lastSequence + 1);
     if (this.#republisher === null || draft.isUnwanted) {
       this.#stream.propose(draft);
     } else {
@@ -115,7 +131,7 @@ export class Publishing {
   commitBatch(drafts: readonly MessageDraft[]): void {
     const next = this.#stream.view.lastSequence + 1;
     for (const [index, draft] of drafts.entries()) {
-      this.#settle(draft, next + index);
+      this.#stamp(draft, next + index);
     }
     const entry: StreamEntry = { kind: "batch", drafts };
     if (this.#republisher === null) {
@@ -144,12 +160,12 @@ export class Publishing {
     }
   }
 
-  #settle(draft: MessageDraft, next: number): void {
+  #stamp(draft: MessageDraft, next: number): void {
     if (draft.sequence === 0) {
       draft.sequence = next;
     }
     if (draft.timeMicros === 0) {
-      draft.timeMicros = this.#clock.stamp(draft.round);
+      draft.timeMicros = this.#clock.stamp(draft.round, draft.total);
     }
     if (draft.ttlSeconds > 0 && !draft.isUnwanted) {
       draft.expiresMicros = expiryOf(draft.timeMicros, draft.ttlSeconds);
@@ -185,29 +201,37 @@ export class Publishing {
     }
   }
 
-  /** Rejects the publish immediately if too much is buffered, the store has failed or leadership is being transferred. */
-  #isBusy(draft: MessageDraft): boolean {
-    const { failure, settings, committer } = this.#stream;
+  /** Returns how many leading messages may wait for the disk now. None may if the store has failed or leadership is being transferred. */
+  #bufferRule(draft: MessageDraft): number {
+    const { failure, settings, committer, config } = this.#stream;
     const { waitingMessages, waitingBytes } = this.#visibility;
     const { refusal } = committer;
-    if (refusal === "leaving" && this.#wantsReply(draft)) {
+    const waiting = Math.max(waitingMessages + committer.waitingMessages, this.#queue.size);
+    const messages = settings.maxBufferedMessages - waiting;
+    const bytes = settings.maxBufferedBytes - waitingBytes;
+    if (failure !== null || refusal === "full" || messages <= 0 || bytes <= 0) {
+      return 0;
+    }
+    if (refusal === "leaving") {
+      // A publisher that expects no reply would not retry.
+      return this.#wantsReply(draft) ? 0 : 1;
+    }
+    return Math.min(messages, draft.countWithin(config.storage, bytes));
+  }
+
+  /** Replies at once, because the queue must not grow. */
+  #replyBusy(draft: MessageDraft): void {
+    const { failure, committer } = this.#stream;
+    if (!this.#wantsReply(draft)) {
+      return;
+    }
+    if (committer.refusal === "leaving") {
       this.#queue.sendNoResponders(replyOf(draft));
-      return true;
+    } else if (failure === null) {
+      this.#queue.refuseNow(replyOf(draft), apiErrors.streamTooManyRequests);
+    } else {
+      this.#queue.refuseNow(replyOf(draft), apiErrors.streamStoreFailed(failure));
     }
-    const isFull =
-      refusal === "full" ||
-      waitingMessages + committer.waitingMessages >= settings.maxBufferedMessages ||
-      waitingBytes >= settings.maxBufferedBytes ||
-      this.#queue.size >= settings.maxBufferedMessages;
-    if (!isFull && failure === null) {
-      return false;
-    }
-    if (this.#wantsReply(draft)) {
-      const error =
-        failure === null ? apiErrors.streamTooManyRequests : apiErrors.streamStoreFailed(failure);
-      this.#queue.refuseNow(replyOf(draft), error);
-    }
-    return true;
   }
 
   #isOfBatch(draft: MessageDraft): boolean {

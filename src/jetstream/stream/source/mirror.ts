@@ -143,17 +143,12 @@ export function fillFromOrigin(
   draft.subject = subject;
   const { bytes, headerLength } = message;
   if (headerLength > 0) {
-    draft.headerBytes = bytes;
-    draft.headerStart = message.headerStart;
-    draft.headerLength = headerLength;
-    draft.headers.read(bytes, message.headerStart, headerLength);
+    draft.setHeaders(bytes, message.headerStart, headerLength);
     if (originOnlyHeaders.some((header) => draft.headers.has(header))) {
       draft.setHeaders(withoutHeaders(draft.headerBlock, isOriginOnly));
     }
   }
-  draft.bodyBytes = bytes;
-  draft.bodyStart = message.bodyStart;
-  draft.bodyLength = message.bodyLength;
+  draft.setBody(bytes, message.bodyStart, message.bodyLength);
 }
 
 const originOnlyHeaders = [

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { StreamRestore } from "../../../../src/jetstream/api/api-context.ts";
 import type { ApiError } from "../../../../src/jetstream/api-error.ts";
 import type { ConsumerBackup } from "../../../../src/jetstream/consumer/state/consumer-backup.ts";
+import { runOfOne } from "../../../../src/jetstream/store/message-store.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
 import { askedConfig } from "../consumer/consumer-rig.ts";
@@ -41,7 +42,7 @@ function begunOf(rig: EngineRig, config: Partial<StreamConfig> = {}): StreamRest
     throw new Error("the restore should have begun");
   }
   for (const sequence of [1, 2, 3, 4, 5]) {
-    restore.store.append(newMessage({ sequence, subject: "s.a" }));
+    restore.store.append(runOfOne(newMessage({ sequence, subject: "s.a" })));
   }
   return restore;
 }
@@ -156,7 +157,7 @@ describe("a stream restored from a backup", () => {
     const { restore } = begin(rig);
     expect(restore?.refusal()).toBeNull();
     for (const sequence of [1, 2, 3, 4, 5, 6, 7]) {
-      restore?.store.append(newMessage({ sequence, subject: "s.a" }));
+      restore?.store.append(runOfOne(newMessage({ sequence, subject: "s.a" })));
     }
     expect(restore?.refusal()).toMatchObject({ errCode: 10047 });
   });

@@ -4,6 +4,7 @@ import { expect, spyOn, test } from "bun:test";
 import { ChangesReader, isChanges } from "../../../../src/jetstream/replica/changes-reader.ts";
 import { lastSequenceIn } from "../../../../src/jetstream/replica/log-coverage.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
+import { sequenceOfId } from "../../../support/jetstream/stream-difference.ts";
 import { ConsumerRig } from "../consumer/consumer-rig.ts";
 import { type Headers, TestListener, type TogetherPublished } from "../stream/stream-rig.ts";
 import { HeldRig } from "./held-rig.ts";
@@ -34,9 +35,7 @@ test.each([{}, { maxMessagesPerSubject: 1 }, { maxMessagesPerSubject: 3 }, { max
     expect(separate.entries.some(isChanges)).toBe(false);
     expect(shared.stored()).toEqual(separate.stored());
     expect(lastSequenceIn(shared.entries.map((bytes) => ({ index: 1, bytes })))).toBe(100);
-    expect(["id7", "id12"].map((id) => shared.stream.view.sequenceOfMessageId(id))).toEqual([
-      8, 13,
-    ]);
+    expect(["id7", "id12"].map((id) => sequenceOfId(shared.stream.view, id))).toEqual([8, 13]);
   },
 );
 
@@ -141,9 +140,9 @@ test("reading a damaged entry never throws and never points outside the entry", 
     const bytes = random.isOne(4) ? damaged.subarray(0, random.below(whole.length)) : damaged;
     reader.open(bytes);
     for (let change = reader.next(); change !== null; change = reader.next()) {
-      while (change.kind === "run" && change.next()) {
-        const { bodyStart, bodyLength } = change.select(change.count - 1);
-        const { start, length } = change.subject;
+      for (const group = change.kind === "append" ? change.groups() : null; group?.next(); ) {
+        const { bodyStart, bodyLength } = group.select(group.count - 1);
+        const { start, length } = group.subject;
         outside += Math.max(bodyStart + bodyLength, start + length) > bytes.length ? 1 : 0;
       }
     }

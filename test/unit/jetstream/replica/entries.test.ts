@@ -2,7 +2,6 @@ import { expect, test } from "bun:test";
 import { concatBytes } from "../../../../src/base/bytes.ts";
 import { readEntry } from "../../../../src/jetstream/replica/entry-reader.ts";
 import { EntryWriter } from "../../../../src/jetstream/replica/entry-writer.ts";
-import { DraftRun } from "../../../../src/jetstream/stream/publish/draft-run.ts";
 import { MessageDraft } from "../../../../src/jetstream/stream/publish/message-draft.ts";
 import type { StreamEntry } from "../../../../src/jetstream/stream/stream-entry.ts";
 import { headerBlock } from "../../../../src/protocol/headers.ts";
@@ -23,7 +22,6 @@ function draft(sequence: number): MessageDraft {
   made.purgesSchedule = "s.schedule";
   made.tags = 1;
   made.setHeaders(headerBlock([["Nats-Msg-Id", "one"]]));
-  made.messageId = "one";
   made.setBody(new Uint8Array([0, 255, 13, 10]));
   return made;
 }
@@ -50,10 +48,10 @@ test("a message entry keeps every byte and the leader's decisions about it", () 
   if (read?.kind !== "append") {
     throw new Error("no message was read");
   }
-  const { headerBlock: headers, body, ...rest } = read;
+  const { headerBlock: headers, body, subject, id, ...rest } = read;
   expect([...headers]).toEqual([...draft(8).headerBlock]);
   expect([...body]).toEqual([0, 255, 13, 10]);
-  expect(rest).toMatchObject({
+  expect({ ...rest, subject, messageId: id.text }).toMatchObject({
     sequence: 8,
     timeMicros: 1_795_390_341_000_123,
     restNanos: 7,
@@ -74,25 +72,29 @@ test("a run of messages keeps bodies of any length, and truncation is reported",
   const lengths = [0, 1, 127, 128, 300, 16_383, 16_384, 70_000];
   const bodies = lengths.map((length, at) => new Uint8Array(length).fill(at + 1));
   const starts = lengths.map((_, at) => lengths.slice(0, at).reduce((sum, one) => sum + one, 0));
-  const run = new DraftRun();
-  run.begin(concatBytes(bodies), false, false, new TextEncoder().encode("s.as.b"));
+  const run = new MessageDraft();
+  run.begin(concatBytes([new TextEncoder().encode("s.as.b"), ...bodies]));
   for (const [at, length] of lengths.entries()) {
-    run.add(at < 3 ? 0 : 3, 3, 0, 0, starts[at] ?? 0, length);
+    run.add(at < 3 ? 0 : 3, 3, 0, 0, 6 + (starts[at] ?? 0), length, 0, 0);
   }
-  run.startSequence = 41;
-  run.startMicros = 1_795_390_341_000_123;
+  run.sequence = 41;
+  run.timeMicros = 1_795_390_341_000_123;
   const bytes = bytesOf(run);
   const read = readEntry(bytes);
-  if (read?.kind !== "run") {
+  if (read?.kind !== "append") {
     throw new Error("no run was read");
   }
   const found: [string, number, Uint8Array][] = [];
   const contents: number[] = [];
-  while (read.next()) {
-    contents.push(read.contentBytes);
-    for (let index = 0; index < read.count; index++) {
-      const { sequence, bodyBytes, bodyStart, bodyLength } = read.select(index);
-      found.push([read.subject.text, sequence, bodyBytes.slice(bodyStart, bodyStart + bodyLength)]);
+  for (const group = read.groups(); group.next(); ) {
+    contents.push(group.contentBytes);
+    for (let index = 0; index < group.count; index++) {
+      const { sequence, bodyBytes, bodyStart, bodyLength } = group.select(index);
+      found.push([
+        group.subject.text,
+        sequence,
+        bodyBytes.slice(bodyStart, bodyStart + bodyLength),
+      ]);
     }
   }
   expect(found).toEqual(bodies.map((body, at) => [at < 3 ? "s.a" : "s.b", 41 + at, body]));

@@ -11,7 +11,7 @@ import { BunRandom } from "../../../../src/host/bun-random.ts";
 import { SilentLog } from "../../../../src/host/silent-log.ts";
 import { openFileStores } from "../../../../src/jetstream/store/file-stores.ts";
 import { MemoryStores } from "../../../../src/jetstream/store/memory-stores.ts";
-import type { MessageStore } from "../../../../src/jetstream/store/message-store.ts";
+import { type MessageStore, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import type { StreamStoreOptions } from "../../../../src/jetstream/store/stores.ts";
 import { KeyedSealers } from "../../../../src/storage/crypto/keyed-sealers.ts";
@@ -59,20 +59,22 @@ async function withStore(
 }
 
 function append(store: MessageStore, sequence: number): void {
-  store.append({
-    sequence,
-    timeMicros: 1_700_000_000_000_000 + sequence,
-    restNanos: 0,
-    subject: "s.a",
-    headerBytes: none,
-    headerStart: 0,
-    headerLength: 0,
-    bodyBytes: none,
-    bodyStart: 0,
-    bodyLength: 0,
-    expiresMicros: 0,
-    tags: 0,
-  });
+  store.append(
+    runOfOne({
+      sequence,
+      timeMicros: 1_700_000_000_000_000 + sequence,
+      restNanos: 0,
+      subject: "s.a",
+      headerBytes: none,
+      headerStart: 0,
+      headerLength: 0,
+      bodyBytes: none,
+      bodyStart: 0,
+      bodyLength: 0,
+      expiresMicros: 0,
+      tags: 0,
+    }),
+  );
 }
 
 test.each([1000, 2, 1])(

@@ -23,6 +23,7 @@ import {
   type MessageStore,
   messageTag,
   type NewMessage,
+  runOfOne,
 } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../../src/jetstream/store/stores.ts";
@@ -91,17 +92,17 @@ async function commit(stores: Stores, store: MessageStore): Promise<void> {
 async function makeLog(path: string): Promise<{ readonly before: number; readonly file: string }> {
   const stores = openStores(path);
   const store = openMessages(stores);
-  store.append(message(1, 0));
-  store.append(message(2, 0));
+  store.append(runOfOne(message(1, 0)));
+  store.append(runOfOne(message(2, 0)));
   await commit(stores, store);
   const name = readdirSync(join(path, messages)).find((one) => one !== "index") ?? "";
   const file = join(path, messages, name);
   const before = statSync(file).size;
-  store.append(message(3, messageTag.batchGoesOn));
-  store.append(message(4, messageTag.batchGoesOn));
+  store.append(runOfOne(message(3, messageTag.batchGoesOn)));
+  store.append(runOfOne(message(4, messageTag.batchGoesOn)));
   store.remove(1, false);
-  store.append(message(5, 0));
-  store.append(message(6, 0));
+  store.append(runOfOne(message(5, 0)));
+  store.append(runOfOne(message(6, 0)));
   await commit(stores, store);
   copyFileSync(file, `${path}.log`);
   await store.close();

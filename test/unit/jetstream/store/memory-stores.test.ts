@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { MemoryStores } from "../../../../src/jetstream/store/memory-stores.ts";
+import { runOfOne } from "../../../../src/jetstream/store/message-store.ts";
 import type { StreamStoreOptions } from "../../../../src/jetstream/store/stores.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
 
@@ -19,14 +20,14 @@ describe("stores in memory", () => {
     const store = stores.openMessages(place, file);
     const journal = stores.openConsumer(place, "C", "memory");
     const done: (string | null)[] = [];
-    store.append(newMessage({ sequence: 1 }));
-    store.append(newMessage({ sequence: 2 }));
+    store.append(runOfOne(newMessage({ sequence: 1 })));
+    store.append(runOfOne(newMessage({ sequence: 2 })));
     journal.append(text("change"));
     stores.describeStream(place, text("S"), (failure) => done.push(failure));
     expect([woken, store.durable, journal.durable, done]).toEqual([1, 0, 0, []]);
     stores.commitTurn();
     expect([store.durable, journal.durable, done]).toEqual([2, 1, [null]]);
-    store.append(newMessage({ sequence: 3 }));
+    store.append(runOfOne(newMessage({ sequence: 3 })));
     expect(woken).toBe(2);
   });
 
@@ -34,10 +35,10 @@ describe("stores in memory", () => {
     let woken = 0;
     const stores = new MemoryStores({ wake: () => woken++ });
     const store = stores.openMessages(place, file);
-    store.append(newMessage({ sequence: 1 }));
+    store.append(runOfOne(newMessage({ sequence: 1 })));
     store.onDurable = () => {
       if (store.state.messages < 3) {
-        store.append(newMessage({ sequence: store.state.lastSequence + 1 }));
+        store.append(runOfOne(newMessage({ sequence: store.state.lastSequence + 1 })));
       }
     };
     stores.commitTurn();
@@ -55,7 +56,7 @@ describe("stores in memory", () => {
     stores.describeStream(place, text("AS"), none);
     stores.describeConsumer(place, "two", text("2"), none);
     stores.describeConsumer(place, "one", text("1"), none);
-    stores.openMessages(place, file).append(newMessage({ sequence: 1 }));
+    stores.openMessages(place, file).append(runOfOne(newMessage({ sequence: 1 })));
     const journal = stores.openConsumer(place, "one", "file");
     expect(journal.takeRecovered()).toBeNull();
     journal.replace(text("state"));
@@ -80,7 +81,7 @@ describe("stores in memory", () => {
   test("forget assets with memory storage", () => {
     const stores = new MemoryStores({ wake: () => undefined });
     const memory = { ...file, storage: "memory" as const };
-    stores.openMessages(place, memory).append(newMessage({ sequence: 1 }));
+    stores.openMessages(place, memory).append(runOfOne(newMessage({ sequence: 1 })));
     const journal = stores.openConsumer(place, "C", "memory");
     journal.append(text("change"));
     expect(journal.changeBytes).toBe(0);

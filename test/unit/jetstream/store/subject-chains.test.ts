@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { MessageStore } from "../../../../src/jetstream/store/message-store.ts";
+import { type MessageStore, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
@@ -48,7 +48,7 @@ test("messages of a few subjects among many are found from any start, even with 
   for (let sequence = 1; sequence <= count; sequence++) {
     const subject = subjectOf(random);
     subjects.set(sequence, subject);
-    store.append(newMessage({ sequence, subject }));
+    store.append(runOfOne(newMessage({ sequence, subject })));
   }
   for (const [sequence, subject] of subjects) {
     if (subject !== "often" && random.isOne(3)) {

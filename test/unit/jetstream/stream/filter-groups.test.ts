@@ -140,7 +140,7 @@ describe("groups of listeners", () => {
       expect(new Set(groups.matchingBytes(bytesOf(subject)))).toEqual(
         new Set(groups.matching(subject)),
       );
-      expect(groups.isWanted(subject)).toBe(wanted.length > 0);
+      expect(groups.isWanted(new TextBytes().set(subject))).toBe(wanted.length > 0);
     }
   });
 

@@ -1,4 +1,4 @@
-// Checks the headers with which a publisher states its expectations, gives a message ID or requests a rollup. The results depend
+// Checks the headers with which a publisher states its expectations or requests a rollup. The results depend
 // only on the message, the configuration and the view.
 
 import { readableText } from "../../../../base/byte-text.ts";
@@ -29,12 +29,6 @@ export function sourceHeaderRefusal(draft: MessageDraft): ApiError | null {
 export function needsLaterApi(headers: NatsHeaders): boolean {
   const level = headers.number(natsHeader.requiredApiLevel);
   return level !== null && (level < 0 || level > apiLevel);
-}
-
-/** Reads the ID into the draft. Returns the sequence of the original message, or 0 if there is none. */
-export function duplicateOf(draft: MessageDraft, view: StreamView): number {
-  draft.messageId = draft.headers.text(natsHeader.messageId);
-  return draft.messageId === "" ? 0 : view.sequenceOfMessageId(draft.messageId);
 }
 
 /** The expectation may refer to a different subject, which may contain wildcards. */

@@ -1,15 +1,20 @@
-// Rejects a message that is too large, or that does not fit into a full stream with the discard policy "new". The result depends
-// only on the message, the configuration and the view.
+// Defines the admission rules for sizes and limits: those of a message, a stream, an account and the server.
 
 import { maxSubjectLength } from "../../../../storage/log/record.ts";
 import { mqttLogStream } from "../../../../subjects/reserved.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
-import { messageCost } from "../../../store/message-cost.ts";
 import type { StreamConfig } from "../../config/stream-config.ts";
+import type { StorageBudget } from "../../stream-deps.ts";
 import type { StreamView } from "../../stream-view.ts";
 import type { MessageDraft } from "../message-draft.ts";
 import { natsHeader } from "../nats-headers.ts";
 import { maxHeaderBytes } from "./headers.ts";
+
+/**
+ * The result of a rule: the error for the first message of a run, or the number of leading messages that would each be admitted
+ * after the ones before them. A rule may count too few, because the rest start the next run. 0 ends the admission without an error.
+ */
+export type Admitted = number | ApiError;
 
 /** Larger records are rejected because nats-server treats them as corrupt in a file store. */
 export const maxFileRecordBytes: number = 32 * 1024 * 1024;
@@ -26,62 +31,104 @@ const tooManyOfSubject: ApiError = apiErrors.streamStoreFailed(
   "maximum messages per subject exceeded",
 );
 
-export function costOf(draft: MessageDraft, config: StreamConfig): number {
-  return messageCost(config.storage, draft.subject.length, draft.headerLength, draft.bodyLength);
+export function sizeRule(draft: MessageDraft, config: StreamConfig): Admitted {
+  const max = config.maxMessageSize < 0 ? Number.POSITIVE_INFINITY : config.maxMessageSize;
+  if (draft.sizeOf(0) > max) {
+    return apiErrors.streamMessageExceedsMaximum;
+  }
+  if (draft.subjectLengthOf(0) > maxSubjectLength) {
+    return subjectTooLong;
+  }
+  if (draft.headerLength > maxHeaderBytes) {
+    return apiErrors.streamHeaderExceedsMaximum;
+  }
+  const safe = Math.min(max, maxSubjectLength, maxHeaderBytes);
+  let count = draft.cost("memory") <= safe ? draft.total : 1;
+  while (
+    count < draft.total &&
+    Math.max(draft.sizeOf(count), draft.subjectLengthOf(count)) <= safe
+  ) {
+    count++;
+  }
+  return count;
 }
 
-export function recordSizeRefusal(cost: number, config: StreamConfig): ApiError | null {
-  return config.storage === "file" && cost > maxFileRecordBytes ? tooLarge : null;
+export function recordSizeRule(draft: MessageDraft, { storage }: StreamConfig): Admitted {
+  if (storage !== "file" || draft.cost(storage) <= maxFileRecordBytes) {
+    return draft.total;
+  }
+  return draft.firstCost(storage) > maxFileRecordBytes ? tooLarge : 1;
 }
 
 /** Higher sequences cannot be represented exactly, so two messages could get the same one. */
-export function sequenceRefusal(view: StreamView): ApiError | null {
-  return view.lastSequence >= Number.MAX_SAFE_INTEGER - 1 ? usedUp : null;
+export function sequenceRule(draft: MessageDraft, view: StreamView): Admitted {
+  const left = Number.MAX_SAFE_INTEGER - 1 - view.lastSequence;
+  if (left >= draft.total) {
+    return draft.total;
+  }
+  return left > 0 ? left : usedUp;
 }
 
-export function sizeRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
-  const max = config.maxMessageSize;
-  if (max >= 0 && draft.headerLength + draft.bodyLength > max) {
-    return apiErrors.streamMessageExceedsMaximum;
-  }
-  if (draft.subject.length > maxSubjectLength) {
-    return subjectTooLong;
-  }
-  return draft.headerLength > maxHeaderBytes ? apiErrors.streamHeaderExceedsMaximum : null;
-}
-
-/** A message that replaces the oldest one on its subject can reuse that message's space. */
-export function fullRefusal(
+/** Checks the storage limits of the account and the server. Removals in flight are only counted when space is short. */
+export function budgetRule(
   draft: MessageDraft,
   config: StreamConfig,
   view: StreamView,
-  cost: number,
-): ApiError | null {
-  const isLimited = config.maxMessages > 0 || config.maxBytes > 0 || config.discardNewPerSubject;
-  if (config.discard !== "new" || !isLimited) {
-    return null;
+  budget: StorageBudget,
+): Admitted {
+  const { storage } = config;
+  const room = budget.room();
+  if (draft.cost(storage) <= room - view.addedBytesInFlight) {
+    return draft.total;
   }
-  const max = config.maxMessagesPerSubject;
-  const replaces = max > 0 && view.messagesOf(draft.subject) >= max;
+  const { bytesInFlight } = view;
+  return (
+    budget.mayStore(draft.firstCost(storage), bytesInFlight, overdraftOf(draft, config)) ??
+    draft.countWithin(storage, room - bytesInFlight)
+  );
+}
+
+/** Checks `max_msgs`, `max_bytes` and `max_msgs_per_subject`. Only the discard policy "new" rejects a message. */
+export function limitsRule(draft: MessageDraft, config: StreamConfig, view: StreamView): Admitted {
+  if (config.discard === "old") {
+    // If both the stream's limits and a subject's evict messages, the result depends on enforcing them after each message.
+    return config.maxMessagesPerSubject > 0 ? countBelowLimits(draft, config, view) : draft.total;
+  }
+  const { storage, maxMessages, maxBytes, maxMessagesPerSubject, discardNewPerSubject } = config;
+  const cost = draft.firstCost(storage);
+  const hasMaxMessages = maxMessages > 0 && view.messages >= maxMessages;
+  const hasMaxBytes = maxBytes > 0 && view.bytes + cost > maxBytes;
+  if (!hasMaxMessages && !hasMaxBytes && !discardNewPerSubject) {
+    return countBelowLimits(draft, config, view);
+  }
+  // A message that replaces the oldest one on its subject can reuse that message's space.
+  const replaces =
+    maxMessagesPerSubject > 0 && view.messagesOf(draft.subject) >= maxMessagesPerSubject;
   const rollsUp = draft.rollup !== "" || draft.headers.hasValue(natsHeader.rollup);
-  if (replaces && config.discardNewPerSubject && !rollsUp) {
+  if (replaces && discardNewPerSubject && !rollsUp) {
     return tooManyOfSubject;
   }
-  if (config.maxMessages > 0 && view.messages >= config.maxMessages && !replaces) {
+  if (hasMaxMessages && !replaces) {
     return tooManyMessages;
   }
-  if (config.maxBytes > 0 && view.bytes + cost > config.maxBytes) {
-    const fits = replaces && view.oldestCostOf(draft.subject) >= cost;
-    return fits ? null : tooManyBytes;
+  return hasMaxBytes && !(replaces && view.oldestCostOf(draft.subject) >= cost) ? tooManyBytes : 1;
+}
+
+/** Counts the first message, and those after it that leave the stream within `max_msgs` and `max_bytes`. */
+function countBelowLimits(draft: MessageDraft, config: StreamConfig, view: StreamView): number {
+  const { storage, maxMessages, maxBytes } = config;
+  if (draft.total === 1) {
+    return 1;
   }
-  return null;
+  const count = maxBytes > 0 ? draft.countWithin(storage, maxBytes - view.bytes) : draft.total;
+  return maxMessages > 0 ? Math.max(Math.min(count, maxMessages - view.messages), 1) : count;
 }
 
 /** The most by which the MQTT session log may exceed the storage limits of its account and the server. */
 export const maxOverdraftBytes: number = 64 * 1024 * 1024;
 
 /** The MQTT session log can shrink only by further writes, so a header lets those exceed the storage limits. */
-export function overdraftOf({ headers }: MessageDraft, config: StreamConfig): number {
+function overdraftOf({ headers }: MessageDraft, config: StreamConfig): number {
   return headers.count > 0 && config.name === mqttLogStream
     ? Math.min(Math.max(headers.number(natsHeader.mqttOverdraft) ?? 0, 0), maxOverdraftBytes)
     : 0;

@@ -11,7 +11,7 @@ import { BackupWriter } from "../../../../../src/jetstream/api/backup/backup-wri
 import { type ApiError, apiErrors } from "../../../../../src/jetstream/api-error.ts";
 import type { ConsumerBackup } from "../../../../../src/jetstream/consumer/state/consumer-backup.ts";
 import { MemoryStore } from "../../../../../src/jetstream/store/memory-store.ts";
-import { messageTag } from "../../../../../src/jetstream/store/message-store.ts";
+import { messageTag, runOfOne } from "../../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../../src/jetstream/store/subject-filter.ts";
 import { newMessage } from "../../../../contract/message-store/message-store-contract.ts";
@@ -102,16 +102,18 @@ function fill(store: MemoryStore, count: number): void {
       sequence % 4 === 0 ? text(`NATS/1.0\r\nNats-Msg-Id: ${sequence}\r\n\r\n`) : text("");
     const body = text(`body ${sequence} `.repeat(sequence % 30));
     store.append(
-      newMessage({
-        sequence: sequence * 2,
-        timeMicros: time + sequence,
-        restNanos: sequence % 1000,
-        subject: `s.${sequence % 7}.\xe9`,
-        headerBytes: headers,
-        headerLength: headers.length,
-        bodyBytes: body,
-        bodyLength: body.length,
-      }),
+      runOfOne(
+        newMessage({
+          sequence: sequence * 2,
+          timeMicros: time + sequence,
+          restNanos: sequence % 1000,
+          subject: `s.${sequence % 7}.\xe9`,
+          headerBytes: headers,
+          headerLength: headers.length,
+          bodyBytes: body,
+          bodyLength: body.length,
+        }),
+      ),
     );
   }
 }
@@ -194,12 +196,14 @@ describe("a backup", () => {
     for (const [index, ttl] of ["10s", "never", "1h"].entries()) {
       const headers = text(`NATS/1.0\r\nNats-TTL: ${ttl}\r\n\r\n`);
       store.append(
-        newMessage({
-          sequence: index + 1,
-          timeMicros: time,
-          headerBytes: headers,
-          headerLength: headers.length,
-        }),
+        runOfOne(
+          newMessage({
+            sequence: index + 1,
+            timeMicros: time,
+            headerBytes: headers,
+            headerLength: headers.length,
+          }),
+        ),
       );
     }
     const restored = new Restored();
