@@ -79,6 +79,13 @@ export class Mappings {
       : this.#choose(mapping.inCluster.get(cluster) ?? mapping.everywhere, subject);
   }
 
+  /** Returns every subject that `select` may return in any cluster. */
+  destinationsOf(subject: string): readonly string[] {
+    const mapping = this.#mappings[minOf(this.#positions.match(subject))];
+    const choices = mapping && [mapping.everywhere, ...mapping.inCluster.values()].flat();
+    return choices?.map(({ transform }) => transform.rewrite(subject)) ?? [subject];
+  }
+
   /** Returns the transform that always applies to every subject of the pattern, or null if there is no such single transform. */
   onlyWayOf(pattern: string): SubjectTransform | null {
     const first = this.#mappings.find(({ source }) => collide(source, pattern));

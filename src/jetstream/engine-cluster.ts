@@ -3,6 +3,7 @@
 import type { AccountAssets } from "./account/account-assets.ts";
 import type { AccountDeps, AssetFailure } from "./account/account-deps.ts";
 import type { AccountStream } from "./account/account-stream.ts";
+import type { ConfigIndex } from "./account/config-index.ts";
 import type { ApiContext } from "./api/api-context.ts";
 import type { ApiOperation, Execute } from "./api/request-dispatch.ts";
 import { MetaCatalog } from "./catalog/meta-catalog.ts";
@@ -199,7 +200,11 @@ export class EngineCluster {
   }
 
   configOf(account: string, stream: string): StreamConfig | null {
-    return this.#known.ofAccount(this.#service.meta.state, account).configs.get(stream) ?? null;
+    return this.configsOf(account).configs.get(stream) ?? null;
+  }
+
+  configsOf(account: string): ConfigIndex {
+    return this.#known.ofAccount(this.#service.meta.state, account);
   }
 
   leave(account: AccountAssets): void {

@@ -22,6 +22,7 @@ import type { EngineDeps } from "./engine-deps.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
 import { reservationError, ServerResources } from "./resources.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
+import type { StreamConfig } from "./stream/config/stream-config.ts";
 import type { Tenant } from "./tenant.ts";
 
 /** Recovery yields to other work after this long, so that monitoring requests are still served. */
@@ -133,6 +134,12 @@ export class Engine {
 
   account(name: string): AccountAssets | null {
     return this.#accounts.get(name) ?? null;
+  }
+
+  /** Returns the configuration of the stream that stores this subject, on whichever server of the cluster. */
+  configOn(account: string, subject: string): StreamConfig | null {
+    const index = this.#cluster?.configsOf(account) ?? this.account(account)?.host.claims;
+    return index?.configs.get(index.ownerOf(subject)) ?? null;
   }
 
   #accountOrFetch(name: string): AccountAssets | null {

@@ -16,9 +16,10 @@ import { RowMessages } from "./message/row-messages.ts";
 import { internalPrefix } from "./message/topics.ts";
 import { reasonCode } from "./packet/codes.ts";
 import { FrameBuffer } from "./packet/frame-buffer.ts";
-import { apiPrefixOf, MqttAccount } from "./session/mqtt-account.ts";
-import type { MqttServerDeps } from "./session/mqtt-deps.ts";
+import { MqttAccount } from "./session/mqtt-account.ts";
+import { apiPrefixOf, type MqttServerDeps } from "./session/mqtt-deps.ts";
 import { MqttSession, type MqttSessionDeps } from "./session/mqtt-session.ts";
+import { StreamAcks } from "./session/stream-acks.ts";
 import { logStream } from "./store/streams.ts";
 
 /** The interval at which accounts are checked for a session log that this server does not follow yet. */
@@ -41,6 +42,7 @@ export class MqttBroker implements AccountListener {
   readonly #homes: Map<Account, MqttAccount> = new Map();
   readonly #allAccounts: () => Iterable<Account>;
   readonly #discovery: Disposable;
+  readonly #streamAcks: StreamAcks;
   #isStopped = false;
 
   constructor(
@@ -50,11 +52,16 @@ export class MqttBroker implements AccountListener {
   ) {
     const { broker, clock, timers, log } = deps;
     this.#allAccounts = allAccounts;
+    this.#streamAcks = new StreamAcks(deps);
     this.#deps = {
       ...deps,
       sessions: broker.clients.sessionDeps,
       rows: new RowMessages(clock),
       frames: new FrameBuffer(),
+      awaitWrite: (origin) => {
+        const session = broker.connections.at(origin)?.session;
+        return session instanceof MqttSession ? session.awaitWrite() : undefined;
+      },
       homeOf: (account) => this.#homeOf(account),
       authTimeoutMillis: () => {
         const { authTimeoutMillis, tls } = deps.options();
@@ -88,6 +95,11 @@ export class MqttBroker implements AccountListener {
       home.close(reasonCode.serverShuttingDown, true);
     }
     this.#homes.clear();
+    this.#streamAcks[Symbol.dispose]();
+  }
+
+  get homes(): MapIterator<MqttAccount> {
+    return this.#homes.values();
   }
 
   *status(): Generator<MqttAccountStatus> {
@@ -108,6 +120,11 @@ export class MqttBroker implements AccountListener {
   }
 
   onAccountClosing(account: Account): void {
+    this.#closeHome(account);
+    this.#streamAcks.close(account);
+  }
+
+  #closeHome(account: Account): void {
     const home = this.#homes.get(account);
     this.#homes.delete(account);
     home?.close(reasonCode.serverUnavailable, false);
@@ -116,7 +133,7 @@ export class MqttBroker implements AccountListener {
   #homeOf(account: Account): MqttAccount | null {
     let home = this.#homes.get(account) ?? null;
     if (home === null && !this.#isStopped) {
-      home = new MqttAccount(this.#deps, account, () => this.onAccountClosing(account));
+      home = new MqttAccount(this.#deps, account, this.#streamAcks, () => this.#closeHome(account));
       this.#homes.set(account, home);
     }
     return home;
@@ -124,6 +141,7 @@ export class MqttBroker implements AccountListener {
 
   /** Sessions expire, and receive messages from NATS publishers, even if no MQTT client has connected to this server yet. */
   #discover(): void {
+    this.#streamAcks.capturing.indexImports(this.#allAccounts());
     for (const account of this.#allAccounts()) {
       const isKnown = (this.#homes.get(account)?.store ?? null) !== null;
       const subject = `${apiPrefixOf(this.#deps, account)}.DIRECT.GET.${logStream}`;

@@ -1,5 +1,6 @@
 // Runs the MQTT listener, and connects the MQTT module to the rest of the server.
 
+import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
@@ -8,7 +9,9 @@ import type { MqttOptions } from "../config/options/mqtt-options.ts";
 import type { Options } from "../config/options/options.ts";
 import { addressOf } from "../formats/address.ts";
 import type { Cluster } from "../links/cluster.ts";
+import type { LeafnodeService } from "../links/leafnode-service.ts";
 import { MqttBroker } from "../mqtt/mqtt-broker.ts";
+import type { CapturingStream } from "../mqtt/store/capturing-streams.ts";
 import type { Host } from "../ports/host.ts";
 import type { Listener } from "../ports/network.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
@@ -28,6 +31,7 @@ export interface MqttServiceDeps {
   readonly tls: ServerTls;
   readonly cluster: Cluster;
   readonly jetStream: JetStreamService;
+  readonly leafnodes: LeafnodeService;
 }
 
 export class MqttService implements Service {
@@ -81,6 +85,11 @@ export class MqttService implements Service {
     const { clock, timers, random, log } = deps.host;
     const { cluster, gateway, leafnodes, defaultJetStreamDomains } = deps.options;
     const options = (): MqttOptions => deps.options.mqtt ?? first;
+    const domainOf = (account: string): string | null =>
+      options().domain ??
+      (Object.hasOwn(defaultJetStreamDomains, account)
+        ? defaultJetStreamDomains[account] || null
+        : null);
     const serverDeps = {
       broker: deps.broker,
       clock,
@@ -91,15 +100,32 @@ export class MqttService implements Service {
       isLinked: cluster !== null || gateway !== null || leafnodes !== null,
       hasImportedStore: isImported(storeDirectoryOf(deps.options.jetStream, deps.host)),
       options,
-      domainOf: (account: string) =>
-        options().domain ??
-        (Object.hasOwn(defaultJetStreamDomains, account)
-          ? defaultJetStreamDomains[account] || null
-          : null),
+      domainOf,
+      localStreamOn: (account: Account, subject: string) => this.#localStreamOn(account, subject),
+      hasRemoteStreams: ({ name }: Account) => {
+        const own = deps.jetStream.engine?.settings.domain;
+        return own === undefined || (domainOf(name) ?? own) !== own;
+      },
+      mayReachHub: (account: Account, subject: string) => this.#mayReachHub(account, subject),
       replicas: () =>
         options().streamReplicas > 0 ? [options().streamReplicas] : this.#defaultReplicas(),
     };
     return new MqttBroker(serverDeps, deps.tls.mqtt, () => deps.accounts.all);
+  }
+
+  #localStreamOn(account: Account, subject: string): CapturingStream | null {
+    const { engine } = this.#deps.jetStream;
+    const config = engine?.configOn(account.name, subject);
+    return engine && config && !config.noAck && engine.account(account.name)?.isEnabled
+      ? { account, name: config.name, domain: engine.settings.domain }
+      : null;
+  }
+
+  #mayReachHub(account: Account, subject: string): boolean {
+    const links = [...this.#deps.leafnodes.leafnodes.dialled].filter(
+      (link) => link.account === account,
+    );
+    return links.length === 0 || links.some((link) => link.maySend(subject));
   }
 
   /** One replica on each JetStream server of the cluster, up to three. Streams behind a leaf node link get as many as are possible. */

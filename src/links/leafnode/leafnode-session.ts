@@ -434,6 +434,11 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return { ...message, subject: to, queues, isMappedFromHub: this.isSpoke };
   }
 
+  /** Whether the permissions of the link let a message on this subject, which is byte text, go to the peer. */
+  maySend(subject: string): boolean {
+    return mayGo(this.#inForce, subject);
+  }
+
   protected override mayAskFor(subject: string): boolean {
     return mayCome(this.#inForce, subject);
   }

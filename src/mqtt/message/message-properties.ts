@@ -12,7 +12,7 @@ import {
   type Properties,
   property,
 } from "../packet/properties.ts";
-import { blockText, entriesOf, type Message, secondsLeft } from "./message.ts";
+import { ackInboxPrefix, blockText, entriesOf, type Message, secondsLeft } from "./message.ts";
 import { subjectOfTopic, topicOfSubject } from "./topics.ts";
 
 const header = {
@@ -115,7 +115,7 @@ export function encodedPropertiesOf(
       user += userProperty(first, second);
     } else if (name.startsWith(ownPrefix)) {
       readOwnHeader(name, value, single);
-    } else {
+    } else if (!value.startsWith(ackInboxPrefix)) {
       user += userProperty(name, value);
     }
   }

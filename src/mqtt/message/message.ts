@@ -2,6 +2,7 @@
 // other properties of version 5 are kept as header lines, which message-properties.ts translates.
 
 import { byteTextAt } from "../../base/byte-text.ts";
+import { isValidLiteral } from "../../subjects/subject.ts";
 import { type Qos, qosIn } from "../packet/codes.ts";
 
 /** Strings are byte text. */
@@ -29,7 +30,15 @@ export const header = {
   retain: "Nmqtt-Retain",
   expiry: "Nmqtt-Expiry",
   log: "Nmqtt-Log",
+  /** The response topic as a subject, if the reply subject is taken by the acknowledgement of a stream. */
+  reply: "Nmqtt-Reply",
+  messageId: "Nats-Msg-Id",
 } as const;
+
+/** The prefix of the reply subjects and message ids that the server adds for a capturing stream. MQTT clients see neither. */
+export const ackInboxPrefix = "$MQTT.ack.";
+/** Ends such a reply subject if the message is repeated for the stream. */
+export const repeatSuffix = ".again";
 
 const versionLine = "NATS/1.0\r\n";
 /** The header blocks that state only a QoS, by QoS. */
@@ -109,7 +118,7 @@ export function arrivedMessage(
   const plainQos = block === "" ? 0 : plainBlocks.indexOf(block);
   const message = {
     subject,
-    reply,
+    reply: reply.startsWith(ackInboxPrefix) ? "" : reply,
     lines: "",
     payload,
     qos: qosIn(Math.max(plainQos, 0)),
@@ -120,19 +129,36 @@ export function arrivedMessage(
   for (const [name, value] of plainQos < 0
     ? entriesOf(block.slice(block.indexOf("\r\n") + 2))
     : []) {
-    if (name === header.qos) {
+    readHeader(message, name, value, nowMillis);
+  }
+  return message;
+}
+
+function readHeader(
+  message: { -readonly [Name in keyof ArrivedMessage]: ArrivedMessage[Name] },
+  name: string,
+  value: string,
+  nowMillis: number,
+): void {
+  switch (name) {
+    case header.qos:
       message.qos = /^[012]$/.test(value) ? qosIn(Number(value)) : 0;
-    } else if (name === header.retain) {
+      return;
+    case header.retain:
       message.retain = value === "1" || value === "true";
-    } else if (name === header.expiry) {
+      return;
+    case header.expiry:
       message.expiresAtMillis = /^\d{1,10}$/.test(value)
         ? Math.round(nowMillis) + Number(value) * 1000
         : 0;
-    } else if (name === header.log) {
+      return;
+    case header.log:
       message.log = value;
-    } else {
+      return;
+    case header.reply:
+      message.reply = isValidLiteral(value) ? value : "";
+      return;
+    default:
       message.lines += `${name}: ${value}\r\n`;
-    }
   }
-  return message;
 }

@@ -6,16 +6,22 @@ import type { Clock } from "../../ports/clock.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
 import {
   type ArrivedMessage,
+  ackInboxPrefix,
   arrivedMessage,
   blockText,
   keptMessage,
   type Message,
   plainBlocks,
+  repeatSuffix,
 } from "./message.ts";
 
-/** A consumer's delivery to its client carries the subject of a stored message, and must not count as that message again. */
-export function isFromConsumer(row: PassingMessage): boolean {
-  return row.hasReply && row.reply.startsWith(ackPrefix);
+/** Whether the row is a consumer's delivery of a stored message, or a repetition for a stream. Neither counts as a new message. */
+export function isCopy(row: PassingMessage): boolean {
+  const reply = row.hasReply ? row.reply : "";
+  return (
+    reply.startsWith(ackPrefix) ||
+    (reply.startsWith(ackInboxPrefix) && reply.endsWith(repeatSuffix))
+  );
 }
 
 /** Whether the header block states QoS 1 and nothing else. It reads the row in place. */

@@ -156,7 +156,7 @@ export class AcceptedClient implements Device, ConnectedClient {
    * socket answers that with a reset.
    */
   #acknowledge(): void {
-    this.session.goOn(() => this.session.connection.isClosed || this.#sendConnack());
+    this.session.resume(() => this.session.connection.isClosed || this.#sendConnack());
   }
 
   #sendConnack(): void {
@@ -242,6 +242,10 @@ export class AcceptedClient implements Device, ConnectedClient {
     }
   }
 
+  takeDeferred(): Outgoing | null {
+    return this.#publisher?.takeDeferred() ?? null;
+  }
+
   #onPublish(reader: PacketReader): Outgoing | null {
     const packet = readPublish(reader, this.session.version);
     const outgoing = this.publisher.onPublish(packet);
@@ -278,7 +282,6 @@ export class AcceptedClient implements Device, ConnectedClient {
   onClosed(isTakenOver: boolean): void {
     const { stored, home } = this;
     home.remove(this);
-    this.#publisher?.close();
     const unsent = this.#receiver?.close() ?? 0;
     // As in nats-server, a 3.1.1 client that is replaced by a new connection has no will published.
     const will =

@@ -20,6 +20,9 @@ export const noClientLimits: ClientLimits = {
   topicAliases: 0,
 };
 
+/** The announced Maximum Packet Size leaves this much of max_payload for the headers that the server adds to a message. */
+const addedHeaderBytes = 256;
+
 export interface ConnectTerms {
   readonly clientId: string;
   readonly cleanStart: boolean;
@@ -119,7 +122,10 @@ export function serverLimits(deps: MqttDeps, maxPayload: number, canRetain: bool
   return (
     encodeProperty(property.topicAliasMaximum, maxIncomingAliases) +
     encodeProperty(property.receiveMaximum, maxUnreleasedMessages) +
-    encodeProperty(property.maximumPacketSize, Math.max(1, maxPayload)) +
+    encodeProperty(
+      property.maximumPacketSize,
+      Math.max(maxPayload - addedHeaderBytes, maxPayload >> 1, 1),
+    ) +
     encodeProperty(property.maximumQos, deps.options().rejectsQos2Publish ? 1 : null) +
     encodeProperty(property.retainAvailable, canRetain ? null : 0)
   );

@@ -21,10 +21,10 @@ export interface AdmittedClient extends Client {
   readonly connection: Connection;
   readonly admission: Admission;
   readonly version: Version;
-  /** Stops reading packets until `goOn` has been called as often as this. The connection is closed if that takes too long. */
+  /** Stops reading packets until `resume` has been called as often as this. The connection is closed if that takes too long. */
   wait(): void;
   /** `first` runs directly before the next packet is read. It requires that nothing else is waited for. */
-  goOn(first?: () => void): void;
+  resume(first?: () => void): void;
   /** Closes the connection. A version 5 client is sent the code. `text` is logged. */
   end(code: ReasonCode, text?: string): void;
 }

@@ -17,8 +17,15 @@ import { tickMillis } from "../store/session-timers.ts";
 import type { StoredSession } from "../store/stored-session.ts";
 import { retryMillis, StreamClient } from "../store/stream-client.ts";
 import { type OpenedStreams, openStreams } from "../store/streams.ts";
-import { apiTimeoutMillis, grantedExpiry, type MqttDeps, uniqueId } from "./mqtt-deps.ts";
+import {
+  apiPrefixOf,
+  apiTimeoutMillis,
+  grantedExpiry,
+  type MqttDeps,
+  uniqueId,
+} from "./mqtt-deps.ts";
 import { NatsServerPeers } from "./nats-server-peers.ts";
+import type { StreamAcks } from "./stream-acks.ts";
 import { Takeovers } from "./takeovers.ts";
 
 /** The streams are looked up again at most this often while JetStream does not reply. */
@@ -47,11 +54,6 @@ export interface ConnectedClient {
   end(code: ReasonCode): void;
 }
 
-export function apiPrefixOf(deps: MqttDeps, account: Account): string {
-  const domain = deps.domainOf(account.name);
-  return domain === null ? "$JS.API" : `$JS.${domain}.API`;
-}
-
 export class MqttAccount implements Disposable {
   /** The identity of this object in the session log. */
   readonly server: string;
@@ -63,6 +65,7 @@ export class MqttAccount implements Disposable {
   store: SessionStore | null = null;
   /** Null on a server without links. */
   readonly natsServers: NatsServerPeers | null;
+  readonly streamAcks: StreamAcks;
   readonly #deps: MqttDeps;
   readonly #account: Account;
   readonly #client: InternalClient;
@@ -79,11 +82,12 @@ export class MqttAccount implements Disposable {
   #isLookingUp = false;
 
   /** `onReset` is called when the streams were deleted or replaced. The caller then disposes of this object. */
-  constructor(deps: MqttDeps, account: Account, onReset: () => void) {
+  constructor(deps: MqttDeps, account: Account, streamAcks: StreamAcks, onReset: () => void) {
     const { timers, clock, broker } = deps;
     this.#deps = deps;
     this.#account = account;
     this.#onReset = onReset;
+    this.streamAcks = streamAcks;
     this.server = uniqueId(deps);
     this.#client = broker.internalClient(account);
     this.natsServers = deps.isLinked ? new NatsServerPeers(this.#client, clock) : null;
@@ -209,6 +213,7 @@ export class MqttAccount implements Disposable {
     this.#isLookingUp = false;
     if (result.kind === "open") {
       this.#logId = result.logId;
+      this.streamAcks.open(this.#account).remote?.refresh();
       this.#load();
     } else if (result.kind === "disabled") {
       this.#earlyRetained.length = 0;

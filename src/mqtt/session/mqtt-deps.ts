@@ -1,5 +1,6 @@
 // Declares what all MQTT sessions of a server share.
 
+import type { Account } from "../../accounts/account.ts";
 import type { Broker } from "../../broker/broker.ts";
 import type { SessionDeps } from "../../broker/session/session-deps.ts";
 import type { MqttOptions } from "../../config/options/mqtt-options.ts";
@@ -7,8 +8,11 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
+import type { SlotIndex } from "../../wasm/fabric.ts";
 import type { RowMessages } from "../message/row-messages.ts";
 import type { FrameBuffer } from "../packet/frame-buffer.ts";
+import type { CapturingStream } from "../store/capturing-streams.ts";
+import type { OnStored } from "../store/log-writer.ts";
 
 const defaultApiTimeoutMillis = 5000;
 
@@ -27,6 +31,12 @@ export interface MqttServerDeps {
   options(): MqttOptions;
   /** The JetStream domain in which an account's streams are, or null for the default one. */
   domainOf(account: string): string | null;
+  /** Returns the stream on this subject in the JetStream that this server is part of. */
+  localStreamOn(account: Account, subject: string): CapturingStream | null;
+  /** Whether the account's MQTT streams are in a JetStream that this server is not part of. */
+  hasRemoteStreams(account: Account): boolean;
+  /** False if the account's links to its hub deny the subject. */
+  mayReachHub(account: Account, subject: string): boolean;
   /** The numbers of replicas to try for a new stream, in order. */
   replicas(): readonly number[];
 }
@@ -35,6 +45,13 @@ export interface MqttDeps extends MqttServerDeps {
   readonly sessions: SessionDeps;
   readonly rows: RowMessages;
   readonly frames: FrameBuffer;
+  /** Makes the acknowledgement of the message that this connection is publishing wait for one more write, if there is one. */
+  awaitWrite(origin: SlotIndex): OnStored | undefined;
+}
+
+export function apiPrefixOf(deps: MqttServerDeps, account: Account): string {
+  const domain = deps.domainOf(account.name);
+  return domain === null ? "$JS.API" : `$JS.${domain}.API`;
 }
 
 export function apiTimeoutMillis(deps: MqttServerDeps): number {

@@ -36,6 +36,7 @@ import {
 } from "../packet/codes.ts";
 import type { PacketReader } from "../packet/packet-reader.ts";
 import { connack, disconnect } from "../packet/server-packets.ts";
+import type { OnStored } from "../store/log-writer.ts";
 import { AcceptedClient } from "./accepted-client.ts";
 import { codeOfReason, reasonOfCode } from "./close-reasons.ts";
 import { type ConnectTerms, credentialsOf, termsOfConnect } from "./connect-terms.ts";
@@ -168,7 +169,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     }
   }
 
-  goOn(first?: () => void): void {
+  resume(first?: () => void): void {
     const { connection } = this;
     // The caller may be inside another connection's input, which the fabric must finish first.
     if (first !== undefined) {
@@ -257,6 +258,14 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
 
   onPublished(outgoing: Outgoing, subject: string | null): void {
     this.#accepted?.publisher.onPublished(outgoing, subject);
+  }
+
+  takeDeferred(): Outgoing | null {
+    return this.#accepted?.takeDeferred() ?? null;
+  }
+
+  awaitWrite(): OnStored | undefined {
+    return this.#accepted?.publisher.awaitWrite();
   }
 
   decide(op: PendingOp): OpResult {

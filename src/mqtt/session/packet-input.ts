@@ -32,6 +32,8 @@ export interface PacketHandler {
   checkType(first: number): void;
   /** Handles the reader's current packet. Returns a message to publish, or null. Throws PacketError. */
   onPacket(reader: PacketReader): Outgoing | null;
+  /** Returns a message that had to wait for storage, and is published before the next packet is read. */
+  takeDeferred(): Outgoing | null;
   onPublished(outgoing: Outgoing, subject: string | null): void;
   end(code: ReasonCode, text: string): void;
 }
@@ -76,7 +78,10 @@ export class PacketInput implements Decoder {
       handler.connection.hold();
       return outcome.done;
     }
-    let outgoing: Outgoing | null = null;
+    let outgoing = handler.takeDeferred();
+    if (outgoing !== null) {
+      return this.#publish(slot, outgoing);
+    }
     try {
       let isComplete = this.#next();
       for (
@@ -105,10 +110,11 @@ export class PacketInput implements Decoder {
         isExpected ? error.message : containedError(error),
       );
     }
-    if (outgoing === null) {
-      // The connection checks its time budget and resumes.
-      return outcome.rows;
-    }
+    // Without a message, the connection checks its time budget and resumes.
+    return outgoing === null ? outcome.rows : this.#publish(slot, outgoing);
+  }
+
+  #publish(slot: SlotIndex, outgoing: Outgoing): Outcome {
     this.#outgoing = outgoing;
     this.subject = outgoing.message.subject;
     return this.#afterFabric(outgoing, this.#fabric.ingest(slot, outgoing.frame, this.#nowMillis));

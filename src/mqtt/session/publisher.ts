@@ -1,9 +1,16 @@
 // Handles the messages that one client publishes. Each becomes an HPUB on the connection's slot, so permissions, mappings, limits
-// and counters are those of a NATS client. Acknowledgements are sent in order, each when its message has been stored.
+// and counters are those of a NATS client. Acknowledgements are sent in order, each when every stream and session that
+// takes its message has stored it.
 
 import { readableText } from "../../base/byte-text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
-import { headerBlockOf, keptMessage, type Message, messageBytes } from "../message/message.ts";
+import {
+  header,
+  headerBlockOf,
+  keptMessage,
+  type Message,
+  messageBytes,
+} from "../message/message.ts";
 import { messageOf } from "../message/message-properties.ts";
 import { certificateOf, withDeathTime } from "../message/sparkplug.ts";
 import { internalPrefix } from "../message/topics.ts";
@@ -17,11 +24,13 @@ import {
 } from "../packet/codes.ts";
 import { property } from "../packet/properties.ts";
 import { acknowledgement, pingResponse } from "../packet/server-packets.ts";
+import type { OnStored } from "../store/log-writer.ts";
+import { type Operation, receipt } from "../store/operations.ts";
 import type { Device } from "./device.ts";
+import type { PendingAck } from "./stream-acks.ts";
 
 /**
- * The most QoS 2 messages of one client that may await PUBREL. Version 5 clients receive it as the Receive Maximum. Their total
- * size has the same limit as a queue.
+ * The most QoS 2 messages of one client that may await PUBREL. Version 5 clients receive it as the Receive Maximum.
  */
 export const maxUnreleasedMessages = 8192;
 /** The most topic aliases that a client may define. */
@@ -32,25 +41,38 @@ export const maxWaitingBytes: number = 4 * 1024 * 1024;
 /** A subject and reply subject may together be this long. It replaces max_control_line, because topics may have 65,535 bytes. */
 export const maxPublishLineBytes: number = 192 * 1024;
 
-/** The packet that completes a publish, by QoS. */
-const responseTypes: readonly number[] = [0, packetType.puback, packetType.pubcomp];
+/** PINGRESP follows the acknowledgements of earlier packets, unless they take longer than this. */
+const pingDelayMillis = 1000;
+
+/** The packet that acknowledges a publish, by QoS. */
+const responseTypes: readonly number[] = [0, packetType.puback, packetType.pubrec];
 
 /** The response to one packet. */
 interface Response {
   /** The packet type; 0 if nothing is sent. */
-  readonly type: number;
+  type: number;
   readonly packetId: number;
   readonly bytes: number;
-  code: number;
+  code: ReasonCode;
   /** The number of writes that have not completed. */
   writes: number;
+  /** No packet is read until the response has been sent. */
+  isBlocking: boolean;
+  /** The session log has, or is getting, the message or its receipt under this packet identifier. */
+  isHeld: boolean;
+  /** The subject under which the held message is queued when the other writes have completed, or null. */
+  heldSubject: string | null;
 }
 
 /** A message on its way through the fabric. */
 export interface Outgoing {
   readonly message: Message;
-  readonly packetId: number;
+  readonly block: string;
   readonly frame: Uint8Array;
+  /** Null if there is nothing to wait for or to acknowledge. */
+  readonly response: Response | null;
+  /** Null if no stream captures the message. */
+  readonly pending: PendingAck | null;
 }
 
 export class Publisher {
@@ -58,17 +80,18 @@ export class Publisher {
   /** Oldest first. */
   readonly #responses: Response[] = [];
   #waitingBytes = 0;
+  #blockingResponses = 0;
   #isPaused = false;
-  /** QoS 2 messages that await PUBREL, by packet identifier. */
-  #unreleased: Map<number, Message> | null = null;
-  #unreleasedBytes = 0;
+  /** The response to the message that is in the fabric. */
+  #current: Response | null = null;
+  #deferred: (() => Outgoing | null) | null = null;
+  /** By packet identifier: the receipts of QoS 2 messages, and held messages that may not have reached their receivers. */
+  #unreleased: Map<number, Message> | null;
   #aliases: string[] | null = null;
 
   constructor(device: Device) {
     this.#device = device;
-    for (const [packetId, message] of device.stored?.held ?? []) {
-      this.#keepUnreleased(packetId, message);
-    }
+    this.#unreleased = device.stored?.held ? new Map(device.stored.held) : null;
   }
 
   /** Returns the message to pass to the fabric, after which the caller calls `onPublished`. Throws PacketError. */
@@ -87,10 +110,20 @@ export class Publisher {
       );
     }
     if (message.qos === 2) {
-      this.#hold(message, packet.packetId);
-      return null;
+      return this.#onExactlyOnce(message, packet.packetId);
     }
-    return this.#outgoing(message, packet.packetId);
+    const hasResponse = message.qos > 0 || message.retain;
+    const type = responseTypes[message.qos] ?? 0;
+    return this.#outgoing(
+      message,
+      hasResponse ? this.#respond(type, packet.packetId, messageBytes(message)) : null,
+    );
+  }
+
+  takeDeferred(): Outgoing | null {
+    const deferred = this.#deferred;
+    this.#deferred = null;
+    return deferred?.() ?? null;
   }
 
   #topicOf({ topic, properties }: Publish): string {
@@ -113,195 +146,310 @@ export class Publisher {
     return known;
   }
 
-  #outgoing(message: Message, packetId: number): Outgoing | null {
+  #outgoing(original: Message, response: Response | null): Outgoing | null {
     const { home } = this.#device;
     const { deps, account, connection } = this.#device.session;
-    const { subject, reply, payload } = message;
-    if (subject.startsWith(internalPrefix) || reply.startsWith(internalPrefix)) {
+    const { subject, payload, qos } = original;
+    if (subject.startsWith(internalPrefix) || original.reply.startsWith(internalPrefix)) {
       deps.log.error(
         `${connection.label} - Publish Violation - Subject ${goQuote(readableText(subject))}`,
       );
-      this.onPublished({ message, packetId }, null);
+      this.onPublished({ message: original, block: "", response, pending: null }, null);
       return null;
     }
-    const isMarked = message.qos > 0 && deps.isLinked;
-    const mark = isMarked
-      ? home.store?.markOf(account.mappings.maps(subject) ? null : subject)
-      : "";
+    const mark =
+      qos > 0 && deps.isLinked
+        ? home.store?.markOf(account.mappings.maps(subject) ? null : subject)
+        : "";
+    let message = original;
+    let pending: PendingAck | null = null;
+    if (response !== null && qos > 0 && home.streamAcks.capturing.mayCapture(account, subject)) {
+      pending = this.#expectStreams(original, response);
+      message = home.streamAcks.identified(original);
+      if (message.reply !== "") {
+        message = { ...message, lines: `${message.lines}${header.reply}: ${message.reply}\r\n` };
+      }
+    }
+    const reply = pending?.reply ?? message.reply;
     const block = headerBlockOf(message, deps.clock.wallMillis(), mark);
     const line = `HPUB ${subject} ${reply === "" ? "" : `${reply} `}${block.length} ${block.length + payload.length}\r\n`;
-    return { message, packetId, frame: deps.frames.join(line + block, payload, "\r\n") };
+    const frame = deps.frames.join(line + block, payload, "\r\n");
+    this.#current = response;
+    return { message: original, block, frame, response, pending };
+  }
+
+  #expectStreams(message: Message, response: Response): PendingAck {
+    const { home, session } = this.#device;
+    response.writes += 1;
+    return home.streamAcks.begin(session.account, message, {
+      isClosed: () => session.connection.isClosed,
+      onStalled: () => this.#block(response),
+      onDone: (code, text) => {
+        if (text !== undefined) {
+          home.warn(text);
+          this.#fail(response, code);
+        }
+        this.#complete(response);
+      },
+    });
   }
 
   /** `subject` is the one after mappings: "" if a mapping dropped the message, and null if it was denied. */
-  onPublished({ message, packetId }: Omit<Outgoing, "frame">, subject: string | null): void {
-    const { home, stored, clientId } = this.#device;
-    const { store } = home;
-    const { qos, retain } = message;
+  onPublished(outgoing: Omit<Outgoing, "frame">, subject: string | null): void {
+    const { message, block, response, pending } = outgoing;
+    const { home, session } = this.#device;
     const mapped = !subject || subject === message.subject ? message : { ...message, subject };
     const certificate = subject ? certificateOf(mapped) : null;
     if (certificate !== null) {
       home.publish(certificate);
     }
-    if (qos === 0 && !retain) {
+    if (response === null) {
       return;
     }
-    const response = this.#respond(responseTypes[qos] ?? 0, packetId, messageBytes(message));
-    // PUBCOMP cannot report a failure. As in nats-server, a 3.1.1 client is not told either.
-    response.code = subject === null && qos === 1 ? reasonCode.notAuthorized : reasonCode.success;
-    if (subject && qos > 0) {
+    if (subject === null) {
+      // As in nats-server, a 3.1.1 client is not told.
+      this.#report(response, reasonCode.notAuthorized);
+    }
+    if (subject && message.qos > 0) {
       home.natsServers?.forward(mapped);
     }
-    if (store !== null && subject && retain) {
-      store.retained.store(mapped, this.#write(response));
+    if (subject && message.retain) {
+      home.store?.retained.store(mapped, this.#write(response));
     }
-    if (store !== null && stored !== null && qos === 2) {
-      const served = subject ? store.servedGroups(subject) : [];
+    this.#queue(mapped, subject ?? "", response);
+    if (pending !== null) {
+      home.streamAcks.await(pending, subject ?? "", block, new Uint8Array(message.payload));
+    }
+    if (home.streamAcks.capturing.isExporting(session.account)) {
+      // The session logs of other accounts take the message from its rows, and call `awaitWrite`.
+      session.deps.broker.router.route();
+    }
+    this.#current = null;
+    this.#complete(response);
+  }
+
+  /** Makes the response to the message in the fabric wait for one more write. */
+  awaitWrite(): OnStored | undefined {
+    return this.#current === null ? undefined : this.#write(this.#current);
+  }
+
+  /** Queues a message for the account's persistent sessions. An empty subject means that it was not published. */
+  #queue(message: Message, subject: string, response: Response): void {
+    const { home, stored, clientId } = this.#device;
+    const { store } = home;
+    const { packetId } = response;
+    if (store === null || message.qos === 0) {
+      return;
+    }
+    if (stored === null || message.qos === 1) {
+      if (subject !== "") {
+        store.publish(keptMessage(message), clientId, this.#write(response));
+      }
+    } else if (response.isHeld) {
+      response.heldSubject = subject;
+      this.#block(response);
+    } else if (subject !== "") {
+      // Unlike "publish", these operations are ignored if the client has moved to another server and repeats the message there.
+      response.isHeld = true;
       store.writer.submit({
         operation: {
-          kind: "release",
+          kind: "hold",
           session: stored.number,
           packetId,
-          subject: subject ?? "",
-          served,
+          message: keptMessage(message),
         },
+        following: this.#release(packetId, subject, true),
         onDone: this.#write(response),
       });
-    } else if (store !== null && subject && qos > 0) {
-      store.publish(keptMessage(mapped), clientId, this.#write(response));
     }
-    this.#complete(response);
   }
 
   // --- QoS 2
 
-  /** As in nats-server, the message is published when PUBREL arrives. */
-  #hold(message: Message, packetId: number): void {
-    const { home, stored } = this.#device;
-    const { admission, account } = this.#device.session;
-    const { maxPayload } = admission.slotLimitsIn(account);
-    const size = headerBlockOf(message, 0).length + message.payload.length;
-    if (size > maxPayload) {
-      throw new PacketError(
-        reasonCode.packetTooLarge,
-        `maximum payload exceeded: ${size} vs ${maxPayload}`,
-      );
-    }
-    const isNew = this.#unreleased?.has(packetId) !== true;
-    const limit =
-      this.#device.session.version === 5 ? maxUnreleasedMessages : Number.POSITIVE_INFINITY;
+  /** The message is published before PUBREC. Its receipt keeps a retransmission from being published again. */
+  #onExactlyOnce(message: Message, packetId: number): Outgoing | null {
+    const { home, stored, session } = this.#device;
+    this.#unreleased ??= new Map();
+    const known = this.#unreleased.get(packetId);
     if (
-      isNew &&
-      ((this.#unreleased?.size ?? 0) >= limit ||
-        this.#unreleasedBytes >= home.totals.limitFor(true))
+      known === undefined &&
+      session.version === 5 &&
+      this.#unreleased.size >= maxUnreleasedMessages
     ) {
       throw new PacketError(
         reasonCode.receiveMaximumExceeded,
         "too many QoS 2 messages await PUBREL",
       );
     }
+    this.#unreleased.set(packetId, receipt);
     const response = this.#respond(packetType.pubrec, packetId, messageBytes(message));
-    if (isNew && this.#isSurelyDenied(message.subject)) {
-      response.code = reasonCode.notAuthorized;
-    } else if (isNew) {
-      const kept = keptMessage(message);
-      this.#keepUnreleased(packetId, kept);
-      if (stored !== null) {
-        home.store?.writer.submit({
-          operation: { kind: "hold", session: stored.number, packetId, message: kept },
-          onDone: this.#write(response),
-        });
-      }
+    if (known !== undefined) {
+      return this.#publishHeld(known, response);
     }
-    this.#complete(response);
-  }
-
-  /** PUBREC is the only packet that can report a denial. Mapped subjects and responses are decided later, by the fabric. */
-  #isSurelyDenied(subject: string): boolean {
-    const { version, permissionSet, account } = this.#device.session;
-    const permissions = permissionSet?.permissions;
-    const isDecidable = permissions?.options.responses === null && !account.mappings.maps(subject);
-    return (
-      version === 5 &&
-      (subject.startsWith(internalPrefix) ||
-        (isDecidable && !permissions.mayPublish(readableText(subject))))
-    );
-  }
-
-  #keepUnreleased(packetId: number, message: Message): void {
-    this.#unreleased ??= new Map();
-    this.#unreleased.set(packetId, message);
-    this.#countUnreleased(message, 1);
-  }
-
-  #countUnreleased(message: Message, change: 1 | -1): void {
-    this.#unreleasedBytes += change * messageBytes(message);
-    this.#device.home.totals.count(message, change);
-  }
-
-  close(): void {
-    for (const message of this.#unreleased?.values() ?? []) {
-      this.#countUnreleased(message, -1);
+    if (
+      stored === null ||
+      !home.streamAcks.capturing.mayCapture(session.account, message.subject)
+    ) {
+      return this.#outgoing(message, response);
     }
-    this.#unreleased = null;
+    // The message id is stored first, so that the stream recognizes the message if any server has to publish it again.
+    const held = keptMessage(home.streamAcks.identified(message));
+    session.wait();
+    home.store?.writer.submit({
+      operation: { kind: "hold", session: stored.number, packetId, message: held },
+      onDone: (isStored) => {
+        if (isStored) {
+          this.#deferred = () => this.#publishHeld(held, response);
+        } else {
+          this.#write(response)(false);
+          this.#complete(response);
+        }
+        session.resume();
+      },
+    });
+    return null;
   }
 
-  /** Takes PUBREL. Returns the same as `onPublish`. */
-  onRelease(packetId: number): Outgoing | null {
-    const message = this.#unreleased?.get(packetId);
-    if (message === undefined) {
-      const response = this.#respond(packetType.pubcomp, packetId, 0);
-      response.code = reasonCode.packetIdNotFound;
+  /** Publishes a message that the session holds, unless it is a receipt. It is released when all other writes have completed. */
+  #publishHeld(message: Message, response: Response): Outgoing | null {
+    if (message.subject === receipt.subject) {
       this.#complete(response);
       return null;
     }
+    response.isHeld = true;
+    response.heldSubject = "";
+    return this.#outgoing(message, response);
+  }
+
+  /** Takes PUBREL. Returns the same as `onPublish`, because earlier releases stored a message unpublished until then. */
+  onRelease(packetId: number): Outgoing | null {
+    const message = this.#unreleased?.get(packetId);
+    const response = this.#respond(packetType.pubcomp, packetId, 0);
     this.#unreleased?.delete(packetId);
-    this.#countUnreleased(message, -1);
-    return this.#outgoing(message, packetId);
+    if (message === undefined) {
+      response.code = reasonCode.packetIdNotFound;
+    } else if (message.subject === receipt.subject) {
+      this.#submit(this.#release(packetId, "", false), response);
+    }
+    return this.#publishHeld(message ?? receipt, response);
+  }
+
+  /** Returns the operations that end what the session holds, and queue it under the subject unless that is empty. */
+  #release(packetId: number, subject: string, keepsReceipt: boolean): readonly Operation[] {
+    const { stored, home } = this.#device;
+    const session = stored?.number ?? 0;
+    const served = subject === "" ? [] : (home.store?.servedGroups(subject) ?? []);
+    const release: Operation = { kind: "release", session, packetId, subject, served };
+    return keepsReceipt
+      ? [release, { kind: "hold", session, packetId, message: receipt }]
+      : [release];
+  }
+
+  #submit([operation, ...following]: readonly Operation[], response: Response): void {
+    const { stored, home } = this.#device;
+    if (stored !== null && operation !== undefined) {
+      home.store?.writer.submit({ operation, following, onDone: this.#write(response) });
+    }
+  }
+
+  /** Takes the next step for a QoS 2 message whose writes have completed. */
+  #conclude(response: Response): void {
+    const { packetId, heldSubject, type } = response;
+    const isReceived = type === packetType.pubrec && response.code === reasonCode.success;
+    if (heldSubject !== null) {
+      response.heldSubject = null;
+      this.#submit(this.#release(packetId, heldSubject, isReceived), response);
+    } else if (type === packetType.pubrec && !isReceived) {
+      // After a PUBREC that reports a failure, the client uses the identifier again without a PUBREL.
+      this.#unreleased?.delete(packetId);
+      if (response.isHeld) {
+        response.isHeld = false;
+        this.#submit(this.#release(packetId, "", false), response);
+      }
+    }
   }
 
   // --- responses
 
-  /** PINGRESP follows the acknowledgements of earlier packets. */
   onPing(): void {
-    this.#complete(this.#respond(packetType.pingresp, 0, 0));
+    const { deps, connection } = this.#device.session;
+    const response = this.#respond(packetType.pingresp, 0, 0);
+    this.#complete(response);
+    if (this.#responses.length > 0) {
+      deps.timers.after(pingDelayMillis, () => {
+        if (!connection.isClosed && this.#responses.includes(response)) {
+          response.type = 0;
+          connection.write(pingResponse);
+        }
+      });
+    }
   }
 
   /** Appends a response that is held until `#complete` has been called for it. */
   #respond(type: number, packetId: number, bytes: number): Response {
-    const response = { type, packetId, bytes, code: reasonCode.success, writes: 1 };
+    const response: Response = {
+      type,
+      packetId,
+      bytes,
+      code: reasonCode.success,
+      writes: 1,
+      isBlocking: false,
+      isHeld: false,
+      heldSubject: null,
+    };
     this.#responses.push(response);
     this.#waitingBytes += bytes;
     return response;
   }
 
-  /** Makes a response wait for one more write, and returns the callback for that write. */
-  #write(response: Response): (isStored: boolean) => void {
-    response.writes += 1;
-    return (isStored) =>
-      isStored ? this.#complete(response) : this.#fail(response, reasonCode.quotaExceeded);
+  #block(response: Response): void {
+    this.#blockingResponses += response.isBlocking ? 0 : 1;
+    response.isBlocking = true;
+    this.#reviewPause();
   }
 
-  #fail(response: Response, code: ReasonCode): void {
-    if (
-      response.type === 0 ||
-      (response.type === packetType.puback && this.#device.session.version === 5)
-    ) {
-      response.code = code;
+  /** Makes a response wait for one more write, and returns the callback for that write. */
+  #write(response: Response): OnStored {
+    response.writes += 1;
+    return (isStored, isDropped) => {
+      if (!isStored) {
+        this.#fail(response, reasonCode.quotaExceeded);
+      } else if (isDropped) {
+        // Closing the connection instead would let one abandoned session lock out all 3.1.1 publishers.
+        this.#report(response, reasonCode.quotaExceeded);
+      }
       this.#complete(response);
-    } else {
-      this.#device.session.end(code);
+    };
+  }
+
+  /** Sets the reason code of a failure. Returns false if the response cannot carry one. */
+  #report(response: Response, code: ReasonCode): boolean {
+    const hasCode = this.#device.session.version === 5 && response.type !== packetType.pubcomp;
+    response.code = hasCode ? code : response.code;
+    return hasCode;
+  }
+
+  /** A client that cannot be told of a failure is disconnected, and sends the message again when it resumes its session. */
+  #fail(response: Response, code: ReasonCode): void {
+    if (response.type !== 0 && !this.#report(response, code)) {
+      this.#device.session.end(reasonCode.quotaExceeded);
     }
   }
 
   #complete(response: Response): void {
-    const { home } = this.#device;
     const { connection, version } = this.#device.session;
+    if (connection.isClosed) {
+      return;
+    }
+    if (response.writes === 1) {
+      this.#conclude(response);
+    }
     response.writes -= 1;
     for (let first = this.#responses[0]; first?.writes === 0; first = this.#responses[0]) {
-      const { type, packetId, code, bytes } = first;
+      const { type, packetId, code, bytes, isBlocking } = first;
       this.#responses.shift();
       this.#waitingBytes -= bytes;
+      this.#blockingResponses -= isBlocking ? 1 : 0;
       if (type !== 0) {
         connection.write(
           type === packetType.pingresp
@@ -310,16 +458,22 @@ export class Publisher {
         );
       }
     }
+    this.#reviewPause();
+  }
+
+  #reviewPause(): void {
+    const { home, session } = this.#device;
     const count = this.#responses.length;
     const isStoreBusy =
       home.store !== null && (home.store.writer.isFull || home.store.retained.isBusy);
     const mustPause =
       count >= maxWaitingPackets ||
       this.#waitingBytes >= maxWaitingBytes ||
+      this.#blockingResponses > 0 ||
       (count > 0 && isStoreBusy);
     if (mustPause !== this.#isPaused) {
       this.#isPaused = mustPause;
-      mustPause ? this.#device.session.wait() : this.#device.session.goOn();
+      mustPause ? session.wait() : session.resume();
     }
   }
 }

@@ -3,7 +3,7 @@
 
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
-import { isFromConsumer, isPlainQos1 } from "../message/row-messages.ts";
+import { isCopy, isPlainQos1 } from "../message/row-messages.ts";
 import type { Subscription } from "../message/subscription.ts";
 import { interestOf } from "../message/topics.ts";
 import { type Subscribe, subscriptionOption } from "../packet/client-packets.ts";
@@ -48,7 +48,7 @@ export class Receiver implements Subscriber {
   deliver(row: PassingMessage): void {
     const isQueued =
       this.#device.stored !== null && !this.subscriptions.hadQos0 && isPlainQos1(row);
-    if (isQueued || isFromConsumer(row)) {
+    if (isQueued || isCopy(row)) {
       return;
     }
     const message = this.#device.session.deps.rows.read(row);
@@ -163,7 +163,7 @@ export class Receiver implements Subscriber {
         device.session.end(reasonCode.serverUnavailable);
       } else if (left === 0 && !device.session.connection.isClosed) {
         onStored();
-        device.session.goOn();
+        device.session.resume();
       }
     };
     device.session.wait();

@@ -107,7 +107,7 @@ export class RetainedReplay {
     this.#acknowledge();
     if (this.#isHolding) {
       this.#isHolding = false;
-      this.#deps.device.session.goOn();
+      this.#deps.device.session.resume();
     }
   }
 

@@ -141,11 +141,11 @@ export class LogReader {
       from,
       onMessage,
       (end) => {
-        const goOn = (): void => this.#load(head, reader, next, onDone);
+        const loadMore = (): void => this.#load(head, reader, next, onDone);
         if (end === "more") {
-          streams.soon(goOn);
+          streams.soon(loadMore);
         } else if (end === "failed") {
-          this.#retry(goOn);
+          this.#retry(loadMore);
         } else if (reader.chunks === head.chunks) {
           this.#adopt(head, reader, onDone);
         } else {

@@ -28,13 +28,17 @@ const operationOverheadBytes = 96;
 
 type Rejection = Extract<Reply, { kind: "error" }>;
 
+/** `isStored` is false if JetStream rejected the write. `isDropped` means that a session's queue had no space for the message. */
+export type OnStored = (isStored: boolean, isDropped?: boolean) => void;
+
 export interface Submission {
   /** Null only waits until this server has read the whole log. */
   readonly operation: Operation | null;
+  /** Further operations, which are written in the same entry or not at all. */
+  readonly following?: readonly Operation[];
   /** If given, the operation is written only if this holds before or after the log has been read to its end. */
   readonly isNeeded?: () => boolean;
-  /** Receives false if JetStream rejected the write. */
-  readonly onDone?: ((isStored: boolean) => void) | undefined;
+  readonly onDone?: OnStored | undefined;
 }
 
 export interface LogWriterDeps {
@@ -80,6 +84,12 @@ function sizeOf({ operation }: Submission): number {
 export class LogWriter {
   readonly #deps: LogWriterDeps;
   readonly #waiting: Submission[] = [];
+  /** The submissions of the current step whose message did not fit into a queue. */
+  readonly #dropped: Set<Submission | undefined> = new Set();
+  /** The submissions of the entry in flight. */
+  #appending: readonly Submission[] = [];
+  /** The submission of each operation of that entry. It is filled when first needed. */
+  #byOperation: readonly Submission[] = [];
   #backlogBytes = 0;
   #number = 0;
   #isBusy = false;
@@ -104,6 +114,16 @@ export class LogWriter {
     this.#waiting.push(submission);
     this.#backlogBytes += sizeOf(submission);
     this.wake();
+  }
+
+  /** The operation at this index of an entry did not reach a full queue. */
+  onDropped({ server, number }: Entry, index: number): void {
+    if (server === this.#deps.server && number === this.#number) {
+      if (this.#byOperation.length === 0) {
+        this.#byOperation = this.#appending.flatMap((one) => operationsOf(one).map(() => one));
+      }
+      this.#dropped.add(this.#byOperation[index]);
+    }
   }
 
   /** Another server has applied the log up to this sequence. */
@@ -148,8 +168,11 @@ export class LogWriter {
       }
       this.#isBusy = false;
       for (const submission of batch) {
-        submission.onDone?.(!failed.has(submission));
+        submission.onDone?.(!failed.has(submission), this.#dropped.has(submission));
       }
+      this.#dropped.clear();
+      this.#appending = [];
+      this.#byOperation = [];
       if (this.#isWanted) {
         this.wake();
       }
@@ -158,10 +181,12 @@ export class LogWriter {
 
   #take(): Submission[] {
     let count = 0;
+    let operations = 0;
     let bytes = 0;
     for (const submission of this.#waiting) {
       bytes += sizeOf(submission);
-      if (count === maxEntryOperations || (count > 0 && bytes > entryBytes)) {
+      operations += 1 + (submission.following?.length ?? 0);
+      if (operations > maxEntryOperations || (count > 0 && bytes > entryBytes)) {
         break;
       }
       count += 1;
@@ -208,7 +233,17 @@ export class LogWriter {
   #entryOf(submissions: readonly Submission[]): Entry {
     const { server, serverName, clock } = this.#deps;
     this.#number += 1;
-    const operations = submissions.map(({ operation }) => operation).filter((one) => one !== null);
+    this.#appending = submissions;
+    this.#byOperation = [];
+    const operations: Operation[] = [];
+    for (const { operation, following } of submissions) {
+      if (operation !== null) {
+        operations.push(operation);
+      }
+      if (following !== undefined) {
+        operations.push(...following);
+      }
+    }
     return {
       format: 1,
       server,
@@ -232,7 +267,8 @@ export class LogWriter {
         return;
       }
       onRejected(rejection.description);
-      const operations = entry.operations.filter((operation) => !addsMessage(operation));
+      this.#appending = submissions.filter((submission) => !addsMessage(submission));
+      const operations = this.#appending.flatMap(operationsOf);
       if (!isStorageFull(rejection) || operations.length === 0) {
         onDone(submissions);
         return;
@@ -241,7 +277,7 @@ export class LogWriter {
       const lines = overdraftLine(maxEntryOverdraftBytes * (isDeletion ? 1.5 : 1));
       // The entry keeps its number, so it is ignored if an earlier attempt was stored without a reply.
       this.#append({ ...entry, operations }, lines, (last) =>
-        onDone(submissions.filter(({ operation }) => last !== null || addsMessage(operation))),
+        onDone(submissions.filter((submission) => last !== null || addsMessage(submission))),
       );
     };
     this.#append(entry, "", (rejection) =>
@@ -296,8 +332,12 @@ function addedFilters(submissions: readonly Submission[]): PatternTrie<string> |
 }
 
 /** Queueing a retained message does not count, because a client that cannot subscribe may never acknowledge anything. */
-function addsMessage(operation: Operation | null): boolean {
+function addsMessage({ operation }: Submission): boolean {
   return operation?.kind === "publish" || operation?.kind === "hold";
+}
+
+function operationsOf({ operation, following = [] }: Submission): readonly Operation[] {
+  return operation === null ? following : [operation, ...following];
 }
 
 function isNeeded({ operation, isNeeded: holds }: Submission): boolean {

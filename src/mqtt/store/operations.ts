@@ -37,6 +37,20 @@ export function isPublishableWill({ subject, reply }: Message): boolean {
 /** The session expiry interval that means "never". */
 export const neverExpires = 0xffffffff;
 
+/**
+ * Is held in place of a QoS 2 message that has been published, until its PUBREL. Earlier releases publish a held message at PUBREL,
+ * and discard this one because its subject is reserved.
+ */
+export const receipt: Message = {
+  subject: "$MQTT.published",
+  reply: "",
+  lines: "",
+  payload: new Uint8Array(0),
+  qos: 0,
+  retain: false,
+  expiresAtMillis: 0,
+};
+
 /** `session` is a session's number, and `connection` the writer's connection id. */
 export type Operation =
   /** Gives a connection the client's session, creating it if necessary. */
@@ -89,7 +103,7 @@ export type Operation =
   | { readonly kind: "finish"; readonly session: number; readonly numbers: readonly number[] }
   /** The client has sent PUBREC for this delivery. */
   | { readonly kind: "received"; readonly session: number; readonly number: number }
-  /** Keeps a QoS 2 message from the client until its PUBREL. */
+  /** Keeps a QoS 2 message from the client, or the `receipt` for one. */
   | {
       readonly kind: "hold";
       readonly session: number;

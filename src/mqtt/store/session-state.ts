@@ -28,8 +28,10 @@ const recordBytes = 64;
 export interface StateListener {
   /** The session has more deliveries, has another owner, or has ended. */
   onChanged(session: StoredSession): void;
-  /** The first message that did not fit into the session's queue was dropped. */
+  /** A message did not fit into the session's queue, and was dropped. */
   onOverflow(session: StoredSession): void;
+  /** The message of the operation at this index was dropped for at least one session. */
+  onDropped(entry: Entry, index: number): void;
   onGroup(group: Group, exists: boolean): void;
   /** The server that wrote the entry must publish this will. */
   onWill(will: Will, writer: string): void;
@@ -87,6 +89,7 @@ export class SessionState {
     }
     this.writers.set(entry.server, { number: entry.number, atMillis: entry.atMillis });
     for (const [at, operation] of entry.operations.slice(0, maxEntryOperations).entries()) {
+      const { dropped } = this;
       if ("session" in operation) {
         const session = this.#byNumber.get(operation.session);
         if (session !== undefined && !isFromFormerOwner(operation, session, entry)) {
@@ -94,6 +97,9 @@ export class SessionState {
         }
       } else {
         this.#applyGeneral(operation, entry, sequence * maxEntryOperations + at);
+      }
+      if (this.dropped > dropped) {
+        this.listener?.onDropped(entry, at);
       }
     }
   }
@@ -371,9 +377,7 @@ export class SessionState {
     if (session.queue.isFull(session.owner !== null)) {
       session.dropped += 1;
       this.dropped += 1;
-      if (session.dropped === 1) {
-        this.listener?.onOverflow(session);
-      }
+      this.listener?.onOverflow(session);
     } else if (terms.qos > 0) {
       session.queue.add(deliveryOf(message, terms));
       this.listener?.onChanged(session);

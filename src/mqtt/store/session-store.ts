@@ -7,13 +7,14 @@ import type { PassingMessage } from "../../broker/message.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
+import type { SlotIndex } from "../../wasm/fabric.ts";
 import type { Message } from "../message/message.ts";
-import { isFromConsumer, type RowMessages } from "../message/row-messages.ts";
+import { isCopy, type RowMessages } from "../message/row-messages.ts";
 import { patternsOf } from "../message/topics.ts";
 import { LogCompaction } from "./log-compaction.ts";
 import { LogReader } from "./log-reader.ts";
-import { LogWriter, type Submission } from "./log-writer.ts";
-import type { Will } from "./operations.ts";
+import { LogWriter, type OnStored } from "./log-writer.ts";
+import type { Entry, Will } from "./operations.ts";
 import { RetainedMessages } from "./retained-messages.ts";
 import { serveSessionApi } from "./session-api.ts";
 import type { SessionState, StateListener } from "./session-state.ts";
@@ -39,6 +40,8 @@ export interface SessionStoreDeps {
   readonly isShared: boolean;
   /** Whether an MQTT client of this account on this server published the row. */
   isFromOwnClient(row: PassingMessage): boolean;
+  /** Returns the callback for a write that the connection's current acknowledgement then waits for. */
+  awaitWrite(origin: SlotIndex): OnStored | undefined;
   onChanged(session: StoredSession): void;
   /** The state was loaded again, so no connection's session object is valid any more. */
   onReplaced(): void;
@@ -65,6 +68,7 @@ export class SessionStore implements StateListener, Disposable {
   readonly #compaction: LogCompaction;
   readonly #captures: Map<Group, readonly Disposable[]> = new Map();
   readonly #changed: Set<StoredSession> = new Set();
+  readonly #overflowed: Set<StoredSession> = new Set();
   readonly #collectors: Set<Collector> = new Set();
   readonly #wills: Will[] = [];
   #api: Disposable | null = null;
@@ -154,7 +158,7 @@ export class SessionStore implements StateListener, Disposable {
   }
 
   /** Queues a message that the caller no longer changes for the matching persistent sessions. Without any, nothing is written. */
-  publish(message: Message, from: string, onDone?: Submission["onDone"]): void {
+  publish(message: Message, from: string, onDone?: OnStored): void {
     this.writer.submit({
       operation: { kind: "publish", message, from, served: this.servedGroups(message.subject) },
       isNeeded: () => this.state.interest.matches(message.subject),
@@ -199,10 +203,12 @@ export class SessionStore implements StateListener, Disposable {
     this.#changed.add(session);
   }
 
-  onOverflow({ client }: StoredSession): void {
-    this.#deps.warn(
-      `the queue of session ${goQuote(readableText(client))} is full, and further messages for it are dropped`,
-    );
+  onOverflow(session: StoredSession): void {
+    this.#overflowed.add(session);
+  }
+
+  onDropped(entry: Entry, index: number): void {
+    this.writer.onDropped(entry, index);
   }
 
   onWill(will: Will, writer: string): void {
@@ -219,6 +225,12 @@ export class SessionStore implements StateListener, Disposable {
       }
       this.#deps.onChanged(session);
     }
+    for (const { client } of this.#overflowed) {
+      this.#deps.warn(
+        `the queue of session ${goQuote(readableText(client))} is full, and further messages for it are dropped`,
+      );
+    }
+    this.#overflowed.clear();
     for (const will of this.#wills.splice(0)) {
       this.#deps.onWill(will);
     }
@@ -256,7 +268,7 @@ export class SessionStore implements StateListener, Disposable {
 
   deliver(row: PassingMessage): void {
     const { rows, isFromOwnClient, warn } = this.#deps;
-    if (row.headerLength === 0 || isFromOwnClient(row) || isFromConsumer(row)) {
+    if (row.headerLength === 0 || isFromOwnClient(row) || isCopy(row)) {
       return;
     }
     const message = rows.read(row);
@@ -267,12 +279,14 @@ export class SessionStore implements StateListener, Disposable {
     ) {
       return;
     }
+    const onDone = this.#deps.awaitWrite(row.origin);
     if (this.writer.isFull) {
+      onDone?.(false);
       warn(
         "the session log is behind, and messages from NATS publishers to persistent sessions are dropped",
       );
     } else {
-      this.publish(rows.keep(message), "");
+      this.publish(rows.keep(message), "", onDone);
     }
   }
 }

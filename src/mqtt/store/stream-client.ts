@@ -32,6 +32,7 @@ export type Reply =
       readonly code: number;
       readonly description: string;
       readonly isTemporary: boolean;
+      readonly body: JsonObject;
     }
   /** Nothing is known about the outcome. */
   | { readonly kind: "none" };
@@ -231,7 +232,7 @@ export class StreamClient implements Disposable {
   }
 }
 
-function replyOf(reply: PassingMessage | null): Reply {
+export function replyOf(reply: PassingMessage | null): Reply {
   const parsed = parseJsonObject(reply?.bodyText() ?? "");
   if (!parsed.ok) {
     return { kind: "none" };
@@ -246,6 +247,7 @@ function replyOf(reply: PassingMessage | null): Reply {
     code,
     description: String(error["description"]),
     isTemporary: temporaryErrors.includes(code),
+    body: parsed.value,
   };
 }
 

@@ -105,11 +105,13 @@ test("the log is compacted, and a server that missed it loads the snapshot", asy
   }
   await world.run(8000);
   const resumed = await world.connect("idle", kept, 2);
-  expect(resumed.take()).toEqual([`\x3a${message(2).slice(1)}`, ack(0x62, 3)]);
-  expect(await world.say(resumed, ack(0x62, 4))).toEqual([
-    publish("a", "held", { qos: 2, id: 4 }),
-    ack(0x70, 4),
+  const held = publish("a", "held", { qos: 2, id: 4 });
+  expect(resumed.take()).toEqual([
+    `\x3a${message(2).slice(1)}`,
+    ack(0x62, 3),
+    `\x3c${held.slice(1)}`,
   ]);
+  expect(await world.say(resumed, held, ack(0x62, 4))).toEqual([ack(0x50, 4), ack(0x70, 4)]);
 });
 
 test("a server without JetStream uses the streams of its cluster, also before any device has connected elsewhere", async () => {

@@ -33,16 +33,17 @@ describe.each([...shapes])("on %s", (shape) => {
       publish("clean/b", "2", { qos: 2, id: 8 }),
     ];
     expect(await world.say(from, ...sent)).toEqual([ack(puback, 7), ack(pubrec, 8)]);
-    expect(to.take()).toEqual([publish("clean", "0"), publish("clean/a", "1", { qos: 1, id: 1 })]);
+    expect(to.take()).toEqual([
+      publish("clean", "0"),
+      publish("clean/a", "1", { qos: 1, id: 1 }),
+      publish("clean/b", "2", { qos: 2, id: 2 }),
+    ]);
     expect(await world.say(from, repeated(sent[2] ?? ""), ack(pubrel, 8), ack(pubrel, 8))).toEqual([
       ack(pubrec, 8),
       ack(pubcomp, 8),
       ack(pubcomp, 8),
     ]);
-    expect(await world.say(to, ack(puback, 1), ack(pubrec, 2))).toEqual([
-      publish("clean/b", "2", { qos: 2, id: 2 }),
-      ack(pubrel, 2),
-    ]);
+    expect(await world.say(to, ack(puback, 1), ack(pubrec, 2))).toEqual([ack(pubrel, 2)]);
     expect(await world.streamState("$MQTT_log")).toMatchObject({ last_seq: 0, consumer_count: 0 });
   });
 

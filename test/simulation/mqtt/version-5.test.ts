@@ -47,7 +47,7 @@ describe.each(["one server", "a cluster"] as const)("on %s", (shape) => {
   test("CONNACK states the limits, an assigned client id and the keep-alive, and declines enhanced authentication", async () => {
     const { connack } = await connect("", { cleanStart: false });
     expect(connack.slice(2, 4) + connack.slice(5, 19)).toBe(
-      `\0\0\x22\0\x40\x21\x20\0\x27${fourBytes(1 << 20)}\x12\0\x16`,
+      `\0\0\x22\0\x40\x21\x20\0\x27${fourBytes((1 << 20) - 256)}\x12\0\x16`,
     );
     expect(connack.slice(-3)).toBe(`\x13${twoBytes(600)}`);
     expect((await connect("scram", { properties: `\x15${field("SCRAM-SHA-1")}` })).connack).toBe(

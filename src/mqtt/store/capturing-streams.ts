@@ -1,0 +1,184 @@
+// Finds the streams that store a message which an MQTT client publishes: in its own account, and in others through imports.
+
+import type { Account } from "../../accounts/account.ts";
+import type { ServiceImport } from "../../accounts/imports.ts";
+import { byteTextOf } from "../../base/byte-text.ts";
+import { shadowsFor, shownSubject } from "../../broker/imports/stream-imports.ts";
+import type { InternalClient } from "../../broker/internal-client.ts";
+import { isJsonObject } from "../../formats/json-fields.ts";
+import { matches } from "../../subjects/overlap.ts";
+import { PatternTrie } from "../../subjects/pattern-trie.ts";
+import type { StreamClient } from "./stream-client.ts";
+
+/** The streams of other servers are listed after each advisory, and at this interval in case one was lost. */
+const listMillis = 10_000;
+
+/** A stream that acknowledges its messages. */
+export interface CapturingStream {
+  readonly account: Account;
+  readonly name: string;
+  /** Its JetStream domain, or null if that is not known. */
+  readonly domain: string | null;
+  /** The message reaches it through a service import. */
+  readonly isBehindService?: boolean;
+}
+
+export interface CapturingStreamsDeps {
+  accountNamed(name: string): Account | null;
+  /** Returns the stream on this subject, in one account. */
+  streamOn(account: Account, subject: string): CapturingStream | null;
+}
+
+export class CapturingStreams {
+  readonly #deps: CapturingStreamsDeps;
+  /** The accounts with stream imports, by the name of the exporter. */
+  #importers: Map<string, Set<Account>> = new Map();
+
+  constructor(deps: CapturingStreamsDeps) {
+    this.#deps = deps;
+  }
+
+  indexImports(accounts: Iterable<Account>): void {
+    this.#importers = new Map();
+    for (const account of accounts) {
+      for (const { exporter } of account.importsAndExports.streamImports) {
+        this.#importers.set(exporter, (this.#importers.get(exporter) ?? new Set()).add(account));
+      }
+    }
+  }
+
+  /** Whether messages of this account can reach another one. */
+  isExporting({ name, importsAndExports }: Account): boolean {
+    return this.#importers.has(name) || importsAndExports.serviceImports.length > 0;
+  }
+
+  /** Whether a stream may store a message on this subject, whichever destination the account's mappings select. */
+  mayCapture(account: Account, subject: string): boolean {
+    return account.mappings.isEmpty
+      ? this.find(account, subject).length > 0
+      : account.mappings.destinationsOf(subject).some((to) => this.find(account, to).length > 0);
+  }
+
+  /** `subject` is the one after mappings. */
+  find(account: Account, subject: string): CapturingStream[] {
+    const { streamOn } = this.#deps;
+    const found = [streamOn(account, subject)];
+    for (const importer of this.#importers.get(account.name) ?? []) {
+      for (const one of importer.isOpen ? importer.streamImports : []) {
+        if (one.exporter === account.name && matches(byteTextOf(one.from), subject)) {
+          const shadows = shadowsFor(one.to, [one]);
+          found.push(...shadows.map((shadow) => streamOn(importer, shownSubject(shadow, subject))));
+        }
+      }
+    }
+    for (const one of account.importsAndExports.serviceImports) {
+      found.push(matches(byteTextOf(one.from), subject) ? this.#behind(one, subject) : null);
+    }
+    return found.filter((stream) => stream !== null);
+  }
+
+  #behind(one: ServiceImport, subject: string): CapturingStream | null {
+    const exporter = this.#deps.accountNamed(one.exporter);
+    const target =
+      one.transform?.rewrite(subject) ?? (one.keepsSubject ? subject : byteTextOf(one.to));
+    const [only, other] = exporter?.mappings.destinationsOf(target) ?? [];
+    // With several destinations, the stream that gets the message is not known here.
+    if (!exporter?.isOpen || only === undefined || other !== undefined) {
+      return null;
+    }
+    const stream = this.#deps.streamOn(exporter, only);
+    return stream && { ...stream, isBehindService: true };
+  }
+}
+
+/** Follows the subjects of an account's streams through the JetStream API, for a server that is not part of their JetStream. */
+export class RemoteStreams implements Disposable {
+  readonly #streams: StreamClient;
+  readonly #advisories: DisposableStack = new DisposableStack();
+  /** The subjects of the streams that acknowledge, by name. */
+  #subjects: Map<string, readonly string[]> = new Map();
+  #index: PatternTrie<string> = new PatternTrie();
+  #isListing = false;
+  #isStale = false;
+
+  constructor(client: InternalClient, streams: StreamClient) {
+    this.#streams = streams;
+    for (const kind of ["CREATED", "UPDATED", "DELETED"]) {
+      const subject = `$JS.EVENT.ADVISORY.STREAM.${kind}.*`;
+      this.#advisories.use(client.subscribe(subject, { deliver: () => this.refresh() }));
+    }
+    this.#poll();
+  }
+
+  [Symbol.dispose](): void {
+    this.#advisories.dispose();
+  }
+
+  /** Returns the name of the stream on this subject. */
+  on(subject: string): string | undefined {
+    return this.#index.match(subject)[0];
+  }
+
+  #poll(): void {
+    this.refresh();
+    this.#streams.after(listMillis, () => this.#poll());
+  }
+
+  refresh(): void {
+    this.#isStale = this.#isListing;
+    if (!this.#isListing) {
+      this.#isListing = true;
+      this.#streams.soon(() => this.#list(0, new Map()));
+    }
+  }
+
+  #list(offset: number, found: Map<string, readonly string[]>): void {
+    this.#streams.api("STREAM.LIST", { offset }, (reply) => {
+      if (reply.kind === "ok") {
+        const { streams, missing, total, limit } = reply.body;
+        this.#collect(listOf(streams), listOf(missing), found);
+        const next = offset + Number(limit);
+        if (next > offset && next < Number(total)) {
+          this.#list(next, found);
+          return;
+        }
+        this.#adopt(found);
+      }
+      this.#isListing = false;
+      if (this.#isStale) {
+        this.refresh();
+      }
+    });
+  }
+
+  #collect(infos: unknown[], missing: unknown[], found: Map<string, readonly string[]>): void {
+    for (const info of infos) {
+      const config = isJsonObject(info) ? info["config"] : null;
+      if (isJsonObject(config) && config["no_ack"] !== true) {
+        found.set(textOf(config["name"]), listOf(config["subjects"]).map(textOf));
+      }
+    }
+    // A stream without a leader is listed by name only.
+    for (const name of missing.map(textOf)) {
+      found.set(name, this.#subjects.get(name) ?? []);
+    }
+  }
+
+  #adopt(found: Map<string, readonly string[]>): void {
+    this.#subjects = found;
+    this.#index = new PatternTrie();
+    for (const [name, subjects] of found) {
+      for (const subject of subjects) {
+        this.#index.add(subject, name);
+      }
+    }
+  }
+}
+
+function listOf(value: unknown): unknown[] {
+  return Array.isArray(value) ? value : [];
+}
+
+function textOf(value: unknown): string {
+  return byteTextOf(String(value));
+}

@@ -1,0 +1,268 @@
+// Tests that PUBACK and PUBREC wait for every stream and session that takes a message, and that refusals reach the publisher.
+
+import { describe, expect, test } from "bun:test";
+import { maxSessionQueueBytes } from "../../../src/mqtt/message/delivery-queue.ts";
+import { entryCodec } from "../../../src/mqtt/store/operations.ts";
+import { encode } from "../../../src/mqtt/store/record-codec.ts";
+import { maxEntryOperations } from "../../../src/mqtt/store/session-state.ts";
+import { field, publishPacket as publish, subscribePacket } from "../../support/raw-mqtt.ts";
+import type { SimulatedClient } from "../host/simulated-client.ts";
+import { ack, MqttWorld, shapes } from "./mqtt-world.ts";
+
+const [puback, pubrec, pubrel, pubcomp] = [0x40, 0x50, 0x62, 0x70];
+const kept = { expiry: 60 };
+
+/** Returns a client of the server that has the streams in every shape. */
+async function createStream(world: MqttWorld, config: object, user?: string, at = 0) {
+  const nats = world.servers.client(at, user);
+  await world.run();
+  await world.request(nats, "$JS.API.STREAM.CREATE.S", { name: "S", subjects: ["s.>"], ...config });
+  await world.run();
+  return nats;
+}
+
+async function bodiesIn(world: MqttWorld, nats: SimulatedClient): Promise<string[]> {
+  const bodies: string[] = [];
+  for (let seq = 1; seq < 100; seq++) {
+    const { message } = await world.request(nats, "$JS.API.STREAM.MSG.GET.S", { seq });
+    if (message === undefined) {
+      break;
+    }
+    bodies.push(atob((message as { data: string }).data));
+  }
+  return bodies;
+}
+
+/** Returns a cluster, the leader of a replicated stream in it, and another server. */
+async function replicated(): Promise<{ world: MqttWorld; leader: number; other: number }> {
+  const world = await MqttWorld.start("a cluster");
+  const nats = await createStream(world, { num_replicas: 3 });
+  const { cluster } = await world.request(nats, "$JS.API.STREAM.INFO.S");
+  const leader = [0, 1, 2].findIndex(
+    (at) => world.servers.at(at).name === (cluster as { leader: string }).leader,
+  );
+  return { world, leader, other: (leader + 1) % 3 };
+}
+
+describe.each([...shapes])("on %s", (shape) => {
+  test("the refusal of a stream is a reason code in version 5, and closes a 3.1.1 connection", async () => {
+    const world = await MqttWorld.start(shape);
+    const [clean, persistent, classic] = [
+      await world.connect("clean", { level: 5 }),
+      await world.connect("persistent", { ...kept, level: 5 }),
+      await world.connect("classic"),
+    ];
+    const nats = await createStream(world, { max_msgs: 3, discard: "new", max_msg_size: 500 });
+    const send = (payload: string, qos: number, id = 1): string =>
+      publish("s/a", payload, { level: 5, qos, id });
+    expect(await world.say(clean, send("x".repeat(600), 1), send("a", 1), send("b", 2))).toEqual([
+      ack(puback, 1, "\x80"),
+      ack(puback, 1),
+      ack(pubrec, 1),
+    ]);
+    expect(await world.say(persistent, send("c", 2), send("c", 2), send("d", 2, 2))).toEqual([
+      ack(pubrec, 1),
+      ack(pubrec, 1),
+      ack(pubrec, 2, "\x97"),
+    ]);
+    expect(await world.say(clean, send("e", 1))).toEqual([ack(puback, 1, "\x97")]);
+    expect(await world.say(classic, publish("s/a", "f", { qos: 1 }))).toEqual(["closed"]);
+    await world.request(nats, "$JS.API.STREAM.UPDATE.S", { name: "S", subjects: ["s.>"] });
+    // The refused identifier is free again, also after a reconnect.
+    const resumed = await world.connect("persistent", { ...kept, level: 5 });
+    expect(await world.say(resumed, send("c", 2), send("g", 2, 2), ack(pubrel, 1))).toEqual([
+      ack(pubrec, 1),
+      ack(pubrec, 2),
+      ack(pubcomp, 1),
+    ]);
+    expect(await bodiesIn(world, nats)).toEqual(["a", "b", "c", "g"]);
+  });
+});
+
+test("messages that a killed stream leader missed are stored once and in order, and MQTT subscribers get them once", async () => {
+  const { world, leader, other } = await replicated();
+  const [device, watcher] = [
+    await world.connect("device", {}, other),
+    await world.connect("watcher", { level: 5 }, other),
+  ];
+  await world.say(watcher, subscribePacket("s/#", 0, 5));
+  const bodies = Array.from({ length: 30 }, (_, at) => `${at}`);
+  for (const [at, body] of bodies.entries()) {
+    device.send(publish("s/a", body, { qos: 1, id: at + 1 }));
+    await world.run(at < 5 ? 1 : 150);
+    if (at === 3) {
+      world.servers.kill(leader);
+    }
+  }
+  await world.run(8000);
+  expect(device.take()).toEqual(bodies.map((_, at) => ack(puback, at + 1)));
+  expect(watcher.take()).toEqual(bodies.map((body) => publish("s/a", body, { level: 5 })));
+  const nats = world.servers.client(other);
+  await world.run();
+  expect(await bodiesIn(world, nats)).toEqual(bodies);
+});
+
+test("a QoS 2 message is stored once, at whichever step its connection moves to another server", async () => {
+  const { world } = await replicated();
+  world.servers.delay(3, 2);
+  const bodies = Array.from({ length: 12 }, (_, step) => `${step}`);
+  for (const [step, body] of bodies.entries()) {
+    const first = await world.connect("device", kept);
+    first.send(publish("s/a", body, { qos: 2 }));
+    await world.run(1 + 3 * step);
+    first.drop();
+    const second = await world.connect("device", kept);
+    expect(await world.say(second, publish("s/a", body, { qos: 2 }))).toEqual([ack(pubrec, 1)]);
+    expect(await world.say(second, ack(pubrel, 1))).toEqual([ack(pubcomp, 1)]);
+  }
+  expect(await bodiesIn(world, await world.nats())).toEqual(bodies);
+});
+
+test("a captured request keeps its response topic, and a stream without acknowledgements is not waited for", async () => {
+  const world = await MqttWorld.start("one server");
+  const nats = await createStream(world, {});
+  await world.request(nats, "$JS.API.STREAM.CREATE.N", {
+    name: "N",
+    subjects: ["n"],
+    no_ack: true,
+  });
+  nats.subscribe("s.ask", ({ reply }) => nats.publish(reply, "answer"));
+  const [device, watcher] = [
+    await world.connect("device", { level: 5 }),
+    await world.connect("watcher", { level: 5 }),
+  ];
+  await world.say(device, subscribePacket("back", 0, 5));
+  await world.say(watcher, subscribePacket("s/ask", 0, 5));
+  const request = { level: 5, properties: `\x08${field("back")}` } as const;
+  expect(await world.say(device, publish("s/ask", "?", { ...request, qos: 1 }))).toContain(
+    publish("back", "answer", { level: 5 }),
+  );
+  expect(watcher.take()).toEqual([publish("s/ask", "?", request)]);
+  expect(await world.say(device, publish("n", "m", { level: 5, qos: 1 }))).toEqual([
+    ack(puback, 1),
+  ]);
+});
+
+describe.each(["one server", "a cluster"] as const)("with accounts on %s", (shape) => {
+  const accounts = `accounts {
+    A { jetstream: true, users: [{ user: a, password: a }], mappings { "old.*": "out.$1" }, exports: [{ stream: "out.>" }],
+        imports: [{ service { account: C, subject: "s.*" }, to: "call.*" }] }
+    B { jetstream { max_file: 60000 }, users: [{ user: b, password: b }], imports: [{ stream { account: A, subject: "out.>" }, prefix: s }] }
+    C { jetstream: true, users: [{ user: c, password: c }], exports: [{ service: "s.*" }] }
+  }`;
+  const send = (topic: string, payload = "m"): string =>
+    publish(topic, payload, { level: 5, qos: 1 });
+
+  test.each([
+    ["a mapping and a stream import", "b", "old/x"],
+    ["a service import", "c", "call/x"],
+  ])("a stream behind %s is waited for", async (_, user, topic) => {
+    const world = await MqttWorld.start(shape, "", accounts);
+    await createStream(world, { max_msgs: 1, discard: "new" }, user);
+    const device = await world.connect("device", { level: 5, user: "a" });
+    device.send(send(topic) + send(topic));
+    await world.run(3000);
+    expect(device.take()).toEqual([ack(puback, 1), ack(puback, 1, "\x97")]);
+  });
+
+  test("a session in an importing account is waited for", async () => {
+    const world = await MqttWorld.start(shape, "", accounts);
+    const away = await world.connect("away", { ...kept, user: "b" });
+    await world.say(away, subscribePacket("s/#", 1), "\xe0\0");
+    await world.run(1000);
+    const device = await world.connect("device", { level: 5, user: "a" });
+    expect(await world.say(device, send("out/x"))).toEqual([ack(puback, 1)]);
+    expect(await world.say(device, send("out/x", "x".repeat(70_000)))).toEqual([
+      ack(puback, 1, "\x97"),
+    ]);
+  });
+});
+
+test("a leaf node does not wait for a stream of its hub on a subject that it may not export", async () => {
+  const world = await MqttWorld.start("leaf nodes without JetStream");
+  await createStream(world, {});
+  world.servers.kill(1);
+  world.servers.start(1, world.config(1, "").replace('7422"', '7422", deny_exports: "s.local"'));
+  await world.run(2000);
+  const device = await world.connect("device", {}, 1);
+  expect(await world.say(device, publish("s/local", "m", { qos: 1 }))).toEqual([ack(puback, 1)]);
+});
+
+test("without a quorum, a ping is answered although a retained message waits", async () => {
+  const world = await MqttWorld.start("a cluster");
+  const device = await world.connect("device", {}, 0);
+  world.servers.kill(1);
+  world.servers.kill(2);
+  device.send(`${publish("a", "m", { retain: true })}\xc0\0`);
+  await world.run(1500);
+  expect(device.take()).toEqual(["\xd0\0"]);
+});
+
+test("a QoS 2 message that an earlier release stored unpublished is published at PUBREL", async () => {
+  const world = await MqttWorld.start("one server");
+  const nats = await createStream(world, {});
+  const watcher = await world.connect("watcher");
+  await world.say(watcher, subscribePacket("s/#"));
+  const { config } = await world.request(nats, "$JS.API.STREAM.INFO.$MQTT_log");
+  const payload = Uint8Array.of(0x6d);
+  const entry = encode(entryCodec, {
+    format: 1,
+    server: "earlier",
+    serverName: "earlier",
+    number: 1,
+    atMillis: 0,
+    operations: [
+      {
+        kind: "attach",
+        client: "old",
+        connection: 1,
+        cleanStart: true,
+        expirySeconds: 60,
+        will: null,
+      },
+      {
+        kind: "hold",
+        session: maxEntryOperations,
+        packetId: 7,
+        message: {
+          subject: "s.a",
+          reply: "",
+          lines: "",
+          payload,
+          qos: 2,
+          retain: false,
+          expiresAtMillis: 0,
+        },
+      },
+    ],
+  });
+  const subject = String((config as { subjects: string[] }).subjects).replace(">", "entry");
+  nats.publish(subject, Buffer.from(entry).toString("latin1"));
+  await world.run();
+  const device = await world.connect("old", kept);
+  expect(await world.say(device, ack(pubrel, 7), ack(pubrel, 7))).toEqual([
+    ack(pubcomp, 7),
+    ack(pubcomp, 7),
+  ]);
+  expect([watcher.take(), await bodiesIn(world, nats)]).toEqual([[publish("s/a", "m")], ["m"]]);
+});
+
+test("a version 5 publisher is told when a session's queue is full", async () => {
+  const world = await MqttWorld.start("one server");
+  await world.say(await world.connect("away", kept), subscribePacket("q/+", 1), "\xe0\0");
+  const [modern, classic] = [
+    await world.connect("modern", { ...kept, level: 5 }),
+    await world.connect("classic"),
+  ];
+  const [away] =
+    world.servers.at(0).mqtt.broker?.homes.next().value?.store?.state.sessions.values() ?? [];
+  Object.assign(away?.queue ?? {}, { bytes: maxSessionQueueBytes });
+  const send = (topic: string, qos: number): string => publish(topic, "m", { level: 5, qos });
+  expect(await world.say(modern, send("other", 1), send("q/a", 1), send("q/a", 2))).toEqual([
+    ack(puback, 1),
+    ack(puback, 1, "\x97"),
+    ack(pubrec, 1, "\x97"),
+  ]);
+  expect(await world.say(classic, publish("q/a", "m", { qos: 1 }))).toEqual([ack(puback, 1)]);
+  expect(world.servers.complaints(0).join()).toContain('the queue of session "away" is full');
+});
