@@ -20,6 +20,7 @@ import { MqttAccount } from "./session/mqtt-account.ts";
 import { apiPrefixOf, type MqttServerDeps } from "./session/mqtt-deps.ts";
 import { MqttSession, type MqttSessionDeps } from "./session/mqtt-session.ts";
 import { StreamAcks } from "./session/stream-acks.ts";
+import { keepsOnlyWill } from "./store/stored-session.ts";
 import { logStream } from "./store/streams.ts";
 
 /** The interval at which accounts are checked for a session log that this server does not follow yet. */
@@ -107,7 +108,10 @@ export class MqttBroker implements AccountListener {
       yield {
         account: name,
         connections: clients.size,
-        sessions: store?.state.sessions.size ?? 0,
+        sessions:
+          store?.state.sessions
+            .values()
+            .reduce((sum, one) => sum + Number(!keepsOnlyWill(one)), 0) ?? 0,
         queuedMessages: store?.state.totals.deliveries ?? 0,
         queuedBytes: store?.state.totals.bytes ?? 0,
         droppedMessages: store?.state.dropped ?? 0,

@@ -200,14 +200,11 @@ const scripts: Readonly<Record<string, (run: Run) => Promise<void>>> = {
     await run.say(await run.connect("stored"), disconnect);
     await run.connect("stored", persistent);
   },
-  "a will is published unless the client disconnects or is replaced": async (run) => {
+  "a will is published unless the client disconnects": async (run) => {
     const watcher = await run.connect("watcher");
     await run.say(watcher, subscribePacket("will/+"));
     const willOf = (payload: string): ConnectFields => ({ will: { topic: "will/a", payload } });
     await run.say(await run.connect("w1", willOf("disconnected")), disconnect);
-    const replaced = await run.connect("w2", willOf("replaced"));
-    await run.connect("w2");
-    await run.say(replaced, "");
     (await run.connect("w3", willOf("lost")))[Symbol.dispose]();
     await run.say(watcher, "");
     await run.end(watcher);

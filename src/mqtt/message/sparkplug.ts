@@ -1,5 +1,5 @@
-// Implements what Sparkplug B asks of an "aware" server: it retains birth messages as certificates, and sets the timestamp of a
-// death message to the time at which it is published.
+// Implements what Sparkplug B asks of an "aware" server: it retains birth messages as certificates, and sets the timestamp of an
+// NDEATH message to the time at which it is published.
 
 import { concatBytes } from "../../base/bytes.ts";
 import type { Message } from "./message.ts";
@@ -10,14 +10,12 @@ export const certificatePrefix = "$sparkplug.certificates.";
 /** The Protocol Buffers key of field 1 as a varint. */
 const timestampKey = 0x08;
 
-function isOfType(subject: string, first: string, second: string): boolean {
+function isOfType(subject: string, ...types: readonly string[]): boolean {
   if (!subject.startsWith(namespace)) {
     return false;
   }
   const tokens = subject.split(".", 6);
-  return (
-    (tokens.length === 4 || tokens.length === 5) && (tokens[2] === first || tokens[2] === second)
-  );
+  return (tokens.length === 4 || tokens.length === 5) && types.includes(tokens[2] ?? "");
 }
 
 /** Returns the certificate for a birth message, or null for any other message. */
@@ -27,10 +25,10 @@ export function certificateOf(message: Message): Message | null {
     : null;
 }
 
-/** Returns a death message with a new timestamp. Other messages, and payloads that are not Protocol Buffers, stay as they are. */
+/** Returns an NDEATH message with a new timestamp. Other messages, and payloads that are empty or not Protocol Buffers, stay as they are. */
 export function withDeathTime(message: Message, nowMillis: number): Message {
   const { payload } = message;
-  if (!isOfType(message.subject, "NDEATH", "DDEATH")) {
+  if (payload.length === 0 || !isOfType(message.subject, "NDEATH")) {
     return message;
   }
   let start = 0;

@@ -1,5 +1,5 @@
 // Runs an MQTT connection from its authentication on: it finds or creates the client's session, dispatches its packets, and on
-// close detaches the session and publishes the will.
+// close detaches the session. A will is stored in the session log, and published by the server whose entry ends the connection.
 
 import { readableText } from "../../base/byte-text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -42,6 +42,8 @@ export class AcceptedClient implements Device, ConnectedClient {
   #terms: ConnectTerms | null;
   #expirySeconds: number;
   #will: Will | null;
+  /** The session log has had a session for this connection: a persistent one, or one that only keeps the will. */
+  #isLogged = false;
   #publisher: Publisher | null = null;
   #receiver: Receiver | null = null;
 
@@ -56,8 +58,10 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.connectedAtMillis = Math.round(session.deps.clock.wallMillis());
   }
 
-  get wantsPersistence(): boolean {
-    return this.stored !== null || this.#expirySeconds > 0;
+  get usesLog(): boolean {
+    return (
+      this.#isLogged || this.#expirySeconds > 0 || (this.#will !== null && this.home.store !== null)
+    );
   }
 
   get isHeld(): boolean {
@@ -78,6 +82,12 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.session.end(code, text);
   }
 
+  /** The will is dropped, because it could arrive after the first messages of the new connection. */
+  onMoved(): void {
+    this.#will = null;
+    this.end(reasonCode.sessionTakenOver);
+  }
+
   // --- connecting
 
   begin(): void {
@@ -94,7 +104,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     if (!isAvailable) {
       this.end(reasonCode.serverUnavailable);
     } else if (store !== null) {
-      this.#attach(store);
+      this.home.afterFormerServer(this.clientId, () => this.#attach(store));
     } else if (this.#expirySeconds > 0) {
       this.end(
         reasonCode.serverUnavailable,
@@ -107,14 +117,15 @@ export class AcceptedClient implements Device, ConnectedClient {
     }
   }
 
-  /** A clean session is written to the log only if it has to end or take over a persistent one. */
+  /** A clean session is written to the log only if it has a will, or has to end or take over a stored session. */
   #attach(store: SessionStore): void {
     const { connection } = this.session;
     const client = this.clientId;
     const cleanStart = this.#terms?.cleanStart ?? true;
     const expirySeconds = this.#expirySeconds;
+    const will = this.#permittedWill();
     const operation: Operation =
-      cleanStart && expirySeconds === 0
+      cleanStart && expirySeconds === 0 && will === null
         ? { kind: "remove", client }
         : {
             kind: "attach",
@@ -122,20 +133,23 @@ export class AcceptedClient implements Device, ConnectedClient {
             connection: connection.cid,
             cleanStart,
             expirySeconds,
-            will: this.#permittedWill(),
+            will,
           };
     store.writer.submit({
       operation,
       isNeeded: () =>
-        !connection.isClosed && (expirySeconds > 0 || store.state.sessions.has(client)),
+        !connection.isClosed &&
+        (expirySeconds > 0 || will !== null || store.state.sessions.has(client)),
       onDone: (isStored) => {
         const found = store.state.sessions.get(client);
-        this.stored = found !== undefined && this.#owns(found) ? found : null;
+        this.#isLogged = this.#ownsSession;
+        this.stored =
+          this.#isLogged && found && (expirySeconds > 0 || found.isResumed) ? found : null;
         if (connection.isClosed) {
-          this.#detach(0, false);
+          this.#detach(0, null);
         } else if (!isStored) {
           this.end(reasonCode.serverUnavailable);
-        } else if (this.stored === null && (expirySeconds > 0 || found !== undefined)) {
+        } else if (!this.#isLogged && (expirySeconds > 0 || found !== undefined)) {
           this.end(
             reasonCode.serverUnavailable,
             "the session was taken over at once, or the account has too many sessions",
@@ -147,7 +161,8 @@ export class AcceptedClient implements Device, ConnectedClient {
     });
   }
 
-  #owns({ owner }: StoredSession): boolean {
+  get #ownsSession(): boolean {
+    const owner = this.home.store?.state.sessions.get(this.clientId)?.owner;
     return owner?.server === this.home.server && owner.connection === this.session.connection.cid;
   }
 
@@ -187,14 +202,11 @@ export class AcceptedClient implements Device, ConnectedClient {
 
   onStoredChange(): void {
     const { stored } = this;
-    if (stored === null) {
-      return;
-    }
-    if (!this.#owns(stored)) {
+    if (this.#isLogged && !this.#ownsSession) {
       const wasAbandoned =
-        stored.owner === null && this.home.store?.state.sessions.get(this.clientId) === stored;
+        stored?.owner === null && this.home.store?.state.sessions.get(this.clientId) === stored;
       this.end(wasAbandoned ? reasonCode.serverUnavailable : reasonCode.sessionTakenOver);
-    } else if (this.isAcknowledged && stored.queue.size > 0) {
+    } else if (this.isAcknowledged && stored !== null && stored.queue.size > 0) {
       this.receiver.sender.sendQueued();
     }
   }
@@ -279,38 +291,33 @@ export class AcceptedClient implements Device, ConnectedClient {
 
   // --- closing
 
-  onClosed(isTakenOver: boolean): void {
-    const { stored, home } = this;
+  onClosed(): void {
+    const { home } = this;
     home.remove(this);
     const unsent = this.#receiver?.close() ?? 0;
-    // As in nats-server, a 3.1.1 client that is replaced by a new connection has no will published.
-    const will =
-      this.isAcknowledged && !(isTakenOver && this.session.version === 4)
-        ? this.#permittedWill()
-        : null;
-    const outlivesConnection =
-      stored !== null &&
-      home.store?.state.sessions.get(this.clientId) === stored &&
-      this.#expirySeconds > 0;
-    const isDelayed = will !== null && will.delaySeconds > 0 && outlivesConnection;
-    this.#detach(unsent, isDelayed);
-    if (will !== null && !isDelayed) {
+    const will = this.isAcknowledged ? this.#permittedWill() : null;
+    const isDelayed = will !== null && will.delaySeconds > 0 && this.#expirySeconds > 0;
+    // A server that is stopping does not see the outcome of its last entry.
+    const isDirect = !this.#isLogged || (home.isClosing && !isDelayed && this.#ownsSession);
+    this.#detach(unsent, isDirect ? null : will);
+    if (will !== null && isDirect) {
       home.publishWill(will);
     }
   }
 
-  #detach(unsent: number, keepsWill: boolean): void {
-    if (this.stored !== null && this.#owns(this.stored)) {
-      const { cid } = this.session.connection;
+  /** With a will, the session keeps its stored one. */
+  #detach(unsent: number, will: Will | null): void {
+    if (this.#ownsSession) {
       this.home.store?.writer.submit({
         operation: {
           kind: "detach",
           client: this.clientId,
-          connection: cid,
+          connection: this.session.connection.cid,
           expirySeconds: this.#expirySeconds,
           unsent,
-          keepsWill,
+          keepsWill: will !== null,
         },
+        onDone: (isStored) => isStored || will === null || this.home.publishWill(will),
       });
     }
   }

@@ -26,7 +26,7 @@ import {
 } from "./mqtt-deps.ts";
 import { NatsServerPeers } from "./nats-server-peers.ts";
 import type { StreamAcks } from "./stream-acks.ts";
-import { Takeovers } from "./takeovers.ts";
+import { maxTakeoverDelayMillis, Takeovers } from "./takeovers.ts";
 
 /** The streams are looked up again at most this often while JetStream does not reply. */
 const verifyMillis = 1000;
@@ -44,13 +44,15 @@ export interface ConnectedClient {
   takeovers: number;
   /** Null for a clean session, and until the session has been attached. */
   readonly stored: StoredSession | null;
-  /** The session will be persistent, or is. */
-  readonly wantsPersistence: boolean;
+  /** The session log has, or will have, a session for this connection. */
+  readonly usesLog: boolean;
   /** Its input is not being read. */
   readonly isHeld: boolean;
   /** Called when the storage has been opened, or cannot be. */
   onOpened(isAvailable: boolean): void;
   onStoredChange(): void;
+  /** The client has connected to another server, and the session log does not know this connection. */
+  onMoved(): void;
   end(code: ReasonCode): void;
 }
 
@@ -59,10 +61,11 @@ export class MqttAccount implements Disposable {
   readonly server: string;
   /** By client id. */
   readonly clients: Map<string, ConnectedClient> = new Map();
-  /** The queues of clean sessions, and the QoS 2 messages of connected clients that await PUBREL. */
+  /** The queues of clean sessions. */
   readonly totals: QueueTotals = new QueueTotals();
   /** Null until it has been loaded, and in an account without JetStream. */
   store: SessionStore | null = null;
+  isClosing = false;
   /** Null on a server without links. */
   readonly natsServers: NatsServerPeers | null;
   readonly streamAcks: StreamAcks;
@@ -111,6 +114,7 @@ export class MqttAccount implements Disposable {
 
   /** Disconnects the clients, and sends what remains to be stored if `isStoring`. */
   close(code: ReasonCode, isStoring: boolean): void {
+    this.isClosing = true;
     for (const client of [...this.#takeovers.clients, ...this.clients.values()]) {
       client.end(code);
     }
@@ -162,6 +166,16 @@ export class MqttAccount implements Disposable {
     }
   }
 
+  /** Gives another server time to store that the client has disconnected there. A takeover before that would publish its will. */
+  afterFormerServer(clientId: string, action: () => void): void {
+    const session = this.store?.state.sessions.get(clientId);
+    if (session?.will && session.owner !== null && session.owner.server !== this.server) {
+      this.#streams.after(maxTakeoverDelayMillis, action);
+    } else {
+      action();
+    }
+  }
+
   #admitWaiting(isAvailable: boolean): void {
     for (const client of this.#waiting) {
       this.#waiting.delete(client);
@@ -172,7 +186,7 @@ export class MqttAccount implements Disposable {
     }
   }
 
-  /** The session log settles which of two persistent connections stays. Otherwise the later CONNECT wins. */
+  /** The session log settles which of two connections that it knows stays. Otherwise the later CONNECT wins. */
   #onNotice({ server, applied, arrivals }: Notice): void {
     this.store?.timers.onHeartbeat(server);
     this.store?.writer.follow(applied);
@@ -180,10 +194,10 @@ export class MqttAccount implements Disposable {
       const own = this.clients.get(client);
       if (
         own !== undefined &&
-        !own.wantsPersistence &&
+        !own.usesLog &&
         (own.connectedAtMillis - atMillis || (this.server < server ? -1 : 1)) < 0
       ) {
-        own.end(reasonCode.sessionTakenOver);
+        own.onMoved();
       }
     }
   }
@@ -259,10 +273,13 @@ export class MqttAccount implements Disposable {
       },
       onChanged: (session) => this.clients.get(session.client)?.onStoredChange(),
       onReplaced: () => {
-        for (const client of [...this.clients.values().filter(({ stored }) => stored !== null)]) {
-          client.end(reasonCode.serverUnavailable);
+        for (const client of [...this.clients.values()]) {
+          client.stored === null
+            ? client.onStoredChange()
+            : client.end(reasonCode.serverUnavailable);
         }
       },
+      isConnectedHere: (client) => this.clients.has(client),
       onWill: (will) => this.publishWill(will),
       onAppended: () => this.#notices?.announce(),
       onTrouble: () => this.open(),

@@ -380,8 +380,8 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     return connack(this.version, isForDisconnect ? reasonCode.serverUnavailable : code);
   }
 
-  onClosed(reason: ClosedReason): void {
-    this.#accepted?.onClosed(reason === closedReason.duplicateClientId);
+  onClosed(): void {
+    this.#accepted?.onClosed();
     this.account.removeConnection();
     this.deps.sessions.permissionSets.release(this.permissionSet);
     this.permissionSet = null;

@@ -10,7 +10,7 @@ import { internalPrefix } from "../message/topics.ts";
 import { qosIn } from "../packet/codes.ts";
 import type { LogReader } from "./log-reader.ts";
 import type { LogWriter } from "./log-writer.ts";
-import { expiresAtMillis, type StoredSession } from "./stored-session.ts";
+import { expiresAtMillis, keepsOnlyWill, type StoredSession } from "./stored-session.ts";
 
 /** The most sessions in one reply. */
 export const maxListedSessions = 1024;
@@ -75,7 +75,10 @@ function list({ reader, writer }: SessionApiDeps, fields: Fields, respond: Respo
   }
   const onDone = (): void => {
     const all = reader.state.sessions;
-    const ids = [...all.keys().filter((id) => id.startsWith(start))].sort();
+    const listed = all
+      .values()
+      .filter((one) => one.client.startsWith(start) && !keepsOnlyWill(one));
+    const ids = Array.from(listed, ({ client }) => client).sort();
     const sessions: object[] = [];
     let bytes = 0;
     for (const session of ids.slice(offset, offset + limit).flatMap((id) => all.get(id) ?? [])) {

@@ -11,6 +11,7 @@ import { type Group, StoredInterest } from "./stored-interest.ts";
 import {
   dueAtMillis,
   expiresAtMillis,
+  keepsOnlyWill,
   type SessionFields,
   type StoredSession,
 } from "./stored-session.ts";
@@ -34,7 +35,7 @@ export interface StateListener {
   onDropped(entry: Entry, index: number): void;
   onGroup(group: Group, exists: boolean): void;
   /** The server that wrote the entry must publish this will. */
-  onWill(will: Will, writer: string): void;
+  onWill(will: Will, writer: string, client: string): void;
 }
 
 export interface Writer {
@@ -212,8 +213,12 @@ export class SessionState {
     const session = this.sessions.get(client);
     if (session !== undefined && !cleanStart) {
       this.#unlist(session);
+      if (session.will?.delaySeconds === 0 || session.expirySeconds === 0) {
+        this.#publishWill(session, entry);
+      }
+      const isResumed = !keepsOnlyWill(session);
       const unsent = session.owner === null ? session.unsent : session.queue.end;
-      Object.assign(session, { owner, isResumed: true, expirySeconds, will, unsent });
+      Object.assign(session, { owner, isResumed, expirySeconds, will, unsent });
       this.#list(session);
       this.listener?.onChanged(session);
       return;
@@ -271,7 +276,7 @@ export class SessionState {
 
   #publishWill(session: StoredSession, entry: Entry): void {
     if (session.will !== null) {
-      this.listener?.onWill(session.will, entry.server);
+      this.listener?.onWill(session.will, entry.server, session.client);
       session.will = null;
     }
   }
@@ -280,10 +285,7 @@ export class SessionState {
     if (session === undefined) {
       return;
     }
-    // The will of an attached session is left to its connection, which is about to be closed.
-    if (session.owner === null) {
-      this.#publishWill(session, entry);
-    }
+    this.#publishWill(session, entry);
     this.#unlist(session);
     session.owner = null;
     session.queue.clear();

@@ -45,6 +45,7 @@ export interface SessionStoreDeps {
   onChanged(session: StoredSession): void;
   /** The state was loaded again, so no connection's session object is valid any more. */
   onReplaced(): void;
+  isConnectedHere(client: string): boolean;
   onWill(will: Will): void;
   /** This server has appended to the log. */
   onAppended(): void;
@@ -70,7 +71,7 @@ export class SessionStore implements StateListener, Disposable {
   readonly #changed: Set<StoredSession> = new Set();
   readonly #overflowed: Set<StoredSession> = new Set();
   readonly #collectors: Set<Collector> = new Set();
-  readonly #wills: Will[] = [];
+  readonly #wills: { readonly will: Will; readonly client: string }[] = [];
   #api: Disposable | null = null;
   #isCollectionDue = false;
 
@@ -211,9 +212,23 @@ export class SessionStore implements StateListener, Disposable {
     this.writer.onDropped(entry, index);
   }
 
-  onWill(will: Will, writer: string): void {
+  onWill(will: Will, writer: string, client: string): void {
     if (writer === this.#deps.server) {
-      this.#wills.push(will);
+      this.#wills.push({ will, client });
+    }
+  }
+
+  /**
+   * If the client is connecting here, the will precedes its CONNACK. Otherwise this server may have been stalled since it wrote the
+   * entry, so it reads the log first, and drops the will of a client that has connected again.
+   */
+  #publishWill(will: Will, client: string): void {
+    const { isShared, isConnectedHere, onWill } = this.#deps;
+    if (!isShared || isConnectedHere(client)) {
+      onWill(will);
+    } else {
+      const onDone = (): unknown => this.state.sessions.get(client)?.owner || onWill(will);
+      this.writer.submit({ operation: null, onDone });
     }
   }
 
@@ -231,8 +246,8 @@ export class SessionStore implements StateListener, Disposable {
       );
     }
     this.#overflowed.clear();
-    for (const will of this.#wills.splice(0)) {
-      this.#deps.onWill(will);
+    for (const { will, client } of this.#wills.splice(0)) {
+      this.#publishWill(will, client);
     }
     if (isOwn) {
       this.#deps.onAppended();

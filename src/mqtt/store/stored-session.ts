@@ -52,3 +52,13 @@ export function dueAtMillis(session: SessionFields): number {
       : detachedAtMillis + will.delaySeconds * 1000;
   return Math.min(willMillis, expiresAtMillis(session));
 }
+
+/** Whether this is the record of a clean session, which exists so that another server can publish its will. */
+export function keepsOnlyWill({
+  expirySeconds,
+  subscriptions,
+  queue,
+  held,
+}: StoredSession): boolean {
+  return expirySeconds === 0 && subscriptions.size + queue.size + (held?.size ?? 0) === 0;
+}

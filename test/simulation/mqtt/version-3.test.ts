@@ -215,7 +215,7 @@ describe.each([...shapes])("on %s", (shape) => {
     expect(all.map(({ isClosed }) => isClosed)).toEqual([true, true, true, true, true, false]);
   });
 
-  test("the will is published after silence or a lost connection, but not after DISCONNECT or a takeover", async () => {
+  test("the will is published after a takeover, a lost connection or silence, but not after DISCONNECT", async () => {
     await world.say(await world.connect("mourner", kept), subscribe("will/+", 1), disconnect);
     const dying = (name: string, keepalive = 0): ReturnType<MqttWorld["connect"]> =>
       world.connect(name, { keepalive, will: { topic: `will/${name}`, flags: 0x08 } });
@@ -228,8 +228,9 @@ describe.each([...shapes])("on %s", (shape) => {
     expect(silent.isClosed).toBeFalse();
     await world.run(1000);
     expect((await world.connect("mourner", kept)).take()).toEqual([
-      publish("will/lost", "gone", { qos: 1 }),
-      publish("will/silent", "gone", { qos: 1, id: 2 }),
+      publish("will/replaced", "gone", { qos: 1 }),
+      publish("will/lost", "gone", { qos: 1, id: 2 }),
+      publish("will/silent", "gone", { qos: 1, id: 3 }),
     ]);
   });
 

@@ -1,0 +1,104 @@
+// Tests that wills are published once, and never after the messages of the client's next connection.
+
+import { describe, expect, test } from "bun:test";
+import { publishPacket as publish, subscribePacket as subscribe } from "../../support/raw-mqtt.ts";
+import { ip } from "../cluster/configured-servers.ts";
+import { type Hello, hello, MqttWorld, Wire } from "./mqtt-world.ts";
+
+/** QoS 1 and retained. */
+const will = { topic: "state", flags: 0x28 };
+const online = publish("state", "here", { qos: 1, retain: true });
+const sessions: [string, Hello][] = [
+  ["clean", { will }],
+  ["persistent", { will, expiry: 60 }],
+];
+
+async function watched(shape: "one server" | "a cluster") {
+  const world = await MqttWorld.start(shape);
+  const watcher = await world.connect("watcher", {}, 0);
+  await world.say(watcher, subscribe("state"));
+  const retained = async (): Promise<string | undefined> =>
+    (await world.say(await world.connect("late", {}, 0), subscribe("state")))[1]?.slice(-4);
+  const seen = (): string[] => watcher.take().map((received) => received.slice(-4));
+  /** Connects and publishes "here" without waiting for CONNACK. */
+  const arrive = (fields: Hello, at: number): Wire => {
+    const wire = new Wire(world.outside, at);
+    wire.send(hello("device", fields) + online);
+    return wire;
+  };
+  return { world, seen, retained, arrive };
+}
+
+describe.each(sessions)("the will of a %s session", (_, fields) => {
+  test("precedes the messages of the connection that takes over, on the same or another server", async () => {
+    const { world, seen, retained, arrive } = await watched("a cluster");
+    for (const at of [1, 1, 2]) {
+      arrive(fields, at);
+      await world.run(500);
+    }
+    expect([seen(), await retained()]).toEqual([["here", "gone", "here", "gone", "here"], "here"]);
+  });
+
+  test("is not published if the client disconnects directly before it connects to another server", async () => {
+    const { world, seen, arrive } = await watched("a cluster");
+    const first = await world.connect("device", fields, 1);
+    world.servers.simulation.network.link(ip(1), ip(0)).delayMillis = 10;
+    world.servers.simulation.network.link(ip(1), ip(2)).delayMillis = 10;
+    first.send("\xe0\0");
+    arrive(fields, 2);
+    await world.run(1000);
+    expect(seen()).toEqual(["here"]);
+  });
+
+  test.each([0, 1, 3])(
+    "does not follow the next connection if its server stalls %d ms after losing the client",
+    async (millis) => {
+      const { world, seen, retained, arrive } = await watched("a cluster");
+      const machine = world.servers.simulation.machine(ip(1));
+      const first = await world.connect("device", fields, 1);
+      world.servers.delay(3, 1);
+      first.drop();
+      await world.run(millis);
+      machine.freeze();
+      arrive(fields, 2);
+      await world.run(9000);
+      machine.thaw();
+      await world.run(5000);
+      expect([seen().at(-1), await retained()]).toEqual(["here", "here"]);
+    },
+  );
+
+  test("is published once by the other servers when its server loses power", async () => {
+    const { world, seen, retained } = await watched("a cluster");
+    await world.connect("device", fields, 1);
+    world.servers.losePower(1);
+    await world.run(25_000);
+    expect([seen(), await retained()]).toEqual([["gone"], "gone"]);
+  });
+
+  test("is retained when a single server starts after a power cut", async () => {
+    const { world, retained } = await watched("one server");
+    await world.say(await world.connect("device", fields), online);
+    world.servers.losePower(0);
+    world.servers.start(0);
+    await world.run(1000);
+    expect(await retained()).toBe("gone");
+  });
+});
+
+test("a clean session with a will is not listed, and cannot be resumed", async () => {
+  const world = await MqttWorld.start("a cluster");
+  await world.connect("device", { will });
+  expect(await world.request(await world.nats(), "$MQTT.API.SESSION.LIST")).toMatchObject({
+    total: 0,
+  });
+  expect((await world.connect("device", { expiry: 60 })).connack).toBe("\x20\x02\0\0");
+});
+
+test("a DDEATH keeps its timestamp, and an empty NDEATH stays empty", async () => {
+  const world = await MqttWorld.start("one server");
+  const device = await world.connect("device");
+  await world.say(device, subscribe("spBv1.0/#"));
+  const sent = [publish("spBv1.0/g/DDEATH/n/d", "\x08\x01"), publish("spBv1.0/g/NDEATH/n", "")];
+  expect(await world.say(device, ...sent)).toEqual(sent);
+});
