@@ -10,7 +10,7 @@ import { MetaRun } from "./meta/meta-run.ts";
 import { MqttRun } from "./mqtt/mqtt-run.ts";
 import { RaftRun } from "./raft/raft-run.ts";
 import { ReplicatedRun } from "./replication/replicated-run.ts";
-import { ClusterRun } from "./streams/stream-cluster-run.ts";
+import { runOf } from "./streams/stories.ts";
 import { TopologyRun } from "./topology/topology-run.ts";
 
 const reportMillis = 60_000;
@@ -39,7 +39,7 @@ const kinds: readonly Kind[] = [
 ];
 
 function streamsRun(seed: number): Run {
-  const run = new ClusterRun(seed);
+  const run = runOf(seed);
   return {
     get history(): readonly string[] {
       return run.history;

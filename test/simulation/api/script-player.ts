@@ -12,6 +12,8 @@ export interface Deployment {
   readonly timers: Timers;
   /** The pause after each step, in which a second reply to one request would arrive. */
   readonly settleMillis: number;
+  /** Servers restart, which changes a consumer's stream positions. */
+  readonly reopensStreams?: boolean;
   /** `/jsz` of every server, with this query. */
   readonly jsz: (query: string) => Promise<readonly Json[]>;
 }
@@ -222,8 +224,10 @@ export class ScriptPlayer {
 
   /** Scaling reopens a stream, which changes a consumer's stream positions as a restart does. docs/compatibility.md lists this. */
   #comparable(value: unknown): unknown {
+    const isReopened = (stream: string | undefined): boolean =>
+      stream !== undefined && (this.#deployment.reopensStreams || this.#scaled.has(stream));
     return JSON.parse(JSON.stringify(comparable(value)), (_, member) =>
-      this.#scaled.has(member?.stream_name) ? withoutStreamPositions(member) : member,
+      isReopened(member?.stream_name) ? withoutStreamPositions(member) : member,
     );
   }
 

@@ -96,7 +96,7 @@ export class CheckedConsumer {
     if (earlier !== sequence) {
       throw new Error(`${id} was stored twice: delivered as ${earlier} and as ${sequence}`);
     }
-    if (this.#confirmed.has(id)) {
+    if (this.#confirmed.has(id) && !this.#load.hasClockStopped) {
       throw new Error(`${id} was redelivered after its acknowledgement was confirmed`);
     }
     this.#delivered.set(id, sequence);
@@ -117,7 +117,8 @@ export class CheckedConsumer {
     const subject = `$JS.API.CONSUMER.INFO.${this.#path}`;
     const body = success(await this.#load.anyClient().request(subject, "", "", 300));
     const info = body === null ? null : (JSON.parse(body) as ConsumerInfo);
-    if (info !== null && info.ack_floor.stream_seq < this.#floor) {
+    const isOutdated = this.#load.cluster.at(info?.cluster?.leader ?? "") === this.#load.unaware;
+    if (info !== null && !isOutdated && info.ack_floor.stream_seq < this.#floor) {
       throw new Error(`the ack floor fell from ${this.#floor} to ${info.ack_floor.stream_seq}`);
     }
     return info;
@@ -125,6 +126,7 @@ export class CheckedConsumer {
 }
 
 interface ConsumerInfo {
+  readonly cluster?: { readonly leader?: string };
   readonly num_pending: number;
   readonly num_ack_pending: number;
   readonly ack_floor: { readonly stream_seq: number };

@@ -1,7 +1,7 @@
 // The faults of a simulated run. Each one ends with all servers running and the network healed. Any number of servers may be down
 // at once, but only one disk at a time loses data, so no acknowledged message may be lost.
 
-import { damageFile } from "./file-damage.ts";
+import { damageFile, damageRemovals } from "./file-damage.ts";
 import { localReplicas } from "./replica-comparison.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
 import type { Load, Workload } from "./workload.ts";
@@ -13,17 +13,27 @@ const trimMillis = 12_000;
 const healthTimeoutMillis = 60_000;
 const healthPollMillis = 400;
 
-export type FaultName = Exclude<keyof ClusterFaults, "history" | "untilHealthy" | "note">;
+/** A server without a meta leader starts its unreplicated streams, or gives up on them, well within this time. */
+const aloneMillis = 6000;
+
+export type FaultName = Exclude<
+  keyof ClusterFaults,
+  "history" | "endings" | "untilHealthy" | "note"
+>;
+
+type Target = Pick<Workload, "config" | "fill" | "recreate">;
 
 export class ClusterFaults {
   readonly history: string[] = [];
+  /** The ways in which a server may end. */
+  endings: readonly ("kill" | "power" | "stop")[] = ["kill", "power", "stop"];
   readonly #load: Load;
   readonly #cluster: StreamCluster;
-  readonly #workload: Workload;
+  readonly #workload: Target;
   /** Damage can stay unnoticed for a while, so all damage of a run hits the same server. */
   readonly #badDisk: number;
 
-  constructor(load: Load, workload: Workload) {
+  constructor(load: Load, workload: Target) {
     this.#load = load;
     this.#cluster = load.cluster;
     this.#workload = workload;
@@ -59,6 +69,53 @@ export class ClusterFaults {
     await this.#start(at);
   }
 
+  /** The server may be back before the others have elected a leader. */
+  async leaderCrash(): Promise<void> {
+    const at = await this.#likelyLeader();
+    await this.#end(at);
+    await this.#pause(this.#below(2) === 0 ? 20 : 2500);
+    await this.#start(at);
+  }
+
+  /** Restarts each server in turn, and waits for its health check. */
+  async rollingRestart(): Promise<void> {
+    for (const at of this.#shuffled(this.#cluster.alive)) {
+      await this.#end(at);
+      await this.#start(at);
+      await this.untilHealthy([at]);
+    }
+  }
+
+  /** All servers end, and one is back long before the others. */
+  async earlyReturn(): Promise<void> {
+    const early = await this.#likelyLeader();
+    const { alive } = this.#cluster;
+    for (const at of this.#shuffled(alive)) {
+      await this.#end(at);
+    }
+    await this.#start(early);
+    await this.#cluster.pause(aloneMillis);
+    await this.#run(1500);
+    await this.#startAll(alive.filter((at) => at !== early));
+  }
+
+  /** A server restarts while it is cut off, and its clients use it. */
+  async isolatedRestart(): Promise<void> {
+    const at = this.#anyServer();
+    await this.#end(at);
+    this.note(`isolate ${at}`);
+    this.#cluster.cutOff(at);
+    await this.#start(at);
+    await this.#cluster.pause(this.#below(4) === 0 ? 0 : aloneMillis);
+    await this.#heal();
+  }
+
+  /** The clients rest until every replica has compacted its log. */
+  async idle(): Promise<void> {
+    this.note("idle until the logs are compacted");
+    await this.#cluster.pause(trimMillis);
+  }
+
   async blackout(): Promise<void> {
     const { alive } = this.#cluster;
     this.note("power cut on all servers");
@@ -81,7 +138,9 @@ export class ClusterFaults {
     this.note(`reset the connections to ${at}, which does not notice`);
     this.#load.burst(1500);
     this.#cluster.cutOffUnaware(at);
+    this.#load.unaware = at;
     await this.#heal();
+    this.#load.unaware = null;
   }
 
   /** A server is frozen. Its connections may be reset meanwhile, so that it resumes without news from the others. */
@@ -94,6 +153,9 @@ export class ClusterFaults {
       `freeze ${at} with its clock ${clock}${isCutOff ? ", and reset its connections" : ""}`,
     );
     this.#cluster.machine(at).freeze(clock);
+    this.#load.mayDelayMessages = true;
+    this.#load.unaware = at;
+    this.#load.hasClockStopped ||= clock === "stopped";
     if (isCutOff) {
       this.#cluster.cutOffUnaware(at);
     }
@@ -105,6 +167,7 @@ export class ClusterFaults {
     if (isCutOff) {
       await this.#heal();
     }
+    this.#load.unaware = null;
   }
 
   /** One direction between two servers fails or becomes slow. */
@@ -169,6 +232,16 @@ export class ClusterFaults {
     await this.#start(this.#badDisk);
   }
 
+  /** The Raft log is compacted first, so that replaying it cannot repeat the removals. */
+  async damagedRemovals(): Promise<void> {
+    await this.idle();
+    await this.#end(this.#badDisk);
+    const { disk } = this.#cluster.machine(this.#badDisk);
+    this.note(`${this.#badDisk}: ${damageRemovals(disk, this.#cluster.simulation.random)}`);
+    await this.#start(this.#badDisk);
+    await this.#run(3000);
+  }
+
   /** One replica lags, another is damaged, and the only complete one may be down for a while. */
   async damageWhileLagging(): Promise<void> {
     const others = this.#shuffled(initialMembers.filter((at) => at !== this.#badDisk));
@@ -229,6 +302,18 @@ export class ClusterFaults {
   }
 
   // --- membership
+
+  /** The stream is deleted and created again while its leader is cut off. */
+  async recreate(): Promise<void> {
+    const at = await this.#leader();
+    this.note(`isolate ${at}, then delete the stream and create it again`);
+    this.#cluster.cutOff(at);
+    await this.#cluster.pause(2500);
+    const recreated = this.#workload.recreate?.((at + 1) % this.#load.size);
+    await Promise.race([recreated, this.#cluster.pause(aloneMillis)]);
+    await this.#heal();
+    await recreated;
+  }
 
   async scale(): Promise<void> {
     const replicas = 1 + this.#below(3);
@@ -304,7 +389,7 @@ export class ClusterFaults {
   }
 
   async #end(at: number): Promise<void> {
-    const way = this.#cluster.simulation.random.pick(["kill", "power", "stop"] as const);
+    const way = this.#cluster.simulation.random.pick(this.endings);
     this.note(`${way} ${at}`);
     if (way === "power") {
       const stream = localReplicas(this.#cluster, this.#stream).get(at);
@@ -339,6 +424,7 @@ export class ClusterFaults {
   }
 
   async #heal(): Promise<void> {
+    this.#load.mayDelayMessages = true;
     await this.#pause(3000);
     await this.#run(800);
     await this.#pause(3000);
@@ -355,7 +441,7 @@ export class ClusterFaults {
     const distance = this.#cluster.simulation.random.pick(["near", "near", "idle", "idle", "far"]);
     if (distance === "far") {
       this.note("publish more than the log keeps");
-      await this.#workload.fill();
+      await this.#workload.fill?.();
       await this.#cluster.pause(2500);
     } else if (distance === "idle") {
       await this.#cluster.pause(trimMillis);

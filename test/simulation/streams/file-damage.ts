@@ -4,8 +4,34 @@ import type { SimulatedDisk } from "../host/simulated-disk.ts";
 import { sectorBytes } from "../host/simulated-file.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 
+const segments = /\/messages\/.*\.log$/;
 /** Any file can be hit, but those that hold messages and the Raft log are chosen more often. */
-const targets: readonly RegExp[] = [/\/messages\/.*\.log$/, /\/journal\//, /./, /./];
+const targets: readonly RegExp[] = [segments, /\/journal\//, /./, /./];
+
+const segmentHeaderBytes = 128;
+const removalKinds: readonly number[] = [2, 3];
+
+/** Flips a bit in about half of the records that say that messages were removed. They are too small for random damage to hit. */
+export function damageRemovals(disk: SimulatedDisk, random: SimulatedRandom): string {
+  let count = 0;
+  for (const [path, bytes] of disk.files()) {
+    if (!segments.test(path)) {
+      continue;
+    }
+    using file = disk.openFile(path, "update");
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    for (let at = segmentHeaderBytes; at + 5 <= bytes.length && view.getUint32(at, true) > 0; ) {
+      const kind = view.getUint8(at + 4);
+      at += view.getUint32(at, true);
+      if (removalKinds.includes(kind) && at <= bytes.length && random.isOne(2)) {
+        file.write(Uint8Array.of(view.getUint8(at - 1) ^ 1), 0, 1, at - 1);
+        count++;
+      }
+    }
+    file.syncNow();
+  }
+  return `flip a bit in ${count} removal records`;
+}
 
 /** Returns a description for the history of the run. */
 export function damageFile(disk: SimulatedDisk, random: SimulatedRandom): string {

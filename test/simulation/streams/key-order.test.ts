@@ -1,16 +1,14 @@
-// Runs the model of ordering per key on a standalone server and on a cluster.
+// Runs the workload of ordering per key on a standalone server and on a cluster.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
-import { KeyOrderRun } from "./key-order-run.ts";
+import { runOf, runWithHistory } from "./stories.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
-for (const setup of ["standalone", "replicated"]) {
+for (const story of ["keys-standalone", "keys"] as const) {
   test.each(seeds(3))(
-    `${setup}: no message is overtaken or lost (seed %d)`,
-    async (seed) => {
-      expect(await new KeyOrderRun(seed, setup === "standalone").run()).toEqual([]);
-    },
+    `${story}: no message is overtaken, lost or repeated after its acknowledgement (seed %d)`,
+    (seed) => runWithHistory(runOf(seed, story)),
     120_000,
   );
 }

@@ -2,8 +2,13 @@
 // the get began.
 
 import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
 import type { Received } from "../host/simulated-client.ts";
+import { LinearizableWorkload, reads } from "./linearizable-workload.ts";
+import { runOf, runWithHistory } from "./stories.ts";
 import { StreamCluster } from "./stream-cluster.ts";
+import { ClusterRun, plots } from "./stream-cluster-run.ts";
+import type { Load } from "./workload.ts";
 
 const metadata = { "midge.reads": "linearizable" };
 const stream = { name: "S", subjects: ["s.*"], num_replicas: 3, allow_direct: true, metadata };
@@ -11,101 +16,29 @@ const servers = [0, 1, 2];
 const success = ({ body }: Received): string | null =>
   body === "" || body.includes('"error"') ? null : body;
 
-type Read = (cluster: StreamCluster, at: number) => Promise<number | null>;
-
-function sequenceIn(reply: Received | null | undefined): number | null {
-  const found = /Nats-Sequence: (\d+)/.exec(reply?.headers ?? "");
-  return found === null ? null : Number(found[1]);
+for (const story of ["reads"] as const) {
+  test.each(seeds(3))(
+    `${story}: no read is stale under faults (seed %d)`,
+    (seed) => runWithHistory(runOf(seed, story)),
+    120_000,
+  );
 }
 
-/** Each returns the sequence of the last message, or null if the read failed. */
-const reads: readonly Read[] = [
-  async (cluster, at) =>
-    sequenceIn(await cluster.client(at).request("$JS.API.DIRECT.GET.S.s.a", "", "", 400)),
-  async (cluster, at) =>
-    sequenceIn(
-      await cluster.client(at).request("$JS.API.DIRECT.GET.S", '{"last_by_subj":"s.a"}', "", 400),
-    ),
-  async (cluster, at) => {
-    const subject = "$JS.API.STREAM.MSG.GET.S";
-    const reply = await cluster.client(at).request(subject, '{"last_by_subj":"s.a"}', "", 400);
-    return JSON.parse(reply?.body || "{}").message?.seq ?? null;
-  },
-];
-
-async function injectFault(cluster: StreamCluster, config: object): Promise<void> {
-  const { random, network } = cluster.simulation;
-  const at = random.below(3);
-  const kind = random.below(5);
-  if (kind === 0) {
-    cluster.kill(at);
-    await cluster.pause(1000);
-    cluster.start(at);
-  } else if (kind === 1) {
-    const scaled = JSON.stringify({ ...config, num_replicas: random.pick([1, 3, 3]) });
-    await cluster.client(at).request("$JS.API.STREAM.UPDATE.S", scaled);
-  } else {
-    cluster.cutOff(at);
-    await cluster.pause(500 + random.below(3500));
-    network.healAll();
+class OrdinaryReads extends LinearizableWorkload {
+  constructor(load: Load) {
+    super(load, { metadata: {} });
   }
-  await cluster.pause(1500);
 }
-
-async function runWithFaults(
-  seed: number,
-  config: object,
-): Promise<{ good: number; stale: number }> {
-  const cluster = new StreamCluster(seed);
-  const counts = { good: 0, stale: 0 };
-  await cluster.play(async () => {
-    const { random } = cluster.simulation;
-    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", config, success);
-    await cluster.ask(0, "s.a", "first", success);
-    cluster.delayAll(3);
-    let latest = 1;
-    let isRunning = true;
-    const write = async (at: number): Promise<void> => {
-      const reply = await cluster.client(at).request("s.a", "value", "", 400);
-      latest = Math.max(latest, JSON.parse(reply?.body || "{}").seq ?? 0);
-    };
-    const read = async (at: number): Promise<void> => {
-      const required = latest;
-      const sequence = await random.pick(reads)(cluster, at);
-      if (sequence !== null) {
-        counts[sequence >= required ? "good" : "stale"]++;
-        latest = Math.max(latest, sequence);
-      }
-    };
-    const repeat = async (step: () => Promise<void>): Promise<void> => {
-      while (isRunning) {
-        await step();
-        await cluster.pause(random.below(200));
-      }
-    };
-    const loops = servers.flatMap((at) => [repeat(() => write(at)), repeat(() => read(at))]);
-    for (let fault = 0; fault < 5; fault++) {
-      await injectFault(cluster, config);
-    }
-    isRunning = false;
-    await Promise.all(loops);
-  });
-  return counts;
-}
-
-test.each([1, 2, 3])("no read is stale under faults, seed %d", async (seed) => {
-  const { good, stale } = await runWithFaults(seed, stream);
-  expect(stale).toBe(0);
-  expect(good).toBeGreaterThan(100);
-});
 
 test("the same check finds stale reads on a stream without the setting", async () => {
-  let stale = 0;
-  for (let seed = 1; seed <= 10 && stale === 0; seed++) {
-    stale = (await runWithFaults(seed, { ...stream, metadata: {} })).stale;
-  }
-  expect(stale).toBeGreaterThan(0);
-});
+  const plot = { ...plots.reads, workloads: [OrdinaryReads], faults: ["oneSidedReset"] as const };
+  const runAll = async (): Promise<void> => {
+    for (let seed = 1; seed <= 10; seed++) {
+      await new ClusterRun(seed, "reads", plot).run();
+    }
+  };
+  await expect(runAll()).rejects.toThrow("stale read");
+}, 120_000);
 
 test("a leader that has just been cut off fails every kind of get", async () => {
   const cluster = new StreamCluster(4);
@@ -115,7 +48,7 @@ test("a leader that has just been cut off fails every kind of get", async () => 
     const info = JSON.parse(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", success));
     const leader = cluster.at(info.cluster.leader);
     const client = cluster.client(leader);
-    expect(await Promise.all(reads.map((read) => read(cluster, leader)))).toEqual([1, 1, 1]);
+    expect(await Promise.all(reads.map((read) => read(client, "s.a")))).toEqual([1, 1, 1]);
     cluster.cutOff(leader);
     const [direct, get] = await Promise.all([
       client.request("$JS.API.DIRECT.GET.S", '{"multi_last":["s.*"]}', "", 5000),

@@ -129,7 +129,7 @@ export function localReplicas(cluster: StreamCluster, name: string): ReadonlyMap
   return found;
 }
 
-function messagesOf({ store }: Stream): readonly StoredMessage[] {
+export function messagesOf({ store }: Stream): readonly StoredMessage[] {
   const messages: StoredMessage[] = [];
   const view = new MessageView();
   const { firstSequence, lastSequence } = store.state;

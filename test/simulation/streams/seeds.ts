@@ -4,19 +4,19 @@
 //
 // Without a story, the seed decides it. The exit code is 1 if a seed failed.
 
-import { ClusterRun, type Story, storyOf } from "./stream-cluster-run.ts";
+import { type AnyStory, runOf } from "./stories.ts";
 
 /** WASM memories hide the garbage from the collector's heuristics, so it is called by hand. */
 const collectEvery = 8;
 const reportEvery = 100;
 
 const [first = 1, count = 100] = process.argv.slice(2, 4).map(Number);
-const story = process.argv[4] as Story | undefined;
+const story = process.argv[4] as AnyStory | undefined;
 const failed: number[] = [];
 
 for (let done = 1; done <= count; done++) {
   const seed = first + done - 1;
-  const run = new ClusterRun(seed, story ?? storyOf(seed));
+  const run = runOf(seed, story);
   try {
     await run.run();
   } catch (failure) {

@@ -4,6 +4,8 @@
 import { BucketWorkload } from "./bucket-workload.ts";
 import { ChurnWorkload } from "./churn-workload.ts";
 import { ClusterFaults, type FaultName } from "./cluster-faults.ts";
+import { KeyOrderWorkload } from "./key-order-workload.ts";
+import { LinearizableWorkload, UnreplicatedLinearizableWorkload } from "./linearizable-workload.ts";
 import { LogWorkload } from "./log-workload.ts";
 import { QueueWorkload } from "./queue-workload.ts";
 import { localReplicas } from "./replica-comparison.ts";
@@ -17,19 +19,22 @@ const busyPauseMillis = 10;
 const relaxedSyncMillis = 120_000;
 const routine = /^(Error trying to connect|Plaintext passwords|JetStream API request)/;
 
-interface Plot {
+export interface Plot {
   /** One of these is drawn for each run. */
   readonly workloads: readonly (new (
     load: Load,
   ) => Workload)[];
   readonly faults: readonly FaultName[];
   readonly faultCount: number;
-  /** Three servers, four, or two clusters that are joined in this way. */
-  readonly layout: "three" | "four" | "gateways" | "leafnodes";
+  /** One server, three, four, or two clusters that are joined in this way. */
+  readonly layout: "one" | "three" | "four" | "gateways" | "leafnodes";
+  /** With three servers: some stream has only one replica, at least for a while. */
+  readonly hasUnreplicated?: boolean;
 }
 
 const either = [LogWorkload, LogWorkload, QueueWorkload];
 const crossings: readonly FaultName[] = ["migrate", "splitClusters", "crash", "stepdown"];
+const stalls: readonly FaultName[] = ["oneSidedReset", "freeze"];
 
 export type Story =
   | "faults"
@@ -39,11 +44,16 @@ export type Story =
   | "buckets"
   | "busy"
   | "churn"
+  | "stalls"
+  | "keys"
+  | "keys-standalone"
+  | "reads"
+  | "reads-unreplicated"
   | "orders"
   | "regions"
   | "leafnodes";
 
-const plots: Readonly<Record<Story, Plot>> = {
+export const plots: Readonly<Record<Story, Plot>> = {
   faults: {
     workloads: [LogWorkload],
     faults: ["crash", "blackout", "partition", "badLink", "stepdown", "clockJump", "fullDisk"],
@@ -85,6 +95,40 @@ const plots: Readonly<Record<Story, Plot>> = {
     faults: ["metaStepdown", "metaStepdown", "stepdown", "crash", "partition"],
     faultCount: 2,
     layout: "three",
+    hasUnreplicated: true,
+  },
+  stalls: {
+    workloads: [LogWorkload, QueueWorkload, QueueWorkload, BucketWorkload],
+    faults: [...stalls, ...stalls, "rollingRestart", "earlyReturn", "isolatedRestart"],
+    faultCount: 2,
+    layout: "three",
+  },
+  keys: {
+    workloads: [KeyOrderWorkload],
+    faults: [...stalls, ...stalls, "leaderCrash", "leaderCrash", "stepdown", "scale"],
+    faultCount: 3,
+    layout: "three",
+    hasUnreplicated: true,
+  },
+  "keys-standalone": {
+    workloads: [KeyOrderWorkload],
+    faults: ["leaderCrash"],
+    faultCount: 6,
+    layout: "one",
+  },
+  reads: {
+    workloads: [LinearizableWorkload],
+    faults: [...stalls, "partition", "leaderCrash", "isolatedRestart", "damagedRemovals", "damage"],
+    faultCount: 2,
+    layout: "three",
+    hasUnreplicated: true,
+  },
+  "reads-unreplicated": {
+    workloads: [UnreplicatedLinearizableWorkload],
+    faults: [...stalls, "recreate", "recreate", "isolatedRestart", "earlyReturn", "scale"],
+    faultCount: 2,
+    layout: "three",
+    hasUnreplicated: true,
   },
   orders: {
     workloads: either,
@@ -96,22 +140,6 @@ const plots: Readonly<Record<Story, Plot>> = {
   leafnodes: { workloads: either, faults: crossings, faultCount: 2, layout: "leafnodes" },
 };
 
-/** The story of a seed in a mixed run. Stories with more servers cost more, and come up less often. */
-export function storyOf(seed: number): Story {
-  const cheap: readonly Story[] = [
-    "faults",
-    "damage",
-    "wipes",
-    "queues",
-    "damage",
-    "churn",
-    "buckets",
-    "busy",
-  ];
-  const cycle: readonly Story[] = [...cheap, "orders", "regions", ...cheap, "orders", "leafnodes"];
-  return cycle[seed % cycle.length] ?? "faults";
-}
-
 export class ClusterRun {
   readonly #cluster: StreamCluster;
   readonly #plot: Plot;
@@ -119,15 +147,17 @@ export class ClusterRun {
   readonly #workload: Workload;
   readonly #faults: ClusterFaults;
 
-  constructor(seed: number, story: Story = storyOf(seed)) {
-    this.#plot = plots[story];
+  constructor(seed: number, story: Story, plot: Plot = plots[story]) {
+    this.#plot = plot;
     const { layout, workloads } = this.#plot;
     // Three replicas must be durable whatever the sync interval is. The other stories have unreplicated streams.
-    const isRelaxed = layout === "three" && story !== "churn" && seed % 3 === 0;
+    const isRelaxed = layout === "three" && !plot.hasUnreplicated && seed % 3 === 0;
     const jetStream = isRelaxed ? { syncIntervalMillis: relaxedSyncMillis } : {};
     if (layout === "gateways" || layout === "leafnodes") {
       this.#cluster = new StreamCluster(seed, [...regions.keys()], {}, regions, layout);
       this.#cluster.delay(crossingMillis);
+    } else if (layout === "one") {
+      this.#cluster = StreamCluster.standalone(seed);
     } else {
       this.#cluster = new StreamCluster(seed, [0, 1, 2], jetStream);
     }
@@ -137,7 +167,8 @@ export class ClusterRun {
     }
     this.#workload = new (this.#cluster.simulation.random.pick(workloads))(this.#load);
     this.#faults = new ClusterFaults(this.#load, this.#workload);
-    this.#faults.note(`${story}: ${JSON.stringify({ ...this.#workload.config, ...jetStream })}`);
+    const settings = JSON.stringify({ ...this.#workload.config, ...jetStream });
+    this.#faults.note(`${story}, seed ${seed}: ${settings}`);
   }
 
   /** The faults so far, and the last warnings and errors of each running server. */
@@ -160,7 +191,7 @@ export class ClusterRun {
       await Promise.all([this.#workload.run(), this.#injectFaults()]);
       await this.#workload.check();
       const { size } = localReplicas(this.#cluster, this.#workload.config.name);
-      if (this.#plot.layout === "three" && size !== 3) {
+      if (this.#plot.layout === "three" && !this.#plot.faults.includes("scale") && size !== 3) {
         throw new Error(`the stream ends with ${size} replicas instead of 3`);
       }
     });
@@ -169,16 +200,17 @@ export class ClusterRun {
   async #injectFaults(): Promise<void> {
     const { random } = this.#cluster.simulation;
     const { faults, faultCount, layout } = this.#plot;
+    const isSmall = layout === "one" || layout === "three";
     await this.#faults.untilHealthy();
     for (let left = faultCount; left > 0; left--) {
       const millis = 200 + random.below(600);
       this.#load.burst(millis + 150);
       await this.#cluster.pause(millis);
       await this.#faults[random.pick(faults)]();
-      await this.#cluster.pause(random.below(layout === "three" ? 1500 : 6000));
+      await this.#cluster.pause(random.below(isSmall ? 1500 : 6000));
     }
     this.#load.end();
-    if (layout === "three") {
+    if (isSmall) {
       await this.#faults.untilHealthy();
     }
   }

@@ -4,6 +4,7 @@ import { expect, spyOn, test } from "bun:test";
 import { ChangesWriter } from "../../../src/jetstream/replica/changes-writer.ts";
 import { Linger } from "../../../src/replication/linger.ts";
 import { seeds } from "../../support/seeds.ts";
+import { runWithHistory } from "./stories.ts";
 import { ClusterRun } from "./stream-cluster-run.ts";
 
 test.each([
@@ -12,6 +13,7 @@ test.each([
   ["wiped disks", "wipes", 3],
   ["faults of a work queue's servers", "queues", 4],
   ["faults of a bucket's servers", "buckets", 2],
+  ["resets, frozen servers and restarts", "stalls", 3],
   ["stream churn and meta leader changes", "churn", 2],
   ["membership changes", "orders", 2],
   ["faults between two clusters", "regions", 1],
@@ -20,13 +22,7 @@ test.each([
   "acknowledged messages survive %s, and all replicas agree",
   async (_what, story, count) => {
     for (const seed of seeds(count)) {
-      const run = new ClusterRun(seed, story);
-      try {
-        await run.run();
-      } catch (failure) {
-        const told = `seed ${seed}: ${String(failure)}\n${run.history.join("\n")}`;
-        throw new Error(told, { cause: failure });
-      }
+      await runWithHistory(new ClusterRun(seed, story));
     }
   },
   600_000,

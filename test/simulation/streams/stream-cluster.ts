@@ -27,8 +27,8 @@ const maxMillis = 300_000;
 type Regions = readonly string[];
 const oneRegion: Regions = names.map(() => "C");
 
-/** How the other clusters are joined to the first. */
-type Joint = "gateways" | "leafnodes";
+/** How the other clusters are joined to the first. A standalone server has no links at all. */
+type Joint = "gateways" | "leafnodes" | "standalone";
 
 export class StreamCluster {
   readonly simulation: Simulation;
@@ -58,9 +58,13 @@ export class StreamCluster {
     for (const at of begun) {
       this.start(at);
     }
-    for (let at = 0; at < initialMembers; at++) {
+    for (let at = 0; at < (joint === "standalone" ? 1 : initialMembers); at++) {
       this.client(at);
     }
+  }
+
+  static standalone(seed: number, jetStream: Partial<Options["jetStream"]> = {}): StreamCluster {
+    return new StreamCluster(seed, [0], jetStream, oneRegion, "standalone");
   }
 
   /** `change` overrides options for this start. */
@@ -80,6 +84,7 @@ export class StreamCluster {
     return {
       ...options,
       ...(this.#joint === "leafnodes" ? byLeafnodes : {}),
+      ...(this.#joint === "standalone" ? { cluster: null } : {}),
       jetStream: { ...options.jetStream, ...this.#jetStream },
     };
   }

@@ -9,13 +9,15 @@ const fillCount = 18;
 const fillBytes: number = 64 * 1024;
 
 export interface Workload {
-  /** The stream that administrative faults act on. It has three replicas at first. */
+  /** The stream that administrative faults act on. */
   readonly config: { readonly name: string };
   create(): Promise<void>;
   /** Runs the clients until the load ends. Throws as soon as one of them sees a violation. */
   run(): Promise<void>;
   /** Publishes more than a Raft log keeps, so that a server that is down needs a snapshot. */
-  fill(): Promise<void>;
+  fill?(): Promise<void>;
+  /** Deletes the stream and creates it again, with requests through this server. */
+  recreate?(through: number): Promise<void>;
   /** Checks the final state after all faults are healed. */
   check(): Promise<void>;
 }
@@ -29,6 +31,12 @@ export class Load {
   maxPauseMillis: number = Number.POSITIVE_INFINITY;
   /** The power cuts that hit the only copy of the workload's stream. */
   readonly unreplicatedPowerCuts: { readonly millis: number; readonly lastSequence: number }[] = [];
+  /** A fault has held messages back, so clients of different servers may receive them in another order than they were sent. */
+  mayDelayMessages = false;
+  /** A server's monotonic clock has stood still, which voids the guarantees that rest on a lease. */
+  hasClockStopped = false;
+  /** The server that may not know yet that another leader has replaced it. Its info responses can be out of date. */
+  unaware: number | null = null;
   #busyUntil = 0;
   #wake: PromiseWithResolvers<void> = Promise.withResolvers();
 

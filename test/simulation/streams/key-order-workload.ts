@@ -1,14 +1,15 @@
-// Runs workers on an ordered consumer of simulated servers, with random keys, naks, timeouts, removals, restarts, leader changes
-// and scaling. From what the workers receive, it checks that no key has two different messages out, and that no message is
-// overtaken or lost.
+// Workers on an ordered consumer, with random keys, naks, timeouts and removals. No key may have two different messages out, no
+// message may be overtaken or lost, and none may return after its acknowledgement was confirmed.
 
 import { keyOrderStatusOf } from "../../../src/jetstream/consumer/order/order-status.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
-import { SimulatedRandom } from "../host/simulated-random.ts";
-import { StreamCluster } from "./stream-cluster.ts";
+import type { SimulatedRandom } from "../host/simulated-random.ts";
+import type { StreamCluster } from "./stream-cluster.ts";
+import { type Load, sequenceOf, type Workload } from "./workload.ts";
 
-const rounds = 8;
 const workers = 3;
+/** A worker repeats an acknowledgement this often until it is confirmed, which outlasts a restart. */
+const maxAckTries = 40;
 const maxDeliver = 3;
 const keyKinds = ["subject", "tokens:2", "header:Key"];
 const retentions = ["limits", "interest", "workqueue"];
@@ -16,8 +17,6 @@ const failurePolicies = ["retry", "block", "dead letter"];
 
 interface Reply {
   readonly error?: unknown;
-  readonly seq?: number;
-  readonly cluster?: { readonly leader?: string };
   readonly config?: { readonly metadata?: Record<string, string> };
   readonly state?: { readonly messages: number };
   readonly message?: { readonly hdrs: string; readonly time: string };
@@ -27,22 +26,30 @@ interface Reply {
   readonly delivered?: { readonly stream_seq: number };
 }
 
+interface Progress {
+  readonly current: ReadonlyMap<string, number>;
+  readonly confirmed: ReadonlySet<number>;
+}
+
 function accepted({ body }: Received): Reply | null {
   const reply = JSON.parse(body || '{"error":{}}') as Reply;
   return reply.error === undefined ? reply : null;
 }
 
-export class KeyOrderRun {
+export class KeyOrderWorkload implements Workload {
+  readonly config: Workload["config"];
+  readonly #load: Load;
   readonly #random: SimulatedRandom;
   readonly #cluster: StreamCluster;
-  readonly #isStandalone: boolean;
   readonly #keyKind: string;
   readonly #retention: string;
   readonly #failurePolicy: string;
   readonly #keys: number;
   readonly #keyOf: Map<number, string> = new Map();
-  /** The last sequence that each key delivered. */
+  /** The highest sequence that each key delivered. */
   readonly #current: Map<string, number> = new Map();
+  /** The messages whose acknowledgement was confirmed. */
+  readonly #confirmed: Set<number> = new Set();
   /** The messages that may have freed their key: a worker or operator ended them, or their removal was requested. */
   readonly #ended: Set<number> = new Set();
   readonly #removed: Set<number> = new Set();
@@ -50,67 +57,56 @@ export class KeyOrderRun {
   /** The deliveries that came while an earlier message had not ended. They are correct only if its dead letter was stored by then. */
   readonly #overtakings: { sequence: number; earlier: number; wallMillis: number }[] = [];
   readonly #violations: string[] = [];
-  #replicas = 3;
   #isDraining = false;
   #isOver = false;
 
-  constructor(seed: number, isStandalone: boolean) {
-    this.#random = new SimulatedRandom(seed);
-    this.#isStandalone = isStandalone;
-    this.#cluster = new StreamCluster(seed, isStandalone ? [] : [0, 1, 2]);
-    this.#keyKind = keyKinds[seed % 3] ?? "";
-    this.#retention = retentions[(seed + Math.floor(seed / 3)) % 3] ?? "";
+  constructor(load: Load) {
+    this.#load = load;
+    this.#cluster = load.cluster;
+    this.#random = load.cluster.simulation.random.fork();
+    this.#keyKind = this.#random.pick(keyKinds);
+    this.#retention = this.#random.pick(retentions);
     this.#failurePolicy = this.#random.pick(failurePolicies);
     this.#keys = 2 + this.#random.below(8);
+    const config = {
+      name: "S",
+      subjects: ["s.>"],
+      retention: this.#retention,
+      num_replicas: Math.min(load.size, 3),
+      duplicate_window: 3600e9,
+    };
+    this.config = config;
   }
 
-  /** Returns the violations. */
-  async run(): Promise<readonly string[]> {
-    await this.#cluster.play(() => this.#play());
-    return this.#violations;
+  async run(): Promise<void> {
+    await Promise.all([this.#produce(), this.#runWorkers(() => this.#load.next(20))]);
+    this.#throwViolations();
   }
 
-  async #play(): Promise<void> {
-    await this.#create();
-    const working = Array.from({ length: workers }, (_, at) => this.#work(at));
-    for (let round = 0; round < rounds; round++) {
-      await this.#publish(10 + this.#random.below(60));
-      await this.#cluster.pause(this.#random.below(100));
-      await this.#remove();
-      await this.#disturb();
-      await this.#operate();
-    }
+  async check(): Promise<void> {
     this.#isDraining = true;
+    const working = this.#runWorkers(async () => {
+      await this.#cluster.pause(1);
+      return !this.#isOver;
+    });
     await this.#drain();
     this.#isOver = true;
-    await Promise.all(working);
+    await working;
+    this.#throwViolations();
   }
 
   #api(subject: string, body: object = {}): Promise<Reply> {
-    this.#cluster.client(0).ping();
-    return this.#cluster.ask(0, `$JS.API.${subject}`, body, accepted);
+    return this.#cluster.ask(this.#load.anyClient(), `$JS.API.${subject}`, body, accepted);
   }
 
-  get #streamConfig(): object {
-    const replicas = this.#isStandalone ? 1 : this.#replicas;
-    return { name: "S", subjects: ["s.>"], retention: this.#retention, num_replicas: replicas };
-  }
-
-  #start(at: number): void {
-    this.#cluster.start(at, this.#isStandalone ? { cluster: null } : {});
-  }
-
-  async #create(): Promise<void> {
-    if (this.#isStandalone) {
-      this.#start(0);
-    }
+  async create(): Promise<void> {
     const policy = this.#failurePolicy;
-    await this.#api("STREAM.CREATE.S", this.#streamConfig);
-    await this.#api("STREAM.CREATE.DEAD", { ...this.#streamConfig, ...deadLetterStream });
+    await this.#api("STREAM.CREATE.S", this.config);
+    await this.#api("STREAM.CREATE.DEAD", { ...this.config, ...deadLetterStream });
     const config = {
       durable_name: "C",
       ack_policy: "explicit",
-      ack_wait: 200_000_000,
+      ack_wait: this.#random.pick([200e6, 200e6, 3e9]),
       max_deliver: policy === "retry" ? -1 : maxDeliver,
       max_ack_pending: this.#random.pick([3, 1000]),
       metadata: {
@@ -122,10 +118,6 @@ export class KeyOrderRun {
     await this.#api("CONSUMER.DURABLE.CREATE.S.C", { stream_name: "S", config });
   }
 
-  get #servers(): readonly number[] {
-    return this.#isStandalone ? [0] : [0, 1, 2];
-  }
-
   #subjectOf(key: string): string {
     if (this.#keyKind === "subject") {
       return `s.${key}`;
@@ -133,70 +125,107 @@ export class KeyOrderRun {
     return `s.${this.#keyKind === "tokens:2" ? key : "any"}.${this.#random.below(2)}`;
   }
 
+  async #produce(): Promise<void> {
+    while (await this.#load.next(100)) {
+      await this.#publish(1 + this.#random.below(6));
+      if (this.#random.isOne(6)) {
+        await this.#remove();
+        await this.#operate();
+      }
+    }
+  }
+
   /** Publishes in sequence, repeating each message until it is stored. */
   async #publish(count: number): Promise<void> {
-    const client = this.#cluster.client(0);
     for (let left = count; left > 0; left--) {
       const key = `k${this.#random.below(1 + this.#random.below(this.#keys))}`;
       const sequence = this.#keyOf.size + 1;
-      const [subject, headers] = [
-        this.#subjectOf(key),
-        `Key: ${key}\r\nNats-Msg-Id: ${sequence}\r\n`,
-      ];
+      const subject = this.#subjectOf(key);
+      const headers = `Key: ${key}\r\nNats-Msg-Id: ${sequence}\r\n`;
       this.#keyOf.set(sequence, key);
-      let stored: number | undefined;
-      while (stored === undefined) {
-        const reply = await client.request(subject, "m", headers);
-        stored = (reply && accepted(reply))?.seq;
-        await this.#cluster.pause(stored === undefined ? 100 : 0);
+      let stored = 0;
+      while (stored === 0) {
+        stored = sequenceOf(await this.#load.anyClient().request(subject, "m", headers, 300));
+        await this.#cluster.pause(stored === 0 ? 100 : 0);
       }
       this.#expect(stored === sequence, `message ${sequence} was stored as ${stored}`);
     }
   }
 
-  async #work(worker: number): Promise<void> {
-    const client = this.#cluster.client(worker % this.#servers.length);
-    while (!this.#isOver) {
+  async #runWorkers(next: () => Promise<boolean>): Promise<void> {
+    await Promise.all(Array.from({ length: workers }, (_, at) => this.#work(at, next)));
+  }
+
+  async #work(worker: number, next: () => Promise<boolean>): Promise<void> {
+    const client = this.#cluster.client(worker % this.#load.size);
+    while (await next()) {
       let left = 1 + this.#random.below(4);
       const request = JSON.stringify({ batch: left, expires: 300_000_000 });
-      await client.pull("$JS.API.CONSUMER.MSG.NEXT.S.C", request, ({ reply }) => {
+      const atRequest = { current: new Map(this.#current), confirmed: new Set(this.#confirmed) };
+      const pulled = client.pull("$JS.API.CONSUMER.MSG.NEXT.S.C", request, ({ reply }) => {
         if (reply !== "") {
-          void this.#handle(client, reply);
+          const sequence = Number(reply.split(".")[5]);
+          this.#check(sequence, atRequest);
+          void this.#handle(client, reply, sequence);
         }
         return reply === "" || --left === 0;
       });
-      await this.#cluster.pause(left > 0 ? 20 : 0);
+      // A request to a leader that is gone never ends, so the worker does not wait much longer than it asked for.
+      await Promise.race([pulled, this.#cluster.pause(350)]);
+      // A worker that stays away for a while leaves messages for a leader that is being replaced.
+      await this.#cluster.pause(this.#isDraining ? 0 : this.#random.pick([0, 0, 0, 20, 400]));
     }
   }
 
-  async #handle(client: SimulatedClient, ackSubject: string): Promise<void> {
-    const sequence = Number(ackSubject.split(".")[5]);
-    this.#check(sequence);
+  async #handle(client: SimulatedClient, ackSubject: string, sequence: number): Promise<void> {
     const verbs = ["+ACK", "+ACK", "+ACK", "+TERM", "-NAK", "-NAK", "none"];
     const verb = this.#isDraining ? "+ACK" : this.#random.pick(verbs);
     await this.#cluster.pause(this.#random.below(this.#random.isOne(20) ? 300 : 20));
     if (verb.startsWith("+")) {
       this.#ended.add(sequence);
     }
-    if (verb !== "none") {
+    if (verb === "+ACK" && !this.#random.isOne(3)) {
+      await this.#acknowledge(client, ackSubject, sequence);
+    } else if (verb !== "none") {
       client.publish(ackSubject, verb);
     }
   }
 
-  #check(sequence: number): void {
+  async #acknowledge(client: SimulatedClient, subject: string, sequence: number): Promise<void> {
+    for (let tries = 0; tries < maxAckTries && !this.#isOver; tries++) {
+      if ((await client.request(subject, "+ACK", "", 300))?.headers === "") {
+        this.#confirmed.add(sequence);
+        return;
+      }
+      await this.#cluster.pause(50);
+    }
+  }
+
+  /**
+   * A frozen server or a cut link can hold back a delivery that was correct when it was sent. After such a fault, a delivery is
+   * judged by what had happened before its pull request.
+   */
+  #check(sequence: number, atRequest: Progress): void {
     const key = this.#keyOf.get(sequence) ?? "";
     const current = this.#current.get(key) ?? 0;
-    this.#expect(sequence >= current, `${sequence} was delivered after ${current}`);
+    const isDelayed = this.#load.mayDelayMessages;
+    const floor = isDelayed ? (atRequest.current.get(key) ?? 0) : current;
+    this.#expect(sequence >= floor, `${sequence} was delivered after ${floor}`);
+    this.#expect(
+      !(isDelayed ? atRequest.confirmed : this.#confirmed).has(sequence),
+      `${sequence} was delivered after its acknowledgement was confirmed`,
+    );
     for (let earlier = current; earlier < sequence; earlier++) {
       if (this.#keyOf.get(earlier) === key && !this.#ended.has(earlier)) {
         const wallMillis = this.#cluster.simulation.time.wallMillis();
         this.#overtakings.push({ sequence, earlier, wallMillis });
       }
     }
-    this.#current.set(key, sequence);
+    this.#current.set(key, Math.max(current, sequence));
     this.#received.add(sequence);
   }
 
+  /** Each request names its last sequence, so that it removes nothing else if it takes effect late. */
   async #remove(): Promise<void> {
     const last = this.#keyOf.size;
     const sequence = Math.max(1, last - this.#random.below(50));
@@ -212,43 +241,26 @@ export class KeyOrderRun {
     }
     if (isKeyPurge) {
       const filter = this.#keyKind === "subject" ? `s.${key}` : `s.${key}.*`;
-      await this.#api("STREAM.PURGE.S", { filter });
+      await this.#try("STREAM.PURGE.S", { filter, seq: last + 1 });
     } else if (way === 1 && sequence > 1) {
-      await this.#api("STREAM.PURGE.S", { seq: sequence });
+      await this.#try("STREAM.PURGE.S", { seq: sequence });
     } else if (way === 2) {
-      const body = JSON.stringify({ seq: sequence, no_erase: true });
-      await this.#cluster.client(0).request("$JS.API.STREAM.MSG.DELETE.S", body);
+      await this.#try("STREAM.MSG.DELETE.S", { seq: sequence, no_erase: true });
     }
   }
 
-  async #disturb(): Promise<void> {
-    const cluster = this.#cluster;
-    const ways = ["kill", "power", "stop", ...(this.#isStandalone ? [] : ["stepdown", "scale"])];
-    const way = this.#random.pick(ways);
-    if (way === "stepdown") {
-      await cluster.client(0).request("$JS.API.STREAM.LEADER.STEPDOWN.S");
-    } else if (way === "scale") {
-      this.#replicas = 4 - this.#replicas;
-      await this.#api("STREAM.UPDATE.S", this.#streamConfig);
-    } else {
-      const leader = (await this.#api("STREAM.INFO.S")).cluster?.leader;
-      const at = Math.max(0, cluster.at(leader ?? ""));
-      if (way === "stop") {
-        await cluster.stop(at);
-      } else if (way === "kill") {
-        cluster.kill(at);
-      } else {
-        cluster.losePower(at);
-      }
-      await cluster.pause(this.#random.pick([10, 2500]));
-      this.#start(at);
-      cluster.client(at).ping();
-    }
+  async #try(subject: string, body: object = {}): Promise<Reply | null> {
+    const client = this.#load.anyClient();
+    const reply = await client.request(`$JS.API.${subject}`, JSON.stringify(body), "", 300);
+    return reply && accepted(reply);
   }
 
-  /** Retries or skips the blocked messages, as an operator would. Returns the consumer info. */
+  /** Retries or skips the blocked messages, as an operator would. Returns the consumer info, if there is a response. */
   async #operate(): Promise<Reply> {
-    const info = await this.#api("CONSUMER.INFO.S.C");
+    const info = await this.#try("CONSUMER.INFO.S.C");
+    if (info === null) {
+      return {};
+    }
     const status = keyOrderStatusOf(info.config?.metadata ?? {});
     this.#expect(status !== null, "ordering is not in force");
     for (const { state, sequence, ackSubject } of status?.longestBlocked ?? []) {
@@ -257,7 +269,7 @@ export class KeyOrderRun {
         if (skips) {
           this.#ended.add(sequence);
         }
-        this.#cluster.client(0).publish(ackSubject, skips ? "+TERM" : "-NAK");
+        this.#load.anyClient().publish(ackSubject, skips ? "+TERM" : "-NAK");
       }
     }
     return info;
@@ -298,11 +310,17 @@ export class KeyOrderRun {
     return times;
   }
 
+  #throwViolations(): void {
+    if (this.#violations.length > 0) {
+      const settings = `${this.#keyKind}, ${this.#retention}, ${this.#failurePolicy}`;
+      throw new Error(`${this.#violations.slice(0, 5).join("; ")} (${settings})`);
+    }
+  }
+
   #expect(isTrue: boolean, violation: string): void {
     if (!isTrue) {
-      this.#violations.push(
-        `${violation} (${this.#keyKind}, ${this.#retention}, ${this.#failurePolicy})`,
-      );
+      const millis = Math.round(this.#cluster.simulation.time.monotonicMillis());
+      this.#violations.push(`at ${millis}, ${violation}`);
     }
   }
 }

@@ -1,0 +1,86 @@
+// A restart, a snapshot or a leader change between two calls must not change the result of any history, whatever its settings.
+
+import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import {
+  consumerConfigJson,
+  consumerConfigKind,
+  decodeConsumerRequest,
+} from "../../../src/jetstream/consumer/config/consumer-config-json.ts";
+import {
+  decodeStreamRequest,
+  streamConfigJson,
+} from "../../../src/jetstream/stream/config/stream-config-json.ts";
+import { seeds } from "../../support/seeds.ts";
+import { runWithHistory } from "../streams/stories.ts";
+import type { Json } from "./api-script.ts";
+import { deployments, RestartOracle } from "./restart-oracle.ts";
+import { consumerSettings, followerSettings, leftOut, streamSettings } from "./settings.ts";
+
+const scope = { replicas: 3, isTimed: true };
+const strict = { isStrict: true };
+const streamPatches = [...streamSettings(scope), ...followerSettings].flat();
+const consumerPatches = (["pull", "push", "unread"] as const)
+  .flatMap((kind) => consumerSettings(scope, kind))
+  .flat();
+
+/** The paths of all fields, including those that are undefined. The items of a list share its path. */
+function pathsIn(value: unknown, path: string): readonly string[] {
+  if (Array.isArray(value)) {
+    return value.flatMap((item) => pathsIn(item, path));
+  }
+  const isRecord = typeof value === "object" && value !== null && !path.endsWith(".metadata");
+  return Object.entries(isRecord ? value : {}).flatMap(([name, member]) => [
+    `${path}.${name}`,
+    ...pathsIn(member, `${path}.${name}`),
+  ]);
+}
+
+/** The server writes every field of its tables, also the unset ones, so a round trip lists them all. */
+function writtenStream(patch: Json): object {
+  const decoded = decodeStreamRequest(JSON.stringify(patch), strict);
+  if (!decoded.ok) {
+    throw new Error(`${JSON.stringify(patch)} is not a stream configuration`);
+  }
+  return streamConfigJson(decoded.value.config);
+}
+
+test("the histories use every field of the stream and consumer configurations", () => {
+  const malformed = consumerPatches.filter(
+    (config) => !decodeConsumerRequest(JSON.stringify({ config }), strict).ok,
+  );
+  expect(malformed).toEqual([]);
+  const fields = new Set([
+    ...pathsIn(streamPatches.map(writtenStream), "stream"),
+    ...pathsIn(consumerConfigJson(consumerConfigKind.zero), "consumer"),
+  ]);
+  const used = new Set([
+    ...pathsIn(streamPatches, "stream"),
+    ...pathsIn(consumerPatches, "consumer"),
+  ]);
+  const unused = [...fields].filter((path) => !used.has(path));
+  expect(unused.sort()).toEqual(Object.keys(leftOut).sort());
+});
+
+test("the histories use every midge.* metadata setting", () => {
+  const root = join(import.meta.dir, "../../../src/jetstream");
+  // These files define the keys that only report a status.
+  const isStatus = /(asset-level|order-status)\.ts$/;
+  const keys = [...new Bun.Glob("**/*.ts").scanSync(root)]
+    .filter((path) => !isStatus.test(path))
+    .flatMap((path) => readFileSync(join(root, path), "utf8").match(/"midge\.[\w.]*\w"/g) ?? []);
+  const used = JSON.stringify([streamPatches, consumerPatches]);
+  expect(keys).toContain('"midge.reads"');
+  expect(keys.filter((key) => !used.includes(key))).toEqual([]);
+});
+
+for (const deployment of deployments) {
+  test.each(seeds(3))(
+    `${deployment}: disturbances do not change the result of a history (seed %i)`,
+    async (seed) => {
+      await runWithHistory(new RestartOracle(seed, deployment));
+    },
+    120_000,
+  );
+}
