@@ -20,7 +20,7 @@ export interface CompiledAccount {
 }
 
 /** The connection counts of an account on one other server. */
-interface Elsewhere {
+interface RemoteCounts {
   readonly clients: number;
   readonly leafnodes: number;
 }
@@ -33,7 +33,7 @@ export class Account {
   #index: AccountNumber | null = null;
   #connections = 0;
   /** Connection counts on other servers, by server ID. */
-  #elsewhere: Map<string, Elsewhere> | null = null;
+  #remote: Map<string, RemoteCounts> | null = null;
 
   constructor(compiled: CompiledAccount) {
     this.name = compiled.options.name;
@@ -107,18 +107,18 @@ export class Account {
     return this.#sumRemoteCounts(({ leafnodes }) => leafnodes);
   }
 
-  #sumRemoteCounts(count: (there: Elsewhere) => number): number {
-    return this.#elsewhere === null
+  #sumRemoteCounts(count: (there: RemoteCounts) => number): number {
+    return this.#remote === null
       ? 0
-      : [...this.#elsewhere.values()].reduce((sum, there) => sum + count(there), 0);
+      : [...this.#remote.values()].reduce((sum, there) => sum + count(there), 0);
   }
 
   setRemoteCounts(serverId: string, clients: number, leafnodes: number): void {
     if (clients + leafnodes > 0) {
-      this.#elsewhere ??= new Map();
-      this.#elsewhere.set(serverId, { clients, leafnodes });
-    } else if (this.#elsewhere?.delete(serverId) && this.#elsewhere.size === 0) {
-      this.#elsewhere = null;
+      this.#remote ??= new Map();
+      this.#remote.set(serverId, { clients, leafnodes });
+    } else if (this.#remote?.delete(serverId) && this.#remote.size === 0) {
+      this.#remote = null;
     }
   }
 

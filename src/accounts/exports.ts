@@ -52,9 +52,11 @@ export interface ExportDeps {
 /** On failure, returns an error message for the operator. */
 export function compileExport(option: ExportOptions, deps: ExportDeps): Result<Export, string> {
   const quoted = JSON.stringify(option.subject);
-  const stranger = option.accounts.find((name) => !deps.isAccount(name));
-  if (stranger !== undefined) {
-    return refused(`${JSON.stringify(stranger)} account not defined for ${option.kind} export`);
+  const unknownAccount = option.accounts.find((name) => !deps.isAccount(name));
+  if (unknownAccount !== undefined) {
+    return refused(
+      `${JSON.stringify(unknownAccount)} account not defined for ${option.kind} export`,
+    );
   }
   const position = option.accountTokenPosition;
   if (position > 0 && tokenAt(option.subject, position) !== anyToken) {

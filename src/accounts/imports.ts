@@ -306,7 +306,7 @@ export function mappedImports(
 }
 
 function mappedImport(one: StreamImport, mappings: Mappings): StreamImport {
-  const mapping = mappings.onlyWayOf(one.to);
+  const mapping = mappings.fixedTransformOf(one.to);
   if (mapping === null || !keepsAll(mapping)) {
     return one;
   }

@@ -87,7 +87,7 @@ export class Mappings {
   }
 
   /** Returns the transform that always applies to every subject of the pattern, or null if there is no such single transform. */
-  onlyWayOf(pattern: string): SubjectTransform | null {
+  fixedTransformOf(pattern: string): SubjectTransform | null {
     const first = this.#mappings.find(({ source }) => collide(source, pattern));
     if (first === undefined || !isSubset(pattern, first.source) || first.inCluster.size > 0) {
       return null;

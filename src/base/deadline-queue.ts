@@ -119,9 +119,9 @@ export class DeadlineQueue {
     }
   }
 
-  #rise(place: number, deadline: number, id: number): void {
+  #rise(index: number, deadline: number, id: number): void {
     const heap = this.#heap;
-    let at = place;
+    let at = index;
     while (at > 0) {
       const parent = (at - 1) >>> 1;
       const above = heap[parent * 2] ?? 0;
@@ -136,9 +136,9 @@ export class DeadlineQueue {
     heap[at * 2 + 1] = id;
   }
 
-  #sink(place: number, deadline: number, id: number): void {
+  #sink(index: number, deadline: number, id: number): void {
     const heap = this.#heap;
-    let at = place;
+    let at = index;
     for (;;) {
       const child = this.#earlierChild(at);
       const below = heap[child * 2] ?? 0;

@@ -265,27 +265,27 @@ export class SequenceSet {
   }
 
   #loadRuns(view: DataView, maxPieces: number): boolean {
-    let behind = 0;
+    let minFirst = 0;
     for (let at = dumpHeaderBytes; at + 16 <= view.byteLength; at += 16) {
       const first = view.getFloat64(at, true);
       const last = view.getFloat64(at + 8, true);
-      if (!areOrdered(behind, first, last) || this.#pieces.length > maxPieces) {
+      if (!areOrdered(minFirst, first, last) || this.#pieces.length > maxPieces) {
         return false;
       }
       this.addRange(first, last);
-      behind = last + 1;
+      minFirst = last + 1;
     }
     return view.byteLength % 16 === dumpHeaderBytes;
   }
 
   #loadPieces(bytes: Uint8Array, view: DataView, maxPieces: number): boolean {
     let at = dumpHeaderBytes;
-    let behind = 0;
+    let minFirst = 0;
     while (at + 16 <= bytes.length) {
       const key = view.getFloat64(at, true);
       const spans = view.getFloat64(at + 8, true);
       at += 16;
-      if (!areOrdered(behind, key, key + spans) || this.#pieces.length > maxPieces) {
+      if (!areOrdered(minFirst, key, key + spans) || this.#pieces.length > maxPieces) {
         return false;
       }
       const end = at + (spans > 0 ? 0 : bitmapWords * 4);
@@ -296,7 +296,7 @@ export class SequenceSet {
       const piece = spans > 0 ? fullPiece(key, spans) : bitmapPiece(key, new Int32Array(bits));
       this.#pieces.push(piece);
       this.#size += piece.count;
-      behind = key + piece.spans;
+      minFirst = key + piece.spans;
       at = end;
     }
     return at === bytes.length;
@@ -429,9 +429,9 @@ export class SequenceSet {
   }
 }
 
-function areOrdered(behind: number, first: number, last: number): boolean {
+function areOrdered(minFirst: number, first: number, last: number): boolean {
   return (
-    Number.isSafeInteger(first) && Number.isSafeInteger(last) && first >= behind && last >= first
+    Number.isSafeInteger(first) && Number.isSafeInteger(last) && first >= minFirst && last >= first
   );
 }
 

@@ -322,7 +322,7 @@ export class Broker implements AccountIndexes {
   /** The JWTs of these accounts were replaced, or have expired. */
   applyJwts(accounts: ReadonlySet<Account>): void {
     this.admissions.review(this.#authenticator, accounts);
-    this.admissions.closeBeyondLimits(accounts);
+    this.admissions.closeOverLimit(accounts);
     this.flushList.want();
   }
 

@@ -32,7 +32,8 @@ export class InterestFeed {
   constructor(
     fabric: Fabric,
     wantTurnEnd: () => void,
-    whenWritable: (slot: SlotIndex, onWritable: () => void) => void = (_slot, goOn) => goOn(),
+    whenWritable: (slot: SlotIndex, onWritable: () => void) => void = (_slot, onWritable) =>
+      onWritable(),
     clock: TurnClock = { monotonicMillis: () => 0 },
   ) {
     this.#budget = new TurnBudget(clock);

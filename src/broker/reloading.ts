@@ -36,7 +36,7 @@ export function renewAuthentication(
   broker.admissions.review(former);
   expire(broker, changes);
   reroute(broker, changes);
-  broker.admissions.closeBeyondLimits();
+  broker.admissions.closeOverLimit();
 }
 
 /** Accounts were added, changed or removed, while all credentials stay valid. */
@@ -49,7 +49,7 @@ export function renewAccounts(broker: ReloadingDeps, changes: AccountChanges): v
   }
   reroute(broker, changes);
   if (changed.size > 0) {
-    broker.admissions.closeBeyondLimits(changed);
+    broker.admissions.closeOverLimit(changed);
   }
 }
 

@@ -52,14 +52,14 @@ export function parseArguments(args: readonly string[]): Request {
 }
 
 function requestOf(scan: Scan): Request {
-  const asks = (name: string): boolean => givenValue(scan, name) === true;
-  if (asks("v")) {
+  const hasFlag = (name: string): boolean => givenValue(scan, name) === true;
+  if (hasFlag("v")) {
     return { kind: "version" };
   }
-  if (asks("h")) {
+  if (hasFlag("h")) {
     return { kind: "help" };
   }
-  if (asks("help_tls")) {
+  if (hasFlag("help_tls")) {
     return { kind: "tls-help" };
   }
   const word = scan.words[0];
@@ -72,7 +72,7 @@ function requestOf(scan: Scan): Request {
   }
   // The cast is safe: each field was set by a flag whose definition has the matching type.
   const flags = scan.fields as Flags;
-  return { kind: asks("t") ? "check" : "serve", flags };
+  return { kind: hasFlag("t") ? "check" : "serve", flags };
 }
 
 function requestOfWord(word: string): Request {
@@ -114,15 +114,15 @@ function takeFlag(scan: Omit<Scan, "words">, arg: string, next: string | undefin
   if (text === "" || text.startsWith("-") || text.startsWith("=")) {
     throw new Misuse(`bad flag syntax: ${arg}`);
   }
-  const cut = text.indexOf("=", 1);
-  const name = cut < 0 ? text : text.slice(0, cut);
+  const separatorAt = text.indexOf("=", 1);
+  const name = separatorAt < 0 ? text : text.slice(0, separatorAt);
   const definition = definitions.get(name);
   if (definition === undefined) {
     const nearest = nearestWord(name, [...definitions.keys()]);
     const hint = nearest === null ? "-h lists all flags" : `did you mean -${nearest}?`;
     throw new Misuse(`flag provided but not defined: -${name} (${hint})`);
   }
-  const attached = cut < 0 ? undefined : text.slice(cut + 1);
+  const attached = separatorAt < 0 ? undefined : text.slice(separatorAt + 1);
   if (definition.kind === "boolean") {
     record(scan, definition, booleanOf(name, attached ?? "true"));
     return 0;

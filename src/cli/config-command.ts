@@ -96,7 +96,7 @@ function check(
       flags.config,
     ),
   );
-  const all = [...diagnostics, ...late].toSorted(byPlace);
+  const all = [...diagnostics, ...late].toSorted(byLocation);
   const errors = all.filter(({ severity }) => severity === "error").length;
   const warnings = all.length - errors;
   const code = errors > 0 || (isStrict && warnings > 0) ? 1 : 0;
@@ -108,7 +108,7 @@ function check(
   return { text: [...lines, sum, ""].join("\n"), code };
 }
 
-function byPlace(one: ConfigDiagnostic, other: ConfigDiagnostic): number {
+function byLocation(one: ConfigDiagnostic, other: ConfigDiagnostic): number {
   return one.file === other.file
     ? one.line - other.line || one.column - other.column
     : Number(one.file > other.file) - 0.5;

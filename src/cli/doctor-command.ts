@@ -14,7 +14,7 @@ export const doctorUsage = `Usage: PROGRAM doctor DIR [-c FILE] [--quick] [--jso
        PROGRAM doctor URL [--json]                       check a running server through its monitoring port
 `;
 
-interface Asked {
+interface DoctorArguments {
   readonly target: string;
   readonly config: string | null;
   readonly isQuick: boolean;
@@ -28,33 +28,33 @@ export async function doctorCommand(
   ports: ConfigPorts,
   print: (text: string) => void,
 ): Promise<number> {
-  const asked = askedBy(args);
-  if (asked === null) {
+  const parsed = parseArguments(args);
+  if (parsed === null) {
     print(doctorUsage);
     return 1;
   }
   const diagnostics: Diagnostic[] = [];
   try {
-    for await (const diagnostic of examine(asked, host, ports)) {
+    for await (const diagnostic of examine(parsed, host, ports)) {
       diagnostics.push(diagnostic);
-      if (!asked.isJson) {
+      if (!parsed.isJson) {
         print(textOf(diagnostic));
       }
     }
   } catch (failure) {
-    if (!(failure instanceof ServerError) && !isUrl(asked.target)) {
+    if (!(failure instanceof ServerError) && !isUrl(parsed.target)) {
       throw failure;
     }
-    print(`${withoutLogin(asked.target)}: ${reasonOf(failure)}\n`);
+    print(`${withoutLogin(parsed.target)}: ${reasonOf(failure)}\n`);
     return 1;
   }
   const count = (severity: Diagnostic["severity"]): number =>
     diagnostics.filter((diagnostic) => diagnostic.severity === severity).length;
   const [errors, warnings] = [count("error"), count("warning")];
   print(
-    asked.isJson
+    parsed.isJson
       ? `${JSON.stringify({ errors, warnings, findings: diagnostics }, null, 2)}\n`
-      : `${withoutLogin(asked.target)}: ${errors + warnings === 0 ? "no problems found" : `${errors} errors, ${warnings} warnings`}\n`,
+      : `${withoutLogin(parsed.target)}: ${errors + warnings === 0 ? "no problems found" : `${errors} errors, ${warnings} warnings`}\n`,
   );
   return errors > 0 ? 1 : 0;
 }
@@ -66,7 +66,7 @@ function reasonOf(failure: unknown): string {
   return messageOf(failure);
 }
 
-function askedBy(args: readonly string[]): Asked | null {
+function parseArguments(args: readonly string[]): DoctorArguments | null {
   const words = [...args];
   const take = (name: string): boolean => {
     const at = words.indexOf(name);
@@ -85,7 +85,7 @@ function isUrl(target: string): boolean {
 }
 
 function examine(
-  { target, config, isQuick }: Asked,
+  { target, config, isQuick }: DoctorArguments,
   host: Host,
   ports: ConfigPorts,
 ): AsyncIterable<Diagnostic> {

@@ -219,9 +219,9 @@ function calloutError(options: Options): string | null {
   }
   const accounts = new Set(["$G", "$SYS", ...options.accounts.map(({ name }) => name)]);
   const users = allUsers(options).map(({ name, nkey }) => nkey ?? name);
-  const stranger = [callout.account, ...callout.accounts].find((name) => !accounts.has(name));
-  if (stranger !== undefined) {
-    return `auth_callout account ${goQuote(stranger)} not found in configured accounts`;
+  const unknownAccount = [callout.account, ...callout.accounts].find((name) => !accounts.has(name));
+  if (unknownAccount !== undefined) {
+    return `auth_callout account ${goQuote(unknownAccount)} not found in configured accounts`;
   }
   const unknown = callout.users.find((name) => !users.includes(name));
   return unknown === undefined

@@ -41,8 +41,8 @@ export class Dashboard implements Disposable {
   constructor({ view, host, queries, accept, isGuarded, basePath }: DashboardDeps) {
     this.#view = view;
     this.#root = basePath === "" ? "/" : basePath;
-    const way = `${relativeRootPath(basePath)}/`;
-    this.#page = new DashboardPage(builtPage, way, host.crypto, host.compression);
+    const rootPath = `${relativeRootPath(basePath)}/`;
+    this.#page = new DashboardPage(builtPage, rootPath, host.crypto, host.compression);
     this.#history = new History(view, host.clock, host.timers);
     this.#cluster = new ClusterPages(view, queries, host.timers);
     const { clock, timers, random, crypto, openPipe } = host;

@@ -54,8 +54,8 @@ export async function* examineStore(
 ): AsyncGenerator<Diagnostic> {
   const { clock, timers, random, checksumModule, ciphers, memory } = host;
   const disk = new UntouchedDisk(host.disk);
-  const said: Diagnostic[] = [];
-  const log = noting(said);
+  const logged: Diagnostic[] = [];
+  const log = collectingLog(logged);
   const opened: { stores: Stores | null } = { stores: null };
   const stores = openStores({
     host: { clock, timers, random, checksumModule, ciphers, memory, disk, log },
@@ -71,14 +71,14 @@ export async function* examineStore(
     // If the stream already has an error, the lines logged while opening it are only details of that error.
     const isReported = own.some(({ severity }) => severity === "error");
     const { account, stream } = found.place;
-    for (const line of said.splice(0)) {
+    for (const line of logged.splice(0)) {
       const severity = isReported ? "note" : line.severity;
       yield { ...line, severity, subject: `stream '${account} > ${stream}'` };
     }
     // End the turn, so that operations waiting for a sync complete.
     await new Promise<void>((resolve) => timers.endOfTurn(resolve));
   }
-  yield* said.splice(0);
+  yield* logged.splice(0);
   await stores.close();
 }
 
@@ -148,12 +148,12 @@ async function* examineMessages(
   }
   const unread = isThorough ? attemptRead(() => readAll(store)) : [];
   const damaged = unread === "unavailable" ? [] : unread;
-  const gone = [...new Set([...(store.lost?.sequences ?? []), ...damaged])].sort((a, b) => a - b);
-  if (gone.length > 0) {
+  const lost = [...new Set([...(store.lost?.sequences ?? []), ...damaged])].sort((a, b) => a - b);
+  if (lost.length > 0) {
     yield {
       severity: "error",
       subject,
-      problem: `${gone.length} of its messages are lost to damaged files: ${formatRanges(gone)}`,
+      problem: `${lost.length} of its messages are lost to damaged files: ${formatRanges(lost)}`,
       advice: restoreAdvice,
     };
   }
@@ -222,12 +222,12 @@ async function* examineConsumer(
   await journal.close();
 }
 
-function noting(said: Diagnostic[]): AdjustableLog {
+function collectingLog(logged: Diagnostic[]): AdjustableLog {
   const ignore = (): void => undefined;
   const note =
     (severity: Diagnostic["severity"]) =>
     (text: string): void => {
-      said.push({ severity, subject: "store", problem: text, advice: "" });
+      logged.push({ severity, subject: "store", problem: text, advice: "" });
     };
   return {
     isDebug: false,

@@ -94,8 +94,10 @@ function standingOf(type: string): string | undefined {
 /** Parses "type=value", or several of them joined by "+". Returns an empty list if the text is invalid. */
 function partOf(text: string): Part {
   const attributes = split(text, "+").map((one): Attribute | null => {
-    const cut = one.indexOf("=");
-    return cut <= 0 ? null : [one.slice(0, cut).trim().toUpperCase(), plain(one.slice(cut + 1))];
+    const separatorAt = one.indexOf("=");
+    return separatorAt <= 0
+      ? null
+      : [one.slice(0, separatorAt).trim().toUpperCase(), plain(one.slice(separatorAt + 1))];
   });
   return attributes.every((one) => one !== null) ? attributes : [];
 }

@@ -56,8 +56,8 @@ export class BunCrypto implements Crypto {
       }
       // Truncate, because Bun, unlike other bcrypt implementations, would pre-hash a longer password. All version prefixes are
       // treated as $2b$.
-      const cut = password.slice(0, bcryptLongest);
-      return await this.#verifyPassword(cut, `$2b$${rest}`);
+      const truncated = password.slice(0, bcryptLongest);
+      return await this.#verifyPassword(truncated, `$2b$${rest}`);
     } catch {
       return false;
     } finally {

@@ -145,7 +145,7 @@ export class BunDisk implements Disk {
     attempt("mkdir", path, () => mkdirSync(path, { recursive: true }));
   }
 
-  beside(first: string, second: string): string {
+  resolveFrom(first: string, second: string): string {
     return isAbsolute(second) ? second : join(dirname(first), second);
   }
 

@@ -178,7 +178,7 @@ function streamOf(pieces: Iterator<string>, first: Part): ReadableStream<Uint8Ar
   let part = first;
   let isRead = true;
   /** Fills and sends the current part. Returns true if it needs another turn. */
-  const goOn = (controller: ReadableStreamDefaultController<Uint8Array>): boolean => {
+  const sendPart = (controller: ReadableStreamDefaultController<Uint8Array>): boolean => {
     let isOver = !isRead;
     while (!part.isFull && !isOver && !work.isSpent) {
       isOver = !part.take(pieces);
@@ -199,7 +199,7 @@ function streamOf(pieces: Iterator<string>, first: Part): ReadableStream<Uint8Ar
     pull: (controller): Promise<void> =>
       new Promise((resolve) => {
         work.add(() => {
-          const needsMore = goOn(controller);
+          const needsMore = sendPart(controller);
           if (!needsMore) {
             resolve();
           }

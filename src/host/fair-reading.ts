@@ -57,7 +57,7 @@ export class FairReading {
     this.#steadyTurns = steady;
     this.#socket = socket;
     this.#turns = turns;
-    this.#step = (): boolean => this.#goOn();
+    this.#step = (): boolean => this.#deliverPiece();
   }
 
   /** True if some data has been read but not yet delivered. */
@@ -129,7 +129,7 @@ export class FairReading {
   }
 
   /** Delivers one piece. Returns true if data remains and delivery is not paused. */
-  #goOn(): boolean {
+  #deliverPiece(): boolean {
     const [chunk] = this.#waiting;
     if (chunk !== undefined && !this.#isPaused) {
       this.#deliver(chunk);

@@ -148,7 +148,7 @@ class PipeEnd implements Socket {
   }
 
   #deliver(): void {
-    if (this.#wantsDrain && (this.#other?.hasRoom() ?? false)) {
+    if (this.#wantsDrain && (this.#other?.hasSpace() ?? false)) {
       this.#wantsDrain = false;
       this.#handlers.drain();
     }
@@ -167,7 +167,7 @@ class PipeEnd implements Socket {
     }
   }
 
-  hasRoom(): boolean {
+  hasSpace(): boolean {
     return this.#waitingBytes < this.#capacity;
   }
 

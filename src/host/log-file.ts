@@ -99,15 +99,15 @@ export class LogFile implements Disposable {
   }
 
   #purge(): void {
-    const cut = this.path.lastIndexOf("/");
-    const directory = cut < 0 ? "." : this.path.slice(0, cut + 1);
-    const stem = `${this.path.slice(cut + 1)}.`;
+    const separatorAt = this.path.lastIndexOf("/");
+    const directory = separatorAt < 0 ? "." : this.path.slice(0, separatorAt + 1);
+    const stem = `${this.path.slice(separatorAt + 1)}.`;
     const backups = this.#disk
       .list(directory)
       .filter((name) => name.startsWith(stem) && backupPattern.test(name.slice(stem.length)));
     for (const name of backups.slice(0, Math.max(0, backups.length - this.#maxFiles + 1))) {
       try {
-        this.#disk.remove(this.#disk.beside(this.path, name));
+        this.#disk.remove(this.#disk.resolveFrom(this.path, name));
       } catch (failure) {
         this.#append(this.#notes.purgeFailed(name, String(failure)));
         return;

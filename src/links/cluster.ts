@@ -219,7 +219,7 @@ export class Cluster {
     if (isRenamed || hasOtherPermissions || needsRenegotiation(old, next)) {
       this.mesh.renew();
     } else if (added.length > 0) {
-      this.mesh.giveOwn(added);
+      this.mesh.dedicateRoutes(added);
     }
     if (hasOtherPermissions) {
       this.#permissionSets.release(former);

@@ -276,7 +276,7 @@ export abstract class LinkSession implements Link {
         this.#dispatch(readLinkInfo(rest), verb, (info) => this.onInfo(info));
         return;
       case "CONNECT":
-        this.#dispatch(readLinkConnect(rest), verb, (said) => this.onConnect(said));
+        this.#dispatch(readLinkConnect(rest), verb, (connect) => this.onConnect(connect));
         return;
       case "-ERR":
         this.onError(decoder.decode(rest).trim().replace(/^'|'$/g, ""));

@@ -44,7 +44,7 @@ export class UndecidedInterest {
   readonly #deps: UndecidedInterestDeps;
   readonly #kept: Map<string, Map<InterestSender, Kept>> = new Map();
   /** The connections that sent more interest than could be buffered. */
-  readonly #cutShort: Set<InterestSender> = new Set();
+  readonly #overflowed: Set<InterestSender> = new Set();
   #count = 0;
 
   constructor(deps: UndecidedInterestDeps) {
@@ -102,7 +102,7 @@ export class UndecidedInterest {
     }
     if (!kept.has(key)) {
       if (this.#count >= maxBufferedEntries) {
-        this.#cutShort.add(route);
+        this.#overflowed.add(route);
         return;
       }
       this.#count += 1;
@@ -122,7 +122,7 @@ export class UndecidedInterest {
         this.#apply(route, account, { isWanted: true, key, weight });
       }
     }
-    return [...this.#cutShort];
+    return [...this.#overflowed];
   }
 
   /** Buffers the remote interest of an account that is about to close, in case it is opened again. */
@@ -145,7 +145,7 @@ export class UndecidedInterest {
 
   /** Discards the buffered interest of a connection. */
   forget(route: InterestSender): void {
-    this.#cutShort.delete(route);
+    this.#overflowed.delete(route);
     for (const [name, ofAccount] of this.#kept) {
       this.#count -= ofAccount.get(route)?.size ?? 0;
       ofAccount.delete(route);

@@ -89,10 +89,10 @@ async function startServer(options = {}) {
   });
   await once(program, "spawn");
   const child = new Child(program);
-  const facts = await child.ask(JSON.stringify(options));
+  const status = await child.ask(JSON.stringify(options));
   const stop = () => child.stop();
   return {
-    ...facts,
+    ...status,
     reload: async () => {
       await child.ask("reload");
     },

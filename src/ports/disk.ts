@@ -26,7 +26,7 @@ export interface Disk {
   list(path: string): readonly string[];
   makeDirectory(path: string): void;
   /** Resolves `second` relative to the directory that contains `first`, unless `second` is absolute. */
-  beside(first: string, second: string): string;
+  resolveFrom(first: string, second: string): string;
   absolute(path: string): string;
   /** "read" and "update" require the file to exist. "create" creates the file or truncates an existing one. */
   openFile(path: string, access: FileAccess): DiskFile;

@@ -154,8 +154,8 @@ export class AccountSource implements Service {
     const operators = this.#operators;
     const now = this.#host.clock.monotonicMillis();
     const isMissing = now < (this.#missing.get(publicKey) ?? 0);
-    const mayCome = isPublicNkey(publicKey, "account") && operators?.isPinned(publicKey) === true;
-    const found = mayCome && !isMissing ? operators.fetch(publicKey) : null;
+    const mayExist = isPublicNkey(publicKey, "account") && operators?.isPinned(publicKey) === true;
+    const found = mayExist && !isMissing ? operators.fetch(publicKey) : null;
     const miss = (): void => {
       if (this.#missing.size >= maxMissingAccounts) {
         this.#missing.clear();

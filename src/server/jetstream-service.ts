@@ -482,11 +482,11 @@ export class JetStreamService implements Service {
   /** The engine's view of all accounts, or of those in `concerned` that still exist. */
   #tenants(concerned: ReadonlySet<Account> | null = null): readonly Tenant[] {
     const { accounts } = this.#deps;
-    const isGlobalAlone = this.#deps.options().operatorMode === null && !this.#hasOrdinary;
+    const isGlobalOnly = this.#deps.options().operatorMode === null && !this.#hasOrdinary;
     const wanted = [...(concerned ?? accounts.all)];
     return wanted
       .filter((account) => accounts.find(account.name) === account)
-      .map((account) => this.#tenantOf(account, isGlobalAlone));
+      .map((account) => this.#tenantOf(account, isGlobalOnly));
   }
 
   /** Whether there is an account other than the global and system accounts. */
@@ -500,11 +500,11 @@ export class JetStreamService implements Service {
     return false;
   }
 
-  #tenantOf(account: Account, isGlobalAlone: boolean): Tenant {
+  #tenantOf(account: Account, isGlobalOnly: boolean): Tenant {
     const { accounts, broker } = this.#deps;
     const { name, options, importsAndExports } = account;
     const isSystem = accounts.isSystem(account);
-    const isByDefault = isGlobalAlone && account === accounts.global;
+    const isByDefault = isGlobalOnly && account === accounts.global;
     const limits = options.jetStream === null ? null : accountLimitsOf(options.jetStream);
     return {
       name,

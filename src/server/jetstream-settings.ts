@@ -82,7 +82,7 @@ export function engineSettingsOf(options: Options, directory: string, host: Host
   const { batches, fastBatches } = defaultStreamSettings;
   return {
     maxMemory: jetStream.maxMemory ?? Math.floor(host.process.memoryBytes * shareOfMachine),
-    maxStore: jetStream.maxStore ?? defaultMaxStore(roomFor(jetStream, directory, host)),
+    maxStore: jetStream.maxStore ?? defaultMaxStore(availableBytes(jetStream, directory, host)),
     domain: jetStream.domain ?? "",
     isStrict: jetStream.isStrict,
     requestQueueLimit,
@@ -147,7 +147,7 @@ function usageLimitsOf(options: JetStreamLimitOptions): AccountUsageLimits {
   return { ...same, maxStorage: maxStore, storageMaxStreamBytes: storeMaxStreamBytes };
 }
 
-function roomFor({ isInMemory }: JetStreamOptions, directory: string, host: Host): number {
+function availableBytes({ isInMemory }: JetStreamOptions, directory: string, host: Host): number {
   return isInMemory ? host.process.memoryBytes : host.disk.space(directory).free;
 }
 

@@ -55,7 +55,7 @@ export class ClaimsExchange implements Disposable {
       );
       this.#respond();
       const interval = Math.max(store.catchUpMillis, shortestIntervalMillis);
-      this.#resources.use(timers.every(interval, () => this.#askForAll()));
+      this.#resources.use(timers.every(interval, () => this.#requestAll()));
     }
   }
 
@@ -92,21 +92,21 @@ export class ClaimsExchange implements Disposable {
   /** Called when a link to another server is established, since either side may have JWTs that the other lacks. */
   catchUpSoon(): void {
     if (this.#deps.store.knowsAll) {
-      this.#askAfter(firstRetryMillis);
+      this.#requestAfter(firstRetryMillis);
     }
   }
 
-  #askAfter(millis: number): void {
+  #requestAfter(millis: number): void {
     this.#soon?.[Symbol.dispose]();
     this.#soon = this.#deps.timers.after(millis, () => {
-      if (this.#askForAll() === 0 && millis < maxRetryMillis) {
-        this.#askAfter(2 * millis);
+      if (this.#requestAll() === 0 && millis < maxRetryMillis) {
+        this.#requestAfter(2 * millis);
       }
     });
   }
 
   /** Requests all JWTs; one of the other servers replies. Returns the number of receivers. */
-  #askForAll(): number {
+  #requestAll(): number {
     const { channel, store } = this.#deps;
     // Leave the queue group while publishing, or this server might be chosen to answer its own request.
     this.#responder?.[Symbol.dispose]();

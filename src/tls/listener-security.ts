@@ -111,7 +111,8 @@ export class ListenerSecurity implements TransportSecurity {
   #credentialFor(hello: Uint8Array): Credential {
     const all = this.#credentials?.credentials ?? [];
     const name = all.length > 1 ? serverNameIn(hello) : null;
-    const chosen = (name && all.find(({ details: facts }) => facts.isFor(name))) || all[0];
+    const chosen =
+      (name && all.find(({ details: certificate }) => certificate.isFor(name))) || all[0];
     assert(chosen !== undefined, "the listener has no certificate for TLS");
     return chosen;
   }

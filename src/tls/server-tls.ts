@@ -143,7 +143,9 @@ export class ServerTls implements Renewable {
     const all = [...ofListeners, this.#resolver, ...this.#dialled.values()].flatMap(
       (credential) => credential?.details ?? [],
     );
-    return all.length === 0 ? null : Math.min(...all.map((facts) => facts.expiresAtMillis));
+    return all.length === 0
+      ? null
+      : Math.min(...all.map((certificate) => certificate.expiresAtMillis));
   }
 
   get info(): Pick<ServerInfo, "tlsRequired" | "tlsVerify" | "tlsAvailable"> {

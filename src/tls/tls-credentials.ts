@@ -38,9 +38,9 @@ export function readCredentials(options: TlsOptions | null, host: Sources): TlsC
   const { certificates } = options;
   const credentials = certificates.map((files, index): Credential => {
     const which = certificates.length > 1 ? ` ${index + 1}/${certificates.length}` : "";
-    const { settings, details: facts } = readPair(options, host, common, files, which);
-    assert(facts !== null, "the key pair has no certificate");
-    return { settings, details: facts };
+    const { settings, details: certificate } = readPair(options, host, common, files, which);
+    assert(certificate !== null, "the key pair has no certificate");
+    return { settings, details: certificate };
   });
   return { options, credentials };
 }

@@ -391,7 +391,7 @@ export interface Links {
   /** Sets the hub's name for the account, used in requests that identify the requester. "" means the same name. */
   nameBeyond(account: AccountIndex, name: string): void;
   /** Marks the account as having dedicated routes, so that its interest is not advertised on links shared by accounts. */
-  setDedicatedRoute(account: AccountIndex, isApart: boolean): void;
+  setDedicatedRoute(account: AccountIndex, isDedicated: boolean): void;
   /**
    * Starts advertising local interest on the link, for its account or for all accounts in its share. Changes are written by
    * `takeInterestChange`, and existing interest by `advertiseMore`. The slot's options must already be set.

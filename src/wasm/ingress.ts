@@ -41,16 +41,16 @@ export class Ingress {
   #take(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome {
     const exports = this.#exports;
     let rest = chunk;
-    let room = exports.bodyRoom(slot);
-    while (room > 0 && rest.length > 0) {
-      const count = Math.min(room, rest.length);
+    let space = exports.bodyRoom(slot);
+    while (space > 0 && rest.length > 0) {
+      const count = Math.min(space, rest.length);
       const isAll = count === rest.length;
       this.#bytes.set(isAll ? rest : rest.subarray(0, count), unsigned(exports.bodyTarget(slot)));
       if (exports.bodyTook(slot, count) === 0) {
         throw new FabricFull("fabric-full", "out of memory for a message");
       }
       rest = isAll ? noBytes : rest.subarray(count);
-      room = exports.bodyRoom(slot);
+      space = exports.bodyRoom(slot);
     }
     if (rest.length > 0 || chunk.length === 0) {
       // Also needed for an empty chunk, or the window would hold another slot's bytes in place of this slot's partial line.

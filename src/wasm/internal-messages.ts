@@ -66,7 +66,7 @@ export class InternalMessages {
     const { subjectStart, subjectLength, bodyLength } = message;
     const bodyOffset = message.bodyStart - subjectStart;
     const subjectOffset = to.replyLength + lines.length + subjectLength + metadataBytes;
-    const start = stage.room(subjectOffset + bodyOffset + bodyLength + 2);
+    const start = stage.allocate(subjectOffset + bodyOffset + bodyLength + 2);
     const subject = start + subjectOffset;
     stage.copy(start, to.bytes, to.replyStart, to.replyLength);
     stage.put(start + to.replyLength, lines);

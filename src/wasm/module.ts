@@ -213,7 +213,7 @@ export interface FabricExports {
   nameGateway(hashes: number, length: number): void;
   nameIntroduction(text: number, length: number): void;
   namePeer(slot: number, hash: number, length: number): void;
-  setDedicatedRoute(account: number, isApart: number): void;
+  setDedicatedRoute(account: number, isDedicated: number): void;
   setDistance(slot: number, microseconds: number): void;
   startAdvertising(slot: number, share: number, shares: number): void;
   advertiseMore(slot: number): number;

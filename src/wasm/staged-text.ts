@@ -27,7 +27,7 @@ export class Stage {
   }
 
   /** Allocates `length` bytes. Callers bound their sizes, so running out of space is a bug. */
-  room(length: number): number {
+  allocate(length: number): number {
     const start = unsigned(this.#exports.stage(length));
     assert(start !== 0, "out of memory while staging a message");
     return start;
@@ -36,7 +36,7 @@ export class Stage {
   /** Stages byte text, one character per byte. */
   text(text: string): StagedRange {
     const { length } = text;
-    const start = this.room(length);
+    const start = this.allocate(length);
     for (let index = 0; index < length; index++) {
       this.#bytes[start + index] = text.charCodeAt(index);
     }
@@ -46,7 +46,7 @@ export class Stage {
   /** Stages the header block, the body and a CRLF contiguously. */
   payload(headers: Uint8Array, body: Uint8Array): number {
     const length = headers.length + body.length;
-    const start = this.room(length + 2);
+    const start = this.allocate(length + 2);
     this.#bytes.set(headers, start);
     this.#bytes.set(body, start + headers.length);
     this.#bytes[start + length] = 13;
@@ -56,7 +56,7 @@ export class Stage {
 
   /** Stages the subject, the header block and the body contiguously. */
   parts(to: Uint8Array, headers: Uint8Array, body: Uint8Array): number {
-    const start = this.room(to.length + headers.length + body.length);
+    const start = this.allocate(to.length + headers.length + body.length);
     this.#bytes.set(to, start);
     this.#bytes.set(headers, start + to.length);
     this.#bytes.set(body, start + to.length + headers.length);
@@ -67,42 +67,42 @@ export class Stage {
   outgoing(message: OutgoingMessage): number {
     const { toLength, subjectLength, replyLength, headerLength, bodyLength } = message;
     const shownLength = subjectLength + headerLength + bodyLength;
-    const start = this.room(toLength + replyLength + shownLength + 2);
-    let place = start;
-    if (isReplyBehind(message)) {
-      this.copy(place, message.toBytes, message.toStart, toLength + replyLength);
+    const start = this.allocate(toLength + replyLength + shownLength + 2);
+    let offset = start;
+    if (isReplyAdjacent(message)) {
+      this.copy(offset, message.toBytes, message.toStart, toLength + replyLength);
     } else {
-      this.copy(place, message.toBytes, message.toStart, toLength);
-      this.copy(place + toLength, message.replyBytes, message.replyStart, replyLength);
+      this.copy(offset, message.toBytes, message.toStart, toLength);
+      this.copy(offset + toLength, message.replyBytes, message.replyStart, replyLength);
     }
-    place += toLength + replyLength;
+    offset += toLength + replyLength;
     if (isOnePiece(message)) {
-      this.copy(place, message.subjectBytes, message.subjectStart, shownLength);
+      this.copy(offset, message.subjectBytes, message.subjectStart, shownLength);
       return start;
     }
-    this.copy(place, message.subjectBytes, message.subjectStart, subjectLength);
-    place += subjectLength;
-    this.copy(place, message.headerBytes, message.headerStart, headerLength);
-    place += headerLength;
-    this.copy(place, message.bodyBytes, message.bodyStart, bodyLength);
+    this.copy(offset, message.subjectBytes, message.subjectStart, subjectLength);
+    offset += subjectLength;
+    this.copy(offset, message.headerBytes, message.headerStart, headerLength);
+    offset += headerLength;
+    this.copy(offset, message.bodyBytes, message.bodyStart, bodyLength);
     return start;
   }
 
   /** Copies bytes into staged space, and returns the address after them. */
-  put(place: number, from: Uint8Array): number {
-    this.#bytes.set(from, place);
-    return place + from.length;
+  put(offset: number, from: Uint8Array): number {
+    this.#bytes.set(from, offset);
+    return offset + from.length;
   }
 
   /** Copies a byte range into staged space. */
-  copy(place: number, from: Uint8Array, start: number, length: number): void {
+  copy(offset: number, from: Uint8Array, start: number, length: number): void {
     const bytes = this.#bytes;
     if (length < shortRange) {
       for (let index = 0; index < length; index++) {
-        bytes[place + index] = from[start + index] ?? 0;
+        bytes[offset + index] = from[start + index] ?? 0;
       }
     } else {
-      this.#copyBytes(from, start, start + length, bytes, place);
+      this.#copyBytes(from, start, start + length, bytes, offset);
     }
   }
 
@@ -123,7 +123,7 @@ export class Stage {
   }
 }
 
-function isReplyBehind({
+function isReplyAdjacent({
   toBytes,
   toStart,
   toLength,

@@ -33,17 +33,17 @@ export class WasmBatches {
     for (let target = 0; target < targetCount; target++) {
       length += targets[target]?.length ?? 0;
     }
-    const records = stage.room(length);
+    const records = stage.allocate(length);
     stage.copy(records, batch.bytes, batch.start, recordsLength);
     const prefix = records + recordsLength + lineEndBytes;
-    let place = stage.put(stage.put(prefix, ackPrefix), filter);
+    let offset = stage.put(stage.put(prefix, ackPrefix), filter);
     for (let target = 0, at = this.#targets; target < targetCount; target++, at += targetWords) {
-      const end = stage.put(place, targets[target] ?? filter);
-      words[at] = place;
-      words[at + 1] = end - place;
+      const end = stage.put(offset, targets[target] ?? filter);
+      words[at] = offset;
+      words[at + 1] = end - offset;
       words[at + 2] = batch.allowances[target] ?? 0;
       words[at + 3] = 0;
-      place = end;
+      offset = end;
     }
     const sent = this.#exports.deliverBatch(
       account | 0,

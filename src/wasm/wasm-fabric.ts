@@ -488,7 +488,7 @@ export class WasmFabric implements Fabric {
   }
 
   write(slot: SlotIndex, bytes: Uint8Array): boolean {
-    const start = this.#stage.room(bytes.length);
+    const start = this.#stage.allocate(bytes.length);
     this.#bytes.set(bytes, start);
     const isWritten = this.#exports.write(slot, start | 0, bytes.length) !== 0;
     this.#stage.clear();

@@ -92,8 +92,8 @@ export class WasmLinks implements Links {
     this.#stage.clear();
   }
 
-  setDedicatedRoute(account: AccountIndex, isApart: boolean): void {
-    this.#exports.setDedicatedRoute(this.#handleOf(account) | 0, isApart ? 1 : 0);
+  setDedicatedRoute(account: AccountIndex, isDedicated: boolean): void {
+    this.#exports.setDedicatedRoute(this.#handleOf(account) | 0, isDedicated ? 1 : 0);
   }
 
   startAdvertising(slot: SlotIndex, share: AccountShare = { index: 0, of: 1 }): void {

@@ -77,9 +77,11 @@ export class PlainAdvertising {
   }
 
   #concerns({ slot, link, share }: AdvertisedLink, account: AccountIndex): boolean {
-    const { name, isApart } = this.#state.account(account);
+    const { name, isDedicated } = this.#state.account(account);
     return link.namesAccount
-      ? name !== "" && (!isApart || link.isOnly === true) && hashOf(name) % share.of === share.index
+      ? name !== "" &&
+          (!isDedicated || link.isOnly === true) &&
+          hashOf(name) % share.of === share.index
       : slot.options.account === account;
   }
 
@@ -193,23 +195,23 @@ export class PlainAdvertising {
 
   #broadcast(target: AdvertisedLink, account: AccountIndex): void {
     const { link } = target;
-    const isApart = link.kind === linkKind.route && link.takesOrigin;
+    const isDedicated = link.kind === linkKind.route && link.takesOrigin;
     for (const subject of this.#importedSubjects(target, account)) {
       this.#write(target, account, { subject, queue: groupOf(link), weight: 1, origin: "" });
     }
     const lines = new Map<string, PlainSubscription>();
     for (const one of this.#state.interest.ofAccount(account)) {
       if (this.#isFor(target, one)) {
-        const origin = isApart ? one.origin : "";
+        const origin = isDedicated ? one.origin : "";
         // The cluster's current weight is sent once for each of its members.
         const key = [one.subject, one.queue, origin, origin === "" ? "" : one.ref];
         lines.set(JSON.stringify(key), one);
       }
     }
     for (const { subject, queue, origin: from } of lines.values()) {
-      const origin = isApart ? from : "";
+      const origin = isDedicated ? from : "";
       const source = origin === "" ? local : leaf;
-      const weight = isApart
+      const weight = isDedicated
         ? this.#state.interest.weightOf({ account, subject, queue, source, origin })
         : this.#weightFor(target, account, subject, queue);
       this.#write(target, account, { subject, queue, weight, origin });

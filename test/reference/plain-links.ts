@@ -485,8 +485,8 @@ export class PlainLinks implements Links {
     this.#state.account(account).nameBeyond = checkedText(name);
   }
 
-  setDedicatedRoute(account: LinkMessage["account"], isApart: boolean): void {
-    this.#state.account(account).isApart = isApart;
+  setDedicatedRoute(account: LinkMessage["account"], isDedicated: boolean): void {
+    this.#state.account(account).isDedicated = isDedicated;
   }
 
   startAdvertising(slot: SlotIndex, share: AccountShare = { index: 0, of: 1 }): void {

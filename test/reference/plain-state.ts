@@ -43,7 +43,7 @@ export class PlainAccount {
   /** The account's name on the hub, or "" if it is the same. */
   nameBeyond = "";
   /** Whether the account has dedicated routes. */
-  isApart = false;
+  isDedicated = false;
 }
 
 /** A message being delivered, from a client or from the server itself. */

@@ -81,7 +81,7 @@ export class CalloutService {
   }
 
   /** On failure, returns a message for the log. */
-  async ask(question: CalloutRequest): Promise<Result<CalloutResponse, string>> {
+  async ask(callout: CalloutRequest): Promise<Result<CalloutResponse, string>> {
     const { crypto, random } = this.#deps;
     const transport = this.#deps.transport();
     if (transport === null) {
@@ -89,24 +89,24 @@ export class CalloutService {
     }
     // A new user key for each request prevents responses from being replayed.
     const userKey = encodePublicNkey("user", crypto.ed25519PublicKey(random.bytes(32)));
-    const plain = encoder.encode(this.#requestJwt(question, userKey, transport));
-    const isSealed = question.xkey !== "";
-    const body = isSealed ? this.#box.seal(plain, question.xkey) : plain;
+    const plain = encoder.encode(this.#requestJwt(callout, userKey, transport));
+    const isSealed = callout.xkey !== "";
+    const body = isSealed ? this.#box.seal(plain, callout.xkey) : plain;
     if (body === null) {
       return refused("Error encrypting auth request: the xkey of the service is not valid");
     }
     const headers = isSealed ? headerBlock([["Nats-Server-Xkey", this.#box.publicKey]]) : noHeaders;
-    const reply = await transport.request(question.account, body, headers);
+    const reply = await transport.request(callout.account, body, headers);
     return reply === null
       ? refused(
-          `Authorization callout response not received in time on account "${question.account}"`,
+          `Authorization callout response not received in time on account "${callout.account}"`,
         )
-      : this.#read(reply, question, userKey);
+      : this.#read(reply, callout, userKey);
   }
 
-  #requestJwt(question: CalloutRequest, userKey: string, transport: CalloutTransport): string {
+  #requestJwt(callout: CalloutRequest, userKey: string, transport: CalloutTransport): string {
     const { identity, crypto } = this.#deps;
-    const { client, request, xkey } = question;
+    const { client, request, xkey } = callout;
     const { server, timeoutMillis } = transport;
     const nowSeconds = this.#nowSeconds;
     return signClaims(crypto, identity.seed, {
@@ -114,7 +114,7 @@ export class CalloutService {
       exp: nowSeconds + Math.ceil(timeoutMillis / 1000),
       iat: nowSeconds,
       iss: identity.id,
-      sub: question.issuer,
+      sub: callout.issuer,
       nats: {
         server_id: {
           name: server.name,
@@ -129,10 +129,10 @@ export class CalloutService {
         client_info: {
           host: omitEmpty(client.host),
           id: client.id,
-          user: omitEmpty(question.user),
+          user: omitEmpty(callout.user),
           name: omitEmpty(request.name),
-          tags: omitEmpty(question.userTags),
-          name_tag: omitEmpty(question.userName),
+          tags: omitEmpty(callout.userTags),
+          name_tag: omitEmpty(callout.userName),
           kind: isLeafnode(client.connectionType) ? "Leafnode" : "Client",
           type: typeOf(client.connectionType),
           mqtt_id: omitEmpty(client.mqttClient ?? ""),

@@ -78,8 +78,8 @@ function exportError(option: ExportOptions, responseType: string): string | null
   if ((option.thresholdMillis ?? 0) < 0) {
     return "negative response threshold is invalid";
   }
-  const isPlaced = position === 0 || (position > 0 && tokenAt(subject, position) === anyToken);
-  return isPlaced ? null : `Account Token Position ${position} must match a * in: ${subject}`;
+  const isValid = position === 0 || (position > 0 && tokenAt(subject, position) === anyToken);
+  return isValid ? null : `Account Token Position ${position} must match a * in: ${subject}`;
 }
 
 function readLatency(object: JsonObject, diagnostics: ClaimDiagnostics): LatencyOptions {

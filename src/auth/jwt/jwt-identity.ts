@@ -1,5 +1,6 @@
 // Derives a connection's identity from a user JWT, after checking its restrictions on time, source address and connection type.
 
+import { maxOf } from "../../base/lists.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { ConnectionType, PermissionOptions } from "../../config/options/user-options.ts";
 import { isInRange, parseAddressRange } from "../../formats/address-range.ts";
@@ -8,9 +9,8 @@ import { type Claim, displayUser } from "../claim.ts";
 import { type Identity, isConnectionTypeAllowed, type Proof } from "../identity.ts";
 import type { TransportInfo } from "../transport-info.ts";
 import { proxyRequired } from "../trusted-proxies.ts";
-import { allowedMillisLeft } from "./connect-times.ts";
 import type { UserClaims } from "./user-claims.ts";
-import { permissionsOf, type UserGrants } from "./user-grants.ts";
+import { permissionsOf, type TimeRange, type UserGrants } from "./user-grants.ts";
 
 export interface GrantedUser {
   readonly user: UserClaims;
@@ -33,6 +33,9 @@ const knownTypes: ReadonlySet<string> = new Set<ConnectionType>([
   "MQTT_WS",
   "IN_PROCESS",
 ]);
+
+const daySeconds = 24 * 60 * 60;
+const formats: Map<string, Intl.DateTimeFormat> = new Map();
 
 /** On failure, returns the reason for the debug log. */
 export function identityOfJwt(
@@ -103,4 +106,52 @@ function isFromAllowed(sources: readonly string[], host: string): boolean {
     ranges.length === sources.length &&
     (ranges.length === 0 || ranges.some((range) => isInRange(host, range)))
   );
+}
+
+/**
+ * Returns how many more milliseconds the user may stay connected according to its allowed times of day, in its time zone:
+ * Infinity if unrestricted, 0 if outside all ranges.
+ */
+export function allowedMillisLeft(
+  times: readonly TimeRange[],
+  timeZone: string,
+  nowMillis: number,
+): number {
+  if (times.length === 0) {
+    return Number.POSITIVE_INFINITY;
+  }
+  const format = formatOf(timeZone);
+  if (format === null) {
+    return 0;
+  }
+  const [hours = 0, minutes = 0, seconds = 0] = format.format(nowMillis).split(":").map(Number);
+  const now = hours * 3600 + minutes * 60 + seconds;
+  const lefts = times.map(({ start, end }) => {
+    const length = (end - start + daySeconds) % daySeconds;
+    const since = (now - start + daySeconds) % daySeconds;
+    return since < length ? length - since : 0;
+  });
+  const left = maxOf(lefts);
+  return left === 0 ? 0 : left * 1000 - (nowMillis % 1000);
+}
+
+/** Returns null for an unknown time zone. Only valid zones are cached, and there are few of them. */
+function formatOf(timeZone: string): Intl.DateTimeFormat | null {
+  const known = formats.get(timeZone);
+  if (known !== undefined) {
+    return known;
+  }
+  try {
+    const format = new Intl.DateTimeFormat("en-GB", {
+      hour: "2-digit",
+      minute: "2-digit",
+      second: "2-digit",
+      hourCycle: "h23",
+      ...(timeZone === "" || timeZone === "Local" ? {} : { timeZone }),
+    });
+    formats.set(timeZone, format);
+    return format;
+  } catch {
+    return null;
+  }
 }

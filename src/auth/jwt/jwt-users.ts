@@ -166,7 +166,7 @@ export class JwtUsers {
   async #callService(
     home: TrustedAccount,
     service: ExternalAuthorization,
-    { request, client, user, proof }: Asked,
+    { request, client, user, proof }: CalloutLogin,
   ): Promise<JwtAuthResult> {
     const { claims } = home;
     const reply = await this.#deps.callout.ask({
@@ -297,7 +297,7 @@ export class JwtUsers {
   }
 }
 
-interface Asked {
+interface CalloutLogin {
   readonly request: ConnectOptions;
   readonly client: TransportInfo;
   readonly user: UserClaims;

@@ -73,7 +73,7 @@ export class Trust {
       if (!read.ok) {
         return refused(`error parsing operator JWT: ${read.refusal}`);
       }
-      const change = changeBeyondRenewal(former, read.value);
+      const change = changeOtherThanRenewal(former, read.value);
       if (change !== null) {
         return refused(`config reload not supported for TrustedOperators: ${change}`);
       }
@@ -128,7 +128,7 @@ function signersOf({ subject, signingKeys, isStrict }: OperatorClaims): readonly
   return isStrict ? signingKeys.filter((key) => key !== subject) : [subject, ...signingKeys];
 }
 
-function changeBeyondRenewal(former: OperatorClaims, next: OperatorClaims): string | null {
+function changeOtherThanRenewal(former: OperatorClaims, next: OperatorClaims): string | null {
   const signers = signersOf(next);
   const changes = [
     [former.subject !== next.subject, "the operator identity changed"],

@@ -63,7 +63,7 @@ export class Admissions implements Disposable {
   }
 
   /** Closes sessions with too many subscriptions, and the newest ones of an account with too many connections or leaf nodes. */
-  closeBeyondLimits(accounts?: ReadonlySet<Account>): void {
+  closeOverLimit(accounts?: ReadonlySet<Account>): void {
     const counts = {
       maxConnections: new Map<Account, number>(),
       maxLeafnodes: new Map<Account, number>(),

@@ -4,13 +4,13 @@
 import { maxChunkBytes } from "../../wasm/ingress.ts";
 
 /** Smaller chunks are cheaper to leave to the garbage collector. */
-const giveBackBytes = 16 * 1024;
+const minReleasedBytes = 16 * 1024;
 
 /** Frees a chunk that the fabric has copied. The chunk may be empty afterwards. */
 export function freeChunk(chunk: Uint8Array): void {
   // Check the length first, because reading `buffer` of a small chunk allocates one. The fabric ingests an oversized chunk in
   // parts and may still refer to the rest.
-  if (chunk.length < giveBackBytes || chunk.length > maxChunkBytes) {
+  if (chunk.length < minReleasedBytes || chunk.length > maxChunkBytes) {
     return;
   }
   const { buffer } = chunk;

@@ -18,7 +18,7 @@ export class ClosingSlots {
   close(slot: SlotIndex): void {
     if (!this.#fabric.closeSlot(slot)) {
       this.#slots.add(slot);
-      this.#work.add(() => this.#goOn(slot));
+      this.#work.add(() => this.#releaseMore(slot));
     }
   }
 
@@ -31,7 +31,7 @@ export class ClosingSlots {
   }
 
   /** Returns whether there is more to do. */
-  #goOn(slot: SlotIndex): boolean {
+  #releaseMore(slot: SlotIndex): boolean {
     while (this.#slots.has(slot)) {
       if (this.#fabric.closeSlot(slot)) {
         this.#slots.delete(slot);

@@ -107,10 +107,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #session: ConnectionSession | null = null;
   /** While held, input stays in the slot or in `#waiting` until goOn(). */
   #isHeld = false;
-  #isPutOff = false;
+  #isDeferred = false;
   #isPaused = false;
   #isClosed = false;
-  #isGone = false;
+  #isSocketClosed = false;
   #mustSendViolation = false;
   #waiting: Uint8Array[] | null = null;
   #finalWrites: FinalWrites | null = null;
@@ -233,7 +233,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   close(error?: Error): void {
     // An MQTT client may send DISCONNECT and close at once. If that packet only waits for its turn, it must still cancel the will.
     while (
-      this.#isPutOff &&
+      this.#isDeferred &&
       !this.#isClosed &&
       this.#decoder !== this.#deps.fabric &&
       this.kind === "tcp" &&
@@ -241,7 +241,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     ) {
       this.goOn();
     }
-    this.#isGone = true;
+    this.#isSocketClosed = true;
     this.#finalWrites = null;
     this.#deps.lingering.forget(this.socket);
     if (error !== undefined && this.kind === "websocket" && !this.#isClosed) {
@@ -265,7 +265,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       return;
     }
     this.#isHeld = false;
-    this.#isPutOff = false;
+    this.#isDeferred = false;
     this.#run(this.#decoder.resume(this.slot));
     while (!this.#isHeld && !this.#isClosed && this.#waiting !== null) {
       const chunk = this.#waiting.shift();
@@ -293,10 +293,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #run(first: Outcome): void {
     const { fabric, router, flushList } = this.#deps;
     let next = first;
-    let goesOn = true;
+    let shouldContinue = true;
     let rowsToPart = firstPartRows;
     router.linkReads.note(this.#session);
-    while (goesOn) {
+    while (shouldContinue) {
       const rows = fabric.rows.count;
       // A decoder other than the fabric returns `outcome.rows` even if its publishes have already been routed.
       let mayStall = rows > 0 || next === outcome.rows;
@@ -308,16 +308,16 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
         flushList.flushPart();
         rowsToPart = laterPartRows;
       }
-      goesOn = !this.#isClosed && next !== outcome.done && this.#actOn(next);
+      shouldContinue = !this.#isClosed && next !== outcome.done && this.#actOn(next);
       if (next === outcome.op) {
         // A mapped or traced publish also produces rows, or has already routed them.
         router.route();
         mayStall = true;
       }
-      if ((mayStall && this.#waitsForRouted()) || (goesOn && this.#waitsForTurn(next))) {
-        goesOn = false;
+      if ((mayStall && this.#waitsForRouted()) || (shouldContinue && this.#waitsForTurn(next))) {
+        shouldContinue = false;
       }
-      if (goesOn) {
+      if (shouldContinue) {
         next = this.#decoder.resume(this.slot);
         if (this.#mustSendViolation) {
           this.#mustSendViolation = false;
@@ -347,8 +347,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     const isOver = isBehind || (after !== outcome.op && publishing.isSpent);
     if (isOver) {
       this.hold();
-      this.#isPutOff = true;
-      publishing.add(() => this.#isPutOff && this.goOn());
+      this.#isDeferred = true;
+      publishing.add(() => this.#isDeferred && this.goOn());
     }
     return isOver;
   }
@@ -545,18 +545,18 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#waiting = null;
     this.#handshake?.end();
     this.#handshake = null;
-    const isMute = this.#isGone || withoutFinalWrites.has(reason);
+    const isMute = this.#isSocketClosed || withoutFinalWrites.has(reason);
     const finalBytes = isMute ? [] : this.#takeFinalWrites();
     deps.slowConsumers.onUnblocked(this);
     deps.closingSlots.close(this.slot);
     this.#session?.onClosed(reason);
     onSlotClosed();
     deps.flushList.want();
-    if (this.#isGone) {
+    if (this.#isSocketClosed) {
       return;
     }
     if (withoutFinalWrites.has(reason)) {
-      this.#isGone = true;
+      this.#isSocketClosed = true;
       this.socket.end(reason);
       return;
     }

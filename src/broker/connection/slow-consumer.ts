@@ -181,7 +181,7 @@ export class SlowConsumers {
       blockedState.deadlineAt = now + this.#writeLimits(receiver).writeDeadlineMillis;
       blockedState.isReported = false;
     }
-    if (blockedState.waiters !== null && this.#hasRoom(receiver.slot)) {
+    if (blockedState.waiters !== null && this.#hasSpace(receiver.slot)) {
       this.#release(blockedState);
     }
   }
@@ -207,7 +207,7 @@ export class SlowConsumers {
    */
   mustWait(receiver: Receiver): boolean {
     const blockedState = receiver.blockedState;
-    if (blockedState === null || this.#hasRoom(receiver.slot)) {
+    if (blockedState === null || this.#hasSpace(receiver.slot)) {
       return false;
     }
     if (this.#limits.noFastProducerStall) {
@@ -290,7 +290,7 @@ export class SlowConsumers {
     return this.#fabric.pendingBytes(receiver.slot) > this.#limits.maxPending * nearlyFullShare;
   }
 
-  #hasRoom(slot: SlotIndex): boolean {
+  #hasSpace(slot: SlotIndex): boolean {
     return this.#fabric.pendingBytes(slot) <= this.#resumeBytes;
   }
 

@@ -335,7 +335,7 @@ export class ServiceImportForwarder implements Subscriber {
   }
 
   /** Returns the headers that a request directly from its publisher would have after this import. */
-  headersBehind(origin: SlotIndex, headers: Uint8Array, reply: string): Uint8Array {
+  headersAfter(origin: SlotIndex, headers: Uint8Array, reply: string): Uint8Array {
     const { info } = this.#shared;
     return info.headersFor(origin, this.#disclosure, headers, forwardedReply(reply)) ?? headers;
   }
@@ -355,7 +355,7 @@ export class ServiceImportForwarder implements Subscriber {
   }
 
   /** Whether both are the same import or use the same export. A request must not pass through both. */
-  isSameWay(other: ServiceImportForwarder): boolean {
+  isSamePath(other: ServiceImportForwarder): boolean {
     const { offer } = this.taken;
     return other === this || (offer !== null && other.taken.offer === offer);
   }
@@ -387,7 +387,7 @@ export class ServiceImportForwarder implements Subscriber {
   /** Prevents loops: a request passes through each export at most once. */
   #wasPassed(previous: Hop): boolean {
     for (let hop: Hop | null = previous; hop !== null; hop = hop.previous) {
-      if (hop.forwarder !== null && this.isSameWay(hop.forwarder)) {
+      if (hop.forwarder !== null && this.isSamePath(hop.forwarder)) {
         return true;
       }
     }

@@ -89,8 +89,8 @@ export function shownSubject({ subject, show }: ShadowSpec, published: string): 
   });
   return tokensOf(byteTextOf(show))
     .map((token) => {
-      const place = /^\$([1-9]\d*)$/.exec(token)?.[1];
-      return place === undefined ? token : (caught[Number(place) - 1] ?? token);
+      const position = /^\$([1-9]\d*)$/.exec(token)?.[1];
+      return position === undefined ? token : (caught[Number(position) - 1] ?? token);
     })
     .join(".");
 }
@@ -99,13 +99,13 @@ export function shownSubject({ subject, show }: ShadowSpec, published: string): 
 function shownAs(destination: string, from: string, subject: string): string {
   const fromTokens = tokensOf(from);
   const filled = tokensOf(withPlaceholders(subject));
-  const behindLast = tokensOf(subject).filter((token) => token === anyToken).length + 1;
+  const tailPosition = tokensOf(subject).filter((token) => token === anyToken).length + 1;
   const positions = [...fromTokens.keys()].filter((at) => fromTokens[at] === anyToken);
   return tokensOf(destination)
     .flatMap((token) => {
       if (token === anyTail) {
         const rest = filled.slice(fromTokens.length - 1);
-        return rest.map((part) => (part === anyTail ? `$${behindLast}` : part));
+        return rest.map((part) => (part === anyTail ? `$${tailPosition}` : part));
       }
       const step = parseMappingFunction(token);
       const isWildcard = step.ok && step.value.kind === "wildcard";

@@ -163,8 +163,8 @@ class OpStream {
       return;
     }
     if (maxTracedMessageLength > 0 && logged.length > maxTracedMessageLength) {
-      const cut = goQuoteBytes(logged.subarray(0, maxTracedMessageLength));
-      this.#write(`MSG_PAYLOAD: [${cut.slice(0, -1)}..."]`);
+      const truncated = goQuoteBytes(logged.subarray(0, maxTracedMessageLength));
+      this.#write(`MSG_PAYLOAD: [${truncated.slice(0, -1)}..."]`);
     } else {
       this.#write(`MSG_PAYLOAD: [${goQuoteBytes(logged)}]`);
     }

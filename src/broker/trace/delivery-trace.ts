@@ -136,7 +136,7 @@ export class DeliveryTrace implements ImportTrace {
     headers: Uint8Array,
   ): { readonly headers: Uint8Array; readonly trace: DeliveryTrace | null } {
     this.#noteStep(step);
-    const destination = step.allowsTrace ? this.#destinationBehind(step) : tracingDisabled;
+    const destination = step.allowsTrace ? this.#destinationAfter(step) : tracingDisabled;
     const changed = withOnlyHeader(headers, traceDestination, destination);
     const message = { ...this.#message, headers: changed, destination, reply: "" };
     return {
@@ -148,11 +148,11 @@ export class DeliveryTrace implements ImportTrace {
   }
 
   /** Other servers publish their traces in the account that the message entered, so those are routed back like responses. */
-  #destinationBehind({ account, to, answersTo }: TracedStep): string {
+  #destinationAfter({ account, to, answersTo }: TracedStep): string {
     const { here, linked } = this.#listening({ account, subject: to, groups: null });
-    const goesOn =
+    const isForwarded =
       linked.length > 0 || here.some(({ ref }) => this.#deps.forwarderAt(account, ref) !== null);
-    return answersTo(goesOn ? this.#message.destination : null);
+    return answersTo(isForwarded ? this.#message.destination : null);
   }
 
   #watch(leg: Leg, send: () => number): number {
@@ -318,7 +318,7 @@ export class DeliveryTrace implements ImportTrace {
   #wouldPass(leg: Leg, forwarder: ServiceImportForwarder): boolean {
     if (
       leg.passed.length >= maxSurveyedImports ||
-      leg.passed.some((one) => one.isSameWay(forwarder))
+      leg.passed.some((one) => one.isSamePath(forwarder))
     ) {
       return false;
     }
@@ -328,7 +328,7 @@ export class DeliveryTrace implements ImportTrace {
     }
     const step = forwarder.stepFor(leg.subject, target);
     const { headers, reply } = this.#message;
-    const { trace } = this.#pass(step, forwarder.headersBehind(this.#origin, headers, reply));
+    const { trace } = this.#pass(step, forwarder.headersAfter(this.#origin, headers, reply));
     if (trace === null) {
       return false;
     }

@@ -94,7 +94,7 @@ const maxRecordBytes = 64 * 1024 * 1024;
 const payloadTooLarge = "maximum payload exceeded";
 
 /** The prefix of a reply subject that crosses gateways. */
-const wayBack = /^_GR_\..{6}\..{6}\.(?=.)/s;
+const gatewayReplyPrefix = /^_GR_\..{6}\..{6}\.(?=.)/s;
 
 export class MessageTraces {
   accountClient: TracePublisher | null = null;
@@ -179,7 +179,7 @@ export class MessageTraces {
       const traced = { ...message, destination: validated.destination };
       const trace = new DeliveryTrace(this.#routing.deps, record, slot, traced);
       // A reply that crossed a gateway is delivered on its subject without the prefix.
-      const subject = mapped.subject.replace(wayBack, "");
+      const subject = mapped.subject.replace(gatewayReplyPrefix, "");
       const published = { account, subject, groups: mapped.queues };
       const send = (): number => links.publish(mapped);
       if (wanted.isOnly) {
@@ -203,14 +203,19 @@ export class MessageTraces {
     };
   }
 
-  #validate(sender: Sender, block: Uint8Array, refusals: Refusals, goesOn: boolean): TraceDecision {
+  #validate(
+    sender: Sender,
+    block: Uint8Array,
+    refusals: Refusals,
+    isForwarded: boolean,
+  ): TraceDecision {
     const wanted = readTraceRequest(block);
     if (wanted === null) {
       return { kind: "untraced" };
     }
     const disabled = (): TraceDecision => ({
       kind: "untraced",
-      ...(goesOn ? { headers: withOnlyHeader(block, traceDestination, tracingDisabled) } : {}),
+      ...(isForwarded ? { headers: withOnlyHeader(block, traceDestination, tracingDisabled) } : {}),
     });
     if (wanted.originAccount !== "") {
       const printable = goQuote(wanted.originAccount);

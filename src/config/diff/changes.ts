@@ -8,6 +8,7 @@ import type { ListenOptions } from "../options/listen-options.ts";
 import type { MqttOptions } from "../options/mqtt-options.ts";
 import type { OperatorModeOptions } from "../options/operator-mode-options.ts";
 import type { LogOptions, Options } from "../options/options.ts";
+import { defaultTlsOptions, tlsTimeoutMillis } from "../options/tls-options.ts";
 import type { WebsocketOptions } from "../options/websocket-options.ts";
 import { formatDuration } from "../syntax/quantity.ts";
 import {
@@ -17,7 +18,6 @@ import {
 import { type JetStreamChange, jetStreamChanges, jetStreamRefusals } from "./jetstream-changes.ts";
 import { type LinkChange, linkChanges } from "./link-changes.ts";
 import { sameValue } from "./same-value.ts";
-import { tlsChangeTexts } from "./tls-changes.ts";
 
 /** The new values are in the new options. A change includes the old value only if that is needed to apply it. */
 export type ConfigChange = JetStreamChange | LinkChange | OwnChange;
@@ -272,7 +272,7 @@ function resolverPart(mode: OperatorModeOptions | null): OperatorModeOptions | n
 }
 
 /** Lists the options that cannot be reloaded, with the names and in the order that nats-server uses. */
-function fixedParts(options: Options): readonly (readonly [string, unknown])[] {
+function fixedOptions(options: Options): readonly (readonly [string, unknown])[] {
   return [
     ["ServerName", options.serverName ?? ""],
     ["Host", options.client.host],
@@ -300,8 +300,8 @@ function fixedParts(options: Options): readonly (readonly [string, unknown])[] {
 }
 
 function unsupportedChanges(old: Options, next: Options): readonly string[] {
-  const after = new Map(fixedParts(next));
-  const parts = fixedParts(old)
+  const after = new Map(fixedOptions(next));
+  const parts = fixedOptions(old)
     .filter(([name, value]) => !sameValue(value, after.get(name)) && !isFreePort(name, next))
     .map(([name, value]) => {
       const values = `old=${formatSetting(value)}, new=${formatSetting(after.get(name))}`;
@@ -321,8 +321,8 @@ function isFreePort(name: string, next: Options): boolean {
 
 /** Reports changes to blocks that cannot be reloaded. Their values are omitted because they may contain secrets. */
 function blocksThatStay(old: Options, next: Options): readonly string[] {
-  const fixed = operatorModeParts(old.operatorMode).flatMap(([name, before], at) => {
-    const after = operatorModeParts(next.operatorMode)[at]?.[1];
+  const fixed = operatorModeOptions(old.operatorMode).flatMap(([name, before], at) => {
+    const after = operatorModeOptions(next.operatorMode)[at]?.[1];
     return sameValue(before, after) ? [] : [`config reload not supported for ${name}`];
   });
   const blocks: readonly (readonly [string, ListenOptions | null, ListenOptions | null])[] = [
@@ -337,7 +337,7 @@ function blocksThatStay(old: Options, next: Options): readonly string[] {
   ];
 }
 
-function operatorModeParts(
+function operatorModeOptions(
   mode: OperatorModeOptions | null,
 ): readonly (readonly [string, unknown])[] {
   return [
@@ -396,4 +396,33 @@ function compare(a: string, b: string): number {
     return 0;
   }
   return a < b ? -1 : 1;
+}
+
+/**
+ * Returns the log lines for client TLS. Certificates are re-read on every reload, so a change is always reported when TLS is
+ * configured.
+ */
+function tlsChangeTexts(old: Options, next: Options): readonly string[] {
+  const before = old.tls ?? defaultTlsOptions;
+  const after = next.tls ?? defaultTlsOptions;
+  const isTouched = old.tls !== null || next.tls !== null;
+  const timeoutMillis = tlsTimeoutMillis(next.tls);
+  const rows: readonly (readonly [boolean, string])[] = [
+    [tlsTimeoutMillis(old.tls) !== timeoutMillis, `tls timeout = ${timeoutMillis / 1000}`],
+    [isTouched, `tls = ${next.tls === null ? "disabled" : "enabled"}`],
+    [
+      before.pinnedKeys.join() !== after.pinnedKeys.join(),
+      `${after.pinnedKeys.length} pinned_certs`,
+    ],
+    [
+      before.handshakeFirst !== after.handshakeFirst,
+      `Client TLS handshake first: ${after.handshakeFirst}`,
+    ],
+    [
+      before.fallbackMillis !== after.fallbackMillis,
+      `Client TLS handshake first fallback delay: ${formatDuration(after.fallbackMillis)}`,
+    ],
+    [old.allowsNonTls !== next.allowsNonTls, `allow_non_tls = ${next.allowsNonTls}`],
+  ];
+  return rows.filter(([isChanged]) => isChanged).map(([, text]) => `Reloaded: ${text}`);
 }

@@ -99,7 +99,7 @@ function leafnodeChanges(
   if (before === null || after === null) {
     return remotes;
   }
-  const field = changedField(fixedLeafnodeParts(before), fixedLeafnodeParts(after));
+  const field = changedField(fixedLeafnodeOptions(before), fixedLeafnodeOptions(after));
   const changes: LinkChange[] = [];
   const of = (what: string): LinkChange => ({
     kind: "leafnodes",
@@ -121,7 +121,7 @@ function leafnodeChanges(
 }
 
 /** Returns the leaf node options that cannot be reloaded. Users are keyed by name, so their order is ignored. */
-function fixedLeafnodeParts(leafnodes: LeafnodeOptions): Readonly<Record<string, unknown>> {
+function fixedLeafnodeOptions(leafnodes: LeafnodeOptions): Readonly<Record<string, unknown>> {
   const { authorization, tls, compression: _, ...rest } = leafnodes;
   const users = authorization?.users ?? [];
   return {
@@ -149,7 +149,7 @@ function remoteChanges(
       changes.push({ kind: "leafnode-remote", what: "added", remote, text: null });
       continue;
     }
-    const field = changedField(fixedRemoteParts(old), fixedRemoteParts(remote));
+    const field = changedField(fixedRemoteOptions(old), fixedRemoteOptions(remote));
     if (field !== null) {
       unsupported.push(`LeafNode: remote ${remoteName(remote)}: field "${field}"`);
     }
@@ -178,13 +178,13 @@ function changesOfRemote(old: LeafnodeRemote, remote: LeafnodeRemote): readonly 
   ];
   return rows
     .filter(([isChanged]) => isChanged)
-    .map(([, what, says]) => {
-      const text = `Reloaded: LeafNode Remote ${remoteName(remote)} ${says}`;
+    .map(([, what, verb]) => {
+      const text = `Reloaded: LeafNode Remote ${remoteName(remote)} ${verb}`;
       return { kind: "leafnode-remote", what, remote, text };
     });
 }
 
-function fixedRemoteParts(remote: LeafnodeRemote): Readonly<Record<string, unknown>> {
+function fixedRemoteOptions(remote: LeafnodeRemote): Readonly<Record<string, unknown>> {
   const { tls: _, compression: _compression, isDisabled: _disabled, ...rest } = remote;
   return rest;
 }

@@ -16,9 +16,9 @@ export function parseLinkUrl(text: string, defaultPort: number): LinkUrl | null 
     return null;
   }
   const [, scheme = "nats", login = "", address, name, port, path = ""] = parts;
-  const cut = login.indexOf(":");
-  const user = decoded(cut < 0 ? login : login.slice(0, cut));
-  const password = decoded(cut < 0 ? "" : login.slice(cut + 1));
+  const separatorAt = login.indexOf(":");
+  const user = decoded(separatorAt < 0 ? login : login.slice(0, separatorAt));
+  const password = decoded(separatorAt < 0 ? "" : login.slice(separatorAt + 1));
   const number = port ? Number(port) : defaultPort;
   const directory = trim(path, "/");
   return user === null || password === null || number > highestPort

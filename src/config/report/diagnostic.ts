@@ -13,7 +13,7 @@ export interface ConfigDiagnostic {
   readonly meant: string | null;
 }
 
-const placed = /^(.+?):(\d+):(\d+): (.*)$/s;
+const withLocation = /^(.+?):(\d+):(\d+): (.*)$/s;
 const onLine = /\bon line (\d+)\b/;
 const inFile = /^(.+?): (.*)$/s;
 
@@ -34,7 +34,7 @@ export function diagnosticIn(
   text: string,
   file: string,
 ): ConfigDiagnostic {
-  const [, path, line, column, reason] = placed.exec(text) ?? [];
+  const [, path, line, column, reason] = withLocation.exec(text) ?? [];
   if (path !== undefined) {
     return {
       // Locations in messages count columns from 0 on the first line and from 1 on all others.

@@ -75,12 +75,12 @@ function decodeDestination(node: ConfigNode, diagnostics: Diagnostics): MappingD
   const entries = entriesOf(node, "a block with destination and weight");
   const unknown = (key: string): string => `Unknown field ${goQuote(key)} for mapping destination`;
   readEntries(entries, keys, reading, diagnostics, unknown);
-  const strangers = entries.filter(({ key }) => !Object.hasOwn(keys, key.toLowerCase()));
-  for (const stranger of strangers.filter(({ isUsedVariable }) => isUsedVariable)) {
+  const unknownEntries = entries.filter(({ key }) => !Object.hasOwn(keys, key.toLowerCase()));
+  for (const unknownEntry of unknownEntries.filter(({ isUsedVariable }) => isUsedVariable)) {
     // As in nats-server, an unknown key is an error here even if it is used as a variable.
-    diagnostics.error(stranger, unknown(stranger.key));
+    diagnostics.error(unknownEntry, unknown(unknownEntry.key));
   }
-  if (strangers.length > 0) {
+  if (unknownEntries.length > 0) {
     return null;
   }
   const { destination, weight, cluster } = reading;

@@ -9,7 +9,7 @@ import type { ConfigContent, ConfigNode } from "./tree.ts";
 /** A configuration is rejected if included files or environment variables refer to each other more deeply. */
 const maxReferenceDepth = 100;
 
-export type ConfigDisk = Pick<Disk, "readText" | "exists" | "beside" | "absolute">;
+export type ConfigDisk = Pick<Disk, "readText" | "exists" | "resolveFrom" | "absolute">;
 export type Environment = (name: string) => string | undefined;
 
 export interface SourceFile {
@@ -68,7 +68,7 @@ export class ConfigSources {
 
   /** nats-server resolves even an absolute path relative to the including file, so that location is tried first. */
   pathOf(included: string, from: string): string {
-    const relative = this.#disk.beside(from, included.replace(/^\/+/, ""));
+    const relative = this.#disk.resolveFrom(from, included.replace(/^\/+/, ""));
     return included.startsWith("/") && !this.#disk.exists(relative) ? included : relative;
   }
 

@@ -1,7 +1,7 @@
 // Reads one scalar for the lexer: a quoted, block or bare string, a number, a date, a boolean or a variable reference.
 
+import { pushAll } from "../../base/lists.ts";
 import { Cursor, formatCharacter, isBreak, isDigit, nothing } from "./cursor.ts";
-import { StringParts } from "./string-parts.ts";
 import type { Token, TokenKind } from "./token.ts";
 
 const longestBoolean = "false".length;
@@ -29,6 +29,9 @@ const escapes: ReadonlyMap<string, string> = new Map([
   ["/", "/"],
   ["\\", "\\"],
 ]);
+
+const encoder: TextEncoder = new TextEncoder();
+const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 export function readScalar(cursor: Cursor): Token {
   switch (cursor.peek()) {
@@ -240,5 +243,35 @@ function isAtBlockEnd(cursor: Cursor): boolean {
 function failAtEnd(cursor: Cursor): void {
   if (cursor.peek() === nothing) {
     cursor.fail("Unexpected EOF.");
+  }
+}
+
+/** Assembles a string from text and escaped bytes. Consecutive escaped bytes may form one UTF-8 character. */
+class StringParts {
+  readonly #pieces: (string | number)[] = [];
+  #hasWideBytes = false;
+
+  add(text: string): void {
+    this.#pieces.push(text);
+  }
+
+  addByte(value: number): void {
+    this.#hasWideBytes ||= value > 0x7f;
+    this.#pieces.push(value > 0x7f ? value : String.fromCharCode(value));
+  }
+
+  text(): string {
+    if (!this.#hasWideBytes) {
+      return this.#pieces.join("");
+    }
+    const bytes: number[] = [];
+    for (const piece of this.#pieces) {
+      if (typeof piece === "number") {
+        bytes.push(piece);
+      } else {
+        pushAll(bytes, encoder.encode(piece));
+      }
+    }
+    return decoder.decode(Uint8Array.from(bytes));
   }
 }

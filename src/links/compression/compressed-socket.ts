@@ -143,10 +143,10 @@ export class CompressedSocket implements Socket, SocketHandlers {
 
   data(chunk: Uint8Array): void {
     this.#reader.push(chunk);
-    this.#give();
+    this.#deliver();
   }
 
-  #give(): void {
+  #deliver(): void {
     if (this.#isGiving || this.#later !== null) {
       return;
     }
@@ -165,7 +165,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
       return;
     }
     if (given >= maxOutputBytesPerTurn) {
-      this.#giveLater();
+      this.#deliverLater();
     } else if (this.#reader.isDamaged) {
       this.#notifyClosed(new NetworkError("EBADMSG", "s2: corrupt input"));
       this.#socket.end();
@@ -174,7 +174,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     }
   }
 
-  #giveLater(): void {
+  #deliverLater(): void {
     this.#socket.pause();
     this.#later = this.#deps.timers.after(0, () => {
       this.#later = null;
@@ -191,7 +191,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
 
   resume(): void {
     this.#isPaused = false;
-    this.#give();
+    this.#deliver();
     if (!this.#isPaused && this.#later === null) {
       this.#socket.resume();
     }
@@ -230,7 +230,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     if (this.#closing === null) {
       this.#closing = { error };
       this.#unsent = nothing;
-      this.#give();
+      this.#deliver();
     }
   }
 

@@ -164,6 +164,6 @@ export function modeByRoundTrip(
   { thresholdsMillis }: CompressionOptions,
 ): WritingMode {
   const found = thresholdsMillis.findIndex((max) => max > 0 && roundTripMillis <= max);
-  const beyond = thresholdsMillis.length < 3 ? thresholdsMillis.length - 1 : levels.length - 1;
-  return levels[found < 0 ? beyond : found] ?? "s2_best";
+  const aboveAll = thresholdsMillis.length < 3 ? thresholdsMillis.length - 1 : levels.length - 1;
+  return levels[found < 0 ? aboveAll : found] ?? "s2_best";
 }

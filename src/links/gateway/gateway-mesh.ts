@@ -124,14 +124,14 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   #connectTo({ name, url }: GatewayDialTarget): LinkConnect {
     const { ownInfo, options } = this.#deps;
     const { serverId, gateway } = ownInfo();
-    const said = url.user === "" ? options().login : url;
+    const login = url.user === "" ? options().login : url;
     return {
       ...emptyLinkConnect,
       name: serverId,
       gateway,
       tlsRequired: dialTlsOf(options(), name) !== null,
-      user: said?.user ?? "",
-      password: said?.password ?? "",
+      user: login?.user ?? "",
+      password: login?.password ?? "",
     };
   }
 

@@ -30,11 +30,11 @@ export interface RemoteStreams {
 }
 
 /** Whether one side uses the streams of the other. */
-export function areShared(own: StreamsLinked, beyond: RemoteStreams): boolean {
-  const isOneSided = !(own.areHere && beyond.areThere);
+export function areShared(own: StreamsLinked, remote: RemoteStreams): boolean {
+  const isOneSided = !(own.areHere && remote.areThere);
   return (
-    beyond.extension === "extended" ||
-    (own.maybeShared && own.domain === beyond.domain && isOneSided)
+    remote.extension === "extended" ||
+    (own.maybeShared && own.domain === remote.domain && isOneSided)
   );
 }
 
@@ -44,20 +44,20 @@ function keepsAll({ areHere }: StreamsLinked, { extension }: RemoteStreams): boo
 }
 
 /** The subjects that neither side may send to the other. */
-export function deniedBothWays(own: StreamsLinked, beyond: RemoteStreams): readonly string[] {
-  const isShared = areShared(own, beyond);
+export function deniedBothWays(own: StreamsLinked, remote: RemoteStreams): readonly string[] {
+  const isShared = areShared(own, remote);
   if (own.isSystem) {
-    const ofShared = keepsAll(own, beyond) ? ofClusters : [];
+    const ofShared = keepsAll(own, remote) ? ofClusters : [];
     return isShared ? ofShared : [...ofClusters, ...ofAccounts];
   }
   return own.areThere ? [] : isShared ? own.relayed : ofAccounts;
 }
 
 /** The subjects that only this side may not send, because its own domain is served nowhere else. */
-export function deniedOutgoing(own: StreamsLinked, beyond: RemoteStreams): readonly string[] {
+export function deniedOutgoing(own: StreamsLinked, remote: RemoteStreams): readonly string[] {
   const { domain, areHere, areThere } = own;
-  if (areShared(own, beyond)) {
-    return own.isSystem && keepsAll(own, beyond) ? ofAccounts : [];
+  if (areShared(own, remote)) {
+    return own.isSystem && keepsAll(own, remote) ? ofAccounts : [];
   }
   return !areHere || domain === "" || areThere ? [] : [`$JS.${domain}.API.>`];
 }

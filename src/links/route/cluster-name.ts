@@ -5,7 +5,7 @@ import type { Options } from "../../config/options/options.ts";
 import type { Random } from "../../ports/random.ts";
 
 const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-const madeUpLength = 22;
+const randomNameLength = 22;
 
 export class ClusterName {
   /** "" without a cluster. */
@@ -15,7 +15,7 @@ export class ClusterName {
 
   constructor(configured: string | null, hasCluster: boolean, random: Random) {
     this.isDynamic = hasCluster && configured === null;
-    this.text = configured ?? (hasCluster ? madeUp(random) : "");
+    this.text = configured ?? (hasCluster ? randomName(random) : "");
   }
 
   /** Whether this server adopts the peer's name. Otherwise the peer must adopt this one or be rejected. */
@@ -29,11 +29,12 @@ export function clusterOfLeafnode(
   { cluster, clusterName, leafnodes }: Options,
   serverName: string,
 ): string | null {
-  const isAlone = cluster === null && clusterName === null && (leafnodes?.remotes ?? []).length > 0;
-  return isAlone ? serverName : null;
+  const isStandaloneLeaf =
+    cluster === null && clusterName === null && (leafnodes?.remotes ?? []).length > 0;
+  return isStandaloneLeaf ? serverName : null;
 }
 
-function madeUp(random: Random): string {
+function randomName(random: Random): string {
   const pick = (): string => letters.charAt(random.below(letters.length));
-  return Array.from({ length: madeUpLength }, pick).join("");
+  return Array.from({ length: randomNameLength }, pick).join("");
 }

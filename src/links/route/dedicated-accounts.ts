@@ -67,6 +67,6 @@ export class DedicatedAccounts {
 /** Builds the INFO that asks another server to give the account a dedicated route too. */
 export function requestToMove(account: string, own: LinkInfo, id: string): LinkInfo {
   const { host, port, version, go, maxPayload, routePoolSize } = own;
-  const said = { host, port, version, go, maxPayload, routePoolSize };
-  return { ...emptyLinkInfo, ...said, routeAccount: account, routeAccountRequestId: id };
+  const server = { host, port, version, go, maxPayload, routePoolSize };
+  return { ...emptyLinkInfo, ...server, routeAccount: account, routeAccountRequestId: id };
 }

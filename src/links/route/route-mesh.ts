@@ -507,7 +507,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   }
 
   /** Gives these accounts dedicated routes, and asks the other servers to do the same. */
-  giveOwn(accounts: readonly string[]): void {
+  dedicateRoutes(accounts: readonly string[]): void {
     const id = this.#deps.random.bytes(requestIdBytes).toHex();
     for (const account of accounts) {
       for (const { shared, hasPool } of this.#servers.values()) {
@@ -552,13 +552,13 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
 
   onAccountOpened(account: Account): void {
     const { fabric, interest } = this.#deps;
-    const isApart = this.#dedicated.has(account);
-    fabric.links.setDedicatedRoute(account.index, isApart);
+    const isDedicated = this.#dedicated.has(account);
+    fabric.links.setDedicatedRoute(account.index, isDedicated);
     for (const { connection } of interest.opened(account, byteTextOf(account.name))) {
       // The peer sent more interest than could be buffered, so it must reconnect and send it again.
       connection.closeFor(closedReason.routeRemoved);
     }
-    if (isApart) {
+    if (isDedicated) {
       this.#update();
     }
   }
@@ -644,8 +644,8 @@ function supersedes(added: RouteSession, holder: RouteSession, own: LinkInfo): b
     // Midge versions always keep the connection that they dialled, so this server yields to them.
     return holder.isDialled && (meshVersion === 0 || serverId < own.serverId);
   }
-  // The other server asks for a place only if that place is free on its side when it receives the greeting. If it had
+  // The other server requests a pool index only if that index is free on its side when it receives our INFO. If it had
   // confirmed the holder before then, it has lost the holder since.
-  const asksAfterGreeting = meshVersion > 0 || (routePoolSize > 0 && routeAccount === "");
-  return asksAfterGreeting && holder.provenMillis < added.connection.startMillis;
+  const requestsIndexAfterInfo = meshVersion > 0 || (routePoolSize > 0 && routeAccount === "");
+  return requestsIndexAfterInfo && holder.provenMillis < added.connection.startMillis;
 }

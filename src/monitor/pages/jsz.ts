@@ -128,7 +128,7 @@ function* sums(
   accounts: readonly ApiAccount[],
   includesLeaders: boolean,
 ): Gradual<object> {
-  const led = { streams: 0, consumers: 0 };
+  const leaders = { streams: 0, consumers: 0 };
   let streams = 0;
   let consumers = 0;
   let messages = 0;
@@ -138,8 +138,8 @@ function* sums(
       const { access } = stream;
       const consumerCount = reportedConsumerCount(stream);
       const isLeader = includesLeaders && isLocalLeader(jetStream, stream);
-      led.streams += isLeader ? 1 : 0;
-      led.consumers += isLeader ? consumerCount : 0;
+      leaders.streams += isLeader ? 1 : 0;
+      leaders.consumers += isLeader ? consumerCount : 0;
       streams += 1;
       consumers += consumerCount;
       messages += access.store.state.messages;
@@ -151,9 +151,9 @@ function* sums(
   }
   return {
     streams,
-    streams_leader: includesLeaders ? omitEmpty(led.streams) : undefined,
+    streams_leader: includesLeaders ? omitEmpty(leaders.streams) : undefined,
     consumers,
-    consumers_leader: includesLeaders ? omitEmpty(led.consumers) : undefined,
+    consumers_leader: includesLeaders ? omitEmpty(leaders.consumers) : undefined,
     messages,
     bytes,
   };

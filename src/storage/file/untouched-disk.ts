@@ -94,8 +94,8 @@ export class UntouchedDisk implements Disk {
     return [...names].sort();
   }
 
-  beside(first: string, second: string): string {
-    return this.#disk.beside(first, second);
+  resolveFrom(first: string, second: string): string {
+    return this.#disk.resolveFrom(first, second);
   }
 
   absolute(path: string): string {

@@ -238,9 +238,9 @@ export function diskContract(name: string, disk: Disk, directory: () => string):
     });
 
     test("a relative path is resolved against the directory of another file, and an absolute one is kept", () => {
-      expect(disk.beside("/etc/nats/main.conf", "users.conf")).toBe("/etc/nats/users.conf");
-      expect(disk.beside("/etc/nats/main.conf", "../users.conf")).toBe("/etc/users.conf");
-      expect(disk.beside("/etc/nats/main.conf", "/srv/users.conf")).toBe("/srv/users.conf");
+      expect(disk.resolveFrom("/etc/nats/main.conf", "users.conf")).toBe("/etc/nats/users.conf");
+      expect(disk.resolveFrom("/etc/nats/main.conf", "../users.conf")).toBe("/etc/users.conf");
+      expect(disk.resolveFrom("/etc/nats/main.conf", "/srv/users.conf")).toBe("/srv/users.conf");
       expect(disk.absolute("x").startsWith("/")).toBe(true);
     });
   });

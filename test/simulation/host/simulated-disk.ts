@@ -200,7 +200,7 @@ export class SimulatedDisk implements Disk {
     }
   }
 
-  beside(first: string, second: string): string {
+  resolveFrom(first: string, second: string): string {
     return second.startsWith("/") ? second : tidy(`${first.replace(/\/[^/]*$/, "")}/${second}`);
   }
 

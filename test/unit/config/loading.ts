@@ -14,7 +14,7 @@ import type { ConfigDisk } from "../../../src/config/syntax/include.ts";
 
 export const fileName = "t.conf";
 
-/** Files by path; relative paths only, and `beside` is a plain join. */
+/** Files by path; relative paths only, and `resolveFrom` is a plain join. */
 export function memoryDisk(files: Readonly<Record<string, string>>): ConfigDisk {
   const textOf = (path: string): string | undefined =>
     Object.hasOwn(files, path) ? files[path] : undefined;
@@ -28,7 +28,7 @@ export function memoryDisk(files: Readonly<Record<string, string>>): ConfigDisk 
     },
     exists: (path) => textOf(path) !== undefined,
     absolute: (path) => (path.startsWith("/") ? path : `/${path}`),
-    beside(first, second) {
+    resolveFrom(first, second) {
       const directory = first.includes("/") ? first.slice(0, first.lastIndexOf("/") + 1) : "";
       return directory + second;
     },

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { allowedMillisLeft } from "../../../../src/auth/jwt/connect-times.ts";
+import { allowedMillisLeft } from "../../../../src/auth/jwt/jwt-identity.ts";
 
 const hour = 3600;
 const at = (text: string): number => Date.parse(text);
