@@ -191,7 +191,8 @@ export class AccountConsumers implements ConsumerChanges {
 
   /** Stops all consumers. Their state has been written when the promise resolves. */
   async stop(reason: StopReason): Promise<void> {
-    this.closedError = apiErrors.streamNotFound;
+    // The stream still exists, so the error must be one that clients retry.
+    this.closedError = apiErrors.clusterNotAvail;
     await Promise.all([...this.#running.values()].map((consumer) => consumer.stop(reason)));
   }
 

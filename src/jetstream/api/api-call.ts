@@ -147,7 +147,9 @@ export class ApiCall {
   stream(name: string): ApiStream | null {
     const stream = this.context.catalog.find(this.account, name);
     if (stream === null) {
-      this.refuse(apiErrors.streamNotFound);
+      // Clients take "stream not found" as final, so it is not sent for a replica that is only closed for the moment.
+      const isClosed = this.context.catalog.clusterInfo(this.account.name, name) !== undefined;
+      this.refuse(isClosed ? apiErrors.clusterNotAvail : apiErrors.streamNotFound);
       return null;
     }
     if (stream.offlineReason !== "") {

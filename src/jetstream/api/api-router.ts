@@ -11,6 +11,7 @@ import type { PassingMessage } from "../../broker/message.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { headerBlock, headerValue } from "../../protocol/headers.ts";
 import { apiErrors } from "../api-error.ts";
+import { decodeConsumerRequest } from "../consumer/config/consumer-config-json.ts";
 import { ApiCall, auditSubject } from "./api-call.ts";
 import type { ApiAccount, ApiContext } from "./api-context.ts";
 import { foreignRequest, type Route, routes, unknownRequest } from "./api-routes.ts";
@@ -262,8 +263,7 @@ export class ApiRouter {
         call.isObserved = true;
         route.serve(call);
       } else if (result.kind === "offline") {
-        const isOfConsumer = route.type === "consumer_info";
-        call.refuseLater(isOfConsumer ? apiErrors.consumerOffline : apiErrors.streamOffline);
+        refuseOffline(call, route);
       } else {
         call.refuse(apiErrors.clusterNotAvail);
       }
@@ -408,4 +408,20 @@ function fits(pattern: string, tokens: readonly string[]): boolean {
     isLongEnough &&
     wanted.every((token, at) => token === "*" || token === ">" || token === tokens[at])
   );
+}
+
+/**
+ * Rejects a request about a stream whose servers are all down. The Go client ends a watch or an ordered subscription if its consumer
+ * cannot be created again, unless the error is 10008 or 10023. nats-server sends 10023, because it cannot place the consumer.
+ */
+function refuseOffline(call: ApiCall, { type }: Route): void {
+  if (type === "consumer_create") {
+    const request = decodeConsumerRequest(call.text, call.context.settings);
+    const isUpdate = request.ok && request.value.action === "update";
+    call.refuseLater(isUpdate ? apiErrors.consumerOffline : apiErrors.insufficientResources);
+  } else {
+    call.refuseLater(
+      type === "consumer_info" ? apiErrors.consumerOffline : apiErrors.streamOffline,
+    );
+  }
 }

@@ -119,6 +119,17 @@ test("a stream whose server is down is offline, and without a quorum the remaini
     const [first = 0, second = 0] = cluster.alive;
     const client = cluster.client(first);
     expect(await errorOf(client, "$JS.API.STREAM.INFO.O", {})).toBe("10118 stream is offline");
+    // The Go client continues a watch only after 10008 or 10023.
+    const watch = { stream_name: "O", config: { name: "W", deliver_subject: "w" } };
+    for (const subject of ["O", "O.W", "O.W.o.a"]) {
+      expect(await errorOf(client, `$JS.API.CONSUMER.CREATE.${subject}`, watch)).toBe(
+        "10023 insufficient resources",
+      );
+    }
+    const update = { ...watch, action: "update" };
+    expect(await errorOf(client, "$JS.API.CONSUMER.CREATE.O.W", update)).toBe(
+      "10119 consumer is offline",
+    );
     const list = await cluster.ask(client, "$JS.API.STREAM.LIST", "", ({ body }) => body);
     expect(JSON.parse(list).missing).toEqual(["O"]);
     cluster.kill(second);
