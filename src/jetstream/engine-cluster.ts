@@ -9,6 +9,7 @@ import type { ApiOperation, Execute } from "./api/request-dispatch.ts";
 import { MetaCatalog } from "./catalog/meta-catalog.ts";
 import type { AccountClient } from "./client/account-client.ts";
 import type { Advisories } from "./client/advisories.ts";
+import { AssignmentReads } from "./cluster/assignment-reads.ts";
 import { ClusterAdministration } from "./cluster/cluster-administration.ts";
 import { ClusterAdvisories } from "./cluster/cluster-advisories.ts";
 import type { ClusteredEngineDeps } from "./cluster/cluster-deps.ts";
@@ -50,6 +51,7 @@ export class EngineCluster {
   readonly status: ClusterView;
   readonly catalog: MetaCatalog;
   readonly dispatch: ClusterDispatch;
+  readonly assignments: AssignmentReads;
   readonly #deps: EngineClusterDeps;
   readonly #service: ClusterService;
   readonly #markers: ReplicaMarkers;
@@ -114,6 +116,7 @@ export class EngineCluster {
     this.#stored = new StoredReplicas({ ...shared, markers: this.#markers });
     const placement = new StreamPlacement(shared);
     this.status = new ClusterView(shared);
+    this.assignments = new AssignmentReads(meta, this.#replicas, storage);
     this.#administration = this.#timedServices.use(
       new ClusterAdministration({
         ...shared,
@@ -313,6 +316,7 @@ export class EngineCluster {
       this.#becomeReady();
     }
     this.catalog.metaChanged();
+    this.assignments.metaChanged();
     this.dispatch.retryNow();
   }
 }

@@ -386,6 +386,7 @@ export class Engine {
         this.#cluster?.configOf(account, stream) ??
         this.account(account)?.stream(stream)?.access.config ??
         null,
+      assignments: () => this.#cluster?.assignments ?? null,
       newId: this.#newId,
       onFailed: (failure) => this.#onFailed(failure),
     };

@@ -12,6 +12,7 @@ import type { EngineSettings } from "../engine-settings.ts";
 import type { ServerResources } from "../resources.ts";
 import type { Stores } from "../store/stores.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
+import type { Assignments } from "../stream/read/read-gate.ts";
 import type { BatchTotals, RecorderOf } from "../stream/stream-deps.ts";
 
 export interface AssetFailure {
@@ -41,6 +42,8 @@ export interface AccountDeps {
   readonly recorderOf: RecorderOf;
   /** Returns the configuration of a stream on this or another server, or null if it is not known. */
   configOf(account: string, stream: string): StreamConfig | null;
+  /** Returns null on a standalone server. */
+  readonly assignments: () => Assignments | null;
   /** Returns a unique ID of 22 letters and digits. */
   newId(): string;
   /** Returns a hash of the name as eight letters and digits. */

@@ -1,10 +1,13 @@
 // Combines one of an account's streams, or its offline placeholder, with the stream's consumers.
 
+import { headerBlock } from "../../protocol/headers.ts";
 import type { ApiConsumer, ApiStream, OnApiDone, SourceStatus } from "../api/api-context.ts";
 import { apiErrors } from "../api-error.ts";
 import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
+import { isReservedDestination } from "../reserved-destination.ts";
 import type { StreamBudget } from "../resources.ts";
+import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -105,7 +108,11 @@ export class AccountStream implements ApiStream {
   configure(config: StreamConfig): void {
     const update = { config, waiting: this.#update?.waiting ?? [] };
     this.#update = update;
+    const wasLinearizable = readModeOf(this.access.config) === "linearizable";
     this.stream?.update(config, () => {
+      if (wasLinearizable !== (readModeOf(this.access.config) === "linearizable")) {
+        this.#announceReadMode();
+      }
       if (this.#update === update) {
         this.#update = null;
         for (const proceed of update.waiting) {
@@ -113,6 +120,19 @@ export class AccountStream implements ApiStream {
         }
       }
     });
+  }
+
+  /** Mirrors in other accounts and domains do not see this stream's configuration. */
+  #announceReadMode(): void {
+    const { config, accountClient } = this.access;
+    const headers = headerBlock([[readsHeader, readModeOf(config)]], "100 Idle Heartbeat");
+    for (const consumer of this.consumerSet.all) {
+      const { direct, ackPolicy, deliverSubject } = consumer.config;
+      const isOfMirror = (direct || ackPolicy === "flow_control") && deliverSubject !== "";
+      if (isOfMirror && !isReservedDestination(deliverSubject)) {
+        accountClient.publish(deliverSubject, "", { headers });
+      }
+    }
   }
 
   /** An update that an earlier leadership began was committed or dropped with it. */

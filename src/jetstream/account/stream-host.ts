@@ -125,6 +125,7 @@ export class StreamHost {
       openIds: (isWanted) => stores.openIds(files, journalStorage, isWanted),
       openOrigins: () => stores.openOrigins(files, journalStorage),
       configOf: (name) => deps.configOf(place.account, name),
+      assignments: deps.assignments,
       hashOf: deps.hashOf,
       batchTotals: deps.batchTotals,
       ...(replica === null ? {} : { makeCommitter: replica.makeCommitter }),

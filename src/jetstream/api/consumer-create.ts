@@ -12,10 +12,12 @@ import {
 import { checkDeadLetters, deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
 import { keyOrderOf, orderKey } from "../consumer/config/key-order-config.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
+import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
 import { identityHeader, lastSequenceHeader } from "../stream/source/stream-identity.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiContext, ApiStream } from "./api-context.ts";
 import { consumerInfoJson } from "./consumer-info.ts";
+import type { HeaderLines } from "./request-dispatch.ts";
 import { isSupportedEverywhere, unsupportedBy } from "./server-support.ts";
 import { identityOf } from "./stream-info.ts";
 import { pathSeparators } from "./streams.ts";
@@ -95,7 +97,7 @@ function create(call: ApiCall, named: SubjectParts): void {
       if (former === null) {
         call.context.catalog.consumersChanged(stream, 1, consumer.name);
       }
-      const headers = isForSourcing ? ([[identityHeader, identityOf(call, stream)]] as const) : [];
+      const headers = isForSourcing ? originHeaders(call, stream) : [];
       call.answer(consumerInfoJson(call.context, stream, consumer), headers);
     }
   });
@@ -141,6 +143,13 @@ function deadLetterError(
     return null;
   }
   return checkDeadLetters(config, stream.access.config, context.catalog.configs(account.name));
+}
+
+/** Describes the stream to a mirror or source whose consumer is ready. */
+export function originHeaders(call: ApiCall, stream: ApiStream): HeaderLines {
+  const identity = [identityHeader, identityOf(call, stream)] as const;
+  const mode = readModeOf(stream.access.config);
+  return mode === "linearizable" ? [identity, [readsHeader, mode]] : [identity];
 }
 
 /** False if the requesting mirror or source has sequences of a different stream, or sequences that this stream has lost. */

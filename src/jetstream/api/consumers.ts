@@ -21,8 +21,9 @@ import { zeroTimeNanos } from "../consumer/config/consumer-config-json.ts";
 import { identityHeader } from "../stream/source/stream-identity.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
+import { originHeaders } from "./consumer-create.ts";
 import { consumerInfoJson } from "./consumer-info.ts";
-import { identityOf, zeroTime } from "./stream-info.ts";
+import { zeroTime } from "./stream-info.ts";
 import { listLimit, namesLimit, pageOf } from "./stream-lists.ts";
 
 const pageKind = shape("server.JSApiConsumersRequest", { offset: integer });
@@ -153,7 +154,7 @@ export function resetConsumer(call: ApiCall): void {
     if (failure === null) {
       const info = consumerInfoJson(call.context, stream, consumer);
       const wantsIdentity = call.header(identityHeader) !== null;
-      const headers = wantsIdentity ? ([[identityHeader, identityOf(call, stream)]] as const) : [];
+      const headers = wantsIdentity ? originHeaders(call, stream) : [];
       call.answer({ ...info, reset_seq: startsFrom }, headers);
     } else {
       call.refuse(apiErrors.consumerInvalidReset(failure));

@@ -6,6 +6,7 @@
 // applied every entry that the peers had.
 
 import type { ReplicaId } from "../../replication/replica-id.ts";
+import { readModeOf } from "../stream/config/read-config.ts";
 import {
   decide,
   digestOf,
@@ -61,9 +62,14 @@ export class DigestComparison {
   #round: Round | null = null;
   #lastRoundId: number;
   #budgetMillis = 0;
+  /** False from a start with damaged files until a whole pass finds no message here that may have been removed. */
+  isVerified: boolean;
+  /** The current shallow pass has found such a message. */
+  #hasDoubt = false;
 
   constructor(context: RepairContext) {
     this.#context = context;
+    this.isVerified = !context.hasSeenDamage();
     const now = context.stream.clock.monotonicMillis();
     // A reply to a request from before a restart must not match a new round.
     this.#lastRoundId = Math.floor(context.stream.clock.wallMillis());
@@ -82,6 +88,7 @@ export class DigestComparison {
     for (const [peer, request] of this.#requests) {
       this.answer(peer, request, position);
     }
+    this.isVerified ||= this.#context.peers().length === 0;
     const round = this.#round;
     if (round !== null) {
       this.#tryToFinish(round, position);
@@ -128,11 +135,13 @@ export class DigestComparison {
   #begin({ lastIndex }: LogPosition): void {
     const { integrity, stream, peers, send } = this.#context;
     const now = stream.clock.monotonicMillis();
-    const pass = this.#passes.find(({ dueMillis }) => dueMillis <= now);
-    if (pass === undefined || now < this.#budgetMillis || peers().length === 0) {
+    // Linearizable reads are refused until the replica is verified, so that pass waits for neither its time nor the budget.
+    const isUrgent = !this.isVerified && readModeOf(stream.config) === "linearizable";
+    const pass = this.#passes.find(({ dueMillis }) => isUrgent || dueMillis <= now);
+    if (pass === undefined || (now < this.#budgetMillis && !isUrgent) || peers().length === 0) {
       return;
     }
-    if (this.#budgetMillis === 0) {
+    if (this.#budgetMillis === 0 && !isUrgent) {
       // The first round waits its turn too, or all streams of a server would start at once.
       this.#budgetMillis = now + integrity.reserve(roundBytes);
       return;
@@ -177,6 +186,10 @@ export class DigestComparison {
       this.#correctContents(own, inventories);
     }
     const isOver = below <= pass.next || below >= pass.below || ready.every((one) => one === null);
+    if (isOver && !pass.isDeep) {
+      this.isVerified ||= !this.#hasDoubt && below >= pass.below;
+      this.#hasDoubt = false;
+    }
     pass.next = isOver ? 0 : below;
     if (isOver) {
       const deepPause = (now - pass.startedMillis) ** 2 / minDeepPauseMillis;
@@ -208,6 +221,8 @@ export class DigestComparison {
         dropped++;
       }
       end = at <= last ? Math.min(end, at) : end;
+      // A leader's removal is only proposed so far, and the next pass confirms it.
+      this.#hasDoubt ||= isDoubted(states, damage) && integrity.nextPresent(first) <= last;
     }
     this.#report(missing, "are missing here but present on other replicas; fetching them");
     this.#report(dropped, "are present here but removed on all other replicas; removing them");
@@ -256,6 +271,11 @@ export class DigestComparison {
       stream.log.error(`${where}: replica comparison: ${count} messages ${what}`);
     }
   }
+}
+
+/** Whether this replica, whose state is the first, has messages that others have removed, and is not known to be right. */
+function isDoubted(states: readonly SequenceState[], damage: readonly boolean[]): boolean {
+  return states[0] === "present" && states.includes("removed") && decide(states, damage) !== "keep";
 }
 
 /** What this replica, whose state is the first, has to do. */

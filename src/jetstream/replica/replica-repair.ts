@@ -54,6 +54,11 @@ export class ReplicaRepair {
     this.#comparison = new DigestComparison(this.#context);
   }
 
+  /** False while the store may hold messages whose removal was lost to damage. */
+  get isVerified(): boolean {
+    return this.#comparison.isVerified;
+  }
+
   /** Called once a second. */
   tick(): void {
     const { group, stream } = this.#replica;

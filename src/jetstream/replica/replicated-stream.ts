@@ -96,13 +96,13 @@ export class ReplicatedStream implements ReplicatedState {
     }
     this.#committer = committer;
     this.replica = new StreamReplica(this.stream, deps.clock);
-    this.#reads = new ReplicaReads(this.stream);
-    const { integrity } = this.stream.store;
-    this.#repair = integrity === undefined ? null : new ReplicaRepair(this, integrity);
+    this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
     this.#file = deps.openFile?.(() => this.#content()) ?? null;
     if (deps.saved !== null) {
       this.#recover(deps.saved);
     }
+    const { integrity } = this.stream.store;
+    this.#repair = integrity === undefined ? null : new ReplicaRepair(this, integrity);
   }
 
   get isLeading(): boolean {
@@ -112,6 +112,7 @@ export class ReplicatedStream implements ReplicatedState {
   /** Periodic maintenance, called once a second. */
   tend(): void {
     this.#repair?.tick();
+    this.#reads.checkVerified();
     if (!this.#isLeading) {
       this.#reads.tend(this.group);
     }
@@ -309,6 +310,7 @@ export class ReplicatedStream implements ReplicatedState {
       lastSequence: this.#storedSequence,
       idsIndex: this.#idsIndex,
       removals: this.#storedRemovals,
+      isUnverified: this.#repair?.isVerified === false,
       configuration: this.#configuration?.entry ?? null,
       entries: [...this.#erased.entries, ...this.replica.entries()],
     });
@@ -318,7 +320,7 @@ export class ReplicatedStream implements ReplicatedState {
     const { index, stored, lastSequence, idsIndex, removals, entries, erasures } = saved;
     this.#configuration = saved.configuration && { entry: saved.configuration, index };
     const { state } = this.stream.store;
-    this.hasLostRemovals = state.lastSequence - state.messages < removals;
+    this.hasLostRemovals = saved.isUnverified || state.lastSequence - state.messages < removals;
     for (const erasure of erasures) {
       this.#erased.add(erasure);
     }
@@ -367,6 +369,8 @@ export class ReplicatedStream implements ReplicatedState {
       add: (piece) => {
         isWhole &&= eachEntry(piece, take);
         this.#repair?.snapshotArrived();
+        // A snapshot can reflect entries after its index, which only a later read index covers.
+        this.#reads.stop();
       },
       finish: (onDone) => {
         if (isWhole) {
@@ -399,6 +403,8 @@ export interface ReplicaProgress {
   readonly idsIndex?: number;
   /** How many sequences up to `lastSequence` had been removed at index `stored`. */
   readonly removals?: number;
+  /** Damage was found and the replica has not been compared with its peers since. A rewritten segment no longer shows the damage. */
+  readonly isUnverified?: boolean;
   /** The last `configure` entry up to `index`. Null if the group has committed none, or if an earlier release wrote the file. */
   readonly configuration: Uint8Array | null;
   /** Entries that restore the rest of the replica's state other than its messages. */
@@ -418,6 +424,7 @@ export function readProgress(bytes: Uint8Array): SavedProgress {
   let lastSequence = 0;
   let idsIndex = 0;
   let removals = 0;
+  let isUnverified = false;
   while (!reader.isAtEnd) {
     const entry = reader.range();
     if (entry[0] === sequenceRecordTag) {
@@ -425,13 +432,15 @@ export function readProgress(bytes: Uint8Array): SavedProgress {
       lastSequence = numbers.number();
       idsIndex = numbers.isAtEnd ? 0 : numbers.number();
       removals = numbers.isAtEnd ? 0 : numbers.number();
+      isUnverified = !numbers.isAtEnd && numbers.number() === 1;
     } else if (isConfiguration(entry)) {
       configuration = entry;
     } else {
       (isErasure(entry) ? erasures : entries).push(entry);
     }
   }
-  return { index, stored, lastSequence, idsIndex, removals, configuration, entries, erasures };
+  const counters = { index, stored, lastSequence, idsIndex, removals };
+  return { ...counters, isUnverified, configuration, entries, erasures };
 }
 
 /** Encodes the contents of a replica's progress file. */
@@ -450,6 +459,7 @@ export function progressOf(progress: ReplicaProgress): Uint8Array {
   sequence.number(lastSequence);
   sequence.number(idsIndex);
   sequence.number(removals);
+  sequence.number(progress.isUnverified === true ? 1 : 0);
   const writer = new VarintWriter();
   writer.number(index);
   writer.number(stored);

@@ -26,7 +26,7 @@ export interface StreamAccess {
   readonly store: MessageStore;
   readonly accountClient: AccountClient;
   /** Absent or null if the local store is always up to date. */
-  readonly readGate?: ReadGate | null;
+  readonly readGate?: ReadGate;
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
   readonly held?: HeldMessages;
   /** Messages up to this sequence are durable and may be delivered. */

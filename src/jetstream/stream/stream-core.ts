@@ -5,7 +5,7 @@ import type { Timers } from "../../ports/timers.ts";
 import type { Committer } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { PublishedStream, Publishing } from "./publish/publishing.ts";
-import type { ReadGate } from "./read/read-gate.ts";
+import type { Assignments, ReadGate } from "./read/read-gate.ts";
 import type { OnStreamDone, StreamAccess } from "./stream-access.ts";
 import type { StreamEvents } from "./stream-deps.ts";
 
@@ -16,7 +16,9 @@ export interface StreamCore extends StreamAccess, PublishedStream {
   readonly committer: Committer;
   readonly publishing: Publishing;
   readonly isReplicated: boolean;
-  readonly readGate: ReadGate | null;
+  readonly readGate: ReadGate;
+  /** Returns null on a standalone server. */
+  readonly assignments: () => Assignments | null;
   /** Returns the configuration of another stream of the account, or null if this server knows no such stream. */
   readonly configOf: (stream: string) => StreamConfig | null;
   /** All sequences below `next` count as deleted. */

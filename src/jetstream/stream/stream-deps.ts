@@ -13,6 +13,7 @@ import type { StreamLocation } from "../store/stores.ts";
 import type { CommitTarget, Committer, EntryLog } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { OpenIds } from "./publish/removed-ids.ts";
+import type { Assignments } from "./read/read-gate.ts";
 import type { HashOf } from "./source/source-header.ts";
 import type { StreamAccess } from "./stream-access.ts";
 
@@ -114,6 +115,8 @@ export interface StreamDeps {
   readonly openOrigins: () => StateJournal;
   /** Looks up another stream of the account, also on other servers. If omitted, no other stream is known. */
   readonly configOf?: (stream: string) => StreamConfig | null;
+  /** If omitted, the server is standalone. */
+  readonly assignments?: () => Assignments | null;
   readonly hashOf: HashOf;
   readonly batchTotals: BatchTotals;
 }

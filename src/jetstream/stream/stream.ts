@@ -32,7 +32,7 @@ import { AckQueue } from "./publish/publish-ack.ts";
 import { Publishing } from "./publish/publishing.ts";
 import { purgeEntryOf } from "./purge-plan.ts";
 import { DirectGet } from "./read/direct-get.ts";
-import type { ReadGate } from "./read/read-gate.ts";
+import { type ReadGate, unreplicatedGate } from "./read/read-gate.ts";
 import { recoverInto } from "./recovery.ts";
 import { Removal } from "./removal.ts";
 import { purgeRequested, removeRequested } from "./requested-removals.ts";
@@ -62,8 +62,9 @@ export class Stream implements StreamCore {
   readonly budget: StorageBudget;
   readonly isReplicated: boolean;
   readonly configOf: StreamCore["configOf"];
-  /** Set by the stream's replica, if it has a Raft group. */
-  readGate: ReadGate | null = null;
+  readonly assignments: StreamCore["assignments"];
+  /** Replaced by the stream's replica, if it has a Raft group. */
+  readGate: ReadGate = unreplicatedGate(this);
   readonly batches: Batches;
   readonly origins: Origins;
   /** Only `reconfigure` replaces them. */
@@ -113,6 +114,7 @@ export class Stream implements StreamCore {
     this.budget = deps.budget;
     this.settings = deps.settings;
     this.configOf = deps.configOf ?? ((): null => null);
+    this.assignments = deps.assignments ?? ((): null => null);
     this.isReplicated = deps.makeCommitter !== undefined;
     this.#followed = config;
     const clock = new MessageClock(deps.clock);

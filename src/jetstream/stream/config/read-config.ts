@@ -22,6 +22,9 @@ export function readModeOf({ metadata }: Pick<StreamConfig, "metadata">): ReadMo
   return metadata?.[allowStaleKey] === "true" ? "stale" : "recent";
 }
 
+/** Tells a mirror the origin's read mode: in the response that creates its consumer, and in a heartbeat when the mode changes. */
+export const readsHeader = "Midge-Reads";
+
 export function readModeRefusal({ metadata, mirror }: StreamConfig): ApiError | null {
   const value = metadata?.[readsKey];
   if (value === undefined) {

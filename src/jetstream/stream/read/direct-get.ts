@@ -45,6 +45,8 @@ export class DirectGet {
   readonly #message: MessageView = new MessageView();
   readonly #headers: NatsHeaders = new NatsHeaders();
   #own: Disposable | null = null;
+  #isOwnWanted = false;
+  #isWithheld = false;
   #origin: { readonly name: string; readonly service: Disposable } | null = null;
   /** The requests of this turn that must wait for the read gate. */
   #held: HeldRequests | null = null;
@@ -56,7 +58,8 @@ export class DirectGet {
 
   /** Starts or stops serving requests under the stream's own name. */
   serveOwn(isServed: boolean): void {
-    if (isServed) {
+    this.#isOwnWanted = isServed;
+    if (isServed && !this.#isWithheld) {
       this.#own ??= this.#subscribe(this.#stream.name, (passing, lastOfStart) =>
         this.#take(passing, lastOfStart),
       );
@@ -64,6 +67,12 @@ export class DirectGet {
       this.#own?.[Symbol.dispose]();
       this.#own = null;
     }
+  }
+
+  /** While set, the requests under the stream's own name are left to its other replicas. */
+  withhold(isWithheld: boolean): void {
+    this.#isWithheld = isWithheld;
+    this.serveOwn(this.#isOwnWanted);
   }
 
   /** On a follower of a mirror, serves requests under the origin's name. An empty name stops that. */
@@ -81,10 +90,12 @@ export class DirectGet {
 
   /** Serves requests under the name of a mirror's origin until the result is disposed. */
   serveAs(origin: string): Disposable {
-    const { timers, configOf } = this.#stream;
+    const { timers, configOf, assignments } = this.#stream;
     const isAllowed = (): boolean => {
       const config = configOf(origin);
-      return config === null || readModeOf(config) !== "linearizable";
+      // After a restart, the stored meta state may be older than the origin's configuration.
+      const isKnown = !!this.#stream.config.mirror?.external || assignments()?.isCurrent !== false;
+      return isKnown && (config === null || readModeOf(config) !== "linearizable");
     };
     const service: OriginService = new OriginService(timers, isAllowed, () =>
       this.#subscribe(origin, (passing, lastOfStart) =>
@@ -127,7 +138,7 @@ export class DirectGet {
    */
   #take(passing: PassingMessage, lastOfStart: number): void {
     const { readGate, store } = this.#stream;
-    const isHeld = readGate !== null && (this.#held !== null || readGate.mustWait());
+    const isHeld = this.#held !== null || readGate.mustWait();
     if (!isHeld && lastOfStart > 0 && isPlainGet(passing, lastOfStart)) {
       const start = passing.subjectStart + lastOfStart;
       const length = passing.subjectLength - lastOfStart;

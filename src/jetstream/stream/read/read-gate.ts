@@ -1,4 +1,9 @@
-// Declares how a replica that may be out of date holds back gets. replica/replica-reads.ts implements it.
+// Declares how a stream that may be out of date holds back gets, and implements that for an unreplicated stream. A replica uses
+// replica/replica-reads.ts.
+
+import type { ReplicaGroup } from "../../../replication/replica-group.ts";
+import { readModeOf } from "../config/read-config.ts";
+import type { StreamConfig } from "../config/stream-config.ts";
 
 /** The size of a group of requests that wait together. */
 export interface WaitingSize {
@@ -11,4 +16,36 @@ export interface ReadGate {
   mustWait(): boolean;
   /** Calls back once, with true if the requests may be served from the local store, and with false if they must fail. */
   wait(size: WaitingSize, onDone: (mayServe: boolean) => void): void;
+}
+
+export interface ReadStream {
+  readonly account: string;
+  readonly name: string;
+  readonly createdNanos: bigint;
+  readonly config: StreamConfig;
+  readonly assignments: () => Assignments | null;
+}
+
+/** What a clustered server knows about the streams of its cluster. */
+export interface Assignments {
+  /** False from the server's start until it has caught up with the meta group. */
+  readonly isCurrent: boolean;
+  /** Calls back once, with true if the stream has not been deleted or replaced. `group` is null for an unreplicated stream. */
+  confirm(
+    stream: ReadStream,
+    group: ReplicaGroup | null,
+    size: WaitingSize,
+    onDone: (mayServe: boolean) => void,
+  ): void;
+}
+
+/** The only copy of a stream is always up to date, unless the cluster has replaced it. */
+export function unreplicatedGate(stream: ReadStream): ReadGate {
+  return {
+    mustWait: () => readModeOf(stream.config) === "linearizable" && stream.assignments() !== null,
+    wait: (size, onDone) => {
+      const cluster = stream.assignments();
+      cluster === null ? onDone(true) : cluster.confirm(stream, null, size, onDone);
+    },
+  };
 }

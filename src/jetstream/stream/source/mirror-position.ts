@@ -29,7 +29,7 @@ export class MirrorPosition {
   identity = "";
   /** The local sequence of a message minus its sequence in the origin. */
   offset = 0;
-  /** Whether the mirror has nearly caught up at least once since it began to follow this origin. */
+  /** Whether the mirror has nearly caught up at least once since it began to follow this origin. Never for linearizable reads. */
   isNear = false;
   readonly #core: StreamCore;
   readonly #journal: OriginJournal;
@@ -40,10 +40,10 @@ export class MirrorPosition {
     Object.assign(this, positionIn(journal.state));
   }
 
-  /** Records that the mirror has caught up, and replicates that to the followers. */
-  reached(): void {
-    if (!this.isNear) {
-      this.isNear = true;
+  /** Records whether the mirror may serve direct gets for its origin, and replicates that to the followers. */
+  setNear(isNear: boolean): void {
+    if (this.isNear !== isNear) {
+      this.isNear = isNear;
       this.#write();
     }
   }

@@ -28,6 +28,7 @@ export class Mirror implements OriginSink {
   readonly #draft: MessageDraft = new MessageDraft();
   readonly #position: MirrorPosition;
   #direct: Disposable | null = null;
+  #isOriginLinearizable = false;
 
   constructor(
     core: StreamCore,
@@ -78,6 +79,15 @@ export class Mirror implements OriginSink {
     return this.#position.identity;
   }
 
+  /** A mirror lags, so it must not respond for such an origin. The followers, and a later process, learn that from the position. */
+  setLinearizable(isLinearizable: boolean): void {
+    this.#isOriginLinearizable = isLinearizable;
+    if (isLinearizable) {
+      this.#endDirect();
+      this.#position.setNear(false);
+    }
+  }
+
   opened({ deliveredSequence, pending }: OriginConsumer, identity: string): number {
     const { offset } = this.#position;
     this.#position.identified(identity);
@@ -110,10 +120,11 @@ export class Mirror implements OriginSink {
 
   /** Starts serving the origin's direct gets once the mirror has nearly caught up, provided that it has the same sequences. */
   #serveDirect(pending: number): void {
-    const isCopy = pending < maxLagToServe && this.#position.offset === 0;
+    const isCopy =
+      pending < maxLagToServe && this.#position.offset === 0 && !this.#isOriginLinearizable;
     if (this.#direct === null && isCopy && this.#core.config.mirrorDirect) {
       this.#direct = this.#core.serveDirect(this.source.name);
-      this.#position.reached();
+      this.#position.setNear(true);
     }
   }
 

@@ -10,6 +10,7 @@ import { headerBlock, headerValue } from "../../../protocol/headers.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
+import { readsHeader } from "../config/read-config.ts";
 import type { StreamSourceConfig } from "../config/source-config.ts";
 import type { StreamCore } from "../stream-core.ts";
 import { FlowStall } from "./flow-stall.ts";
@@ -76,6 +77,8 @@ export interface OriginSink {
   readonly identity: string;
   /** Called when the origin's consumer is ready. Returns the origin sequence after which messages are new. */
   opened(consumer: OriginConsumer, identity: string): number;
+  /** Reports whether the origin has linearizable reads: before `opened`, and when that changes. */
+  setLinearizable?(isLinearizable: boolean): void;
   /** Called when the origin was recreated or has lost messages. Reading resumes after its sequence `position`. */
   restart(position: number, onReady: () => void): void;
   /** `subject` is already transformed. If an error is returned, the message is requested again. */
@@ -223,7 +226,7 @@ export class SourceReader implements Subscriber {
     } else if (this.#isOther(response, stream)) {
       this.#restart(stream, setsSourcing);
     } else if (response.kind === "consumer") {
-      this.#open(response.consumer, stream.identity);
+      this.#open(response.consumer, stream);
     } else if (setsSourcing && refusedByOlder.has(response.error.errCode)) {
       this.#requestConsumer(false);
     } else {
@@ -258,7 +261,7 @@ export class SourceReader implements Subscriber {
     });
   }
 
-  #open(consumer: OriginConsumer, identity: string): void {
+  #open(consumer: OriginConsumer, { identity, isLinearizable }: OriginStream): void {
     const { source, kind } = this.#sink;
     const named = source.consumer;
     if (named !== null && consumer.ackPolicy !== "flow_control") {
@@ -273,6 +276,7 @@ export class SourceReader implements Subscriber {
     this.#fails = 0;
     this.#consumer = byteTextOf(consumer.name);
     this.#delivered = 0;
+    this.#sink.setLinearizable?.(isLinearizable);
     this.#position = this.#sink.opened(consumer, identity);
     this.#lastSeenAt = this.#core.clock.monotonicMillis();
     this.#subscription = this.#core.accountClient.subscribe(
@@ -418,6 +422,13 @@ export class SourceReader implements Subscriber {
   #control(message: PassingMessage): void {
     if (message.hasReply) {
       this.#respondToFlow(message.reply);
+      return;
+    }
+    const mode = headerValue(message.headers, readsHeader);
+    if (mode !== null && this.#sink.setLinearizable !== undefined) {
+      this.#sink.setLinearizable(mode === "linearizable");
+      // The response to a new request tells whether the mirror is close enough to serve gets again.
+      this.#reconnect();
       return;
     }
     const delivered = Number(headerValue(message.headers, "Nats-Last-Consumer") ?? 0);

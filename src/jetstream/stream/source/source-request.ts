@@ -11,6 +11,7 @@ import { headerBlock, headerValue } from "../../../protocol/headers.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
 import type { ApiError } from "../../api-error.ts";
 import { isReservedExceptApi } from "../../reserved-destination.ts";
+import { readsHeader } from "../config/read-config.ts";
 import type { StreamSourceConfig } from "../config/source-config.ts";
 import { identityHeader, lastSequenceHeader } from "./stream-identity.ts";
 
@@ -54,6 +55,7 @@ export interface OriginStream {
   /** "" if the origin does not report it. */
   readonly identity: string;
   readonly lastSequence: number;
+  readonly isLinearizable: boolean;
 }
 
 export type OriginResponse =
@@ -123,6 +125,7 @@ export function originStream(headers: Uint8Array): OriginStream {
   return {
     identity: headerValue(headers, identityHeader) ?? "",
     lastSequence: Number.isSafeInteger(lastSequence) ? Math.max(lastSequence, 0) : 0,
+    isLinearizable: headerValue(headers, readsHeader) === "linearizable",
   };
 }
 
