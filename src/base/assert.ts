@@ -1,5 +1,5 @@
-// Provides assertions. A failed assertion is a bug in the server: it is never caught, and assertions stay enabled in production.
-// Do not use them to validate external input.
+// Provides assertions. A failed assertion is a bug in the server: it ends the process or halts one stream (decision 0004).
+// Assertions stay enabled in production. Do not use them to validate external input.
 
 export class AssertionError extends Error {
   override name = "AssertionError";

@@ -3,6 +3,7 @@
 
 import type { HistogramView } from "../base/histogram.ts";
 import { newNuid } from "../base/ids.ts";
+import { haltReason } from "../base/input-guard.ts";
 import { TurnWork } from "../base/turn-work.ts";
 import { AccountAssets } from "./account/account-assets.ts";
 import type { AccountDeps, AssetFailure } from "./account/account-deps.ts";
@@ -39,7 +40,8 @@ export class Engine {
   readonly #turns: TurnQueue;
   readonly #interests: InterestWatch = new InterestWatch();
   readonly #turnHook: Disposable;
-  readonly #failures: Map<string, AssetFailure> = new Map();
+  /** `local` is the stream that failed, or null if it was still being opened. */
+  readonly #failures: Map<string, AssetFailure & { local: AccountStream | null }> = new Map();
   readonly #systemAdvisories: Advisories;
   readonly #router: ApiRouter;
   readonly #cluster: EngineCluster | null;
@@ -113,6 +115,7 @@ export class Engine {
 
   /** Streams and consumers that have failed and no longer acknowledge messages. */
   get failures(): readonly AssetFailure[] {
+    this.#forgetEndedFailures();
     return [...this.#failures.values(), ...(this.#cluster?.failures ?? [])];
   }
 
@@ -413,13 +416,27 @@ export class Engine {
     };
   }
 
+  /** A failure ends when its stream is deleted or closed. */
+  #forgetEndedFailures(): void {
+    for (const [key, { account, stream, local }] of this.#failures) {
+      if (local !== null && this.#accounts.get(account)?.stream(stream) !== local) {
+        this.#failures.delete(key);
+      }
+    }
+  }
+
   #onFailed(failure: AssetFailure): void {
     const { account, stream, consumer, reason } = failure;
     const key = `${account}\0${stream}\0${consumer}`;
-    if (this.#failures.has(key)) {
+    const local = this.#accounts.get(account)?.stream(stream) ?? null;
+    if (this.#failures.get(key)?.local === local) {
       return;
     }
-    this.#failures.set(key, failure);
+    this.#failures.set(key, { ...failure, local });
+    if (reason === haltReason) {
+      // The stream has logged the exception.
+      return;
+    }
     const { log, serverName, serverId } = this.#deps;
     log.error(
       consumer === ""

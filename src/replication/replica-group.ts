@@ -324,7 +324,7 @@ export class ReplicaGroup {
    */
   receive(talk: ReplicaMessage): void {
     if (talk.kind === "answer" || (this.error === null && !this.#node.lacksState)) {
-      this.state.receive?.(talk);
+      this.guard(() => this.state.receive?.(talk));
     }
   }
 
@@ -439,7 +439,7 @@ export class ReplicaGroup {
     const { linger, state } = this;
     const mayWait = linger.begin() && this.#node.refusal === null;
     this.#isFlushing = true;
-    const hasKept = state.flush?.(mayWait) === true;
+    const hasKept = this.#flushState(mayWait);
     this.#isFlushing = false;
     if (hasKept) {
       linger.wait(this.#owner.monotonicMillis);
@@ -464,6 +464,42 @@ export class ReplicaGroup {
     if (this.isServed) {
       this.#leaderlessTicks = 0;
       this.lastLeader = this.leader;
+    }
+  }
+
+  #flushState(mayWait: boolean): boolean {
+    let hasKept = false;
+    try {
+      hasKept = this.state.flush?.(mayWait) === true;
+    } catch (error) {
+      this.#contain(error);
+    }
+    this.#haltIfFailed();
+    return hasKept;
+  }
+
+  /** Runs code of the state machine. An exception halts this replica, if the state can contain it. */
+  guard(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#contain(error);
+    }
+  }
+
+  #contain(error: unknown): void {
+    if (this.state.contain === undefined) {
+      throw error;
+    }
+    this.state.contain(error);
+    this.#haltIfFailed();
+  }
+
+  #haltIfFailed(): void {
+    const failure = this.error === null ? (this.state.failure ?? null) : null;
+    if (failure !== null) {
+      this.#node.halt(failure);
+      this.#owner.touch(this);
     }
   }
 
@@ -554,7 +590,7 @@ export class ReplicaGroup {
   /** The snapshot point of the current state, or null if the state cannot serve as a snapshot now. */
   markerNow(): SnapshotPoint | null {
     const { log, applied, lacksState } = this.#node;
-    return lacksState || this.#stateIndex !== applied
+    return lacksState || this.error !== null || this.#stateIndex !== applied
       ? null
       : { index: applied, term: log.termAt(applied), members: log.membersAt(applied) };
   }
@@ -618,7 +654,7 @@ export class ReplicaGroup {
         this.lease?.end();
         this.lease = null;
         this.hurry();
-        this.state.stopLeading();
+        this.guard(() => this.state.stopLeading());
         this.#answerReaders([...this.#readers.keys()], false);
         break;
       case "apply":
@@ -628,12 +664,10 @@ export class ReplicaGroup {
         }
         break;
       case "lead":
-        this.leaderSinceNanos = this.#owner.wallNanos;
-        this.lease = new Lease(this, this.#owner);
-        this.state.lead(action.term);
+        this.#lead(action.term);
         break;
       case "read":
-        this.#answerReaders(action.tickets, true);
+        this.#answerReaders(action.tickets, this.error === null);
         break;
       case "copy":
         this.#owner.snapshotId(this, action.from);
@@ -644,6 +678,15 @@ export class ReplicaGroup {
         break;
       default:
         unreachable(action);
+    }
+  }
+
+  /** Applying the entries that preceded this action may have halted the replica. */
+  #lead(term: number): void {
+    if (this.error === null) {
+      this.leaderSinceNanos = this.#owner.wallNanos;
+      this.lease = new Lease(this, this.#owner);
+      this.guard(() => this.state.lead(term));
     }
   }
 
@@ -659,10 +702,14 @@ export class ReplicaGroup {
         entry.index > this.#stateIndex && entry.kind === entryKind.data;
       const fresh = entries.filter(isFresh);
       this.#stateIndex = index;
-      if (!this.state.apply(fresh, index)) {
-        this.withNode((node) =>
-          node.halt(this.state.failure ?? "a committed entry cannot be decoded"),
-        );
+      try {
+        if (!this.state.apply(fresh, index)) {
+          this.withNode((node) =>
+            node.halt(this.state.failure ?? "a committed entry cannot be decoded"),
+          );
+        }
+      } catch (error) {
+        this.#contain(error);
       }
     }
   }

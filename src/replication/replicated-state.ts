@@ -56,8 +56,10 @@ export interface ReplicatedState {
   readonly needsCommitAtOnce?: boolean;
   /** The protocol level that a server needs to apply this entry. */
   levelOf?(entry: Uint8Array): number;
-  /** Why `apply` returned false, if the cause was the state's own storage and not the entry. */
+  /** Why the state can apply no more entries, if the cause is not a malformed entry. The replica halts when this is set. */
   readonly failure?: string | null;
+  /** Handles an exception from one of the state's methods by setting `failure`. Without this method, the exception is fatal. */
+  contain?(error: unknown): void;
   /** Called when this replica is the leader, has applied all committed entries, and accepts proposals. */
   lead(term: number): void;
   /** Called when this replica loses the leadership. Proposals that are not yet applied may or may not be applied later. */

@@ -473,9 +473,9 @@ export class Replicator {
       if (item.kind === "message") {
         group.receiveMessage(item.from, item.message);
       } else if (item.kind === "askPiece") {
-        this.#snapshots.give(group, item);
+        group.guard(() => this.#snapshots.give(group, item));
       } else if (item.kind === "piece") {
-        this.#snapshots.take(group, item);
+        group.guard(() => this.#snapshots.take(group, item));
       } else if ("id" in item) {
         group.hurry();
         group.readIndex.receive(item);

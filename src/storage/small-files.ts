@@ -3,6 +3,7 @@
 // synced one by one in the background and a new journal is started.
 
 import { concatBytes, equalBytes, utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { trampoline } from "../base/lists.ts";
 import { failureOf } from "../base/server-error.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { ByDirectory, directoriesAbove } from "./by-directory.ts";
@@ -276,7 +277,11 @@ export class SmallFiles {
 
   /** Syncs the entries' files one at a time, to leave the disk available for other work, and then starts a new journal. */
   #settle(entries: Entry[]): void {
-    const entry = entries.pop();
+    const settleNext = trampoline(() => this.#settleOne(entries.pop(), settleNext));
+    settleNext();
+  }
+
+  #settleOne(entry: Entry | undefined, settleNext: () => void): void {
     if (entry === undefined || this.#isClosed) {
       this.#settling?.resolve();
       this.#journal.replace(encoded(this.#kept()));
@@ -287,7 +292,7 @@ export class SmallFiles {
     const { path, content } = entry;
     const isWanted = (): boolean => this.#entries.get(path) === entry;
     if (content === null || !isWanted()) {
-      this.#settle(entries);
+      settleNext();
       return;
     }
     const at = path.lastIndexOf("/");
@@ -296,7 +301,7 @@ export class SmallFiles {
       if (failure === null && isWanted()) {
         this.#settled.add(entry);
       }
-      this.#settle(entries);
+      settleNext();
     };
     replaceFile(this.#deps, directory, path.slice(at + 1), content, onDone, isWanted);
   }

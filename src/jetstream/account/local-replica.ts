@@ -1,6 +1,7 @@
 // Opens a replica of a replicated stream: it is listed among its account's streams and driven by a Raft group.
 
 import { assert } from "../../base/assert.ts";
+import { haltReason } from "../../base/input-guard.ts";
 import { ReplicatedStream, type ReplicatedStreamDeps } from "../replica/replicated-stream.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import type { StreamDescription } from "../stream/config/stream-config-json.ts";
@@ -78,6 +79,12 @@ export function hostReplica(
       stopLeading: () => consumers.stopLeading(),
     },
     ...replicaDeps,
+    onHalted: (reason) => {
+      if (reason === haltReason) {
+        made.local?.takeOffline(reason);
+      }
+      replicaDeps.onHalted(reason);
+    },
   });
   consumers.replica = replicated.replica;
   assert(made.local !== null, "the stream was not created");

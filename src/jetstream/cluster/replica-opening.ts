@@ -1,7 +1,8 @@
 // Opens the stream of a local replica: a new or stored one without a Raft group, or one that a group will drive.
 
 import { equalBytes } from "../../base/bytes.ts";
-import { failureOf } from "../../base/server-error.ts";
+import { traceUnlessFatal } from "../../base/input-guard.ts";
+import { ServerError } from "../../base/server-error.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { AccountAssets } from "../account/account-assets.ts";
@@ -76,7 +77,7 @@ export function openReplicated(
   }
   const place = { account: stream.account, stream: stream.name };
   let opened: Replicated | null = null;
-  const failure = failureOf(() => {
+  const open = (): void => {
     const saved = savedProgress(registry, id);
     const entry = saved?.configuration ? readEntry(saved.configuration) : null;
     // Earlier releases saved no configuration. Only a current meta state has the last update that their log has dropped.
@@ -117,9 +118,11 @@ export function openReplicated(
     if (isNew) {
       describe();
     }
-  });
-  if (failure !== null) {
-    registry.logError(place, `its replica cannot be opened: ${failure.message}`);
+  };
+  try {
+    open();
+  } catch (error) {
+    reportOpenFailure(registry, id, account, place, error);
   }
   return opened;
 }
@@ -127,6 +130,22 @@ export function openReplicated(
 export function savedProgress(registry: ReplicaRegistry, id: ReplicaId): SavedProgress | null {
   const bytes = progressFile(registry, id, () => new Uint8Array(0)).read();
   return bytes && readProgress(bytes);
+}
+
+/** The caller retries after a disk failure. Any other exception would repeat, so it halts the replica. */
+function reportOpenFailure(
+  registry: ReplicaRegistry,
+  id: ReplicaId,
+  account: AccountAssets,
+  place: StreamLocation,
+  error: unknown,
+): void {
+  if (error instanceof ServerError) {
+    registry.logError(place, `its replica cannot be opened: ${error.message}`);
+  } else {
+    const reason = `halted by an internal error: ${traceUnlessFatal(error)}`;
+    registry.fail(registry.add(id, account, place.stream, { kind: "opening" }), reason);
+  }
 }
 
 /** Records a replica's log position, its configuration and its consumers. */

@@ -1,6 +1,7 @@
 // Decides which server should execute a request, from what this server knows now: the stream's leader for requests about one
 // stream, and the meta leader for all others. The knowledge may be stale; the chosen server checks again and may decline.
 
+import { haltReason } from "../../base/input-guard.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { Replicator } from "../../replication/replicator.ts";
@@ -99,7 +100,8 @@ export class RequestRouting {
     }
     const group = replicator.group(placed.stream.group);
     const destination = group === undefined ? null : this.#leaderOf(group, isLate);
-    if (destination?.kind === "unavailable" && isShown) {
+    // A halted replica is offline, so it rejects the request with the reason.
+    if (destination?.kind === "unavailable" && (isShown || group?.error === haltReason)) {
       return { kind: "here", epoch: "" };
     }
     // A replica that is halted, or has not been added to the group yet, does not learn who leads.

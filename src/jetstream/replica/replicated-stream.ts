@@ -4,6 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
+import { haltReason } from "../../base/input-guard.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { ReplicaMessage } from "../../replication/frame.ts";
@@ -98,8 +99,12 @@ export class ReplicatedStream implements ReplicatedState {
     this.replica = new StreamReplica(this.stream, deps.clock);
     this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
     this.#file = deps.openFile?.(() => this.#content()) ?? null;
-    if (deps.saved !== null) {
-      this.#recover(deps.saved);
+    try {
+      if (deps.saved !== null) {
+        this.#recover(deps.saved);
+      }
+    } catch (error) {
+      this.contain(error);
     }
     const { integrity } = this.stream.store;
     this.#repair = integrity === undefined ? null : new ReplicaRepair(this, integrity);
@@ -111,6 +116,11 @@ export class ReplicatedStream implements ReplicatedState {
 
   /** Periodic maintenance, called once a second. */
   tend(): void {
+    if (this.stream.failure !== null) {
+      // The group halts when it next does any work.
+      this.group?.wantFlush();
+      return;
+    }
     this.#repair?.tick();
     this.#reads.checkVerified();
     if (!this.#isLeading) {
@@ -121,7 +131,11 @@ export class ReplicatedStream implements ReplicatedState {
   /** Called at the end of each turn to append the consumers' changes to the log. */
   turnEnded(): void {
     if (this.#isLeading) {
-      this.#committer.flush();
+      try {
+        this.#committer.flush();
+      } catch (error) {
+        this.contain(error);
+      }
     }
   }
 
@@ -181,11 +195,14 @@ export class ReplicatedStream implements ReplicatedState {
     if (this.#isLeading) {
       this.#committer.committed(index);
     }
+    if (this.stream.failure !== null) {
+      return false;
+    }
     if (this.#configuration !== configuration) {
       this.#deps.onConfigured?.();
     }
     this.#reads.applied(index);
-    return this.stream.failure === null;
+    return true;
   }
 
   /** Keeps the entries whose effect the message store does not record. */
@@ -230,9 +247,13 @@ export class ReplicatedStream implements ReplicatedState {
 
   get failure(): string | null {
     const { failure } = this.stream;
-    return failure === null
-      ? null
+    return failure === null || failure === haltReason
+      ? failure
       : `this replica has stopped because its storage failed (${failure}); free space or repair the disk, then restart the server`;
+  }
+
+  contain(error: unknown): void {
+    this.stream.halt(error);
   }
 
   halted(reason: string): void {
@@ -253,7 +274,8 @@ export class ReplicatedStream implements ReplicatedState {
     const { messages, lastSequence } = this.stream.store.state;
     const isUnlogged =
       messages > 0 && lastSequence > Math.max(this.#storedSequence, lastSequenceIn(entries));
-    return this.#stored > lastIndex || isUnlogged;
+    // A replica that halted while it was being opened has not read its progress.
+    return this.stream.failure !== haltReason && (this.#stored > lastIndex || isUnlogged);
   }
 
   makeDurable(): void {

@@ -150,6 +150,10 @@ export class FileStore implements MessageStore {
     return this.#log.failure;
   }
 
+  fail(reason: string): void {
+    this.#log.fail(reason);
+  }
+
   get memoryBytes(): number {
     return this.index.memoryBytes + this.#log.memoryBytes;
   }

@@ -40,7 +40,7 @@ const stepsBack = 16;
 export class MemoryStore implements MessageStore {
   wasPurged = false;
   readonly lost: LostMessages | null = null;
-  readonly failure: string | null = null;
+  failure: string | null = null;
   onDurable: () => void = () => {};
   onFailed: (reason: string) => void = () => {};
   readonly index: MessageIndex;
@@ -82,9 +82,16 @@ export class MemoryStore implements MessageStore {
     this.#options.onWritten(this);
   }
 
+  fail(reason: string): void {
+    if (this.failure === null) {
+      this.failure = reason;
+      this.onFailed(reason);
+    }
+  }
+
   /** Called at the end of the turn to mark all changes as durable. */
   settle(): void {
-    if (this.#durable < this.#written) {
+    if (this.#durable < this.#written && this.failure === null) {
       this.#durable = this.#written;
       this.onDurable();
       this.#blocks.settle();

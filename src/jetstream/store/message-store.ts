@@ -167,6 +167,8 @@ export interface MessageStore {
   /** Called once, when a write or sync has failed. The store then accepts no more changes, and none becomes durable. */
   onFailed: (reason: string) => void;
   readonly failure: string | null;
+  /** Puts the store into the failed state, unless it has failed before. */
+  fail(reason: string): void;
 
   // --- queries of the index, which never fail
   isPresent(sequence: number): boolean;

@@ -2,6 +2,7 @@
 // on the JetStream API, and changes only through apply.ts.
 
 import { assert } from "../../base/assert.ts";
+import { haltReason, traceUnlessFatal } from "../../base/input-guard.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
@@ -199,7 +200,7 @@ export class Stream implements StreamCore {
     return new LaterRemovals({
       store: this.store,
       timers: this.timers,
-      apply: (entry) => this.#apply.apply(entry),
+      apply: (entry) => this.#applyOrHalt(entry),
       enforce: () => this.#isRunning && this.#limits.enforce(),
       removeUnneeded: (from) => this.#isRunning && this.reconcile(from),
     });
@@ -249,6 +250,10 @@ export class Stream implements StreamCore {
       return;
     }
     this.#isRunning = true;
+    this.#guard(() => this.#start());
+  }
+
+  #start(): void {
     this.#limits.enforceAll();
     this.#subscribe();
     this.batches.start();
@@ -309,7 +314,7 @@ export class Stream implements StreamCore {
   /** After recovery of the consumers: removes what interest or work-queue retention would have removed. */
   reconcile(from = 1): void {
     if (this.config.retention !== "limits" && this.#groups.listenerCount > 0) {
-      this.#retention.removeUnneeded(from, null);
+      this.#guard(() => this.#retention.removeUnneeded(from, null));
     }
   }
 
@@ -409,12 +414,44 @@ export class Stream implements StreamCore {
     return this.failure === null ? this.#limits.propose(entry, onCommitted) : 0;
   }
 
+  /** Stops all changes after an exception, as after a disk failure, so that nothing half applied is stored or acknowledged. */
+  halt(error: unknown): void {
+    const trace = traceUnlessFatal(error);
+    this.log.error(
+      `JetStream stream '${this.account} > ${this.name}' halted by an internal error: ${trace}`,
+    );
+    this.store.fail(haltReason);
+    // The publish that failed has yet to queue its acknowledgement, which is then sent as an error.
+    this.timers.endOfTurn(() => this.#queue.release(0));
+  }
+
+  #guard(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.halt(error);
+    }
+  }
+
+  /** Does not use `#guard`, because a closure would be an object per message. */
+  #applyOrHalt(entry: StreamEntry): Removed {
+    if (this.store.failure === haltReason) {
+      return 0;
+    }
+    try {
+      return this.#apply.apply(entry);
+    } catch (error) {
+      this.halt(error);
+      return 0;
+    }
+  }
+
   #commitTarget(): CommitTarget {
     return {
       config: this.#view.config,
       store: this.store,
       stored: this.#view,
-      apply: (entry) => this.#apply.apply(entry),
+      apply: (entry) => this.#applyOrHalt(entry),
       follow: (entry) => this.#follow(entry),
       onSettled: () => this.#onDurable(),
       onAbandoned: () => {
@@ -432,7 +469,7 @@ export class Stream implements StreamCore {
     if (entry.kind === "configure") {
       const former = this.#followed;
       this.#followed = entry.config;
-      this.#configured(former, entry.config);
+      this.#guard(() => this.#configured(former, entry.config));
     }
   }
 
@@ -440,7 +477,11 @@ export class Stream implements StreamCore {
     const { settled } = this.committer;
     this.#queue.release(settled);
     if (this.#visibility.release(this.isReplicated ? this.store.written : this.store.durable)) {
-      this.#groups.wake(this.visibleSequence);
+      try {
+        this.#groups.wake(this.visibleSequence);
+      } catch (error) {
+        this.halt(error);
+      }
     }
     this.#visibility.releaseWaiting(settled);
   }

@@ -26,6 +26,15 @@ const healthErrors: readonly (readonly [RegExp, Kind])[] = [
     },
   ],
   [
+    /halted by an internal error/,
+    {
+      check: "replica_damaged",
+      severity: "error",
+      advice:
+        "the stream's data is kept: report the error in the server log, then restart the server; if the stream halts again, upgrade the server or delete the stream",
+    },
+  ],
+  [
     /could not be recovered/,
     {
       check: "replica_damaged",

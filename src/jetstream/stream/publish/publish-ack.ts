@@ -20,6 +20,8 @@ export class AckQueue implements Disposable {
   readonly #name: string;
   #answers: Answers;
   #domain = "";
+  /** The error response that replaces every acknowledgement, once the store has failed. */
+  #failure: Uint8Array | null = null;
 
   /** `name` is the stream's name as byte text. */
   constructor(accountClient: AccountClient, name: string, domain = "") {
@@ -94,12 +96,17 @@ export class AckQueue implements Disposable {
 
   /** Sends all queued messages whose ticket is durable. */
   release(durable: number): void {
-    this.#answers.release(durable);
+    if (this.#failure === null) {
+      this.#answers.release(durable);
+    } else {
+      this.#answers.fail(this.#failure);
+    }
   }
 
-  /** Turns the queued acknowledgements into errors after the store has failed. */
+  /** Turns the queued acknowledgements into errors after the store has failed, and also those that are queued later. */
   fail(reason: string): void {
-    this.#answers.fail(this.#refusalBody(apiErrors.streamStoreFailed(reason)));
+    this.#failure = this.#refusalBody(apiErrors.streamStoreFailed(reason));
+    this.#answers.fail(this.#failure);
   }
 
   /** Discards the queued messages without sending them. */

@@ -1,0 +1,229 @@
+// Injects exceptions into one stream. Only that stream halts, it keeps its data, and a restart or a deletion ends the halt.
+
+import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
+import { AssertionError } from "../../../src/base/assert.ts";
+import { haltReason } from "../../../src/base/input-guard.ts";
+import { Fields } from "../../../src/formats/json-fields.ts";
+import { StreamHost } from "../../../src/jetstream/account/stream-host.ts";
+import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
+import { ConsumerReplica } from "../../../src/jetstream/replica/consumer-replica.ts";
+import { StreamReplica } from "../../../src/jetstream/replica/stream-replica.ts";
+import { FilterGroups } from "../../../src/jetstream/stream/filter-groups.ts";
+import { Ingest } from "../../../src/jetstream/stream/publish/ingest.ts";
+import { checkHealth } from "../../../src/monitor/diagnosis/server-checks.ts";
+import { healthOf, untilHealthy } from "./server-health.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+afterEach(() => {
+  mock.restore();
+});
+
+/** Makes a method throw whenever `isMeant` accepts the object and the arguments. */
+function inject<Target extends object, Arguments extends unknown[]>(
+  prototype: Target,
+  method: keyof Target,
+  isMeant: (target: Target, ...all: Arguments) => boolean,
+): void {
+  const original = prototype[method] as (...all: unknown[]) => unknown;
+  const spy = spyOn(prototype as Record<string, typeof original>, method as string);
+  spy.mockImplementation(function (this: Target, ...all: unknown[]) {
+    if (isMeant(this, ...(all as Arguments))) {
+      throw new AssertionError("injected failure");
+    }
+    return original.apply(this, all);
+  });
+}
+
+function failToStore(): void {
+  inject(
+    FilterGroups.prototype,
+    "stored",
+    (_, { text }: { text: string }) => text === "BAD.poison",
+  );
+}
+
+class Stage {
+  readonly cluster = new StreamCluster(5, []);
+  readonly servers: number;
+  readonly #config: object;
+
+  constructor(servers: number, config: object) {
+    this.servers = servers;
+    this.#config = config;
+  }
+
+  async restart(): Promise<void> {
+    const { cluster } = this;
+    await Promise.all(cluster.alive.map((at) => cluster.stop(at)));
+    for (let at = 0; at < this.servers; at++) {
+      cluster.start(at, this.servers === 1 ? { cluster: null } : {});
+      cluster.administrator(at);
+    }
+    await cluster.pause(5000);
+  }
+
+  /** Retries until the response contains the text. */
+  expectReply(subject: string, body: object | string, text: string): Promise<string> {
+    return this.cluster.ask(0, subject, body, (one) => (one.body.includes(text) ? one.body : null));
+  }
+
+  async create(name: string): Promise<void> {
+    const config = { name, subjects: [`${name}.*`], ...this.#config };
+    await this.expectReply(`$JS.API.STREAM.CREATE.${name}`, config, '"config"');
+    const consumer = { stream_name: name, config: { durable_name: name, ack_policy: "explicit" } };
+    await this.expectReply(`$JS.API.CONSUMER.CREATE.${name}.${name}`, consumer, '"config"');
+    await this.expectReply(`${name}.kept`, "x", '"seq":1}');
+  }
+
+  /** Also checks that the other stream works, and that streams can be created. */
+  async expectHalted(other: string, health: string = haltReason): Promise<void> {
+    const { cluster } = this;
+    await cluster.pause(3000);
+    const all = await Promise.all(cluster.alive.map((at) => healthOf(cluster, at)));
+    expect(all.join()).toContain(health);
+    expect(cluster.alive.flatMap((at) => cluster.complaintsOf(at)).join()).toContain(
+      "injected failure",
+    );
+    expect((await cluster.client(0).request("BAD.later", "x"))?.body ?? "").not.toMatch(
+      /"seq":[1-9]/,
+    );
+    expect((await cluster.client(0).request("GOOD.later", "x"))?.body).toMatch(/"seq":[1-9]/);
+    await this.create(other);
+  }
+
+  async expectRecovery(): Promise<void> {
+    mock.restore();
+    await this.restart();
+    await untilHealthy(this.cluster);
+    await this.expectReply("$JS.API.STREAM.MSG.GET.BAD", { seq: 1 }, '"subject":"BAD.kept"');
+    await this.expectReply("$JS.API.CONSUMER.INFO.BAD.BAD", "", '"config"');
+    expect(await this.expectReply("BAD.later", "x", '"seq"')).not.toContain("error");
+  }
+
+  async expectDeletion(): Promise<void> {
+    await this.expectReply("$JS.API.STREAM.DELETE.BAD", "", '"success":true');
+    await untilHealthy(this.cluster);
+    mock.restore();
+    await this.create("BAD");
+    await untilHealthy(this.cluster);
+  }
+}
+
+function play(
+  servers: number,
+  config: object,
+  story: (stage: Stage) => Promise<void>,
+): Promise<void> {
+  const stage = new Stage(servers, config);
+  return stage.cluster.play(async () => {
+    await stage.restart();
+    await stage.create("BAD");
+    await stage.create("GOOD");
+    await story(stage);
+  });
+}
+
+describe.each(["expectRecovery", "expectDeletion"] as const)("ending with %s", (end) => {
+  test.each([1, 3])(
+    "a publish that cannot be applied is rejected, on %d servers without replicas",
+    (servers) =>
+      play(servers, {}, async (stage) => {
+        failToStore();
+        expect((await stage.cluster.client(0).request("BAD.poison", "x"))?.body).toContain(
+          haltReason,
+        );
+        await stage.expectHalted("OTHER");
+        await stage[end]();
+      }),
+  );
+
+  test("an entry that cannot be applied halts all replicas of its stream, also after a restart", () =>
+    play(3, { num_replicas: 3 }, async (stage) => {
+      failToStore();
+      stage.cluster.client(0).publish("BAD.poison", "x");
+      await stage.expectHalted("OTHER");
+      await stage.restart();
+      await stage.expectHalted("ANOTHER");
+      const replies: string[] = [];
+      const client = stage.cluster.client(0);
+      client.subscribe("replies", ({ body }) => replies.push(JSON.parse(body).error.description));
+      for (const request of ["STREAM.INFO.BAD", "STREAM.PURGE.BAD", "CONSUMER.INFO.BAD.BAD"]) {
+        client.publish(`$JS.API.${request}`, "", "replies");
+      }
+      await stage.cluster.pause(4900);
+      expect(replies).toEqual(Array(3).fill(`stream is offline: ${haltReason}`));
+      await stage[end]();
+    }));
+
+  test("a consumer's entry that cannot be applied halts its stream", () =>
+    play(3, { num_replicas: 3 }, async (stage) => {
+      inject(ConsumerReplica.prototype, "apply", ({ config }) => config?.durable === "BAD");
+      await stage.cluster.client(0).request("$JS.API.CONSUMER.MSG.NEXT.BAD.BAD", "1");
+      await stage.expectHalted("OTHER");
+      await stage[end]();
+    }));
+
+  test("a replica whose consumers cannot be restored halts at startup", () =>
+    play(3, { num_replicas: 3 }, async (stage) => {
+      // The replicas save their progress once their log is long enough and idle.
+      await stage.expectReply("BAD.large", "x".repeat(20_000), '"seq":2}');
+      await stage.cluster.pause(15_000);
+      inject(StreamReplica.prototype, "take", ({ stream }) => stream.name === "BAD");
+      await stage.restart();
+      await stage.expectHalted("OTHER");
+      await stage[end]();
+    }));
+
+  test.each([1, 3])("a stream with %d replicas that cannot be opened is not served", (servers) =>
+    play(servers, { num_replicas: servers }, async (stage) => {
+      inject(
+        StreamHost.prototype,
+        "open",
+        (_, { config }: { config: { name: string } }) => config.name === "BAD",
+      );
+      await stage.restart();
+      await stage.expectHalted("OTHER", "'$G > BAD'");
+      await stage[end]();
+    }),
+  );
+
+  test.each([1, 3])("a stream with %d replicas that cannot be started halts", (servers) =>
+    play(servers, { num_replicas: servers }, async (stage) => {
+      inject(Ingest.prototype, "listenTo", (_, _client: unknown, subjects: string[]) =>
+        subjects.includes("BAD.*"),
+      );
+      await stage.restart();
+      await stage.expectHalted("OTHER");
+      await stage[end]();
+    }),
+  );
+});
+
+test("a memory stream halts like a file stream", () =>
+  play(1, { storage: "memory" }, async (stage) => {
+    failToStore();
+    expect((await stage.cluster.client(0).request("BAD.poison", "x"))?.body).toContain(haltReason);
+    await stage.expectHalted("OTHER");
+    await stage.expectDeletion();
+  }));
+
+test("a consumer that fails on a new message can be deleted while its unreplicated stream is halted", () =>
+  play(1, {}, async (stage) => {
+    const client = stage.cluster.client(0);
+    inject(Consumer.prototype, "onStored", ({ name }) => name === "BAD");
+    client.subscribe("inbox", () => undefined);
+    client.publish("$JS.API.CONSUMER.MSG.NEXT.BAD.BAD", "5", "inbox");
+    await stage.cluster.pause(100);
+    client.publish("BAD.more", "x");
+    await stage.expectHalted("OTHER");
+    await stage.expectReply("$JS.API.CONSUMER.DELETE.BAD.BAD", "", '"success":true');
+    await stage.restart();
+    await untilHealthy(stage.cluster);
+    await stage.expectReply("BAD.later", "x", '"seq":3}');
+  }));
+
+test("doctor tells the operator what to do about a halted stream", () => {
+  const error = `JetStream stream 'A > S' write error: ${haltReason}`;
+  const [finding] = checkHealth(new Fields({ error }));
+  expect(finding?.advice).toContain("delete the stream");
+});
