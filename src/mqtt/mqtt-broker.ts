@@ -63,6 +63,10 @@ export class MqttBroker implements AccountListener {
         const session = broker.connections.at(origin)?.session;
         return session instanceof MqttSession ? session.awaitWrite() : undefined;
       },
+      retainedOf: (name) => {
+        const account = broker.accountNamed(name);
+        return account === null ? undefined : this.#homes.get(account)?.store?.retained;
+      },
       homeOf: (account) => this.#homeOf(account),
       authTimeoutMillis: () => {
         const { authTimeoutMillis, tls } = deps.options();

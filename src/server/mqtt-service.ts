@@ -20,6 +20,8 @@ import { isImported, storeDirectoryOf } from "./jetstream-settings.ts";
 import type { Service } from "./service.ts";
 
 const defaultReplicas = 3;
+/** SUBACK waits no longer than this for the other servers of the cluster. */
+export const maxRouteFlushMillis = 500;
 
 /** These are read on each use. */
 export interface MqttServiceDeps {
@@ -38,6 +40,9 @@ export class MqttService implements Service {
   /** Null without an mqtt block. */
   broker: MqttBroker | null = null;
   readonly #deps: MqttServiceDeps;
+  readonly #flushWaiters: (() => void)[] = [];
+  /** Routes that missed a flush are not waited for again until they have answered it. */
+  readonly #silentRoutes: WeakSet<object> = new WeakSet();
   #listener: Listener | null = null;
 
   constructor(deps: MqttServiceDeps) {
@@ -106,11 +111,52 @@ export class MqttService implements Service {
         const own = deps.jetStream.engine?.settings.domain;
         return own === undefined || (domainOf(name) ?? own) !== own;
       },
+      lacksJetStream: ({ name }: Account) =>
+        domainOf(name) === null &&
+        (deps.options.leafnodes?.remotes.length ?? 0) === 0 &&
+        deps.jetStream.engine?.account(name)?.isEnabled === false,
       mayReachHub: (account: Account, subject: string) => this.#mayReachHub(account, subject),
+      flushRoutes: (onDone: () => void) => {
+        if (this.#flushWaiters.push(onDone) === 1) {
+          timers.endOfTurn(() => this.#flushRoutes());
+        }
+      },
       replicas: () =>
         options().streamReplicas > 0 ? [options().streamReplicas] : this.#defaultReplicas(),
     };
     return new MqttBroker(serverDeps, deps.tls.mqtt, () => deps.accounts.all);
+  }
+
+  /** One PING on each route serves all subscriptions of this turn. */
+  #flushRoutes(): void {
+    const { broker, cluster, host } = this.#deps;
+    const waiters = this.#flushWaiters.splice(0);
+    const unanswered = new Set(
+      [...cluster.mesh.routes].filter((route) => !this.#silentRoutes.has(route)),
+    );
+    const finish = (): void => {
+      timer[Symbol.dispose]();
+      for (const route of unanswered) {
+        this.#silentRoutes.add(route);
+      }
+      for (const onDone of waiters.splice(0)) {
+        onDone();
+      }
+    };
+    const timer = host.timers.after(maxRouteFlushMillis, finish);
+    if (unanswered.size === 0) {
+      finish();
+      return;
+    }
+    broker.interests.turnEnded();
+    for (const route of [...unanswered]) {
+      route.flush(() => {
+        this.#silentRoutes.delete(route);
+        if (unanswered.delete(route) && unanswered.size === 0) {
+          host.timers.endOfTurn(finish);
+        }
+      });
+    }
   }
 
   #localStreamOn(account: Account, subject: string): CapturingStream | null {

@@ -24,6 +24,8 @@ export const calloutSubjects: readonly string[] = [
 ];
 /** The stream that stores an account's MQTT sessions. */
 export const mqttLogStream = "$MQTT_log";
+/** A retained MQTT message is stored under this prefix and its own subject. */
+export const mqttRetainedPrefix = "$MQTT.rmsgs.";
 /** A queue group only the server itself may join. */
 export const reservedQueue = "_sys_";
 

@@ -32,10 +32,13 @@ export type UpgradeResult =
       readonly isBrowser: boolean;
       readonly isLeafnode: boolean;
       readonly isMqtt: boolean;
+      /** A browser fails the connection if the response names a subprotocol that the request did not offer. */
+      readonly subprotocol: string | null;
       /** Only leaf nodes may send unmasked frames. */
       readonly isUnmasked: boolean;
     };
 
+const mqttSubprotocols: readonly string[] = ["mqtt", "mqttv3.1", "mqttv3.1.1"];
 const keyForm = /^[A-Za-z0-9+/]{21}[AQgw]==$/;
 const octet = /^(?:25[0-5]|2[0-4]\d|1?\d?\d)$/;
 const ipv6Characters = /^[0-9a-f:.]+$/i;
@@ -45,7 +48,12 @@ export function validateUpgrade(
   rules: UpgradeRules,
   hasMqtt = false,
 ): UpgradeResult {
-  const isMqtt = request.path.endsWith("/mqtt");
+  const isLeafnode = request.path.endsWith("/leafnode");
+  const offered = (request.header("sec-websocket-protocol") ?? "")
+    .split(",")
+    .map((name) => name.trim());
+  const subprotocol = offered.find((name) => mqttSubprotocols.includes(name)) ?? null;
+  const isMqtt = request.path.endsWith("/mqtt") || (hasMqtt && !isLeafnode && subprotocol !== null);
   const refused =
     isMqtt && !hasMqtt
       ? refusal(404, "mqtt websocket endpoint not enabled")
@@ -57,7 +65,6 @@ export function validateUpgrade(
   if (foreign !== null) {
     return refusal(403, `origin not allowed: ${foreign}`);
   }
-  const isLeafnode = request.path.endsWith("/leafnode");
   const forwarded = request.header("x-forwarded-for") ?? "";
   return {
     kind: "accepted",
@@ -66,6 +73,7 @@ export function validateUpgrade(
     isBrowser: (request.header("user-agent") ?? "").startsWith("Mozilla/"),
     isLeafnode,
     isMqtt,
+    subprotocol: isMqtt ? subprotocol : null,
     isUnmasked: isLeafnode && request.header("nats-no-masking") === "true",
   };
 }

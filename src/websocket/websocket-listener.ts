@@ -96,13 +96,12 @@ function answerTo(request: UpgradeRequest, deps: WebsocketListenerDeps): Upgrade
     };
   }
   const accept = (result.isMqtt ? deps.acceptMqtt : null) ?? deps.accept;
-  // A browser fails the connection if the response names a subprotocol that the request did not offer.
-  const isOffered = result.isMqtt && request.header("sec-websocket-protocol") !== null;
   return {
     kind: "accepted",
-    headers: isOffered
-      ? { ...deps.options.headers, "Sec-WebSocket-Protocol": "mqtt" }
-      : deps.options.headers,
+    headers:
+      result.subprotocol !== null
+        ? { ...deps.options.headers, "Sec-WebSocket-Protocol": result.subprotocol }
+        : deps.options.headers,
     isUnmasked: result.isUnmasked,
     open: (wire) => {
       const socket = new WebsocketSocket(wire, result.isBrowser, websocketCloseCode);

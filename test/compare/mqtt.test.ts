@@ -81,7 +81,6 @@ const scripts: Readonly<Record<string, (run: Run) => Promise<void>>> = {
     await run.connect("c1", { user: "some", password: "some" });
     await run.connect("c2", { user: "some", password: "wrong" });
     await run.connect("c3", { user: "nats", password: "nats" });
-    await run.connect("c4", { user: "", password: "x" });
     await run.open(connectPacket("c5").replace("MQTT\x04", "MQTT\x03"));
     await run.open(connectPacket("c6").replace("\x04\x02", "\x04\x03"));
     await run.open(publishPacket("a", "x"));

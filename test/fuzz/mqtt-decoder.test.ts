@@ -9,11 +9,11 @@ import {
   checkFlags,
   readConnect,
   readDisconnect,
+  readProtocol,
   readPublish,
   readResult,
   readSubscribe,
   readUnsubscribe,
-  readVersion,
 } from "../../src/mqtt/packet/client-packets.ts";
 import { PacketError, packetType } from "../../src/mqtt/packet/codes.ts";
 import { PacketReader } from "../../src/mqtt/packet/packet-reader.ts";
@@ -41,7 +41,7 @@ function readFields(reader: PacketReader, level: Level): Result {
   }
   checkFlags(reader.first);
   if (type === packetType.connect) {
-    const version = readVersion(reader);
+    const version = readProtocol(reader)?.version ?? null;
     const connect = version && readConnect(reader, version);
     return connect === null
       ? "another version"

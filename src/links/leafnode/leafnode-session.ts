@@ -16,7 +16,7 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { violation } from "../../protocol/violation.ts";
 import { isSubset } from "../../subjects/overlap.ts";
-import { calloutSubjects } from "../../subjects/reserved.ts";
+import { calloutSubjects, mqttRetainedPrefix } from "../../subjects/reserved.ts";
 import {
   importGroupPrefix,
   type LinkMessage,
@@ -280,10 +280,12 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     const both = deniedBothWays(streams, beyond);
     // Denying the server's own loop subject makes the fabric pass interest in it to `onLine`.
     const loop = this.own.leafnodes.loopSubjectOf(account);
+    // The peer's stream would otherwise store the retained MQTT messages of denied subjects.
+    const retained = streams.areHere ? outgoing.deny.map((one) => mqttRetainedPrefix + one) : [];
     this.#inForce = {
       responses,
       incoming: this.isSpoke ? denying(incoming, both) : incoming,
-      outgoing: denying(outgoing, [...both, ...deniedOutgoing(streams, beyond), loop]),
+      outgoing: denying(outgoing, [...both, ...deniedOutgoing(streams, beyond), ...retained, loop]),
     };
     this.#permissionsRef = this.deps.broker.fabric.openPermissions(
       fabricPermissions(this.#inForce),

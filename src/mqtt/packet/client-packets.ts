@@ -62,6 +62,7 @@ const connectFlag = {
 } as const;
 const willFlags = 0x38;
 const duplicateFlag = 0x08;
+const bridgeFlag = 0x80;
 
 const ofMessages = [
   property.payloadFormat,
@@ -100,12 +101,12 @@ export function checkClientType(type: number): void {
   }
 }
 
-/** Checks the flags in the first byte of any packet but PUBLISH. */
-export function checkFlags(first: number): void {
+/** Checks the flags in the first byte of any packet but PUBLISH. In MQTT 3.1, a repeated packet has the DUP flag. */
+export function checkFlags(first: number, isLegacy = false): void {
   const type = first >> 4;
   const isTwo =
     type === packetType.pubrel || type === packetType.subscribe || type === packetType.unsubscribe;
-  if ((first & 0x0f) !== (isTwo ? 2 : 0)) {
+  if ((first & (isLegacy && isTwo ? 0x07 : 0x0f)) !== (isTwo ? 2 : 0)) {
     throw malformed(`invalid flags for packet type ${type}`);
   }
 }
@@ -118,18 +119,28 @@ function propertiesOf(
   return version === 5 ? readProperties(reader, allowed) : noProperties;
 }
 
+export interface Protocol {
+  readonly version: Version;
+  /** MQTT 3.1, which is served like 3.1.1. */
+  readonly isLegacy: boolean;
+  /** The client is a broker that asks, in Mosquitto's way, for retain flags and for no echo of its own messages. */
+  readonly isBridge: boolean;
+}
+
 /** Reads the beginning of CONNECT. Returns null for a protocol level that is not supported. */
-export function readVersion(reader: PacketReader): Version | null {
+export function readProtocol(reader: PacketReader): Protocol | null {
   const name = reader.binary();
-  if (name !== "MQTT") {
-    throw malformed(
-      name === "MQIsdp"
-        ? 'older protocol "MQIsdp" not supported'
-        : 'expected connect packet with protocol name "MQTT"',
-    );
+  const isLegacy = name === "MQIsdp";
+  if (name !== "MQTT" && !isLegacy) {
+    throw malformed('expected connect packet with protocol name "MQTT"');
   }
   const level = reader.byte();
-  return level === 4 || level === 5 ? level : null;
+  if (level === 5 && !isLegacy) {
+    return { version: 5, isLegacy, isBridge: false };
+  }
+  return (level & ~bridgeFlag) === (isLegacy ? 3 : 4)
+    ? { version: 4, isLegacy, isBridge: level >= bridgeFlag }
+    : null;
 }
 
 /** Reads the rest of CONNECT. */

@@ -21,8 +21,8 @@ import { connack, pingResponse } from "../packet/server-packets.ts";
 import { isPublishableWill, type Operation, type Will } from "../store/operations.ts";
 import type { SessionStore } from "../store/session-store.ts";
 import type { StoredSession } from "../store/stored-session.ts";
-import { type ConnectTerms, serverLimits } from "./connect-terms.ts";
-import type { AdmittedClient, ClientLimits, Device } from "./device.ts";
+import { type ConnectTerms, noClientLimits, serverLimits } from "./connect-terms.ts";
+import type { AdmittedClient, ClientLimits, Device, FastPath } from "./device.ts";
 import type { ConnectedClient, MqttAccount } from "./mqtt-account.ts";
 import { grantedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
@@ -44,6 +44,7 @@ export class AcceptedClient implements Device, ConnectedClient {
   #will: Will | null;
   /** The session log has had a session for this connection: a persistent one, or one that only keeps the will. */
   #isLogged = false;
+  #fastPath: FastPath;
   #publisher: Publisher | null = null;
   #receiver: Receiver | null = null;
 
@@ -55,6 +56,10 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.#terms = terms;
     this.#expirySeconds = terms.expirySeconds;
     this.#will = terms.will;
+    // The fabric's packets depend on nothing but the message and the protocol version.
+    const { topicAliases, maxPacketBytes } = terms.limits;
+    const isPlain = topicAliases === 0 && maxPacketBytes === noClientLimits.maxPacketBytes;
+    this.#fastPath = isPlain ? "paused" : "never";
     this.connectedAtMillis = Math.round(session.deps.clock.wallMillis());
   }
 
@@ -80,6 +85,14 @@ export class AcceptedClient implements Device, ConnectedClient {
 
   end(code: ReasonCode, text?: string): void {
     this.session.end(code, text);
+  }
+
+  setFastPath(state: FastPath): void {
+    const { deps, connection, version } = this.session;
+    if (state !== this.#fastPath && this.#fastPath !== "never" && !connection.isClosed) {
+      this.#fastPath = state;
+      deps.sessions.fabric.mqtt.deliverAs(connection.slot, state === "on" ? version : 0);
+    }
   }
 
   /** The will is dropped, because it could arrive after the first messages of the new connection. */
@@ -184,7 +197,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     const packet = connack(
       version,
       reasonCode.success,
-      this.stored?.isResumed ?? false,
+      this.stored?.isResumed === true && !this.session.protocol.isLegacy,
       limits + (this.#terms?.overrides ?? ""),
     );
     if (packet === null || packet.length > this.limits.maxPacketBytes) {
@@ -220,7 +233,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     if (type === packetType.publish) {
       return this.#onPublish(reader);
     }
-    checkFlags(reader.first);
+    checkFlags(reader.first, this.session.protocol.isLegacy);
     switch (type) {
       case packetType.pubrel: {
         const packetId = reader.packetId();

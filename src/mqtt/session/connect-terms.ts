@@ -60,9 +60,6 @@ export function termsOfConnect(deps: MqttDeps, version: Version, connect: Connec
         : "invalid character in client ID",
     );
   }
-  if (connect.user === "" && version === 4) {
-    throw new PacketError(reasonCode.badCredentials, "empty user name not allowed");
-  }
   if (hasUnprintable(connect.user ?? "")) {
     throw new PacketError(reasonCode.badCredentials, "invalid character in user name");
   }

@@ -3,6 +3,7 @@
 import type { Admission } from "../../broker/admission/admission.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { Client } from "../../broker/session/client.ts";
+import type { Protocol } from "../packet/client-packets.ts";
 import type { ReasonCode, Version } from "../packet/codes.ts";
 import type { StoredSession } from "../store/stored-session.ts";
 import type { MqttAccount } from "./mqtt-account.ts";
@@ -21,6 +22,7 @@ export interface AdmittedClient extends Client {
   readonly connection: Connection;
   readonly admission: Admission;
   readonly version: Version;
+  readonly protocol: Protocol;
   /** Stops reading packets until `resume` has been called as often as this. The connection is closed if that takes too long. */
   wait(): void;
   /** `first` runs directly before the next packet is read. It requires that nothing else is waited for. */
@@ -28,6 +30,8 @@ export interface AdmittedClient extends Client {
   /** Closes the connection. A version 5 client is sent the code. `text` is logged. */
   end(code: ReasonCode, text?: string): void;
 }
+
+export type FastPath = "on" | "paused" | "never";
 
 export interface Device {
   readonly session: AdmittedClient;
@@ -37,4 +41,6 @@ export interface Device {
   readonly home: MqttAccount;
   /** Null for a clean session. */
   readonly stored: StoredSession | null;
+  /** Sets whether the fabric may write this client's common QoS 0 messages itself. After "never", other calls have no effect. */
+  setFastPath(state: FastPath): void;
 }

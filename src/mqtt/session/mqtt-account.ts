@@ -16,7 +16,7 @@ import { SessionStore } from "../store/session-store.ts";
 import { tickMillis } from "../store/session-timers.ts";
 import type { StoredSession } from "../store/stored-session.ts";
 import { retryMillis, StreamClient } from "../store/stream-client.ts";
-import { type OpenedStreams, openStreams } from "../store/streams.ts";
+import { growStreams, type OpenedStreams, openStreams } from "../store/streams.ts";
 import {
   apiPrefixOf,
   apiTimeoutMillis,
@@ -83,6 +83,7 @@ export class MqttAccount implements Disposable {
   /** "" until the streams have been found. */
   #logId = "";
   #isLookingUp = false;
+  #grownReplicas = 1;
 
   /** `onReset` is called when the streams were deleted or replaced. The caller then disposes of this object. */
   constructor(deps: MqttDeps, account: Account, streamAcks: StreamAcks, onReset: () => void) {
@@ -211,6 +212,7 @@ export class MqttAccount implements Disposable {
       const request = {
         streams: this.#streams,
         replicas: this.#deps.replicas(),
+        mayGrow: this.#deps.isLinked && this.#deps.options().streamReplicas <= 0,
         newLogId: uniqueId(this.#deps).slice(0, 12),
       };
       this.#streams.soon(() =>
@@ -229,7 +231,7 @@ export class MqttAccount implements Disposable {
       this.#logId = result.logId;
       this.streamAcks.open(this.#account).remote?.refresh();
       this.#load();
-    } else if (result.kind === "disabled") {
+    } else if (result.kind === "disabled" || this.#deps.lacksJetStream(this.#account)) {
       this.#earlyRetained.length = 0;
       this.#exchangeNotices("none");
       this.#admitWaiting(true);
@@ -279,6 +281,10 @@ export class MqttAccount implements Disposable {
             : client.end(reasonCode.serverUnavailable);
         }
       },
+      mayRetain: (subject) =>
+        deps.domainOf(this.#account.name) === null ||
+        !deps.hasRemoteStreams(this.#account) ||
+        deps.mayReachHub(this.#account, subject),
       isConnectedHere: (client) => this.clients.has(client),
       onWill: (will) => this.publishWill(will),
       onAppended: () => this.#notices?.announce(),
@@ -327,8 +333,20 @@ export class MqttAccount implements Disposable {
       : null;
   }
 
+  /** The streams may have been created before all servers had joined the cluster. */
+  #grow(): void {
+    const [replicas = 0, fallback] = this.#deps.replicas();
+    if (fallback === undefined && replicas > this.#grownReplicas) {
+      this.#grownReplicas = replicas;
+      growStreams(this.#streams, replicas, () => {
+        this.#grownReplicas = 1;
+      });
+    }
+  }
+
   #tick(store: SessionStore): void {
     store.timers.tick();
+    this.#grow();
     const owned = store.state.owned.get(this.server);
     if (owned === undefined) {
       return;

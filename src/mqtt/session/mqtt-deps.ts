@@ -13,6 +13,7 @@ import type { RowMessages } from "../message/row-messages.ts";
 import type { FrameBuffer } from "../packet/frame-buffer.ts";
 import type { CapturingStream } from "../store/capturing-streams.ts";
 import type { OnStored } from "../store/log-writer.ts";
+import type { RetainedMessages } from "../store/retained-messages.ts";
 
 const defaultApiTimeoutMillis = 5000;
 
@@ -35,8 +36,12 @@ export interface MqttServerDeps {
   localStreamOn(account: Account, subject: string): CapturingStream | null;
   /** Whether the account's MQTT streams are in a JetStream that this server is not part of. */
   hasRemoteStreams(account: Account): boolean;
+  /** Whether the cluster is known to have no JetStream for the account. It then does not reply to API requests. */
+  lacksJetStream(account: Account): boolean;
   /** False if the account's links to its hub deny the subject. */
   mayReachHub(account: Account, subject: string): boolean;
+  /** Calls back when the other servers of the cluster have processed this server's subscription interest, or have not replied. */
+  flushRoutes(onDone: () => void): void;
   /** The numbers of replicas to try for a new stream, in order. */
   replicas(): readonly number[];
 }
@@ -45,6 +50,8 @@ export interface MqttDeps extends MqttServerDeps {
   readonly sessions: SessionDeps;
   readonly rows: RowMessages;
   readonly frames: FrameBuffer;
+  /** Returns the retained messages of an account, if this server has opened them. */
+  retainedOf(account: string): RetainedMessages | undefined;
   /** Makes the acknowledgement of the message that this connection is publishing wait for one more write, if there is one. */
   awaitWrite(origin: SlotIndex): OnStored | undefined;
 }

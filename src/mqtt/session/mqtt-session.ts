@@ -25,7 +25,13 @@ import { goQuote } from "../../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import { opKind, type PendingOp } from "../../wasm/fabric.ts";
-import { checkClientType, checkFlags, readConnect, readVersion } from "../packet/client-packets.ts";
+import {
+  checkClientType,
+  checkFlags,
+  type Protocol,
+  readConnect,
+  readProtocol,
+} from "../packet/client-packets.ts";
 import {
   PacketError,
   packetType,
@@ -38,7 +44,6 @@ import type { PacketReader } from "../packet/packet-reader.ts";
 import { connack, disconnect } from "../packet/server-packets.ts";
 import type { OnStored } from "../store/log-writer.ts";
 import { AcceptedClient } from "./accepted-client.ts";
-import { codeOfReason, reasonOfCode } from "./close-reasons.ts";
 import { type ConnectTerms, credentialsOf, termsOfConnect } from "./connect-terms.ts";
 import type { AdmittedClient } from "./device.ts";
 import type { MqttAccount } from "./mqtt-account.ts";
@@ -57,6 +62,48 @@ const waitFactor = 3;
 
 const slotFlags: ConnectOptions = { ...connectDefaults, verbose: false, pedantic: false };
 
+/** The broker's reasons for closing a connection, with their reason codes. In each direction, the first row that matches applies. */
+const closeReasons: readonly (readonly [ClosedReason, ReasonCode])[] = [
+  [closedReason.protocolViolation, reasonCode.protocolError],
+  [closedReason.authenticationViolation, reasonCode.notAuthorized],
+  [closedReason.authenticationViolation, reasonCode.badCredentials],
+  [closedReason.authenticationViolation, reasonCode.badAuthenticationMethod],
+  [closedReason.authenticationTimeout, reasonCode.notAuthorized],
+  [closedReason.authenticationExpired, reasonCode.notAuthorized],
+  [closedReason.revocation, reasonCode.notAuthorized],
+  [closedReason.missingAccount, reasonCode.notAuthorized],
+  [closedReason.proxyRequired, reasonCode.notAuthorized],
+  [closedReason.proxyNotTrusted, reasonCode.notAuthorized],
+  [closedReason.tlsHandshakeError, reasonCode.notAuthorized],
+  [closedReason.badClientProtocolVersion, reasonCode.unsupportedVersion],
+  [closedReason.staleConnection, reasonCode.keepaliveTimeout],
+  [closedReason.duplicateClientId, reasonCode.sessionTakenOver],
+  [closedReason.duplicateClientId, reasonCode.connectionRateExceeded],
+  [closedReason.maxPayloadExceeded, reasonCode.packetTooLarge],
+  [closedReason.maxControlLineExceeded, reasonCode.invalidTopic],
+  [closedReason.receiveMaximumExceeded, reasonCode.receiveMaximumExceeded],
+  [closedReason.quotaExceeded, reasonCode.quotaExceeded],
+  [closedReason.maxConnectionsExceeded, reasonCode.quotaExceeded],
+  [closedReason.maxAccountConnectionsExceeded, reasonCode.quotaExceeded],
+  [closedReason.maxSubscriptionsExceeded, reasonCode.quotaExceeded],
+  [closedReason.serverShutdown, reasonCode.serverShuttingDown],
+  [closedReason.storageUnavailable, reasonCode.serverUnavailable],
+  [closedReason.kicked, reasonCode.administrativeAction],
+];
+
+/** Returns null if the client is not told anything. */
+function codeOfReason(reason: ClosedReason): ReasonCode | null {
+  return closeReasons.find(([known]) => known === reason)?.[1] ?? null;
+}
+
+function reasonOfCode(code: ReasonCode): ClosedReason {
+  const isViolation = code === reasonCode.invalidTopic;
+  return (
+    (isViolation ? null : closeReasons.find(([, known]) => known === code)?.[0]) ??
+    closedReason.protocolViolation
+  );
+}
+
 export interface MqttSessionDeps extends MqttDeps {
   homeOf(account: Account): MqttAccount | null;
   /** The time allowed for CONNECT and its authentication. */
@@ -70,7 +117,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   readonly decoder: PacketInput;
   account: Account;
   permissionSet: PermissionSet | null = null;
-  version: Version = 4;
+  protocol: Protocol = { version: 4, isLegacy: false, isBridge: false };
   mqttClient = "";
   isAnnounced = false;
   maxPacketBytes: number = maxConnectBytes;
@@ -93,6 +140,10 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
 
   get kind(): "mqtt" {
     return "mqtt";
+  }
+
+  get version(): Version {
+    return this.protocol.version;
   }
 
   get countsAgainst(): "maxConnections" {
@@ -238,14 +289,14 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
       return this.#accepted.onPacket(reader);
     }
     checkFlags(reader.first);
-    const version = readVersion(reader);
+    const protocol = readProtocol(reader);
     this.#hasVersion = true;
-    if (version === null) {
+    if (protocol === null) {
       throw new PacketError(reasonCode.unsupportedVersion, "unacceptable protocol version");
     }
-    this.version = version;
-    const connect = readConnect(reader, version);
-    const terms = termsOfConnect(this.deps, version, connect);
+    this.protocol = protocol;
+    const connect = readConnect(reader, protocol.version);
+    const terms = termsOfConnect(this.deps, protocol.version, connect);
     this.mqttClient = readableText(terms.clientId);
     this.deps.sessions.keepalive.onConnect(this.connection);
     this.#waits += 1;

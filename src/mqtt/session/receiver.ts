@@ -46,24 +46,29 @@ export class Receiver implements Subscriber {
   }
 
   deliver(row: PassingMessage): void {
-    const isQueued =
-      this.#device.stored !== null && !this.subscriptions.hadQos0 && isPlainQos1(row);
-    if (isQueued || isCopy(row)) {
+    const isPersistent = this.#device.stored !== null;
+    if (isCopy(row)) {
+      return;
+    }
+    if (isPersistent && this.subscriptions.areSimple && isPlainQos1(row)) {
+      this.sender.expect();
       return;
     }
     const message = this.#device.session.deps.rows.read(row);
     const terms = this.subscriptions.termsFor(row, message);
     if (terms !== null) {
       this.#replay?.onLive(message);
-      if (terms.qos === 0 || this.#device.stored === null) {
+      if (terms.qos === 0 || !isPersistent) {
         this.sender.send(message, terms);
+      } else if (terms.queue === "") {
+        this.sender.expect();
       }
     }
   }
 
   onSubscribe({ packetId, id, filters }: Subscribe): void {
-    const { stored, home } = this.#device;
-    const { version, deps } = this.#device.session;
+    const { stored } = this.#device;
+    const { version, protocol, deps } = this.#device.session;
     const maxQos = deps.options().downgradesQos2Subscribe ? 1 : 2;
     const accepted: Subscription[] = [];
     const retained: Subscription[] = [];
@@ -73,11 +78,12 @@ export class Receiver implements Subscriber {
         return reasonCode.invalidFilter;
       }
       const qos = lowerQos(qosIn(options), maxQos);
+      const isBridged = protocol.isBridge && interest.queue === "";
       const subscription = {
         subject: interest.subject,
         queue: interest.queue,
         filter,
-        options: (options & keptOptions) | qos,
+        options: (isBridged ? keptOptions : options & keptOptions) | qos,
         id,
       };
       const isNew = this.subscriptions.get(filter) === null;
@@ -107,15 +113,28 @@ export class Receiver implements Subscriber {
       options,
       id,
     }));
-    this.#store(operations, () => {
+    const onReady = (): void => {
       for (const subscription of accepted) {
         this.subscriptions.put(subscription);
       }
       const packet = suback(version, packetId, codes);
-      if (retained.length === 0 || home.store === null) {
+      if (retained.length === 0) {
         this.#device.session.connection.write(packet);
       } else {
         this.#replayRetained(retained, packet);
+      }
+    };
+    this.#store(operations, deps.isLinked ? () => this.#advertise(onReady) : onReady);
+  }
+
+  /** Calls back when the other servers of the cluster know the subscriptions. No packet is read meanwhile. */
+  #advertise(onDone: () => void): void {
+    const { session } = this.#device;
+    session.wait();
+    session.deps.flushRoutes(() => {
+      if (!session.connection.isClosed) {
+        onDone();
+        session.resume();
       }
     });
   }

@@ -1,9 +1,10 @@
 // Sends the retained messages for a client's new subscriptions, one page at a time and no faster than the client takes them.
 
-import { readableText } from "../../base/byte-text.ts";
+import { byteTextOf, readableText } from "../../base/byte-text.ts";
+import { type ShadowSpec, shadowsFor, shownSubject } from "../../broker/imports/stream-imports.ts";
 import type { Message } from "../message/message.ts";
 import { type Subscription, termsOf } from "../message/subscription.ts";
-import { patternsOf } from "../message/topics.ts";
+import { isHiddenFrom, patternsOf } from "../message/topics.ts";
 import { reasonCode } from "../packet/codes.ts";
 import { firstPage, type RetainedCursor, type RetainedPage } from "../store/retained-messages.ts";
 import { retryMillis } from "../store/stream-client.ts";
@@ -19,7 +20,11 @@ export const maxReplacedSubjects = 100_000;
 
 interface Job {
   readonly subscription: Subscription;
+  /** The account that has the messages, and their pattern in it. */
+  readonly account: string;
   readonly pattern: string;
+  /** Null in the client's own account. */
+  readonly shadow: ShadowSpec | null;
   cursor: RetainedCursor;
 }
 
@@ -48,13 +53,21 @@ export class RetainedReplay {
 
   /** The device must be waiting. It continues when the replay has ended or turns out to be longer than a page. */
   add(subscriptions: readonly Subscription[], suback: Uint8Array): void {
+    const { name, streamImports } = this.#deps.device.session.account;
     for (const subscription of subscriptions) {
-      for (const pattern of patternsOf(subscription.subject)) {
-        this.#jobs.set(`${subscription.filter}\0${pattern}`, {
-          subscription,
-          pattern,
-          cursor: firstPage,
-        });
+      for (const own of patternsOf(subscription.subject)) {
+        for (const [at, shadow] of [
+          null,
+          ...shadowsFor(readableText(own), streamImports),
+        ].entries()) {
+          this.#jobs.set(`${subscription.filter}\0${own}\0${at}`, {
+            subscription,
+            account: shadow?.exporter ?? name,
+            pattern: shadow === null ? own : byteTextOf(shadow.subject),
+            shadow,
+            cursor: firstPage,
+          });
+        }
       }
     }
     this.#suback = suback;
@@ -74,23 +87,23 @@ export class RetainedReplay {
 
   #step(): void {
     const { device, subscriptions } = this.#deps;
-    const { home } = device;
     const { connection, deps } = device.session;
     if (connection.isClosed) {
       return;
     }
     const [key, job] = this.#jobs.entries().next().value ?? [];
+    const retained = job && deps.retainedOf(job.account);
     if (key === undefined || job === undefined) {
       this.#release();
       this.#deps.onFinished();
-    } else if (subscriptions.get(job.subscription.filter) === null) {
+    } else if (retained === undefined || subscriptions.get(job.subscription.filter) === null) {
       this.#jobs.delete(key);
       deps.timers.endOfTurn(() => this.#step());
     } else if (this.#isBacklogged) {
       this.#release();
       deps.timers.after(pollMillis, () => this.#step());
     } else {
-      home.store?.retained.read(job.pattern, job.cursor, (page) => this.#onPage(key, job, page));
+      retained.read(job.pattern, job.cursor, (page) => this.#onPage(key, job, page));
     }
   }
 
@@ -129,7 +142,10 @@ export class RetainedReplay {
       this.#acknowledge();
     }
     for (const message of messages) {
-      this.#send(message, job.subscription);
+      const subject = job.shadow ? shownSubject(job.shadow, message.subject) : message.subject;
+      if (!isHiddenFrom(job.subscription.subject, subject)) {
+        this.#send({ ...message, subject }, job.subscription);
+      }
     }
     job.cursor = { next, isDense };
     this.#hasSent ||= messages.length > 0;

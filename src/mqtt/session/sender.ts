@@ -2,6 +2,7 @@
 // order and within the client's window. They are sent again only when the session is resumed.
 
 import { readableText } from "../../base/byte-text.ts";
+import type { Clock } from "../../ports/clock.ts";
 import {
   type Delivery,
   DeliveryQueue,
@@ -25,8 +26,6 @@ import {
 import { acknowledgement } from "../packet/server-packets.ts";
 import type { Collector } from "../store/session-store.ts";
 import type { Device } from "./device.ts";
-import { leaveFastPath } from "./fast-path.ts";
-import { OpenRequests } from "./open-requests.ts";
 
 const defaultMaxAckPending = 1024;
 /** No further message is sent from the queue while this many bytes are unacknowledged. */
@@ -34,6 +33,18 @@ export const maxInFlightBytes: number = 4 * 1024 * 1024;
 /** The most topic aliases that the server assigns on one connection, and the longest topic that gets one. */
 export const maxOutgoingAliases = 256;
 const longestAliasedTopic = 512;
+
+/** QoS 0 messages wait for earlier QoS 1 and 2 messages until either of these limits is reached. */
+export const maxOrderingMillis = 1000;
+export const maxOrderingBytes: number = 4 * 1024 * 1024;
+const delayedOverheadBytes = 256;
+
+/** A QoS 0 message that is sent when the deliveries before the number `due` have been. */
+interface Delayed {
+  readonly message: Message;
+  readonly terms: Terms;
+  readonly due: number;
+}
 
 interface InFlight {
   readonly number: number;
@@ -53,6 +64,11 @@ export class Sender implements Collector {
   #next: number;
   /** Deliveries of a persistent session that are finished but not yet submitted to the log. */
   #finished: number[] = [];
+  /** The end of the queue once the session log has added the messages that were seen on their way. */
+  #expected = 0;
+  readonly #delayed: Delayed[] = [];
+  #delayedBytes = 0;
+  #delayTimer: Disposable | null = null;
   #aliases: Map<string, number> | null = null;
   #requests: OpenRequests | null = null;
 
@@ -73,7 +89,7 @@ export class Sender implements Collector {
 
   get requests(): OpenRequests {
     this.#requests ??= new OpenRequests(this.#device.session.deps.clock);
-    leaveFastPath(this.#device);
+    this.#device.setFastPath("never");
     return this.#requests;
   }
 
@@ -81,7 +97,7 @@ export class Sender implements Collector {
   send(message: Message, terms: Terms): void {
     const { deps } = this.#device.session;
     if (terms.qos === 0) {
-      this.#write(message, terms, 0, false);
+      this.#sendInOrder(message, terms);
     } else if (this.queue.isFull(true)) {
       this.#device.session.end(
         reasonCode.quotaExceeded,
@@ -97,11 +113,58 @@ export class Sender implements Collector {
     const { queue } = this;
     this.#next = Math.max(this.#next, queue.first);
     while (this.#next < queue.end && this.#hasSpace) {
+      this.#sendDelayed(this.#next);
       const number = this.#next++;
       const delivery = queue.at(number);
       if (delivery !== null && !this.#begin(delivery, number)) {
         this.#finish(number);
       }
+    }
+    this.#sendDelayed(this.#next);
+    this.#device.setFastPath(this.#next < Math.max(this.#expected, queue.end) ? "paused" : "on");
+  }
+
+  /** A message has been published that the session log will queue for this client. */
+  expect(): void {
+    this.#expected = Math.max(this.#expected, this.queue.end) + 1;
+    this.#device.setFastPath("paused");
+  }
+
+  #sendInOrder(message: Message, terms: Terms): void {
+    const { deps } = this.#device.session;
+    const due = Math.max(this.#expected, this.queue.end);
+    if (due <= this.#next) {
+      this.#write(message, terms, 0, false);
+      return;
+    }
+    this.#delayed.push({ message: deps.rows.keep(message), terms, due });
+    this.#delayedBytes += delayedOverheadBytes + messageBytes(message);
+    this.#delayTimer ??= deps.timers.after(maxOrderingMillis, () => this.#giveUpOrder());
+    if (this.#delayedBytes >= maxOrderingBytes) {
+      this.#giveUpOrder();
+    }
+  }
+
+  /** The log has no quorum or dropped an expected message, or the client does not acknowledge. */
+  #giveUpOrder(): void {
+    this.#expected = 0;
+    this.#sendDelayed(Number.POSITIVE_INFINITY);
+    this.sendQueued();
+  }
+
+  #sendDelayed(next: number): void {
+    const first = this.#delayed[0];
+    if (first !== undefined && first.due <= next) {
+      const end = this.#delayed.findIndex(({ due }) => due > next);
+      for (const { message, terms } of this.#delayed.splice(0, end < 0 ? Infinity : end)) {
+        this.#delayedBytes -= delayedOverheadBytes + messageBytes(message);
+        this.#write(message, terms, 0, false);
+      }
+      this.#delayTimer?.[Symbol.dispose]();
+      this.#delayTimer =
+        end < 0
+          ? null
+          : this.#device.session.deps.timers.after(maxOrderingMillis, () => this.#giveUpOrder());
     }
   }
 
@@ -281,9 +344,73 @@ export class Sender implements Collector {
   }
 
   close(): void {
+    this.#delayTimer?.[Symbol.dispose]();
     if (this.#device.stored === null) {
       this.queue.clear();
     }
     this.submitCollected();
+  }
+}
+
+/** The most response topics that are remembered for one connection. */
+export const maxOpenRequests = 1024;
+const longestRememberedBytes = 1024;
+/** A request without a reply is forgotten after this time. */
+const requestLifetimeMillis = 30_000;
+
+interface Open {
+  /** Null if more than one request was open at once. */
+  readonly correlation: string | null;
+  readonly atMillis: number;
+  count: number;
+}
+
+/**
+ * Remembers the correlation data of a client's requests, because a NATS service replies without it. The data is restored only
+ * while one request with that response topic is open, since replies to several may arrive in any order.
+ */
+class OpenRequests {
+  readonly #clock: Clock;
+  /** By reply subject, oldest first. */
+  readonly #open: Map<string, Open> = new Map();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  add(reply: string, correlation: string): void {
+    const former = this.#find(reply);
+    const atMillis = former?.atMillis ?? this.#clock.monotonicMillis();
+    if (this.#open.size >= maxOpenRequests) {
+      this.#open.delete(this.#open.keys().next().value ?? "");
+    }
+    if (reply.length + correlation.length <= longestRememberedBytes) {
+      this.#open.set(reply, {
+        correlation: former === null ? correlation : null,
+        atMillis,
+        count: (former?.count ?? 0) + 1,
+      });
+    }
+  }
+
+  /** Counts a message on this subject as a reply, and returns the correlation data of its request if that is certain. */
+  takeCorrelation(subject: string): string | null {
+    const open = this.#find(subject);
+    if (open !== null && --open.count === 0) {
+      this.#open.delete(subject);
+    }
+    return open?.correlation ?? null;
+  }
+
+  #find(reply: string): Open | null {
+    const open = this.#open.get(reply);
+    if (
+      open !== undefined &&
+      this.#clock.monotonicMillis() - open.atMillis > requestLifetimeMillis
+    ) {
+      this.#open.delete(reply);
+      return null;
+    }
+    return open ?? null;
   }
 }

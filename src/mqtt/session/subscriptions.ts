@@ -9,12 +9,10 @@ import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { SubscriptionRef } from "../../wasm/fabric.ts";
 import type { Message } from "../message/message.ts";
-import { SmallMap } from "../message/small-map.ts";
 import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
 import { internalPrefix, isHiddenFrom, patternsOf } from "../message/topics.ts";
 import { qosIn, type ReasonCode, reasonCode } from "../packet/codes.ts";
 import type { Device } from "./device.ts";
-import { enterFastPath, leaveFastPath } from "./fast-path.ts";
 
 /** The most filters of one client, unless max_subscriptions is lower. */
 export const maxClientFilters = 100_000;
@@ -28,8 +26,7 @@ interface Active {
 }
 
 export class Subscriptions {
-  /** Whether any subscription of this connection was granted QoS 0. */
-  hadQos0 = false;
+  #hadSpecial = false;
   readonly #device: Device;
   readonly #receiver: number;
   readonly #byFilter: SmallMap<string, Active> = new SmallMap();
@@ -42,12 +39,17 @@ export class Subscriptions {
   constructor(device: Device, subscriber: Subscriber) {
     this.#device = device;
     this.#receiver = device.session.deps.broker.router.register(subscriber);
-    enterFastPath(device);
+    device.setFastPath("on");
   }
 
   /** Called after the slot has been closed. */
   close(): void {
     this.#device.session.deps.broker.router.release(this.#receiver);
+  }
+
+  /** Whether each row of a QoS 1 message stands for exactly one QoS 1 delivery. */
+  get areSimple(): boolean {
+    return !this.#hadSpecial && this.#overlapping === null;
   }
 
   get(filter: string): Subscription | null {
@@ -59,9 +61,10 @@ export class Subscriptions {
     const { permissionSet, admission, account } = this.#device.session;
     const { filter, subject, queue } = subscription;
     const known = this.#byFilter.get(filter);
-    this.hadQos0 ||= qosIn(subscription.options) === 0;
+    this.#hadSpecial ||=
+      qosIn(subscription.options) === 0 || queue !== "" || isNoLocal(subscription);
     if (subscription.id !== 0) {
-      leaveFastPath(this.#device);
+      this.#device.setFastPath("never");
     }
     if (known !== undefined) {
       known.subscription = subscription;
@@ -207,4 +210,42 @@ export class Subscriptions {
 function covers({ subscription, refs }: Active, subject: string): boolean {
   const [, parent] = patternsOf(subscription.subject);
   return parent === undefined || refs.length > 1 || !collide(parent, subject);
+}
+
+/** A map that needs little memory while it has one entry, as the subscriptions of most devices have. A Map takes about 400 bytes. */
+export class SmallMap<Key, Value extends object> {
+  #key: Key | null = null;
+  #value: Value | undefined = undefined;
+  /** Holds all entries once there has been a second one. */
+  #map: Map<Key, Value> | null = null;
+
+  get size(): number {
+    return this.#map?.size ?? (this.#value === undefined ? 0 : 1);
+  }
+
+  get(key: Key): Value | undefined {
+    return this.#key === key ? this.#value : this.#map?.get(key);
+  }
+
+  set(key: Key, value: Value): void {
+    if (this.#key !== null && this.#value !== undefined) {
+      this.#map = new Map([[this.#key, this.#value]]);
+      this.#setOnly(null, undefined);
+    }
+    this.#map === null ? this.#setOnly(key, value) : this.#map.set(key, value);
+  }
+
+  delete(key: Key): void {
+    this.#key === key ? this.#setOnly(null, undefined) : this.#map?.delete(key);
+  }
+
+  /** In the order of insertion. */
+  values(): Iterable<Value> {
+    return this.#map?.values() ?? (this.#value === undefined ? [] : [this.#value]);
+  }
+
+  #setOnly(key: Key | null, value: Value | undefined): void {
+    this.#key = key;
+    this.#value = value;
+  }
 }

@@ -40,6 +40,8 @@ const header = {
 export interface RetainedDeps {
   readonly streams: StreamClient;
   readonly clock: Clock;
+  /** False if the stream is behind a leaf node link that denies the subject. */
+  mayRetain(subject: string): boolean;
   onRejected(description: string): void;
   onTrouble(): void;
 }
@@ -109,6 +111,11 @@ export class RetainedMessages {
   #send(write: Write): void {
     const { streams, clock } = this.#deps;
     const { message } = write;
+    if (!this.#deps.mayRetain(message.subject)) {
+      this.#deps.onRejected("its subject may not be exported to the hub");
+      this.#finish(write, true);
+      return;
+    }
     streams.publish(
       retainedPrefix + message.subject,
       message.payload,

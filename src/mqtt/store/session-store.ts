@@ -45,6 +45,7 @@ export interface SessionStoreDeps {
   onChanged(session: StoredSession): void;
   /** The state was loaded again, so no connection's session object is valid any more. */
   onReplaced(): void;
+  mayRetain(subject: string): boolean;
   isConnectedHere(client: string): boolean;
   onWill(will: Will): void;
   /** This server has appended to the log. */

@@ -4,6 +4,7 @@ import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { Message } from "../message/message.ts";
 import { RecentResults } from "../message/recent-results.ts";
 import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
+import { subscriptionOption } from "../packet/client-packets.ts";
 import { qosIn } from "../packet/codes.ts";
 import type { StoredSession } from "./stored-session.ts";
 
@@ -19,6 +20,9 @@ export class StoredInterest {
   readonly #matches: RecentResults<readonly Group[]> = new RecentResults((subject) =>
     this.#index.matchTopic(subject),
   );
+  /** The QoS 0 subscriptions that add an identifier or the retain flag to a delivery which another subscription causes. */
+  readonly #decorating: PatternTrie<Group> = new PatternTrie();
+  readonly #decoratingGroups: Map<string, Group> = new Map();
   /** By filter. */
   readonly #groups: Map<string, Group> = new Map();
   readonly #onGroup: (group: Group, exists: boolean) => void;
@@ -29,11 +33,15 @@ export class StoredInterest {
   }
 
   add(session: StoredSession, subscription: Subscription): void {
-    const { filter, subject, queue, options } = subscription;
+    const { filter, subject, queue, options, id } = subscription;
     if (qosIn(options) === 0) {
       this.remove(session, filter);
+      if (queue === "" && (id !== 0 || (options & subscriptionOption.retainAsPublished) !== 0)) {
+        this.#addDecorating(session, subscription);
+      }
       return;
     }
+    this.#removeDecorating(session, filter);
     let group = this.#groups.get(filter);
     if (group === undefined) {
       group = { subject, queue, members: new Map() };
@@ -46,7 +54,27 @@ export class StoredInterest {
     group.members.set(session, subscription);
   }
 
+  #addDecorating(session: StoredSession, subscription: Subscription): void {
+    const { filter, subject } = subscription;
+    let group = this.#decoratingGroups.get(filter);
+    if (group === undefined) {
+      group = { subject, queue: "", members: new Map() };
+      this.#decoratingGroups.set(filter, group);
+      this.#decorating.add(subject, group);
+    }
+    group.members.set(session, subscription);
+  }
+
+  #removeDecorating(session: StoredSession, filter: string): void {
+    const group = this.#decoratingGroups.get(filter);
+    if (group?.members.delete(session) && group.members.size === 0) {
+      this.#decoratingGroups.delete(filter);
+      this.#decorating.remove(group.subject, group);
+    }
+  }
+
   remove(session: StoredSession, filter: string): void {
+    this.#removeDecorating(session, filter);
     const group = this.#groups.get(filter);
     if (group?.members.delete(session) && group.members.size === 0) {
       this.#groups.delete(filter);
@@ -99,35 +127,51 @@ export class StoredInterest {
   ): void {
     const groups = this.#matches.of(message.subject);
     const only = groups.length === 1 ? groups[0] : undefined;
-    if (only?.queue !== "") {
-      this.#selectAmong(groups, message, from, served, onReceiver);
+    if (only?.queue !== "" || !this.#decorating.isEmpty) {
+      this.#selectUnshared(groups, message, from, onReceiver);
+      this.#selectShared(groups, message, served, onReceiver);
       return;
     }
     only.members.forEach((subscription, session) => {
-      if (!isNoLocal(subscription) || session.client !== from) {
+      if (applies(subscription, session, from)) {
         onReceiver(session, termsOf(message, subscription));
       }
     });
   }
 
-  #selectAmong(
+  #selectUnshared(
     groups: readonly Group[],
     message: Message,
     from: string,
-    served: readonly string[],
     onReceiver: (session: StoredSession, terms: Terms) => void,
   ): void {
     const merged = new Map<StoredSession, Terms>();
     for (const { members } of groups.filter(({ queue }) => queue === "")) {
       for (const [session, subscription] of members) {
-        if (!isNoLocal(subscription) || session.client !== from) {
+        if (applies(subscription, session, from)) {
           merged.set(session, termsOf(message, subscription, merged.get(session)));
         }
       }
     }
-    for (const [session, terms] of merged) {
+    const decorating = merged.size === 0 ? [] : this.#decorating.matchTopic(message.subject);
+    for (let [session, terms] of merged) {
+      for (const { members } of decorating) {
+        const subscription = members.get(session);
+        terms =
+          subscription && applies(subscription, session, from)
+            ? termsOf(message, subscription, terms)
+            : terms;
+      }
       onReceiver(session, terms);
     }
+  }
+
+  #selectShared(
+    groups: readonly Group[],
+    message: Message,
+    served: readonly string[],
+    onReceiver: (session: StoredSession, terms: Terms) => void,
+  ): void {
     const shared = groups
       .filter(({ queue }) => queue !== "")
       .sort((one, other) => (one.queue < other.queue ? -1 : 1));
@@ -140,6 +184,10 @@ export class StoredInterest {
       }
     }
   }
+}
+
+function applies(subscription: Subscription, { client }: StoredSession, from: string): boolean {
+  return !isNoLocal(subscription) || client !== from;
 }
 
 /** Within a shared group, a connected session comes first, then the shortest queue, then the fewest deliveries so far. */

@@ -1,14 +1,17 @@
 // Finds or creates the two streams of an account: the session log and the retained messages.
 
 import { isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
-import { mqttLogStream } from "../../subjects/reserved.ts";
+import { mqttLogStream, mqttRetainedPrefix } from "../../subjects/reserved.ts";
 import { internalPrefix } from "../message/topics.ts";
 import type { Reply, StreamClient } from "./stream-client.ts";
 
 export const logStream: string = mqttLogStream;
 /** The name, subjects and headers of this stream are those of nats-server. */
 export const retainedStream = "$MQTT_rmsgs";
-export const retainedPrefix: string = `${internalPrefix}rmsgs.`;
+export const retainedPrefix: string = mqttRetainedPrefix;
+
+/** The metadata key for the number of replicas that the server chose. */
+const defaultKey = "mqtt_default_replicas";
 
 const streamNotFound = 10059;
 const streamNameInUse = 10058;
@@ -26,6 +29,8 @@ export interface StreamsRequest {
   readonly streams: StreamClient;
   /** The numbers of replicas to try for a new stream, in order. */
   readonly replicas: readonly number[];
+  /** Whether the number of replicas is a default, which `growStreams` may raise. */
+  readonly mayGrow: boolean;
   /** The id for the log if it has to be created. */
   readonly newLogId: string;
 }
@@ -94,9 +99,13 @@ function ensure(
       onDone(found);
       return;
     }
+    const count = replicas[0] ?? 1;
+    const metadata = request.mayGrow
+      ? { ...config.metadata, [defaultKey]: `${count}` }
+      : config.metadata;
     streams.api(
       `STREAM.CREATE.${config.name}`,
-      { ...config, num_replicas: replicas[0] ?? 1 },
+      { ...config, metadata, num_replicas: count },
       (created) => {
         if (created.kind === "error" && created.code === streamNameInUse) {
           streams.api(`STREAM.INFO.${config.name}`, null, onDone);
@@ -111,6 +120,30 @@ function ensure(
       },
     );
   });
+}
+
+/** Raises the number of replicas of the streams that still have the default with which they were created. */
+export function growStreams(streams: StreamClient, replicas: number, onFailed: () => void): void {
+  for (const name of [logStream, retainedStream]) {
+    streams.api(`STREAM.INFO.${name}`, null, (found) => {
+      const config = configIn(found);
+      const metadata = isJsonObject(config["metadata"]) ? config["metadata"] : {};
+      const current = Number(config["num_replicas"]);
+      if (found.kind !== "ok") {
+        onFailed();
+      } else if (current < replicas && metadata[defaultKey] === `${current}`) {
+        streams.api(
+          `STREAM.UPDATE.${name}`,
+          {
+            ...config,
+            num_replicas: replicas,
+            metadata: { ...metadata, [defaultKey]: `${replicas}` },
+          },
+          (updated) => updated.kind === "ok" || onFailed(),
+        );
+      }
+    });
+  }
 }
 
 function configIn(reply: Reply): JsonObject {

@@ -1,5 +1,5 @@
-// Runs devices with persistent sessions against a cluster whose servers crash, lose power and are partitioned. Every message that
-// was acknowledged must reach every subscriber: in order, and with QoS 2 exactly once.
+// Runs devices with persistent sessions against a cluster whose servers crash, lose power, stall and are partitioned. Every message
+// that was acknowledged must reach every subscriber and the stream, with QoS 2 exactly once, and no will may outlast a reconnect.
 
 import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
@@ -71,7 +71,7 @@ class RunDevice {
     this.#isAccepted = false;
     this.#heardMillis = this.#world.outside.clock.monotonicMillis();
     wire.onPacket = (received) => this.#wire === wire && this.#onPacket(wire, received);
-    wire.send(hello(this.name, { expiry: 1 }));
+    wire.send(hello(this.name, { expiry: 1, will: { topic: `state/${this.name}`, flags: 0x20 } }));
   }
 
   #onPacket(wire: Wire, received: string): void {
@@ -83,6 +83,7 @@ class RunDevice {
       if (this.isSubscribed && received[2] === "\0") {
         this.problems.push(`${this.name} lost its session`);
       }
+      wire.send(publishPacket(`state/${this.name}`, "here", { retain: true }));
       wire.send(
         [...this.#unfinished.values(), this.isSubscribed ? "" : subscribePacket("run/+", 2)].join(
           "",
@@ -131,6 +132,10 @@ export class MqttRun {
 
   async play(): Promise<void> {
     const world = await MqttWorld.start("a cluster", "", "", this.#seed);
+    const stream = { name: "S", subjects: ["run.a", "run.b"], num_replicas: 3 };
+    const admin = await world.nats();
+    await world.request(admin, "$JS.API.STREAM.CREATE.S", stream);
+    admin.close();
     const devices = ["a", "b", "c", "d"].map(
       (name, at) => new RunDevice(world, name, 1 + (at % 2)),
     );
@@ -164,7 +169,13 @@ export class MqttRun {
           ),
       );
     await advance(60_000, false, () => missing().length === 0);
-    const problems = [...devices.flatMap((device) => device.problems), ...missing()];
+    // Long enough for the sessions of failed servers to be abandoned.
+    await advance(15_000, false);
+    const problems = [
+      ...devices.flatMap((device) => device.problems),
+      ...missing(),
+      ...(await storedProblems(world, devices)),
+    ];
     if (problems.length > 0 || devices.some(({ published }) => published === 0)) {
       throw new Error(problems.join("\n") || "a device published nothing");
     }
@@ -174,7 +185,7 @@ export class MqttRun {
   #fault({ servers }: MqttWorld): () => void {
     const { random, network, time } = servers.simulation;
     const at = random.below(3);
-    const kind = random.pick(["kill", "losePower", "blackout", "partition"] as const);
+    const kind = random.pick(["kill", "losePower", "blackout", "partition", "stall"] as const);
     const others = [0, 1, 2].filter((other) => other !== at);
     const stopped = kind === "blackout" ? [at, ...others] : [at];
     this.history.push(`${Math.round(time.monotonicMillis())} ${kind} ${at}`);
@@ -183,6 +194,11 @@ export class MqttRun {
         action(one);
       }
     };
+    if (kind === "stall") {
+      const machine = servers.simulation.machine(ip(at));
+      machine.freeze();
+      return () => machine.thaw();
+    }
     if (kind === "partition") {
       each(others, (other) => network.cut(ip(at), ip(other)));
       return () => each(others, (other) => network.heal(ip(at), ip(other)));
@@ -190,4 +206,27 @@ export class MqttRun {
     each(stopped, (one) => (kind === "kill" ? servers.kill(one) : servers.losePower(one)));
     return () => each(stopped, (one) => servers.start(one));
   }
+}
+
+/** The stream must have each message of the first two devices, with QoS 2 once, and no connected device may be retained as gone. */
+async function storedProblems(world: MqttWorld, devices: readonly RunDevice[]): Promise<string[]> {
+  const nats = await world.nats();
+  const { state } = await world.request(nats, "$JS.API.STREAM.INFO.S", { subjects_filter: ">" });
+  const { subjects } = state as { subjects: Record<string, number> };
+  const problems: string[] = [];
+  for (const { name, qos, published } of devices.slice(0, 2)) {
+    const stored = subjects[`run.${name}`] ?? 0;
+    if (stored < published || (qos === 2 && stored > published)) {
+      problems.push(`the stream has ${stored} of ${published} from ${name}`);
+    }
+  }
+  for (const { name } of devices) {
+    const { message } = await world.request(nats, "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs", {
+      last_by_subj: `$MQTT.rmsgs.state.${name}`,
+    });
+    if (atob((message as { data: string }).data) !== "here") {
+      problems.push(`${name} is retained as gone`);
+    }
+  }
+  return problems;
 }

@@ -17,8 +17,12 @@ async function watched(shape: "one server" | "a cluster") {
   const world = await MqttWorld.start(shape);
   const watcher = await world.connect("watcher", {}, 0);
   await world.say(watcher, subscribe("state"));
-  const retained = async (): Promise<string | undefined> =>
-    (await world.say(await world.connect("late", {}, 0), subscribe("state")))[1]?.slice(-4);
+  const retained = async (): Promise<string | undefined> => {
+    const late = await world.connect("late", {}, 0);
+    late.send(subscribe("state"));
+    await world.run(1000);
+    return late.take()[1]?.slice(-4);
+  };
   const seen = (): string[] => watcher.take().map((received) => received.slice(-4));
   /** Connects and publishes "here" without waiting for CONNACK. */
   const arrive = (fields: Hello, at: number): Wire => {

@@ -252,7 +252,9 @@ test("a server that was just cut off does not acknowledge a message for a subscr
   for (const other of [leader, (leader + 2) % 3]) {
     world.servers.simulation.network.cut(ip(cut), ip(other));
   }
-  expect(await world.say(to, subscribe("a", 1))).toEqual([ack(0x90, 1, "\x01")]);
+  to.send(subscribe("a", 1));
+  await world.servers.millisUntil(() => to.hasPackets);
+  expect(to.take()).toEqual([ack(0x90, 1, "\x01")]);
   expect(await world.say(from, message(2))).toEqual([]);
   world.servers.simulation.network.healAll();
   await world.run(5000);

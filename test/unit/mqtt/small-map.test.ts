@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { RecentResults } from "../../../src/mqtt/message/recent-results.ts";
-import { SmallMap } from "../../../src/mqtt/message/small-map.ts";
+import { SmallMap } from "../../../src/mqtt/session/subscriptions.ts";
 import { Dice } from "../../fuzz/delivery-dice.ts";
 
 test("a SmallMap behaves like a Map", () => {

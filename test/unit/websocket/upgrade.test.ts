@@ -210,3 +210,14 @@ describe("other client details in the request", () => {
     expect(isBrowser("Bun/1.4.5")).toBe(false);
   });
 });
+
+test.each([
+  ["/", "mqtt", true, "mqtt"],
+  ["/mqtt", "other, mqttv3.1", true, "mqttv3.1"],
+  ["/mqtt", "other", true, null],
+  ["/", "other", false, null],
+  ["/leafnode", "mqtt", false, null],
+])("a request for %s that offers %s is MQTT: %p", (path, offered, isMqtt, subprotocol) => {
+  const asked = request({ path, headers: { "sec-websocket-protocol": offered } });
+  expect(validateUpgrade(asked, open, true)).toMatchObject({ isMqtt, subprotocol });
+});
