@@ -137,7 +137,7 @@ export class LogCommitter implements Committer {
       onDone();
     } else {
       this.#awaitingApply.add(this.proposed, onDone);
-      this.#hurry();
+      this.#appendThisTurn();
     }
   }
 
@@ -214,12 +214,12 @@ export class LogCommitter implements Committer {
   }
 
   #addChange(change: FrequentChange): void {
-    this.#makeRoom();
+    this.#beforeChange();
     this.#changes.add(change);
     this.#view.addChange(change);
     this.proposed = ++this.#last;
     if (change.kind === "append") {
-      this.#hurry();
+      this.#appendThisTurn();
     }
   }
 
@@ -227,13 +227,13 @@ export class LogCommitter implements Committer {
     if (!this.#log.takesChanges) {
       return false;
     }
-    this.#makeRoom();
+    this.#beforeChange();
     this.#changes.addLedger(consumer, ledger);
     this.#last++;
     return true;
   }
 
-  #makeRoom(): void {
+  #beforeChange(): void {
     if (this.#changes.length >= maxChangesBytes) {
       this.appendChanges();
     }
@@ -242,7 +242,7 @@ export class LogCommitter implements Committer {
     }
   }
 
-  #hurry(): void {
+  #appendThisTurn(): void {
     if (!this.#isAwaited && this.#changes.length > 0) {
       this.#isAwaited = true;
       this.#log.wantAppend();
@@ -304,7 +304,7 @@ export class LogCommitter implements Committer {
       onDone();
     } else {
       this.#waiting.add(this.#last, onDone);
-      this.#hurry();
+      this.#appendThisTurn();
     }
   }
 }

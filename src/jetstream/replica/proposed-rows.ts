@@ -107,7 +107,7 @@ export class ProposedRows {
         this.#next[last] = row;
       }
       this.#lastRows[subject] = row;
-      if (!this.#isGone(row)) {
+      if (!this.#isRowRemoved(row)) {
         const count = this.#counts[subject] ?? 0;
         this.#firstRows[subject] = count === 0 ? row : (this.#firstRows[subject] ?? row);
         this.#counts[subject] = count + 1;
@@ -126,7 +126,7 @@ export class ProposedRows {
       return none;
     }
     const first = this.#firstRows[subject] ?? none;
-    const row = this.#isGone(first) ? this.nextRow(first) : first;
+    const row = this.#isRowRemoved(first) ? this.nextRow(first) : first;
     this.#firstRows[subject] = row;
     return row;
   }
@@ -134,7 +134,7 @@ export class ProposedRows {
   /** The next remaining row with the subject of this linked row, or `none`. */
   nextRow(row: number): number {
     let next = this.#next[row] ?? none;
-    while (next !== none && this.#isGone(next)) {
+    while (next !== none && this.#isRowRemoved(next)) {
       next = this.#next[next] ?? none;
     }
     return next;
@@ -146,14 +146,14 @@ export class ProposedRows {
       return 0;
     }
     let row = this.#lastRows[subject] ?? none;
-    while (this.#isGone(row)) {
+    while (this.#isRowRemoved(row)) {
       row = this.#previous[row] ?? none;
     }
     this.#lastRows[subject] = row;
     return this.sequences[row] ?? 0;
   }
 
-  #isGone(row: number): boolean {
+  #isRowRemoved(row: number): boolean {
     return row !== none && this.#isRemoved(this.sequences[row] ?? 0);
   }
 

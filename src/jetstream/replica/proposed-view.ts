@@ -111,7 +111,7 @@ export class ProposedView implements StagedView, RetentionView {
     this.#appliedSinceBuilt += changes;
     const max = Math.max(maxAppliedChanges, this.#proposedChanges * maxAppliedPerProposed);
     if (this.isEmpty) {
-      this.#rest();
+      this.#onEmptied();
     } else if (this.#appliedSinceBuilt > max) {
       this.#dropProjection();
     }
@@ -127,12 +127,12 @@ export class ProposedView implements StagedView, RetentionView {
     this.#proposedBytes = 0;
     this.#isEvicting = false;
     this.#ids.clear();
-    this.#rest();
+    this.#onEmptied();
   }
 
   /** Takes a message out of the view before its entry is proposed. Returns false if it does not exist. Throws UnreadableError. */
   evict(sequence: number, knownSubject: TextBytes | null): boolean {
-    this.#wake();
+    this.#beginIfEmpty();
     this.#isEvicting = true;
     const projection = this.#project();
     this.#hasRemovals = true;
@@ -143,7 +143,7 @@ export class ProposedView implements StagedView, RetentionView {
   endEvictions(): void {
     this.#isEvicting = false;
     if (this.isEmpty) {
-      this.#rest();
+      this.#onEmptied();
     }
   }
 
@@ -222,21 +222,21 @@ export class ProposedView implements StagedView, RetentionView {
     return first === 0 ? 0 : projection.costOf(first);
   }
 
-  #wake(): void {
+  #beginIfEmpty(): void {
     if (this.isEmpty) {
       this.#lastSequence = this.#stored.lastSequence;
       this.#hasOwnLastId = false;
     }
   }
 
-  #rest(): void {
+  #onEmptied(): void {
     this.#dropProjection();
     this.#countsSubjects = false;
     this.#hasRemovals = false;
   }
 
   #add(entry: StreamEntry): void {
-    this.#wake();
+    this.#beginIfEmpty();
     const before = this.proposedMessages;
     this.#hasRemovals ||= mayRemove(entry);
     if (entry.kind === "append") {

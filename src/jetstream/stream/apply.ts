@@ -91,7 +91,7 @@ export class Apply {
     const { state } = this.#store;
     const isNew = draft.sequence > state.lastSequence;
     if (isNew && draft.rollup === "all" && !draft.isUnwanted) {
-      removal.makeWay(draft.sequence);
+      removal.beforeFullRollup(draft.sequence);
     }
     // The IDs come first, because the run may replace its own messages.
     const ids = draft.hasId && view.windowMicros > 0 ? draft.total : 0;

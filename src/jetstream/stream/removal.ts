@@ -20,7 +20,7 @@ export class Removal {
   schedules: ScheduleTable | null = null;
   readonly #store: MessageStore;
   readonly #groups: FilterGroups;
-  readonly #gone: RemovedIds | null;
+  readonly #removedIds: RemovedIds | null;
   readonly #onUnfinished: (entry: PurgeEntry | RemoveEntry) => void;
   readonly #message: MessageView = new MessageView();
   readonly #subject: TextBytes = new TextBytes();
@@ -30,13 +30,13 @@ export class Removal {
   constructor(
     store: MessageStore,
     groups: FilterGroups,
-    gone: RemovedIds | null,
+    removedIds: RemovedIds | null,
     onUnfinished: (entry: PurgeEntry | RemoveEntry) => void,
   ) {
     this.#onUnfinished = onUnfinished;
     this.#store = store;
     this.#groups = groups;
-    this.#gone = gone;
+    this.#removedIds = removedIds;
   }
 
   one(entry: RemoveEntry): Removed {
@@ -45,8 +45,8 @@ export class Removal {
     const hasNoInterest = isAcknowledged && this.schedules === null;
     try {
       const isRemoved = hasNoInterest
-        ? this.#take(sequence, erases)
-        : this.#remove(sequence, erases);
+        ? this.#removeSilently(sequence, erases)
+        : this.#removeAndNotify(sequence, erases);
       return isRemoved ? 1 : 0;
     } catch (failure) {
       return this.#interrupted(failure, { ...entry }, messages);
@@ -74,7 +74,7 @@ export class Removal {
    * Called before a rollup of all subjects is stored. A large stream is purged first, because emptying it is a single bulk
    * operation.
    */
-  makeWay(sequence: number): void {
+  beforeFullRollup(sequence: number): void {
     if (this.#store.state.messages > maxIndividualNotifications) {
       this.purge("", sequence, false);
     }
@@ -97,7 +97,7 @@ export class Removal {
     const kept = isLast ? 1 : 0;
     try {
       let first = store.firstAbove(subject, kept);
-      while (first > 0 && first < sequence && this.#take(first, false)) {
+      while (first > 0 && first < sequence && this.#removeSilently(first, false)) {
         this.#notify(first, subject);
         first = store.firstAbove(subject, kept);
       }
@@ -115,7 +115,7 @@ export class Removal {
     const { messages } = this.#store.state;
     try {
       if (isAll(filter)) {
-        return this.#takeBelow(below);
+        return this.#removeSilentlyBelow(below);
       }
       return hasWildcard(filter)
         ? this.#clearMatching(new SubjectFilter([filter]), from, below)
@@ -139,7 +139,7 @@ export class Removal {
   #interrupted(failure: unknown, retry: PurgeEntry | RemoveEntry, messagesBefore: number): Removed {
     const result = unavailableOrRethrow(failure);
     if (this.#store.state.messages < messagesBefore) {
-      this.#gone?.removedMany();
+      this.#removedIds?.removedMany();
       this.notifyPurged(retry.kind === "purge" ? retry.filter : "");
     }
     this.#onUnfinished(retry);
@@ -150,9 +150,9 @@ export class Removal {
     return this.#groups.listenerCount > 0 || this.schedules !== null;
   }
 
-  #remove(sequence: number, erases: boolean): boolean {
+  #removeAndNotify(sequence: number, erases: boolean): boolean {
     if (!this.#hasListeners) {
-      return this.#take(sequence, erases);
+      return this.#removeSilently(sequence, erases);
     }
     const message = this.#message;
     const isRead = this.#store.read(sequence, message);
@@ -161,7 +161,7 @@ export class Removal {
       message.subjectStart,
       isRead ? message.subjectLength : 0,
     );
-    if (!this.#take(sequence, erases)) {
+    if (!this.#removeSilently(sequence, erases)) {
       return false;
     }
     if (isRead) {
@@ -175,7 +175,7 @@ export class Removal {
     let removed = 0;
     if (isFew) {
       while (state.messages > 0 && state.firstSequence < below) {
-        if (!this.#remove(state.firstSequence, false)) {
+        if (!this.#removeAndNotify(state.firstSequence, false)) {
           break;
         }
         removed++;
@@ -184,7 +184,7 @@ export class Removal {
       return removed;
     }
     const former = state.firstSequence;
-    removed = this.#takeBelow(below);
+    removed = this.#removeSilentlyBelow(below);
     if (below > state.lastSequence + 1) {
       this.#store.skipTo(below);
     }
@@ -232,7 +232,7 @@ export class Removal {
     let next = from;
     while (this.#store.next(wanted, next, message) && message.sequence < below) {
       next = message.sequence + 1;
-      removed += this.#take(message.sequence, false) ? 1 : 0;
+      removed += this.#removeSilently(message.sequence, false) ? 1 : 0;
     }
     return removed;
   }
@@ -244,7 +244,7 @@ export class Removal {
     let totals = this.#store.subjectTotals(subject);
     while (totals !== null && totals.first < below) {
       const sequence = totals.first;
-      if (!this.#take(sequence, false)) {
+      if (!this.#removeSilently(sequence, false)) {
         break;
       }
       removed++;
@@ -256,18 +256,18 @@ export class Removal {
     return removed;
   }
 
-  #take(sequence: number, erases: boolean): boolean {
-    const isGone = this.#store.remove(sequence, erases);
-    if (isGone) {
-      this.#gone?.removed(sequence);
+  #removeSilently(sequence: number, erases: boolean): boolean {
+    const isRemoved = this.#store.remove(sequence, erases);
+    if (isRemoved) {
+      this.#removedIds?.removed(sequence);
     }
-    return isGone;
+    return isRemoved;
   }
 
-  #takeBelow(below: number): number {
+  #removeSilentlyBelow(below: number): number {
     const removed = this.#store.removeBelow(below);
     if (removed > 0) {
-      this.#gone?.removedMany();
+      this.#removedIds?.removedMany();
     }
     return removed;
   }

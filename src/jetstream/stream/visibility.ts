@@ -5,8 +5,10 @@ import { TicketQueue } from "../../base/ticket-queue.ts";
 import type { ApiError } from "../api-error.ts";
 import type { OnStreamDone } from "./stream-access.ts";
 
-const noDoubles: Float64Array = new Float64Array(0);
-const noInts: Int32Array = new Int32Array(0);
+/** The ring has these four numbers for each append. */
+const field = { ticket: 0, sequence: 1, cost: 2, messages: 3 } as const;
+const fields = 4;
+const noRing: Float64Array = new Float64Array(0);
 const firstCapacity = 16;
 const keptCapacity = 16_384;
 
@@ -16,13 +18,10 @@ export class Visibility {
   waitingMessages = 0;
   /** The accounted size of the waiting messages. */
   waitingBytes = 0;
-  #tickets: Float64Array = noDoubles;
-  #sequences: Float64Array = noDoubles;
-  #costs: Float64Array = noDoubles;
-  #messages: Int32Array = noInts;
-  #mask = -1;
+  /** Its length is a power of two. `#first` is an offset in it, and `#used` is a length. */
+  #ring: Float64Array = noRing;
   #first = 0;
-  #count = 0;
+  #used = 0;
   readonly #waiting: TicketQueue<OnStreamDone> = new TicketQueue();
 
   constructor(lastSequence: number) {
@@ -31,15 +30,16 @@ export class Visibility {
 
   /** Records `messages` messages, ending at `sequence`, that were stored with this ticket. */
   stored(ticket: number, sequence: number, cost: number, messages = 1): void {
-    if (this.#count > this.#mask) {
-      this.#resize(Math.max(firstCapacity, (this.#mask + 1) * 2));
+    if (this.#used === this.#ring.length) {
+      this.#grow();
     }
-    const entry = (this.#first + this.#count) & this.#mask;
-    this.#tickets[entry] = ticket;
-    this.#sequences[entry] = sequence;
-    this.#costs[entry] = cost;
-    this.#messages[entry] = messages;
-    this.#count += 1;
+    const ring = this.#ring;
+    const at = (this.#first + this.#used) & (ring.length - 1);
+    ring[at + field.ticket] = ticket;
+    ring[at + field.sequence] = sequence;
+    ring[at + field.cost] = cost;
+    ring[at + field.messages] = messages;
+    this.#used += fields;
     this.waitingMessages += messages;
     this.waitingBytes += cost;
   }
@@ -51,16 +51,18 @@ export class Visibility {
   /** Advances to the durable ticket. Returns whether any message became visible. */
   release(durable: number): boolean {
     const before = this.visibleSequence;
-    while (this.#count > 0 && (this.#tickets[this.#first] ?? 0) <= durable) {
-      this.visibleSequence = this.#sequences[this.#first] ?? 0;
-      this.waitingMessages -= this.#messages[this.#first] ?? 0;
-      this.waitingBytes -= this.#costs[this.#first] ?? 0;
-      this.#first = (this.#first + 1) & this.#mask;
-      this.#count -= 1;
+    const ring = this.#ring;
+    while (this.#used > 0 && (ring[this.#first + field.ticket] ?? 0) <= durable) {
+      const at = this.#first;
+      this.visibleSequence = ring[at + field.sequence] ?? 0;
+      this.waitingMessages -= ring[at + field.messages] ?? 0;
+      this.waitingBytes -= ring[at + field.cost] ?? 0;
+      this.#first = (at + fields) & (ring.length - 1);
+      this.#used -= fields;
     }
-    if (this.#count === 0 && this.#mask >= keptCapacity) {
+    if (this.#used === 0 && ring.length > keptCapacity * fields) {
+      this.#ring = noRing;
       this.#first = 0;
-      this.#resize(firstCapacity);
     }
     return this.visibleSequence !== before;
   }
@@ -84,22 +86,14 @@ export class Visibility {
     this.abandon(error);
     this.waitingMessages = 0;
     this.waitingBytes = 0;
-    this.#count = 0;
+    this.#used = 0;
   }
 
-  #resize(capacity: number): void {
-    this.#tickets = this.#moved(new Float64Array(capacity), this.#tickets);
-    this.#sequences = this.#moved(new Float64Array(capacity), this.#sequences);
-    this.#costs = this.#moved(new Float64Array(capacity), this.#costs);
-    this.#messages = this.#moved(new Int32Array(capacity), this.#messages);
+  #grow(): void {
+    const full = this.#ring;
+    this.#ring = new Float64Array(Math.max(firstCapacity * fields, 2 * full.length));
+    this.#ring.set(full.subarray(this.#first));
+    this.#ring.set(full.subarray(0, this.#first), full.length - this.#first);
     this.#first = 0;
-    this.#mask = capacity - 1;
-  }
-
-  #moved<Column extends Float64Array | Int32Array>(to: Column, from: Column): Column {
-    for (let at = 0; at < this.#count; at++) {
-      to[at] = from[(this.#first + at) & this.#mask] ?? 0;
-    }
-    return to;
   }
 }

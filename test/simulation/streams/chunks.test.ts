@@ -1,9 +1,10 @@
 // Tests on whole servers, with their real stores and storage limits, that publishes give the same replies and the same stream
 // whether a client waits after each one or sends them in bursts.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { emptyAccount, unlimitedJetStream } from "../../../src/config/options/options.ts";
 import { goJson } from "../../../src/formats/go-json.ts";
+import { AccountResources } from "../../../src/jetstream/resources.ts";
 import { streamConfigJson } from "../../../src/jetstream/stream/config/stream-config-json.ts";
 import {
   type RandomPublish,
@@ -62,6 +63,8 @@ async function outcomeOf(
 }
 
 test.each(seeds(6))("bursts give what single publishes give: seed %i", async (seed) => {
+  // After a stream has shrunk, the other servers' late reports hold its space for a moment, so the outcome would depend on time.
+  using _ = spyOn(AccountResources.prototype, "setElsewhere").mockReturnValue();
   const random = new SimulatedRandom(seed);
   const replicas = seed % 3 === 0 ? 1 : 3;
   const config = { ...plainConfig, ...randomConfig(random), replicas };

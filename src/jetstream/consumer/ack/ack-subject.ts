@@ -8,8 +8,8 @@
 
 import { byteTextBytes } from "../../../base/byte-text.ts";
 import { microsPerMilli, microsPerSecond, nanosPerMicro } from "../../../base/time-units.ts";
+import { digitsOf, writeDigits, writeThreeDigits } from "../../../formats/digits.ts";
 import type { MessageView } from "../../store/message-view.ts";
-import { digitsOf, writeDigits, writeThreeDigits } from "../../stream/publish/digits.ts";
 
 const dot = 0x2e;
 const zero = 0x30;

@@ -13,7 +13,7 @@ import type { StreamConfig } from "../config/stream-config.ts";
 import type { StreamView } from "../stream-view.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { natsHeader } from "./nats-headers.ts";
-import { lastMessageOf } from "./rules/last-message.ts";
+import { lastMessageOf } from "./rules/headers.ts";
 
 const wholeNumber = /^[+-]?\d+$/;
 const plainTotal = /^\{"val":"(-?\d+)"\}$/;

@@ -23,7 +23,7 @@ const maxRebuiltIds = 32_768;
 const entryBytes = 44;
 /** An entry has three hash words and two links to the next older entry: one for the current index and one for the next. */
 const wordsPerEntry = 5;
-const nextAt = 3;
+const linkWord = 3;
 /** The number of entries added to the new index with each insertion. */
 const rehashBatchSize = 4;
 /** Shared by all empty windows. */
@@ -47,8 +47,8 @@ class IdIndex {
     this.nextWord = nextWord;
   }
 
-  add(ids: Int32Array, place: number, entry: number): void {
-    const at = place * wordsPerEntry;
+  add(ids: Int32Array, position: number, entry: number): void {
+    const at = position * wordsPerEntry;
     const bucket = (ids[at] ?? 0) & this.mask;
     ids[at + this.nextWord] = this.buckets[bucket] ?? 0;
     this.buckets[bucket] = (entry & numberMask) | present;
@@ -56,7 +56,7 @@ class IdIndex {
 }
 
 /** Shared by all empty windows. It is never written to, because the first insertion replaces it. */
-const noIndex: IdIndex = new IdIndex(0, nextAt);
+const noIndex: IdIndex = new IdIndex(0, linkWord);
 
 export class DuplicateWindow {
   readonly #hash: IdHash = new IdHash();
@@ -70,9 +70,9 @@ export class DuplicateWindow {
   /** The number that the next entry will get. */
   #next = 1;
   #index: IdIndex = noIndex;
-  /** The larger index under construction. It contains the entries below #moving. */
+  /** The larger index under construction. It contains the entries below #nextToRehash. */
   #wider: IdIndex | null = null;
-  #moving = 0;
+  #nextToRehash = 0;
   #highestSequence = 0;
   /** False after a replica learned an id late, from a replayed log or a snapshot. */
   #isSorted = true;
@@ -105,15 +105,15 @@ export class DuplicateWindow {
   findHashed({ one, two, three }: IdHash): number {
     const ids = this.#ids;
     const { buckets, nextWord, mask } = this.#index;
-    let mark = buckets[one & mask] ?? 0;
-    for (let entry = this.#entryOf(mark); entry !== 0; entry = this.#entryOf(mark)) {
-      const place = entry & this.#mask;
-      const at = place * wordsPerEntry;
+    let link = buckets[one & mask] ?? 0;
+    for (let entry = this.#linkedEntry(link); entry !== 0; entry = this.#linkedEntry(link)) {
+      const position = entry & this.#mask;
+      const at = position * wordsPerEntry;
       if (ids[at] === one && ids[at + 1] === two && ids[at + 2] === three) {
-        this.foundMicros = this.#times[place] ?? 0;
-        return this.#sequences[place] ?? 0;
+        this.foundMicros = this.#times[position] ?? 0;
+        return this.#sequences[position] ?? 0;
       }
-      mark = ids[at + nextWord] ?? 0;
+      link = ids[at + nextWord] ?? 0;
     }
     return 0;
   }
@@ -139,17 +139,17 @@ export class DuplicateWindow {
       this.#grow();
     }
     const entry = this.#next;
-    const place = entry & this.#mask;
-    const at = place * wordsPerEntry;
+    const position = entry & this.#mask;
+    const at = position * wordsPerEntry;
     this.#ids[at] = one;
     this.#ids[at + 1] = two;
     this.#ids[at + 2] = three;
-    this.#sequences[place] = sequence;
-    this.#times[place] = timeMicros;
-    this.#index.add(this.#ids, place, entry);
+    this.#sequences[position] = sequence;
+    this.#times[position] = timeMicros;
+    this.#index.add(this.#ids, position, entry);
     this.#next += 1;
     if (this.#wider !== null) {
-      this.#move(this.#wider);
+      this.#rehash(this.#wider);
     }
   }
 
@@ -213,7 +213,7 @@ export class DuplicateWindow {
     this.#isSorted = true;
   }
 
-  /** Lookups by sequence are binary searches, so late entries are moved into place first. */
+  /** Lookups by sequence are binary searches, so late entries are sorted in first. */
   #sort(): void {
     if (!this.#isSorted) {
       this.#rebuild();
@@ -223,23 +223,26 @@ export class DuplicateWindow {
   /** Copies the entries, in sequence order, into columns of the smallest size. This renumbers them. */
   #rebuild(): void {
     const [ids, sequences, times] = [this.#ids, this.#sequences, this.#times];
-    const places = Array.from({ length: this.size }, (_, at) => (this.#oldest + at) & this.#mask);
-    places.sort((one, other) => (sequences[one] ?? 0) - (sequences[other] ?? 0));
+    const positions = Array.from(
+      { length: this.size },
+      (_, at) => (this.#oldest + at) & this.#mask,
+    );
+    positions.sort((one, other) => (sequences[one] ?? 0) - (sequences[other] ?? 0));
     this.clear();
-    for (const place of places) {
-      const at = place * wordsPerEntry;
+    for (const position of positions) {
+      const at = position * wordsPerEntry;
       this.#hash.set(ids[at] ?? 0, ids[at + 1] ?? 0, ids[at + 2] ?? 0);
-      this.addHashed(this.#hash, sequences[place] ?? 0, times[place] ?? 0);
+      this.addHashed(this.#hash, sequences[position] ?? 0, times[position] ?? 0);
     }
     this.#isSorted = true;
   }
 
   /** Resolves a link to an entry number. Returns 0 if the link is empty or its entry has expired. */
-  #entryOf(mark: number): number {
-    if (mark === 0) {
+  #linkedEntry(link: number): number {
+    if (link === 0) {
       return 0;
     }
-    const age = ((mark & numberMask) - (this.#oldest & numberMask)) & numberMask;
+    const age = ((link & numberMask) - (this.#oldest & numberMask)) & numberMask;
     return age < this.size ? this.#oldest + age : 0;
   }
 
@@ -260,22 +263,22 @@ export class DuplicateWindow {
     this.#sequences = moved(new Float64Array(capacity), this.#sequences, from, to);
     this.#times = moved(new Float64Array(capacity), this.#times, from, to);
     if (this.#mask < 0) {
-      this.#index = new IdIndex(capacity, nextAt);
+      this.#index = new IdIndex(capacity, linkWord);
     } else {
-      const otherWord = this.#index.nextWord === nextAt ? nextAt + 1 : nextAt;
+      const otherWord = this.#index.nextWord === linkWord ? linkWord + 1 : linkWord;
       this.#wider = new IdIndex(capacity, otherWord);
-      this.#moving = this.#oldest;
+      this.#nextToRehash = this.#oldest;
     }
     this.#mask = capacity - 1;
   }
 
-  #move(wider: IdIndex): void {
-    this.#moving = Math.max(this.#moving, this.#oldest);
-    const until = Math.min(this.#moving + rehashBatchSize, this.#next);
-    for (; this.#moving < until; this.#moving++) {
-      wider.add(this.#ids, this.#moving & this.#mask, this.#moving);
+  #rehash(wider: IdIndex): void {
+    this.#nextToRehash = Math.max(this.#nextToRehash, this.#oldest);
+    const until = Math.min(this.#nextToRehash + rehashBatchSize, this.#next);
+    for (; this.#nextToRehash < until; this.#nextToRehash++) {
+      wider.add(this.#ids, this.#nextToRehash & this.#mask, this.#nextToRehash);
     }
-    if (this.#moving === this.#next) {
+    if (this.#nextToRehash === this.#next) {
       this.#index = wider;
       this.#wider = null;
     }

@@ -11,15 +11,10 @@ export class IdHash {
   one = 0;
   two = 0;
   three = 0;
-  /** The ID last hashed. It is cached because a lookup is usually followed by an insertion of the same ID. */
-  #id: string | null = null;
   #text: Uint8Array = new Uint8Array(64);
 
   /** `id` is byte text, with one character per byte. */
   ofText(id: string): void {
-    if (id === this.#id) {
-      return;
-    }
     if (id.length > this.#text.length) {
       this.#text = new Uint8Array(id.length * 2);
     }
@@ -27,7 +22,6 @@ export class IdHash {
       this.#text[at] = id.charCodeAt(at);
     }
     this.ofBytes(this.#text, 0, id.length);
-    this.#id = id;
   }
 
   ofBytes(bytes: Uint8Array, start: number, length: number): void {
@@ -40,7 +34,6 @@ export class IdHash {
       two = Math.imul((two << 13) ^ (two >> 19) ^ byte, primeTwo);
       three = Math.imul((three << 7) ^ (three >> 25) ^ (byte * 0x9f), primeThree);
     }
-    this.#id = null;
     // The low bits select the hash bucket, so the high bits are mixed into them.
     this.one = Math.imul(one ^ (one >> 15), primeTwo) ^ (one >> 13);
     this.two = (two ^ (two >> 13)) | 0;
@@ -48,7 +41,6 @@ export class IdHash {
   }
 
   set(one: number, two: number, three: number): void {
-    this.#id = null;
     this.one = one;
     this.two = two;
     this.three = three;

@@ -11,7 +11,7 @@ import { isFastBatchReplyAt } from "../batch/fast-batch-reply.ts";
 import type { Committer, OnCommitted } from "../committer.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { Expiry } from "../expiry.ts";
-import type { StreamEntry } from "../stream-entry.ts";
+import type { BatchEntry, StreamEntry } from "../stream-entry.ts";
 import type { StreamView } from "../stream-view.ts";
 import type { Visibility } from "../visibility.ts";
 import { Admission, type AdmittingStream } from "./admission.ts";
@@ -119,11 +119,7 @@ export class Publishing {
   /** Assigns the sequence and timestamp of admitted messages, unless they are preset, and proposes them. Sends no reply. */
   commit(draft: MessageDraft): void {
     this.#stamp(draft, this.#stream.view.lastSequence + 1);
-    if (this.#republisher === null || draft.isUnwanted) {
-      this.#stream.propose(draft);
-    } else {
-      this.#commitAndRepublish([draft], draft, this.#republisher);
-    }
+    this.#propose(draft);
     this.#followUp(draft);
   }
 
@@ -133,12 +129,7 @@ export class Publishing {
     for (const [index, draft] of drafts.entries()) {
       this.#stamp(draft, next + index);
     }
-    const entry: StreamEntry = { kind: "batch", drafts };
-    if (this.#republisher === null) {
-      this.#stream.propose(entry);
-    } else {
-      this.#commitAndRepublish(drafts, entry, this.#republisher);
-    }
+    this.#propose({ kind: "batch", drafts });
     for (const draft of drafts) {
       this.#followUp(draft);
     }
@@ -250,11 +241,14 @@ export class Publishing {
     }
   }
 
-  #commitAndRepublish(
-    drafts: readonly MessageDraft[],
-    entry: StreamEntry,
-    republisher: Republisher,
-  ): void {
+  /** Proposes the messages, and queues their republished copies until they are durable. */
+  #propose(entry: MessageDraft | BatchEntry): void {
+    const republisher = this.#republisher;
+    if (republisher === null) {
+      this.#stream.propose(entry);
+      return;
+    }
+    const drafts = entry.kind === "batch" ? entry.drafts : [entry];
     const lasts: Map<string, number> = new Map();
     const copies = drafts
       .filter(({ isUnwanted }) => !isUnwanted)

@@ -45,7 +45,7 @@ export class RemovedIds {
   readonly #onTurnEnd: () => void = () => this.#write();
   #journal: StateJournal | null;
   /** The IDs of the messages removed in this turn. */
-  #gone: DataView<ArrayBuffer> = idsView(0);
+  #change: DataView<ArrayBuffer> = idsView(0);
   #count = 0;
   /** True if the whole journal must be rewritten, for example after a bulk removal. */
   #isStale = false;
@@ -89,12 +89,12 @@ export class RemovedIds {
       this.#timers.endOfTurn(this.#onTurnEnd);
     }
     const at = 1 + this.#count * writtenIdBytes;
-    if (at + writtenIdBytes > this.#gone.byteLength) {
+    if (at + writtenIdBytes > this.#change.byteLength) {
       const longer = idsView(Math.max(firstIds, this.#count * 2));
-      new Uint8Array(longer.buffer).set(new Uint8Array(this.#gone.buffer));
-      this.#gone = longer;
+      new Uint8Array(longer.buffer).set(new Uint8Array(this.#change.buffer));
+      this.#change = longer;
     }
-    this.#duplicates.write(entry, this.#gone, at);
+    this.#duplicates.write(entry, this.#change, at);
     this.#count++;
   }
 
@@ -149,9 +149,9 @@ export class RemovedIds {
     if (this.#count === 0) {
       return;
     }
-    this.#append(new Uint8Array(this.#gone.buffer, 0, 1 + this.#count * writtenIdBytes));
+    this.#append(new Uint8Array(this.#change.buffer, 0, 1 + this.#count * writtenIdBytes));
     this.#count = 0;
-    this.#gone = this.#gone.byteLength > maxChangeBytes ? idsView(0) : this.#gone;
+    this.#change = this.#change.byteLength > maxChangeBytes ? idsView(0) : this.#change;
     this.#settleSoon();
   }
 

@@ -3,9 +3,9 @@
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { microsPerSecond } from "../../../base/time-units.ts";
+import { digitsOf, writeDigits } from "../../../formats/digits.ts";
 import { goTime } from "../../../formats/go-time.ts";
 import { copyLinesBut } from "../header-lines.ts";
-import { digitsOf, writeDigits } from "../publish/digits.ts";
 
 const firstCapacity = 512;
 const noBytes: Uint8Array = new Uint8Array(0);

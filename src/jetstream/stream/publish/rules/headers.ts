@@ -1,14 +1,18 @@
-// Checks the headers with which a publisher states its expectations or requests a rollup. The results depend
-// only on the message, the configuration and the view.
+// Checks the headers with which a publisher states its expectations or requests a rollup. A message with such headers is always a run
+// of one, so these rules only reject it or not.
 
 import { readableText } from "../../../../base/byte-text.ts";
 import { goQuote } from "../../../../formats/go-quote.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
 import { apiLevel } from "../../../engine-settings.ts";
+import { throwIfAwaited } from "../../../store/message-reads.ts";
+import type { MessageStore } from "../../../store/message-store.ts";
+import { MessageView } from "../../../store/message-view.ts";
+import { isStagedView } from "../../batch/batch-view.ts";
 import type { StreamConfig } from "../../config/stream-config.ts";
 import type { StreamView } from "../../stream-view.ts";
 import type { MessageDraft } from "../message-draft.ts";
-import { type NatsHeaders, natsHeader } from "../nats-headers.ts";
+import { NatsHeaders, natsHeader } from "../nats-headers.ts";
 
 /** The largest header length that fits the length field of a stored record. */
 export const maxHeaderBytes = 65_535;
@@ -82,4 +86,30 @@ export function rollupRefusal(draft: MessageDraft, config: StreamConfig): ApiErr
     draft.rollup = requested;
   }
   return null;
+}
+
+const message: MessageView = new MessageView();
+const lastHeaders: NatsHeaders = new NatsHeaders();
+
+/**
+ * Reads the last message of a subject, which may be stored, in flight or staged, for the rules that depend on its contents. Returns
+ * null if there is none. The result is valid until the next call. Throws UnreadableError.
+ */
+export function lastMessageOf(
+  subject: string,
+  view: StreamView,
+  store: MessageStore,
+): { readonly headers: NatsHeaders; readonly body: Uint8Array } | null {
+  const sequence = view.lastSequenceOf(subject);
+  const staged = sequence > 0 && isStagedView(view) ? view.stagedAt(sequence) : null;
+  if (sequence === 0 || staged !== null) {
+    return staged;
+  }
+  if (!store.read(sequence, message)) {
+    // The read found the message damaged.
+    throwIfAwaited(store, sequence);
+    return null;
+  }
+  lastHeaders.read(message.bytes, message.headerStart, message.headerLength);
+  return { headers: lastHeaders, body: message.body };
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { digitsOf, writeDigits } from "../../../../../src/jetstream/stream/publish/digits.ts";
+import { digitsOf, writeDigits } from "../../../src/formats/digits.ts";
 
 function written(value: number, count: number): string {
   const bytes = new Uint8Array(count + 2).fill(0x2e);
