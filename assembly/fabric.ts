@@ -87,7 +87,7 @@ export {
   releaseAnswers,
   setAnswerText,
 } from "./delivery/answers";
-export { takePassedTo } from "./delivery/gateway-replies";
+export { awaitsResponse, takePassedTo } from "./delivery/gateway-replies";
 export { nameGateway } from "./delivery/gateway-wrap";
 export { plainRows } from "./delivery/handoff";
 export {

@@ -353,6 +353,12 @@ function findCurrent(): Remembered | null {
   return known;
 }
 
+/** Whether a response to this subject would follow a remembered request, whatever interest has arrived. */
+export function awaitsResponse(account: Account, subject: usize, length: u32): bool {
+  const known = find(account, subject, length, hashBytes(subject, length, account.id));
+  return known != null && known.until > cursor.nowMillis;
+}
+
 /**
  * Sends the hub's copy of a response through the server that mapped the request. If this returns true, the caller delivers the
  * response to all other interest as usual, but not to the hub.

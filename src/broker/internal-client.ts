@@ -127,7 +127,10 @@ export class InternalClient implements SubscriptionHome, Disposable {
   }
 
   hasInterest(subject: string): boolean {
-    return this.#delivery.fabric.hasInterest(this.account, subject);
+    const { fabric } = this.#delivery;
+    return (
+      fabric.hasInterest(this.account, subject) || fabric.awaitsResponse(this.account, subject)
+    );
   }
 
   /** Whether there is a literal subscription to this subject in the queue group or, without `queue`, a plain one. */

@@ -587,6 +587,8 @@ export interface Fabric {
   /** Lists the subscriptions that match this subject, including all queue group members. */
   match(account: AccountIndex, subject: string): readonly SubscriptionDetail[];
   hasInterest(account: AccountIndex, subject: string): boolean;
+  /** Whether this is the reply subject of a recent request from another cluster. A response then needs no interest. */
+  awaitsResponse(account: AccountIndex, subject: string): boolean;
   /** Whether there is a subscription with exactly this subject or pattern, in that queue group ("" for none). */
   hasListener(account: AccountIndex, subject: string, queue: string): boolean;
   interestStatistics(): InterestStatistics;

@@ -288,6 +288,7 @@ export interface FabricExports {
   subscriptionQueue(subscription: number): number;
   subscriptionCluster(subscription: number): number;
   hasInterest(account: number, subject: number, subjectLength: number): number;
+  awaitsResponse(account: number, subject: number, subjectLength: number): number;
   hasListener(
     account: number,
     subject: number,

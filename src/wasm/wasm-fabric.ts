@@ -410,6 +410,13 @@ export class WasmFabric implements Fabric {
     return isWanted !== 0;
   }
 
+  awaitsResponse(account: AccountIndex, subject: string): boolean {
+    const { start, length } = this.#stage.text(subject);
+    const isAwaited = this.#exports.awaitsResponse(this.#account(account) | 0, start | 0, length);
+    this.#stage.clear();
+    return isAwaited !== 0;
+  }
+
   hasListener(account: AccountIndex, subject: string, queue: string): boolean {
     const subjectText = this.#stage.text(subject);
     const queueText = this.#stage.text(queue);

@@ -362,6 +362,10 @@ export class PlainFabric implements Fabric {
     return this.match(account, subject).length > 0;
   }
 
+  awaitsResponse(account: AccountIndex, subject: string): boolean {
+    return this.#state.gatewayReplies.has(account, checkedText(subject));
+  }
+
   hasListener(account: AccountIndex, subject: string, queue: string): boolean {
     const wanted = checkedText(subject);
     const all = this.#state.interest.ofAccount(account);

@@ -92,6 +92,11 @@ export class PlainGatewayReplies {
     }
   }
 
+  has(account: AccountIndex, subject: string): boolean {
+    const known = this.#remembered.get(JSON.stringify([account, subject]));
+    return known !== undefined && known.until > this.#state.now;
+  }
+
   #find(account: AccountIndex, subject: string): Remembered | null {
     const known = this.#remembered.get(JSON.stringify([account, subject]));
     if (known !== undefined && known.until > this.#state.now) {

@@ -58,6 +58,18 @@ describeFabrics("responses across gateways", ({ create }) => {
     expect([client.received(), far.received()]).toEqual(["MSG in.1 2 3\r\nyes\r\n", ""]);
   });
 
+  test("a response is awaited for as long as its way back is remembered", () => {
+    const client = here.client();
+    const awaited = (): readonly boolean[] =>
+      ["in.1", "in.2"].map((subject) => here.fabric.awaitsResponse(here.account, subject));
+    client.send("SUB q 1\r\n");
+    near.send("RMSG A q _GR_.farclu.farsrv.in.1 2\r\nhi\r\n");
+    expect(awaited()).toEqual([true, false]);
+    here.now += 2500;
+    client.send("PING\r\n");
+    expect(awaited()).toEqual([false, false]);
+  });
+
   test("a traced response gets a hop number as on any link", () => {
     here.client().send("SUB q 1\r\n");
     near.send("RMSG A q _GR_.farclu.farsrv.in.1 2\r\nhi\r\n");
