@@ -316,7 +316,6 @@ export class EngineCluster {
       this.#becomeReady();
     }
     this.catalog.metaChanged();
-    this.assignments.metaChanged();
     this.dispatch.retryNow();
   }
 }

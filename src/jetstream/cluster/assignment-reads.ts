@@ -6,7 +6,7 @@ import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf } from "../../replication/replica-id.ts";
 import type { MetaGroup } from "../meta/meta-group.ts";
-import { ReadQueue } from "../replica/read-queue.ts";
+import { ReadQueue, type ReadSource } from "../replica/read-queue.ts";
 import type { Assignments, ReadStream, WaitingSize } from "../stream/read/read-gate.ts";
 import { knownStream } from "./cluster-streams.ts";
 import type { LocalReplicas } from "./local-replicas.ts";
@@ -14,21 +14,24 @@ import type { LocalReplicas } from "./local-replicas.ts";
 export class AssignmentReads implements Assignments {
   readonly #meta: MetaGroup;
   readonly #replicas: LocalReplicas;
-  readonly #queue: ReadQueue;
+  readonly #queue: ReadQueue<ReadSource>;
 
   constructor(meta: MetaGroup, replicas: LocalReplicas, ports: { clock: Clock; timers: Timers }) {
     this.#meta = meta;
     this.#replicas = replicas;
     this.#queue = new ReadQueue({ clock: ports.clock, timers: ports.timers });
+    // The meta group repeats its own request, and calls back only when the index has been applied.
+    this.#queue.group = {
+      applied: 0,
+      readIndex: {
+        request: (_allowsEstimate, onIndex): void => meta.whenUpToDate(() => onIndex(0)),
+        retry: (): void => undefined,
+      },
+    };
   }
 
   get isCurrent(): boolean {
-    return this.#meta.group === null || this.#meta.isCurrent;
-  }
-
-  /** Called when the meta group has applied entries. */
-  metaChanged(): void {
-    this.#queue.applied();
+    return this.#meta.group === null || this.#meta.isProvenCurrent;
   }
 
   confirm(
@@ -48,7 +51,6 @@ export class AssignmentReads implements Assignments {
     } else if (this.#queue.isFull) {
       onDone(false);
     } else {
-      this.#queue.group = meta;
       this.#queue.add(size, conclude);
     }
   }

@@ -3,7 +3,7 @@
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
-import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import type { ReadIndex } from "../../replication/read-index.ts";
 import type { WaitingSize } from "../stream/read/read-gate.ts";
 
 /** Long enough for an election. A read that waited so long is refused. */
@@ -32,9 +32,15 @@ export interface ReadQueueDeps {
   readonly onLate?: () => boolean;
 }
 
-export class ReadQueue {
+/** The parts of a Raft group that the queue uses. */
+export interface ReadSource {
+  readonly applied: number;
+  readonly readIndex: Pick<ReadIndex, "request" | "retry">;
+}
+
+export class ReadQueue<Group extends ReadSource> {
   readonly #deps: ReadQueueDeps;
-  #group: ReplicaGroup | null = null;
+  #group: Group | null = null;
   /** The reads that the open request covers, or null if no request is open. */
   #covered: readonly WaitingRead[] | null = null;
   #waiting: WaitingRead[] = [];
@@ -46,11 +52,11 @@ export class ReadQueue {
     this.#deps = deps;
   }
 
-  get group(): ReplicaGroup | null {
+  get group(): Group | null {
     return this.#group;
   }
 
-  set group(group: ReplicaGroup | null) {
+  set group(group: Group | null) {
     if (group !== this.#group) {
       this.#group = group;
       this.#covered = null;

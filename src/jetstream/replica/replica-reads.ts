@@ -24,7 +24,7 @@ interface Confirmed {
 export class ReplicaReads implements ReadGate {
   readonly #stream: Stream;
   readonly #isVerified: () => boolean;
-  readonly #queue: ReadQueue;
+  readonly #queue: ReadQueue<ReplicaGroup>;
   #isServing = false;
   /** A read timed out. The replica leaves direct gets to the others until it has caught up with a read index. */
   #isSuspended = false;
