@@ -29,6 +29,12 @@ afterAll(async () => {
   await running[Symbol.asyncDispose]();
 });
 
+/** Creates a stream that holds one message, on a subject equal to its name. */
+async function addSmallStream(name: string): Promise<void> {
+  await manager.streams.add({ name, subjects: [name] });
+  await client.publish(name, "x");
+}
+
 async function codeOf(action: Promise<unknown>): Promise<string> {
   try {
     await action;
@@ -91,8 +97,7 @@ for (const storage of [StorageType.File, StorageType.Memory]) {
 }
 
 test("a small backup comes in one chunk and ends without a status", async () => {
-  await manager.streams.add({ name: "SMALL", subjects: ["small"] });
-  await client.publish("small", "x");
+  await addSmallStream("SMALL");
   const backup = await backUp(running.connection, "SMALL", { no_consumers: true });
   expect(backup.status).toBe("");
   expect(backup.state).toMatchObject({ messages: 1, first_seq: 1, last_seq: 1 });
@@ -121,6 +126,7 @@ test("a receiver that does not acknowledge gets no more than the window", async 
 
 test("a backup waits for the requester's subscription, even if a wildcard already matches the subject", async () => {
   const { connection } = running;
+  await addSmallStream("AWAITED");
   const prefix = createInbox();
   let overheard = 0;
   const all = connection.subscribe(`${prefix}.*`, {
@@ -128,7 +134,7 @@ test("a backup waits for the requester's subscription, even if a wildcard alread
       overheard++;
     },
   });
-  await ask(connection, "STREAM.SNAPSHOT.SMALL", { deliver_subject: `${prefix}.one` });
+  await ask(connection, "STREAM.SNAPSHOT.AWAITED", { deliver_subject: `${prefix}.one` });
   const bytes: number[] = [];
   for await (const message of connection.subscribe(`${prefix}.one`)) {
     bytes.push(message.data.length);
@@ -143,11 +149,12 @@ test("a backup waits for the requester's subscription, even if a wildcard alread
 
 test("an invalid request is rejected with the right error", async () => {
   const { connection } = running;
-  expect(await codeOf(ask(connection, "STREAM.SNAPSHOT.SMALL", ""))).toBe("10003 bad request");
+  await addSmallStream("VALID");
+  expect(await codeOf(ask(connection, "STREAM.SNAPSHOT.VALID", ""))).toBe("10003 bad request");
   expect(await codeOf(ask(connection, "STREAM.SNAPSHOT.NONE", { deliver_subject: "x" }))).toBe(
     "10059 stream not found",
   );
-  expect(await codeOf(ask(connection, "STREAM.SNAPSHOT.SMALL", { deliver_subject: "x.*" }))).toBe(
+  expect(await codeOf(ask(connection, "STREAM.SNAPSHOT.VALID", { deliver_subject: "x.*" }))).toBe(
     "10015 deliver subject not valid",
   );
   expect(await codeOf(ask(connection, "STREAM.RESTORE.OTHER", { config: { name: "S" } }))).toBe(
@@ -171,10 +178,11 @@ test("an invalid backup leaves nothing behind and frees the stream name", async 
 });
 
 test("a backup is restored on another server", async () => {
-  const backup = await backUp(running.connection, "SMALL");
+  await addSmallStream("MOVED");
+  const backup = await backUp(running.connection, "MOVED");
   await using other = await startJetStream();
-  await restore(other.connection, "SMALL", backup);
-  const info = await (await jetstreamManager(other.connection)).streams.info("SMALL");
+  await restore(other.connection, "MOVED", backup);
+  const info = await (await jetstreamManager(other.connection)).streams.info("MOVED");
   expect(info.state.messages).toBe(1);
-  expect(info.config.subjects).toEqual(["small"]);
+  expect(info.config.subjects).toEqual(["MOVED"]);
 });

@@ -234,6 +234,7 @@ test("a subject is transformed and the message is republished", async () => {
 });
 
 test("account info reports the account's usage", async () => {
+  await manager.streams.add({ name: "counted", subjects: ["counted"] });
   const info = await manager.getAccountInfo();
   expect(info.streams).toBeGreaterThan(0);
   expect(info.limits.max_streams).toBe(-1);

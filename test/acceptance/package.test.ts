@@ -8,6 +8,7 @@ import {
   readdirSync,
   readFileSync,
   realpathSync,
+  renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -214,7 +215,9 @@ describe.if(foundNode !== null)("midge/node", () => {
 });
 
 describe("the package installed from git, without bundling", () => {
-  beforeAll(() => rmSync(join(project, "node_modules", "midge", "dist"), { recursive: true }));
+  const bundles = (): string => join(project, "node_modules", "midge", "dist");
+  beforeAll(() => renameSync(bundles(), join(project, "bundles")));
+  afterAll(() => renameSync(join(project, "bundles"), bundles()));
 
   test("has the command", () => {
     const found = run(["node_modules/.bin/midge", "--version"]);

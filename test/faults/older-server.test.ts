@@ -8,6 +8,8 @@ import { openPreviousRelease, previousReleaseProblem } from "../support/previous
 import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
+/** The last release without ordering per key and linearizable reads. */
+const olderRelease = "6f5ed1f";
 const limitMillis = 60_000;
 const linearizable = { "midge.reads": "linearizable" };
 const ordered = {
@@ -58,10 +60,10 @@ async function moveMetaLeader(
   await waitUntil(`${name} is the meta leader`, isLeader, limitMillis);
 }
 
-test.skipIf(previousReleaseProblem() !== null)(
+test.skipIf(previousReleaseProblem(olderRelease) !== null)(
   "ordering per key and linearizable reads are rejected while the cluster has an older server",
   async () => {
-    using previous = await openPreviousRelease();
+    using previous = await openPreviousRelease(olderRelease);
     const held = new HeldPorts();
     const ports = { old: held.take(), new: held.take() };
     held[Symbol.dispose]();

@@ -1,11 +1,12 @@
 // Fuzzes the configuration loader. It must terminate on any text and throw nothing but a ConfigError.
 
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import fc from "fast-check";
 import { ConfigError } from "../../src/config/config-error.ts";
 import { type ConfigPorts, loadOptions } from "../../src/config/load.ts";
 import { checkConfig } from "../../src/config/report/check.ts";
 import { formatConfig } from "../../src/config/report/show.ts";
+import { Cursor } from "../../src/config/syntax/cursor.ts";
 import { validateOptions } from "../../src/config/validate.ts";
 import { scaled } from "../support/seeds.ts";
 import { fileName, memoryPorts } from "../unit/config/loading.ts";
@@ -40,6 +41,31 @@ function refusalOf(work: () => unknown): string | null {
     }
     throw error;
   }
+}
+
+/** Loads the text, and counts the characters that the lexer consumed, also repeatedly, and how often it looked at one. */
+function readingCost(text: string): { readonly consumed: number; readonly looks: number } {
+  const { take, skip } = Cursor.prototype;
+  let consumed = 0;
+  function counted<T>(cursor: Cursor, move: () => T): T {
+    const start = cursor.mark();
+    const result = move();
+    consumed += cursor.mark() - start;
+    return result;
+  }
+  using takes = spyOn(Cursor.prototype, "take");
+  using skips = spyOn(Cursor.prototype, "skip");
+  using peeks = spyOn(Cursor.prototype, "peek");
+  using units = spyOn(Cursor.prototype, "unitAt");
+  takes.mockImplementation(function (this: Cursor) {
+    return counted(this, () => take.call(this));
+  });
+  skips.mockImplementation(function (this: Cursor, pattern) {
+    counted(this, () => skip.call(this, pattern));
+  });
+  outcome(text);
+  const looks = skips.mock.calls.length + peeks.mock.calls.length + units.mock.calls.length;
+  return { consumed, looks };
 }
 
 const words: readonly string[] =
@@ -180,10 +206,28 @@ describe("for any input text", () => {
     );
   });
 
-  test("a text of one character, repeated, is read in one pass", () => {
-    for (const sign of [...signs, "{a ", "[", "a{", "a: {\n", "(", "$x", "\\"]) {
-      outcome(`a: ${sign.repeat(20_000)}`);
-      outcome(sign.repeat(20_000));
+  const repeated = (count: number): readonly string[] =>
+    [...signs, "{a ", "a{", "a: {\n", "$x", "a: 1\n", "\\n"].flatMap((sign) => [
+      sign.repeat(count),
+      `a: ${sign.repeat(count)}`,
+    ]);
+
+  test("a long repetition is accepted or rejected without overflowing the stack", () => {
+    for (const text of repeated(20_000)) {
+      outcome(text);
     }
+  });
+
+  // An architecture test proves that each regular expression of the lexer matches in linear time.
+  test("a text of one character, repeated, is read in one pass", () => {
+    const maxLooksPerCharacter = 8;
+    for (const text of repeated(500)) {
+      const { consumed, looks } = readingCost(text);
+      const start = JSON.stringify(text.slice(0, 12));
+      expect(consumed, start).toBeLessThanOrEqual(text.length);
+      expect(looks, start).toBeLessThanOrEqual(maxLooksPerCharacter * text.length);
+    }
+    const valid = "port: 1\n".repeat(500);
+    expect(readingCost(valid).consumed).toBe(valid.length);
   });
 });
