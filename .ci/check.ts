@@ -1,5 +1,5 @@
-// Runs the checks asc, tsc, browser, biome and tests in turn, and prints a summary line for each. It exits with code 1 if any
-// failed.
+// Runs the checks asc, tsc, browser, biome and tests (the fast tier) in turn, and prints a summary line for each. It exits with
+// code 1 if any failed.
 
 import { join, resolve } from "node:path";
 

@@ -101,6 +101,14 @@ export class Client {
     return this.take(Number.POSITIVE_INFINITY);
   }
 
+  /** Drains the outbox without decoding it. */
+  discard(): void {
+    const { fabric } = this.#stage;
+    while (fabric.outboxLength(this.slot) > 0) {
+      fabric.took(this.slot, fabric.outboxLength(this.slot));
+    }
+  }
+
   /** Reads at most `limit` bytes, as a slow socket does. */
   take(limit: number): string {
     const { fabric } = this.#stage;

@@ -4,7 +4,7 @@
 import { describe, expect, test } from "bun:test";
 import { MemoryManager, maxReadyBytes } from "../../../src/broker/memory-manager.ts";
 import { wasmImplementationsFound } from "../../contract/fabric/fabric-implementations.ts";
-import { type Client, Stage } from "../../contract/fabric/fabric-stage.ts";
+import { bytes, type Client, Stage } from "../../contract/fabric/fabric-stage.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
 
 const mebibyte = 1024 * 1024;
@@ -55,13 +55,13 @@ function openScene(create: (seed: number) => Stage["fabric"]) {
 }
 
 const body = "x".repeat(1000);
-const thousand = `PUB a ${body.length}\r\n${body}\r\n`.repeat(1000);
+const thousand: Uint8Array = bytes(`PUB a ${body.length}\r\n${body}\r\n`.repeat(1000));
 
 /** Publishes this many megabytes, and reads each before publishing the next. */
 function pass(publisher: Client, receiver: Client, megabytes: number): void {
   for (let passed = 0; passed < megabytes; passed += 1) {
     publisher.send(thousand);
-    receiver.received();
+    receiver.discard();
   }
 }
 
@@ -112,8 +112,8 @@ for (const { name, create } of wasmImplementationsFound) {
     test("does not mistake many small writes for load", async () => {
       const { time, seen, stateWriter, receiver, publisher } = openScene(create);
       for (let rounds = 0; rounds < 1000; rounds += 1) {
-        publisher.send(thousand.slice(0, 4 * (thousand.length / 1000)));
-        receiver.received();
+        publisher.send(thousand.subarray(0, 4 * (thousand.length / 1000)));
+        receiver.discard();
       }
       await time.run(aWhile);
       expect(seen.prepared).toBeLessThan(5 * mebibyte);

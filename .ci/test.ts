@@ -1,0 +1,87 @@
+// Runs one tier of the tests: bun .ci/test.ts fast|full|rest [arguments of bun test]. If the arguments select tests by path or
+// by name, it runs those tests instead, in one process and with all of their seeds.
+
+import { availableParallelism } from "node:os";
+import { resolve } from "node:path";
+import { fastScale, filesOfTier, isTier, usesRealProcesses } from "../test/support/tiers.ts";
+import { debugModulesDirectory } from "./modules.ts";
+
+const root: string = resolve(import.meta.dir, "..");
+/** Each worker needs up to about a gigabyte of memory. */
+const maxWorkers = 4;
+
+const bunTest: readonly string[] = [process.execPath, "test", "--timeout=180000"];
+/** Isolating the files would load and JIT-compile the server again for each of them. */
+const inParallel: readonly string[] = [
+  `--parallel=${Math.min(availableParallelism(), maxWorkers)}`,
+  "--no-isolate",
+];
+const env: Record<string, string | undefined> = {
+  BUN_JSC_maxNumWasmFastMemories: "64",
+  ...process.env,
+};
+
+/** Copies whole lines, so that the output of two commands is never mixed within a line. */
+async function copyLines(from: ReadableStream<Uint8Array>, to: NodeJS.WriteStream): Promise<void> {
+  const decoder = new TextDecoder();
+  let rest = "";
+  for await (const chunk of from) {
+    const text = rest + decoder.decode(chunk, { stream: true });
+    const end = text.lastIndexOf("\n") + 1;
+    to.write(text.slice(0, end));
+    rest = text.slice(end);
+  }
+  to.write(rest);
+}
+
+/** Runs the commands at the same time, and returns whether all of them succeeded. */
+async function runAll(commands: readonly string[][]): Promise<boolean> {
+  const output = commands.length > 1 ? "pipe" : "inherit";
+  const results = commands.map(async (command) => {
+    const child = Bun.spawn(command, { cwd: root, env, stdio: ["ignore", output, output] });
+    for (const signal of ["SIGINT", "SIGTERM"] as const) {
+      process.on(signal, () => child.kill(signal));
+    }
+    if (child.stdout !== undefined && child.stderr !== undefined) {
+      await Promise.all([
+        copyLines(child.stdout, process.stdout),
+        copyLines(child.stderr, process.stderr),
+      ]);
+    }
+    return (await child.exited) === 0;
+  });
+  return (await Promise.all(results)).every(Boolean);
+}
+
+function commandsFor([tier = "", ...flags]: readonly string[]): string[][] {
+  if (!isTier(tier)) {
+    throw new Error(`the tier must be fast, full or rest, but it is "${tier}"`);
+  }
+  if (flags.some((flag) => /^(?:[^-]|-t|--test-name-pattern)/.test(flag))) {
+    return [[...bunTest, ...flags]];
+  }
+  // Otherwise every worker would compile the debug builds.
+  debugModulesDirectory();
+  const files = filesOfTier(tier);
+  const argumentsFor = (paths: readonly string[]): string[] => [
+    ...flags,
+    ...paths.map((path) => `./${path}`),
+  ];
+  if (tier === "fast") {
+    env["MIDGE_SCALE"] ??= String(fastScale);
+    return [[...bunTest, ...inParallel, ...argumentsFor(files)]];
+  }
+  // Tests of real processes restart servers on fixed ports and wait in real time, so they run one at a time. The other tests
+  // use the remaining CPU time, at a lower priority.
+  const others = files.filter((path) => !usesRealProcesses(path));
+  return [
+    [...bunTest, ...argumentsFor(files.filter(usesRealProcesses))],
+    ["nice", "-n", "5", ...bunTest, ...inParallel, ...argumentsFor(others)],
+  ];
+}
+
+const isPassed: boolean = await runAll(commandsFor(process.argv.slice(2)));
+process.stderr.write(
+  `tests ${isPassed ? "passed" : "FAILED"} in ${Math.round(process.uptime())} s\n`,
+);
+process.exitCode = isPassed ? 0 : 1;

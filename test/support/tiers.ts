@@ -1,0 +1,93 @@
+// Assigns the test files to tiers. The full tier has every file. The fast tier has a few tests of real processes, and every
+// other file that is not listed here as slow.
+
+import { readFileSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+
+/** "rest" is what the full tier adds to the fast tier. */
+export type Tier = "fast" | "full" | "rest";
+
+/** The share of the seeds and rounds that the fast tier runs. */
+export const fastScale = 0.05;
+
+/** Files that need more than about three seconds of CPU in the fast tier. */
+export const slowFiles: readonly string[] = [
+  "test/architecture/examples.test.ts",
+  "test/contract/admission/admission.test.ts",
+  "test/unit/**/program-probes.test.ts",
+  "test/unit/cli/main.test.ts",
+  "test/simulation/leafnodes/flapping-mirror.test.ts",
+  "test/simulation/mqtt/storage.test.ts",
+  "test/simulation/storage/damage.test.ts",
+  ...[
+    "cluster-administration",
+    "control-plane",
+    "damage-repair",
+    "damaged-files",
+    "deferred-follower",
+    "direct-gets",
+    "journal-secrets",
+    "latent-damage",
+    "linearizable-reads",
+    "named-subjects",
+    "one-answer",
+    "read-errors",
+    "scaling-under-load",
+    "steady-state",
+    "truncated-journal",
+    "unreplicated-streams",
+  ].map((name) => `test/simulation/streams/${name}.test.ts`),
+];
+
+/** The tests of real processes that the fast tier includes. They share few servers, and reserve no ports. */
+export const fastProcessFiles: readonly string[] = [
+  "test/acceptance/core.test.ts",
+  "test/acceptance/jetstream-kv.test.ts",
+  "test/acceptance/jetstream-streams.test.ts",
+  "test/faults/malformed-input.test.ts",
+];
+
+const root: string = resolve(import.meta.dir, "..", "..");
+const seedsPath = "test/support/seeds.ts";
+const transpiler = new Bun.Transpiler({ loader: "ts" });
+
+export function isTier(name: string): name is Tier {
+  return name === "fast" || name === "full" || name === "rest";
+}
+
+export function usesRealProcesses(path: string): boolean {
+  return /^test\/(?:acceptance|compare|faults|manual)\//.test(path);
+}
+
+export function matchesAny(patterns: readonly string[], path: string): boolean {
+  return patterns.some((pattern) => new Bun.Glob(pattern).match(path));
+}
+
+function isFast(path: string): boolean {
+  return usesRealProcesses(path)
+    ? matchesAny(fastProcessFiles, path)
+    : !matchesAny(slowFiles, path);
+}
+
+/** Whether the file imports seeds.ts, directly or through other test code, so that the fast tier runs only a part of it. */
+function isScaled(path: string): boolean {
+  const reached = new Set([path]);
+  for (const file of reached) {
+    for (const { path: name } of transpiler.scanImports(readFileSync(join(root, file)))) {
+      const imported = join(dirname(file), name);
+      if (name.startsWith(".") && imported.startsWith("test/") && imported.endsWith(".ts")) {
+        reached.add(imported);
+      }
+    }
+  }
+  return reached.has(seedsPath);
+}
+
+/** Returns paths relative to the repository's root. */
+export function filesOfTier(tier: Tier): readonly string[] {
+  const all = [...new Bun.Glob("test/**/*.test.ts").scanSync(root)].sort();
+  if (tier === "full") {
+    return all;
+  }
+  return all.filter(tier === "fast" ? isFast : (path) => !isFast(path) || isScaled(path));
+}
