@@ -36,6 +36,8 @@ export const slowFiles: readonly string[] = [
     "steady-state",
     "truncated-journal",
     "unreplicated-streams",
+    "wiped-servers",
+    "work-queue-recovery",
   ].map((name) => `test/simulation/streams/${name}.test.ts`),
 ];
 
