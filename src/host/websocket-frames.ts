@@ -1,6 +1,7 @@
 // Parses incoming WebSocket frames (RFC 6455) incrementally. Uncompressed payload is delivered as it arrives, without waiting for
 // the end of its frame.
 
+import { concatBytes } from "../base/bytes.ts";
 export const opcode = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
 export const closeCode = { protocol: 1002, notText: 1007, tooLong: 1009 } as const;
 
@@ -203,7 +204,7 @@ export class FrameReader {
     this.#unmask(chunk, at, length, at);
     const part = chunk.subarray(at, at + length);
     if (isControl) {
-      this.#control = this.#control.length === 0 ? part : joined(this.#control, part);
+      this.#control = this.#control.length === 0 ? part : concatBytes([this.#control, part]);
     } else if (length > 0) {
       this.#pack(chunk, part);
     }
@@ -321,11 +322,4 @@ function isValidCloseBody(body: Uint8Array): boolean {
   }
   const code = high * 256 + low;
   return (code >= 1000 && code <= 1014 && !neverSent.has(code)) || (code >= 3000 && code < 5000);
-}
-
-function joined(first: Uint8Array, second: Uint8Array): Uint8Array {
-  const both = new Uint8Array(first.length + second.length);
-  both.set(first);
-  both.set(second, first.length);
-  return both;
 }

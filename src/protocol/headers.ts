@@ -1,6 +1,7 @@
 // Reads and edits message header blocks as bytes. A block is NATS/1.0, an optional status, and `Key: value` lines up to an empty
 // line. Any input is tolerated: malformed lines are preserved but never match. Keys are case-sensitive.
 
+import { concatBytes } from "../base/bytes.ts";
 export interface HeaderStatus {
   /** 0 if the block has no status. */
   readonly code: number;
@@ -84,7 +85,7 @@ export function headerEntries(block: Uint8Array): readonly (readonly [string, st
 export function withHeader(block: Uint8Array, key: string, value: string): Uint8Array {
   const line = encoder.encode(`${headerLine(key, value)}\r\n`);
   const kept = block.length === 0 ? encoder.encode(`${versionLine}\r\n`) : withoutEnd(block);
-  return joined([kept, line]);
+  return concatBytes([kept, line]);
 }
 
 /** Like `withHeader`, but first removes any existing values of the key. */
@@ -122,7 +123,7 @@ function withoutLines(block: Uint8Array, isUnwanted: (line: Line) => boolean): U
     return block;
   }
   kept.push(block.subarray(from));
-  const left = joined(kept);
+  const left = concatBytes(kept);
   return left.length <= versionLine.length + 4 ? empty : left;
 }
 
@@ -136,7 +137,7 @@ function withoutEnd(block: Uint8Array): Uint8Array {
   const endsLine = (length: number): boolean =>
     block[length - 2] === carriageReturn && block[length - 1] === lineFeed;
   if (!endsLine(block.length)) {
-    return joined([block, encoder.encode("\r\n")]);
+    return concatBytes([block, encoder.encode("\r\n")]);
   }
   return endsLine(block.length - 2) ? block.subarray(0, block.length - 2) : block;
 }
@@ -192,14 +193,4 @@ function valueIn(block: Uint8Array, line: Line, keyLength: number): string {
     start++;
   }
   return decoder.decode(block.subarray(start, line.end));
-}
-
-function joined(parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
 }

@@ -1,6 +1,7 @@
 // Exchanges account JWTs between servers: single lookups on demand, and a full sync for a server that missed updates. It uses
 // system account requests that nats-server also sends and serves.
 
+import { equalBytes } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { ClaimsStore } from "./claims-requests.ts";
@@ -159,7 +160,7 @@ export class ClaimsExchange implements Disposable {
     if (reply === "") {
       return;
     }
-    const names = isSame(body, store.digest()) ? [] : store.list();
+    const names = equalBytes(body, store.digest()) ? [] : store.list();
     const sendFrom = (start: number): void => {
       for (const name of names.slice(start, start + packBatchSize)) {
         const token = store.lookup(name) ?? "";
@@ -182,8 +183,4 @@ function endIfUnknown({ asked, notFoundCount, finish }: PendingLookup): void {
   if (notFoundCount >= asked) {
     finish(null);
   }
-}
-
-function isSame(one: Uint8Array, other: Uint8Array): boolean {
-  return one.length === other.length && one.every((byte, index) => byte === other[index]);
 }

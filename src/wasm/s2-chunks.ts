@@ -1,20 +1,17 @@
 // Encodes and decodes single chunks of an S2 stream, using a dedicated WASM module. Callers handle the rest of the stream format.
 
+import { type ChunkDecoder, type ChunkKind, chunkKind } from "../formats/s2-stream.ts";
 import { type CompressionExports, instantiateCompression, unsigned } from "./module.ts";
 
-export const chunkKind = { compressed: 0x00, plain: 0x01 } as const;
-
-export type ChunkKind = (typeof chunkKind)[keyof typeof chunkKind];
-
 /** A chunk's kind and length precede its body, which begins with the checksum of the uncompressed data. */
-export const headBytes = 4;
+const headBytes = 4;
 const sumBytes = 4;
 const prefix = headBytes + sumBytes;
 
 /** One instance per process is enough: it keeps no state between calls. */
 const made: WeakMap<WebAssembly.Module, S2Chunks> = new WeakMap();
 
-export class S2Chunks {
+export class S2Chunks implements ChunkDecoder {
   /** The maximum length of a chunk's body. */
   readonly maxBodyBytes: number;
   readonly #exports: CompressionExports;

@@ -36,7 +36,7 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "wasm",
-    mayImport: ["base"],
+    mayImport: ["base", "formats"],
     holds: "the TypeScript interface to the WASM modules and their memory",
   },
   {

@@ -1,6 +1,7 @@
 // Logs a protocol trace of one connection, one line per operation. It parses the bytes separately, so the fast path is
 // unaffected. Secrets in CONNECT are redacted, and input that it cannot parse is skipped.
 
+import { concatBytes } from "../../base/bytes.ts";
 import { goQuoteBytes } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
 import { redactedConnect } from "../../protocol/redaction.ts";
@@ -122,7 +123,7 @@ class OpStream {
   }
 
   read(chunk: Uint8Array): void {
-    let bytes = joined(this.#rest, chunk);
+    let bytes = this.#rest.length === 0 ? chunk : concatBytes([this.#rest, chunk]);
     for (let taken = this.#step(bytes); taken > 0; taken = this.#step(bytes)) {
       bytes = bytes.subarray(taken);
     }
@@ -186,14 +187,4 @@ function announced(argument: string, hasHeaders: boolean): Announced | null {
   return Number.isInteger(length) && Number.isInteger(headerLength) && length >= 0
     ? { length, headerLength, isSecret: fields[0] === calloutSubject }
     : null;
-}
-
-function joined(one: Uint8Array, other: Uint8Array): Uint8Array {
-  if (one.length === 0) {
-    return other;
-  }
-  const both = new Uint8Array(one.length + other.length);
-  both.set(one);
-  both.set(other, one.length);
-  return both;
 }

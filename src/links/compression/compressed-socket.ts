@@ -3,10 +3,10 @@
 
 import { concatBytes } from "../../base/bytes.ts";
 import { NetworkError } from "../../base/server-error.ts";
+import { S2ChunkReader } from "../../formats/s2-stream.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { S2Chunks } from "../../wasm/s2-chunks.ts";
-import { StreamReader } from "./stream-reader.ts";
 
 /** The maximum input of one S2 chunk. One chunk may be buffered here until the socket accepts it. */
 const maxChunkBytes = 128 * 1024;
@@ -27,7 +27,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
   compresses = false;
   readonly #deps: CompressedSocketDeps;
   readonly #socket: Socket;
-  readonly #reader: StreamReader;
+  readonly #reader: S2ChunkReader;
   #handlers: SocketHandlers;
   /** The number of upcoming bytes that are still written without S2 framing. */
   #plainBytes: number;
@@ -59,7 +59,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     this.#socket = socket;
     this.#handlers = handlers;
     this.#plainBytes = plainBytes;
-    this.#reader = new StreamReader(deps.chunks);
+    this.#reader = new S2ChunkReader(deps.chunks);
     socket.redirect(this);
   }
 

@@ -4,7 +4,8 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import fc from "fast-check";
-import { chunkKind, S2Chunks } from "../../../src/wasm/s2-chunks.ts";
+import { chunkKind } from "../../../src/formats/s2-stream.ts";
+import { S2Chunks } from "../../../src/wasm/s2-chunks.ts";
 import { plainDecode, plainEncode, plainSum } from "../../reference/plain-s2.ts";
 import { debugModules } from "../../support/debug-modules.ts";
 

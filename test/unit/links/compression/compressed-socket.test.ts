@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { S2ChunkReader } from "../../../../src/formats/s2-stream.ts";
 import { CompressedSocket } from "../../../../src/links/compression/compressed-socket.ts";
-import { StreamReader } from "../../../../src/links/compression/stream-reader.ts";
 import type { Socket, SocketHandlers } from "../../../../src/ports/network.ts";
 import type { Timers } from "../../../../src/ports/timers.ts";
 import { S2Chunks } from "../../../../src/wasm/s2-chunks.ts";
@@ -20,7 +20,7 @@ function packed(text: string): Uint8Array {
 
 /** Decompresses the output, whose first `plain` bytes are not compressed. */
 function unpacked(written: Uint8Array, plain = 0): string {
-  const reader = new StreamReader(chunks);
+  const reader = new S2ChunkReader(chunks);
   reader.push(written.subarray(plain));
   let text = Buffer.from(written.subarray(0, plain)).toString("latin1");
   for (let part = reader.next(); part !== null; part = reader.next()) {

@@ -2,18 +2,18 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
-import { StreamReader } from "../../../../src/links/compression/stream-reader.ts";
-import { S2Chunks } from "../../../../src/wasm/s2-chunks.ts";
-import { goStreams } from "./go-streams.ts";
+import { S2ChunkReader } from "../../../src/formats/s2-stream.ts";
+import { S2Chunks } from "../../../src/wasm/s2-chunks.ts";
+import { goStreams } from "../links/compression/go-streams.ts";
 
 const chunks = new S2Chunks(
-  new WebAssembly.Module(readFileSync(join(import.meta.dir, "../../../../wasm/compression.wasm"))),
+  new WebAssembly.Module(readFileSync(join(import.meta.dir, "../../../wasm/compression.wasm"))),
 );
 
 const identifier = Buffer.from("\xff\x06\0\0S2sTwO", "latin1");
 
 /** Feeds the pieces to the reader and returns all of its output. */
-function read(pieces: readonly Uint8Array[], reader = new StreamReader(chunks)): string {
+function read(pieces: readonly Uint8Array[], reader = new S2ChunkReader(chunks)): string {
   const parts: Uint8Array[] = [];
   for (const piece of pieces) {
     reader.push(piece);
@@ -69,7 +69,7 @@ describe("a reader of S2 streams", () => {
     ["plain text", Buffer.from("PING\r\n")],
   ] as const) {
     test(`finds damage: ${what}`, () => {
-      const reader = new StreamReader(chunks);
+      const reader = new S2ChunkReader(chunks);
       expect(read([bytes], reader)).toBe("");
       expect(reader.isDamaged).toBe(true);
       expect(read([identifier, chunks.make(Buffer.from("x"), 0, 1, false)], reader)).toBe("");
