@@ -170,7 +170,11 @@ export class FileStore implements MessageStore {
 
   eraseRemoved(sequence: number): void {
     if (this.#log.failure === null && !this.index.isPresent(sequence)) {
-      this.#erase(sequence, true);
+      try {
+        this.#log.eraseRemoved(sequence);
+      } catch (failure) {
+        throw this.#readErrors.report(failure);
+      }
     }
   }
 
@@ -424,18 +428,6 @@ export class FileStore implements MessageStore {
     return true;
   }
 
-  #erase(sequence: number, wasRemovedEarlier: boolean): void {
-    try {
-      if (wasRemovedEarlier) {
-        this.#log.eraseRemoved(sequence);
-      } else {
-        this.#log.erase(sequence);
-      }
-    } catch (failure) {
-      throw this.#readErrors.report(failure);
-    }
-  }
-
   #removePresent(sequence: number, erases: boolean): void {
     const view = this.#own;
     const { index } = this;
@@ -462,7 +454,7 @@ export class FileStore implements MessageStore {
     }
     this.#owesFirstTime ||= isHeadMoved;
     if (erases) {
-      this.#erase(sequence, false);
+      this.#log.erase(sequence);
     }
     if (isHeadMoved) {
       this.#readFirstTime();

@@ -137,7 +137,7 @@ export interface MessageStore {
   skipTo(next: number): void;
   /**
    * Returns false if there is no such message. If `erases` is set, its bytes are overwritten. Throws UnreadableError if the message
-   * cannot be read: it then stays, or is removed but not erased, and the call must be repeated.
+   * cannot be read, and the call must be repeated.
    */
   remove(sequence: number, erases: boolean): boolean;
   /** Erases a message that was removed earlier, if its record is still stored. Throws UnreadableError. */

@@ -16,6 +16,8 @@ import { fieldOffset, readUint64, recordKind } from "./record.ts";
 const delayMillis = 200;
 /** The pause between two steps, which lets other work run. */
 const pauseMillis = 1;
+/** The delay before a requested rewrite that failed is tried again. */
+const retryMillis = 10_000;
 const blocksPerStep = 16;
 /** This many bytes of restored records count as one block. */
 const restoredBytesPerBlock = 16 * 1024;
@@ -167,6 +169,9 @@ export class LogCompaction {
     this.#deps.log.warn(`JetStream: ${failure.message}: the segments were not compacted`);
     const failed = [...this.#wanted, ...(this.#work?.olds ?? [])];
     this.#drop();
+    if (this.#wanted.size > 0) {
+      this.#schedule(retryMillis);
+    }
     this.#log.onCompacted(failed);
   }
 

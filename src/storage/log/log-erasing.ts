@@ -4,11 +4,15 @@
 // looks like part of a torn batch.
 
 import { failureOf } from "../../base/server-error.ts";
+import type { Block } from "../block/block.ts";
 import type { Segment } from "../segment/segment.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
 import type { LogCompaction } from "./log-compaction.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { eraseMessage, fieldOffset, recordKind } from "./record.ts";
+
+/** The delay before a record that could not be read is tried again. */
+const retryMillis = 500;
 
 /** "failed": a segment could not be rewritten. "interrupted": the log was closed or has failed. */
 export type ErasureResult = "erased" | "failed" | "interrupted";
@@ -22,12 +26,14 @@ export interface ErasingLog {
   finish(segment: Segment): void;
   /** Makes a change whose sync also covers the file at `path`, if one is given. */
   touch(path: string | null): void;
+  /** Calls this class's `onCompacted`, and handles a write error. */
+  onCompacted(failed: readonly Segment[]): void;
 }
 
 interface Erasure {
   readonly id: number;
   readonly sequence: number;
-  /** What it waits for: the removal's sync marker, a compaction, the sync of the log, or that of the directory. */
+  /** What it waits for: the removal's sync marker, a compaction or another try, the sync of the log, or that of the directory. */
   step: "removal" | "rewrite" | "sync" | "directory";
   /** The change that the steps "removal" and "sync" wait for. */
   ticket: number;
@@ -49,6 +55,7 @@ export class LogErasing {
   readonly #compaction: LogCompaction;
   readonly #pending: Set<Erasure> = new Set();
   readonly #waiters: Set<Waiter> = new Set();
+  #retry: Disposable | null = null;
   #lastId = 0;
   #isInterrupted = false;
 
@@ -71,16 +78,16 @@ export class LogErasing {
     return this.#waiters.size > 0;
   }
 
-  /** True if the message's record is in a segment and has not been erased. Throws DiskError. */
-  isStored(sequence: number): boolean {
+  /** Returns the block with the message's record, or null if it is in no segment or has been erased. Throws DiskError. */
+  blockWith(sequence: number): Block | null {
     const block = this.#log.list.blockOf(sequence);
     const at = block?.find(sequence) ?? -1;
-    return at >= 0 && block?.bytes[at + fieldOffset.kind] === recordKind.message;
+    return at >= 0 && block?.bytes[at + fieldOffset.kind] === recordKind.message ? block : null;
   }
 
-  /** Begins to erase a message whose removal is among the changes so far. Throws DiskError. */
+  /** Begins to erase a message whose removal is among the changes so far. */
   want(sequence: number): void {
-    const block = this.#log.list.blockOf(sequence);
+    const block = this.#attemptRead(sequence)?.block;
     const at = block?.find(sequence) ?? -1;
     if (block?.isAsOnDisk && at >= block.written) {
       eraseMessage(block.bytes, block.view, at);
@@ -129,6 +136,7 @@ export class LogErasing {
   /** Ends all waits. Erasures that have begun may still complete. */
   interrupt(): void {
     this.#isInterrupted = true;
+    this.#retry?.[Symbol.dispose]();
     for (const waiter of this.#waiters) {
       this.#notify(waiter, "interrupted");
     }
@@ -141,11 +149,21 @@ export class LogErasing {
     if (this.#compaction.mayHaveCopy(segment)) {
       return;
     }
-    const isStored = segment !== null && this.isStored(sequence);
-    if (isStored && !this.#overwrite(segment, sequence)) {
+    const found = this.#attemptRead(sequence);
+    if (found === null) {
+      this.#retryLater();
+      return;
+    }
+    const { block, position } = found;
+    const isStored = segment !== null && block !== null;
+    if (isStored && (segment.isSealed || !block.isAsOnDisk)) {
+      // A sealed frame or a damaged block cannot be changed in place.
       this.#log.finish(segment);
       this.#compaction.want(segment);
       return;
+    }
+    if (isStored) {
+      this.#overwrite(segment, block, block.find(sequence), position);
     }
     this.#log.touch(isStored ? segment.path : null);
     erasure.step = "sync";
@@ -153,25 +171,35 @@ export class LogErasing {
     erasure.needsDirectorySync = !isStored;
   }
 
-  /** Returns false if the record cannot be changed in place, because it is in a sealed frame or a damaged block. */
-  #overwrite(segment: Segment, sequence: number): boolean {
-    if (segment.isSealed || segment.restored?.has(sequence)) {
-      return false;
+  #retryLater(): void {
+    if (!this.#isInterrupted) {
+      this.#retry ??= this.#deps.timers.after(retryMillis, () => {
+        this.#retry = null;
+        this.#log.onCompacted([]);
+      });
     }
+  }
+
+  /** Returns the result of `blockWith` and the block's position in its file, or null after a read error. */
+  #attemptRead(sequence: number): { block: Block | null; position: number } | null {
+    const { list } = this.#log;
+    const found: { block: Block | null; position: number } = { block: null, position: 0 };
+    const failure = failureOf(() => {
+      const segment = list.segmentOf(sequence);
+      const table = segment && list.reader.table(segment);
+      found.block = this.blockWith(sequence);
+      found.position = found.block?.isAsOnDisk && table ? table.placeOf(table.find(sequence)) : 0;
+    });
+    return failure === null ? found : null;
+  }
+
+  #overwrite(segment: Segment, block: Block, at: number, position: number): void {
     const { reader } = this.#log.list;
-    const table = reader.table(segment);
-    const entry = table.find(sequence);
-    const block = reader.block(segment, entry);
-    const at = block.find(sequence);
-    if (at < 0 || !block.isAsOnDisk) {
-      return false;
-    }
     const { checksum, files } = this.#deps;
     const length = block.view.getUint32(at, true);
     eraseMessage(block.bytes, block.view, at);
     checksum.seal(block.bytes, block.view, at, at + length, reader.salt);
-    files.file(segment.path).write(block.bytes, at, length, table.placeOf(entry) + at);
-    return true;
+    files.file(segment.path).write(block.bytes, at, length, position + at);
   }
 
   /** A power failure would bring a deleted segment back until its directory is synced. */

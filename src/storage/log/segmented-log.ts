@@ -269,7 +269,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.list.uncountAll();
   }
 
-  /** Overwrites a removed message on disk once its removal is durable. Throws DiskError. */
+  /** Overwrites a removed message on disk once its removal is durable. */
   erase(sequence: number): void {
     this.#erasedAtMillis = this.#deps.clock.monotonicMillis();
     this.#leaveRedoLog();
@@ -278,7 +278,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** Like `erase`, for a message that was removed earlier, if its record is still stored. Throws DiskError. */
   eraseRemoved(sequence: number): void {
-    if (this.#erasing.isStored(sequence)) {
+    if (this.#erasing.blockWith(sequence) !== null) {
       this.touch(null);
       this.erase(sequence);
     }

@@ -152,3 +152,19 @@ test("an erasure whose segment cannot be rewritten is reported as failed", async
   stage.removeOne(lastSequence, true);
   expect(await outcomeOf(stage, lastSequence)).toBe(true);
 });
+
+test("a read error delays an erasure and does not fail the store", async () => {
+  const stage = stageOf(1, { blockCacheBytes: 1, segmentLimits: smallSegments });
+  await fill(stage, 100);
+  stage.removeOne(stage.store.nextPresent(5), true);
+  stage.disk.fault = (action) => (action === "read" ? "EIO" : null);
+  let turns = 0;
+  const repair = (): void => {
+    if (++turns === 300) {
+      stage.disk.fault = () => null;
+    }
+  };
+  expect(await outcomeOf(stage, 5, repair)).toBe(true);
+  expect(turns).toBeGreaterThan(300);
+  expect(stage.store.failure).toBeNull();
+});
