@@ -159,7 +159,7 @@ const scripts: Readonly<Record<string, (run: Run) => Promise<void>>> = {
       await run.say(sender, publishPacket(topic, "1", { qos: 1, id: 3 }));
       await run.say(client, "");
       await run.say(sender, publishPacket(topic, "2", { qos: 2, id: 4 }).repeat(2), 2);
-      await run.end(client);
+      // nats-server publishes the message at PUBREL, and Midge before PUBREC.
       await run.say(sender, ack(0x62, 4));
       await run.say(client, "");
       await run.end(client);

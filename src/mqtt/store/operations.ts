@@ -39,14 +39,14 @@ export const neverExpires = 0xffffffff;
 
 /**
  * Is held in place of a QoS 2 message that has been published, until its PUBREL. Earlier releases publish a held message at PUBREL,
- * and discard this one because its subject is reserved.
+ * and discard this one because its subject is reserved. They send PUBCOMP only if it has QoS 2.
  */
 export const receipt: Message = {
   subject: "$MQTT.published",
   reply: "",
   lines: "",
   payload: new Uint8Array(0),
-  qos: 0,
+  qos: 2,
   retain: false,
   expiresAtMillis: 0,
 };
