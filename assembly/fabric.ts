@@ -40,7 +40,7 @@ import {
   windowTarget as windowTargetOf,
 } from "./delivery/ingest";
 import { leaveLinks, nameAccount } from "./delivery/links";
-import { nameBeyond } from "./delivery/renamed-accounts";
+import { setRemoteAccountName } from "./delivery/renamed-accounts";
 import { clearStaging, stage as stageBytes } from "./delivery/staging";
 import { arenaBytesInUse, arenaBytes as arenaHighWater } from "./memory/arena";
 import {
@@ -118,7 +118,7 @@ export {
   setDistance,
   startAdvertising,
 } from "./delivery/links";
-export { nameBeyond } from "./delivery/renamed-accounts";
+export { setRemoteAccountName } from "./delivery/renamed-accounts";
 export { mqttFrameBytes, mqttTarget } from "./mqtt/read-publishes";
 export { setReportsRetained } from "./protocol/trace-headers";
 export { advertiseMore } from "./subject/initial-interest";
@@ -185,7 +185,7 @@ export function closeAccount(account: Account): void {
   dropChangesOf(account);
   forgetRepliesOf(account);
   nameAccount(account, 0, 0);
-  nameBeyond(account, 0, 0);
+  setRemoteAccountName(account, 0, 0);
   dropCachedOf(account);
   if (account.mapped != 0) {
     freeSet(changetype<PatternSet>(<usize>account.mapped));
@@ -491,12 +491,12 @@ export function missingBlocks(wanted: u32): u32 {
   return keepWarm(wanted);
 }
 
-/** Returns a cold block. The caller faults its pages in and then passes it to `giveWarm`. */
+/** Returns a cold block. The caller faults its pages in and then passes it to `releaseWarm`. */
 export function takeCold(): usize {
   return takeColdBlock();
 }
 
-export function giveWarm(block: usize): void {
+export function releaseWarm(block: usize): void {
   giveBlock(block);
 }
 

@@ -32,7 +32,7 @@ const LINE_FEED: u8 = 10;
 let renamed: u32 = 0;
 
 /** Sets the hub's name for the account, escaped for JSON. Length 0 means the same name. */
-export function nameBeyond(known: Account, name: usize, length: u32): void {
+export function setRemoteAccountName(known: Account, name: usize, length: u32): void {
   const before = known.beyond;
   if (before != null) {
     giveQueueName(before);

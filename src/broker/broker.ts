@@ -33,7 +33,6 @@ import { SlowConsumers, slowConsumerError } from "./connection/slow-consumer.ts"
 import type { TransportSecurity } from "./connection/transport-security.ts";
 import { writableWatch } from "./connection/writable-watch.ts";
 import { AccountImports } from "./imports/account-imports.ts";
-import type { AccountIndexes } from "./imports/import-routing.ts";
 import { InterestFeed } from "./interest-feed.ts";
 import { type InternalClient, InternalClients, type InternalDelivery } from "./internal-client.ts";
 import { closeExcessClients, renewAccounts, renewAuthentication } from "./reloading.ts";
@@ -86,7 +85,7 @@ export interface BrokerStatus {
   readonly stalledClients: number;
 }
 
-export class Broker implements AccountIndexes {
+export class Broker {
   readonly fabric: Fabric;
   readonly router: Router;
   readonly connections: ConnectionRegistry;

@@ -60,10 +60,6 @@ export class ServerResources {
     this.#clock = clock;
   }
 
-  isExceeded(storage: Storage): boolean {
-    return this.used[storage] > this.max[storage];
-  }
-
   alert(storage: Storage): void {
     const now = this.#clock.monotonicMillis();
     if (now - this.#lastAlertMillis > alertEveryMillis) {

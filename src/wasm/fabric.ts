@@ -389,7 +389,7 @@ export interface Links {
   /** Sets the account's name in link protocol lines. */
   nameAccount(account: AccountIndex, name: string): void;
   /** Sets the hub's name for the account, used in requests that identify the requester. "" means the same name. */
-  nameBeyond(account: AccountIndex, name: string): void;
+  setRemoteAccountName(account: AccountIndex, name: string): void;
   /** Marks the account as having dedicated routes, so that its interest is not advertised on links shared by accounts. */
   setDedicatedRoute(account: AccountIndex, isDedicated: boolean): void;
   /**

@@ -82,7 +82,7 @@ export interface FabricExports {
   takenBytes(): number;
   missingBlocks(wanted: number): number;
   takeCold(): number;
-  giveWarm(block: number): void;
+  releaseWarm(block: number): void;
   blockLength(): number;
   publishInternal(
     account: number,
@@ -186,7 +186,7 @@ export interface FabricExports {
   takePassedTo(): number;
   nameImportGroup(slot: number, name: number, length: number): void;
   advertiseMapping(slot: number, subject: number, length: number): void;
-  nameBeyond(account: number, name: number, length: number): void;
+  setRemoteAccountName(account: number, name: number, length: number): void;
   subscribeLink(
     slot: number,
     account: number,

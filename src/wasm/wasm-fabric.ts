@@ -620,7 +620,7 @@ class WasmOutboxMemory implements OutboxMemory {
         return true;
       }
       prepare(this.#bytes, offset, this.blockBytes);
-      this.#exports.giveWarm(offset);
+      this.#exports.releaseWarm(offset);
     }
     return missing <= max;
   }

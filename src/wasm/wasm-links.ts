@@ -86,9 +86,9 @@ export class WasmLinks implements Links {
     this.#stage.clear();
   }
 
-  nameBeyond(account: AccountIndex, name: string): void {
+  setRemoteAccountName(account: AccountIndex, name: string): void {
     const { start, length } = this.#stage.text(JSON.stringify(name).slice(1, -1));
-    this.#exports.nameBeyond(this.#handleOf(account) | 0, start | 0, length);
+    this.#exports.setRemoteAccountName(this.#handleOf(account) | 0, start | 0, length);
     this.#stage.clear();
   }
 

@@ -52,7 +52,7 @@ export class DeliveryRunner {
     for (const [number, account] of this.#transcript.accounts.entries()) {
       fabric.links.nameAccount(account, `ACC${number}`);
     }
-    fabric.links.nameBeyond(this.#transcript.account(0), "beyond");
+    fabric.links.setRemoteAccountName(this.#transcript.account(0), "beyond");
     fabric.links.nameGateway("clustr", "server", "east");
     fabric.setStallBytes(1e9);
     fabric.setMaxPending(1e9);

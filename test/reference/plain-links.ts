@@ -284,7 +284,8 @@ export class LinkDelivery {
           /(\nNats-Request-Info:[^\n]*?"acc":")([^"]*)/,
           (all, before: string, name: string) => {
             const account = this.#state.accountNamed(name);
-            const beyond = account === undefined ? "" : this.#state.account(account).nameBeyond;
+            const beyond =
+              account === undefined ? "" : this.#state.account(account).setRemoteAccountName;
             return beyond === "" ? all : `${before}${JSON.stringify(beyond).slice(1, -1)}`;
           },
         );
@@ -481,8 +482,8 @@ export class PlainLinks implements Links {
     this.#state.account(account).name = checkedText(name);
   }
 
-  nameBeyond(account: LinkMessage["account"], name: string): void {
-    this.#state.account(account).nameBeyond = checkedText(name);
+  setRemoteAccountName(account: LinkMessage["account"], name: string): void {
+    this.#state.account(account).setRemoteAccountName = checkedText(name);
   }
 
   setDedicatedRoute(account: LinkMessage["account"], isDedicated: boolean): void {

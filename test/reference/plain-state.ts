@@ -41,7 +41,7 @@ export class PlainAccount {
   /** The account's name on links. */
   name = "";
   /** The account's name on the hub, or "" if it is the same. */
-  nameBeyond = "";
+  setRemoteAccountName = "";
   /** Whether the account has dedicated routes. */
   isDedicated = false;
 }

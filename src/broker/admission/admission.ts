@@ -158,7 +158,7 @@ export class Admission {
       },
       onResult: (late) => {
         act(late);
-        connection.goOn();
+        connection.resumeInput();
       },
       failed: (failure) => {
         this.#log("error", `authentication failed: ${String(failure)}`);

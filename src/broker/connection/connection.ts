@@ -239,7 +239,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.kind === "tcp" &&
       this.tls === null
     ) {
-      this.goOn();
+      this.resumeInput();
     }
     this.#isSocketClosed = true;
     this.#finalWrites = null;
@@ -260,7 +260,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   /** Resumes processing input after hold(). */
-  goOn(): void {
+  resumeInput(): void {
     if (!this.#isHeld || this.#isClosed) {
       return;
     }
@@ -348,7 +348,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (isOver) {
       this.hold();
       this.#isDeferred = true;
-      publishing.add(() => this.#isDeferred && this.goOn());
+      publishing.add(() => this.#isDeferred && this.resumeInput());
     }
     return isOver;
   }

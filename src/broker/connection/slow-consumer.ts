@@ -67,7 +67,7 @@ export interface BlockedState {
 /** A publisher that is stalled by a full receiver. */
 export interface Waiter {
   /** Called when the receiver has space again or is no longer waited for. */
-  goOn(): void;
+  resumeInput(): void;
 }
 
 /** The part of a connection that slow consumer handling uses. */
@@ -254,7 +254,7 @@ export class SlowConsumers {
       const ready = this.#ready;
       this.#ready = [];
       for (const waiter of ready) {
-        waiter.goOn();
+        waiter.resumeInput();
       }
     } finally {
       this.#isReleasing = false;

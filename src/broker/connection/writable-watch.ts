@@ -17,7 +17,7 @@ export function writableWatch(
     if (receiver === undefined || !slowConsumers.mustWait(receiver)) {
       timers.endOfTurn(onWritable);
     } else {
-      slowConsumers.addWaiter(receiver, { goOn: onWritable });
+      slowConsumers.addWaiter(receiver, { resumeInput: onWritable });
     }
   };
 }

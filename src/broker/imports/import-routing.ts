@@ -18,10 +18,3 @@ export interface ImportRouting {
   /** Called before the slot closes, so that its pending responses can be dropped. */
   onSlotClosing(slot: SlotIndex): void;
 }
-
-/** Translates between account names and fabric account indexes. */
-export interface AccountIndexes {
-  /** Undefined when there is no such account. */
-  indexOf(name: string): AccountIndex | undefined;
-  nameOf(account: AccountIndex): string | undefined;
-}

@@ -43,11 +43,6 @@ export class LinkCompression {
     return this.#agreed;
   }
 
-  /** False if compression is off here, in which case no peer can enable it. */
-  get isPossible(): boolean {
-    return this.#options.mode !== "off";
-  }
-
   /** The mode to send in INFO. Before negotiation, it is the configured one. */
   get advertisedMode(): string {
     const { mode } = this.#options;

@@ -145,7 +145,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     const decide = (isWelcome: boolean): void => {
       if (!gateway.connection.isClosed) {
         this.#authenticate(gateway, connect, isWelcome);
-        gateway.connection.goOn();
+        gateway.connection.resumeInput();
       }
     };
     welcome.then(decide, () => decide(false));

@@ -166,7 +166,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
     this.remoteDomain = connect.domain;
     // For other accounts, `jetstream` only reflects what the configuration allows. nats-server never sets it for the system
     // account.
-    this.hasStreamsBeyond = (this.#deps.isSystemAccount(account) && connect.jetstream) || null;
+    this.hasRemoteStreams = (this.#deps.isSystemAccount(account) && connect.jetstream) || null;
     this.extension = this.#extensionBy(connect);
     this.remoteAccount = connect.remoteAccount;
     this.isSpoke = connect.isHub;

@@ -13,10 +13,10 @@ import { type LinkInfo, linkInfoLine } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
 import type { GatedSession } from "./first-info-gate.ts";
 import {
+  allowsIncoming,
+  allowsOutgoing,
   denying,
   type LeafnodePermissions,
-  mayCome,
-  mayGo,
   parseResponses,
   parseSubjectLists,
 } from "./leafnode-permissions.ts";
@@ -188,7 +188,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.remoteCluster = info.cluster;
     this.remoteDomain = info.domain;
     this.peerNegotiatesImports = info.negotiatesImports;
-    this.hasStreamsBeyond = info.jetstream;
+    this.hasRemoteStreams = info.jetstream;
     this.#onInfo(info);
     const connect = this.#context.introduce(info);
     if (connect === null) {
@@ -318,7 +318,9 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
 }
 
 function carriesServers(permissions: LeafnodePermissions): boolean {
-  return ofServers.every((subject) => mayGo(permissions, subject) && mayCome(permissions, subject));
+  return ofServers.every(
+    (subject) => allowsOutgoing(permissions, subject) && allowsIncoming(permissions, subject),
+  );
 }
 
 function advertisedPermissions(

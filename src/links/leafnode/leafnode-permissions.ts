@@ -68,7 +68,7 @@ export function denying(lists: SubjectLists, more: readonly string[]): SubjectLi
 }
 
 /** Whether interest in a pattern may be advertised to the peer, even if only some of its subjects are allowed. */
-export function mayCome({ incoming }: LeafnodePermissions, pattern: string): boolean {
+export function allowsIncoming({ incoming }: LeafnodePermissions, pattern: string): boolean {
   const { allow, deny } = incoming;
   return (
     (allow === null || allow.some((allowed) => collide(allowed, pattern))) &&
@@ -77,7 +77,7 @@ export function mayCome({ incoming }: LeafnodePermissions, pattern: string): boo
 }
 
 /** Whether a message on this subject, which is byte text, may be sent to the other side. */
-export function mayGo({ outgoing }: LeafnodePermissions, subject: string): boolean {
+export function allowsOutgoing({ outgoing }: LeafnodePermissions, subject: string): boolean {
   const { allow, deny } = outgoing;
   const includes = (entries: readonly string[]): boolean =>
     subjectsOf(entries).some((pattern) => matches(pattern, subject));

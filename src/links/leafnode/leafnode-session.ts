@@ -36,12 +36,12 @@ import {
   type StreamsLinked,
 } from "./jetstream-subjects.ts";
 import {
+  allowsIncoming,
+  allowsOutgoing,
   carriesAll,
   denying,
   fabricPermissions,
   type LeafnodePermissions,
-  mayCome,
-  mayGo,
   unrestricted,
 } from "./leafnode-permissions.ts";
 import type { Leafnodes } from "./leafnodes.ts";
@@ -56,7 +56,7 @@ const loopPauseMillis = 30_000;
 const acrossGateways = "_GR_.>";
 
 /** Servers subscribe to these regardless of permissions, for loop detection and gateway replies. */
-const askedByAll = /^(?:\$LDS|_GR_|\$GR)\./;
+const alwaysAllowed = /^(?:\$LDS|_GR_|\$GR)\./;
 
 /** nats-server up to 2.15.1 treats these subjects as always allowed, so a violation is dropped without closing the link. */
 const mqttPrefix = "$MQTT.";
@@ -101,7 +101,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   remoteDomain = "";
   remoteAccount = "";
   /** Whether the peer has JetStream. Null if it does not say. */
-  protected hasStreamsBeyond: boolean | null = null;
+  protected hasRemoteStreams: boolean | null = null;
   protected extension: Extension = "apart";
   /** The peer is this server's hub. */
   isSpoke = false;
@@ -222,8 +222,8 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.#imports.renew();
     this.#renegotiateOthers();
     if (this.isDialled) {
-      const beyond = this.remoteAccount === account.name ? "" : byteTextOf(this.remoteAccount);
-      broker.fabric.links.nameBeyond(account.index, beyond);
+      const remote = this.remoteAccount === account.name ? "" : byteTextOf(this.remoteAccount);
+      broker.fabric.links.setRemoteAccountName(account.index, remote);
     }
     this.own.joined(this);
   }
@@ -262,22 +262,22 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     }
   }
 
-  get #streamsBeyond(): RemoteStreams {
+  get #remoteStreams(): RemoteStreams {
     const { extension } = this;
-    return { domain: this.remoteDomain, areThere: this.hasStreamsBeyond, extension };
+    return { domain: this.remoteDomain, areThere: this.hasRemoteStreams, extension };
   }
 
   /** The JetStream subjects that the peer must not send, even if it assumes that both sides share a JetStream. */
   protected keptBeyond(account: Account): readonly string[] {
     const streams = this.own.streamsOf(account);
-    return streams.isSystem ? deniedBothWays(streams, this.#streamsBeyond) : [];
+    return streams.isSystem ? deniedBothWays(streams, this.#remoteStreams) : [];
   }
 
   #compile(account: Account): void {
     const { incoming, outgoing, responses } = this.permissions;
     const streams = this.own.streamsOf(account);
-    const beyond = this.#streamsBeyond;
-    const both = deniedBothWays(streams, beyond);
+    const remote = this.#remoteStreams;
+    const both = deniedBothWays(streams, remote);
     // Denying the server's own loop subject makes the fabric pass interest in it to `onLine`.
     const loop = this.own.leafnodes.loopSubjectOf(account);
     // The peer's stream would otherwise store the retained MQTT messages of denied subjects.
@@ -285,7 +285,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.#inForce = {
       responses,
       incoming: this.isSpoke ? denying(incoming, both) : incoming,
-      outgoing: denying(outgoing, [...both, ...deniedOutgoing(streams, beyond), ...retained, loop]),
+      outgoing: denying(outgoing, [...both, ...deniedOutgoing(streams, remote), ...retained, loop]),
     };
     this.#permissionsRef = this.deps.broker.fabric.openPermissions(
       fabricPermissions(this.#inForce),
@@ -295,10 +295,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
 
   protected reportStreams(account: Account): void {
     const streams = this.own.streamsOf(account);
-    const beyond = this.#streamsBeyond;
+    const remote = this.#remoteStreams;
     const { isSystem, domain } = streams;
-    const isShared = areShared(streams, beyond);
-    const [own, other] = [domain, beyond.domain].map(goQuote);
+    const isShared = areShared(streams, remote);
+    const [own, other] = [domain, remote.domain].map(goQuote);
     const cluster = this.remoteCluster === "" ? "" : `/${this.remoteCluster}`;
     const server = `${this.remoteName}${cluster}`;
     if (!isSystem) {
@@ -308,10 +308,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     } else if (isShared) {
       const text = `Extending JetStream domain ${other} as System Account connected from server ${server}`;
       this.log("notice", text);
-    } else if (beyond.extension === "coming") {
+    } else if (remote.extension === "coming") {
       this.log("notice", `System account connected from ${server}`);
     } else {
-      const isSame = own === other && streams.areHere && beyond.areThere === true;
+      const isSame = own === other && streams.areHere && remote.areThere === true;
       this.log("notice", `System account connected from ${server}`);
       if (isSame && streams.maybeShared) {
         const why = "each side manages its own streams independently. Configure different domains";
@@ -397,8 +397,8 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
 
   /** A leaf node knows its permissions, so it must not ask for a denied subject. A wildcard is filtered per message. */
   #isForbiddenInterest(subject: string): boolean {
-    const isChecked = !this.isSpoke && !/[*>]/.test(subject) && !askedByAll.test(subject);
-    return isChecked && !mayGo(this.#inForce, subject);
+    const isChecked = !this.isSpoke && !/[*>]/.test(subject) && !alwaysAllowed.test(subject);
+    return isChecked && !allowsOutgoing(this.#inForce, subject);
   }
 
   protected override onEarly(): void {
@@ -438,11 +438,11 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
 
   /** Whether the permissions of the link let a message on this subject, which is byte text, go to the peer. */
   maySend(subject: string): boolean {
-    return mayGo(this.#inForce, subject);
+    return allowsOutgoing(this.#inForce, subject);
   }
 
   protected override mayAskFor(subject: string): boolean {
-    return mayCome(this.#inForce, subject);
+    return allowsIncoming(this.#inForce, subject);
   }
 
   override mayOnlyRespond(subject: string): boolean {

@@ -65,7 +65,7 @@ export class RouteIntroduction {
     const decide = (isWelcome: boolean): void => {
       if (!route.connection.isClosed) {
         this.#decide(route, connect, isWelcome);
-        route.connection.goOn();
+        route.connection.resumeInput();
       }
     };
     welcome.then(decide, () => decide(false));

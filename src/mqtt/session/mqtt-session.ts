@@ -228,11 +228,11 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
       this.deps.timers.endOfTurn(() => {
         first();
         if (this.#endWait()) {
-          connection.goOn();
+          connection.resumeInput();
         }
       });
     } else if (this.#endWait()) {
-      this.deps.timers.endOfTurn(() => connection.goOn());
+      this.deps.timers.endOfTurn(() => connection.resumeInput());
     }
   }
 

@@ -26,7 +26,7 @@ export interface PacketHandler {
   readonly version: Version;
   readonly connection: Connection;
   readonly maxPacketBytes: number;
-  /** No packet may be read now. The handler calls the connection's `goOn` later. */
+  /** No packet may be read now. The handler calls the connection's `resumeInput` later. */
   readonly isWaiting: boolean;
   /** Checks the first byte of a packet, which may be incomplete. Throws PacketError. */
   checkType(first: number): void;

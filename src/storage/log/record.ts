@@ -69,8 +69,6 @@ export const backUnknown = -1;
 export const backLimit = 0xffff_ffff;
 /** The longest subject that the `subjectLength` field can describe. */
 export const maxSubjectLength = 0xffff;
-/** The maximum record length. A larger value indicates damage. */
-export const maxRecordLength = 0x7fff_ffff;
 
 const span32 = 0x1_0000_0000;
 

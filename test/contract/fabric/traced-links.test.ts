@@ -118,7 +118,7 @@ describeFabrics("requests with Nats-Request-Info", ({ create }) => {
     };
     const own = `${block("A")}hi\r\n`;
     expect(ask("A")).toEqual([own, own]);
-    fabric.links.nameBeyond(account, 'far "away"');
+    fabric.links.setRemoteAccountName(account, 'far "away"');
     const renamed = `${block('far \\"away\\"')}hi\r\n`;
     expect(ask("A")).toEqual([renamed, own]);
     expect(ask("A", "")).toEqual([own, own]);
@@ -126,7 +126,7 @@ describeFabrics("requests with Nats-Request-Info", ({ create }) => {
     here.publish("a", "", { reply: "r", headers: block("A") });
     const length = block('far \\"away\\"').length;
     expect(above.received()).toStartWith(`HMSG a r ${length} ${length}\r\n`);
-    fabric.links.nameBeyond(account, "");
+    fabric.links.setRemoteAccountName(account, "");
     expect(ask("A")[0]).toBe(own);
   });
 });
