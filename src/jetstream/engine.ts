@@ -5,29 +5,78 @@ import type { HistogramView } from "../base/histogram.ts";
 import { newNuid } from "../base/ids.ts";
 import { haltReason } from "../base/input-guard.ts";
 import { TurnWork } from "../base/turn-work.ts";
+import type { ClientInfo } from "../broker/imports/request-info.ts";
+import type { PassingMessage } from "../broker/message.ts";
+import type { Clock } from "../ports/clock.ts";
+import type { Log } from "../ports/log.ts";
+import type { Random } from "../ports/random.ts";
+import type { Timers } from "../ports/timers.ts";
 import { AccountAssets } from "./account/account-assets.ts";
 import type { AccountDeps, AssetFailure } from "./account/account-deps.ts";
 import { recoverStream } from "./account/account-recovery.ts";
 import type { AccountStream } from "./account/account-stream.ts";
-import type { ApiConsumer, ApiContext, ApiStream } from "./api/api-context.ts";
-import { ApiCounts } from "./api/api-counts.ts";
+import { type ApiConsumer, type ApiContext, ApiCounts, type ApiStream } from "./api/api-context.ts";
 import { ApiRouter } from "./api/api-router.ts";
 import { ApiWatch } from "./api/api-watch.ts";
+import type { NatsHashOf } from "./api/backup/message-block.ts";
 import type { ClusterStatus } from "./api/cluster-status.ts";
 import { LocalCatalog } from "./catalog/local-catalog.ts";
+import type { AccountClient } from "./client/account-client.ts";
 import { Advisories } from "./client/advisories.ts";
+import type { ClusteredEngineDeps } from "./cluster/cluster-deps.ts";
 import { InterestWatch } from "./consumer/receive/interest-watch.ts";
 import { TurnQueue } from "./consumer/turn-queue.ts";
 import { EngineCluster } from "./engine-cluster.ts";
-import type { EngineDeps } from "./engine-deps.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
 import { reservationError, ServerResources } from "./resources.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
+import type { RecorderOf } from "./stream/stream-deps.ts";
 import type { Tenant } from "./tenant.ts";
 
 /** Recovery yields to other work after this long, so that monitoring requests are still served. */
 const recoverySliceMillis = 20;
+
+/** Hooks into the end of a turn, when the broker flushes its output. */
+interface TurnEnd {
+  want(): void;
+  beforeFlush(action: (isEnd: boolean) => void): Disposable;
+}
+
+/** What the server provides to the JetStream engine. */
+interface EngineDeps {
+  readonly settings: EngineSettings;
+  /** `wake` requests an end of turn. Throws if the store directory cannot be opened. */
+  readonly openStores: (wake: () => void) => Stores;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly log: Log;
+  readonly serverName: string;
+  readonly serverId: string;
+  readonly version: string;
+  readonly tenants: readonly Tenant[];
+  readonly systemClient: AccountClient;
+  /** Whether any client is connected to the system account. */
+  readonly hasWatchers: () => boolean;
+  readonly turnEnd: TurnEnd;
+  readonly hashOf: (name: string) => string;
+  readonly natsHashOf: NatsHashOf;
+  readonly requester: (message: PassingMessage, account: string) => ClientInfo | null;
+  /**
+   * Fetches an account that is not loaded. It may exist once the promise resolves. Returns null if there is no resolver to ask.
+   */
+  readonly fetchAccount?: ApiContext["fetchAccount"];
+  readonly flushLinksTo?: ApiContext["flushLinksTo"];
+  /** Called when JetStream has disabled itself because the disk is full. */
+  readonly onOutOfStorage: () => void;
+  /** Whether the store's volume is out of space for all streams. */
+  readonly isStorageFull: () => boolean;
+  /** If omitted, entries are not recorded. */
+  readonly recorderOf?: RecorderOf;
+  /** Called once the stores are open. Returns null on a standalone server. */
+  readonly openCluster?: () => ClusteredEngineDeps | null;
+}
 
 export class Engine {
   readonly context: ApiContext;

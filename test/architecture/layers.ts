@@ -324,8 +324,4 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
 };
 
 /** These files assemble JetStream from its directories, so no directory may import them. */
-export const jetStreamAssembly: readonly string[] = [
-  "engine.ts",
-  "engine-cluster.ts",
-  "engine-deps.ts",
-];
+export const jetStreamAssembly: readonly string[] = ["engine.ts", "engine-cluster.ts"];

@@ -3,17 +3,17 @@
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { messageOf } from "../../base/server-error.ts";
-import type {
-  AccountBytes,
-  AccountUsage,
-  AccountUsageLimits,
-  ApiAccount,
-  OnApiDone,
-  OnChange,
-  OnStream,
-  StreamRestore,
+import {
+  type AccountBytes,
+  type AccountUsage,
+  type AccountUsageLimits,
+  type ApiAccount,
+  ApiCounts,
+  type OnApiDone,
+  type OnChange,
+  type OnStream,
+  type StreamRestore,
 } from "../api/api-context.ts";
-import { ApiCounts } from "../api/api-counts.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import { Advisories } from "../client/advisories.ts";
@@ -30,10 +30,9 @@ import {
 } from "./account-checks.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { AccountRestore, type RestoreOptions } from "./account-restore.ts";
-import { openStore } from "./account-stores.ts";
 import type { AccountStream } from "./account-stream.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
-import { StreamHost } from "./stream-host.ts";
+import { openStore, StreamHost } from "./stream-host.ts";
 
 export class AccountAssets implements ApiAccount {
   readonly name: string;

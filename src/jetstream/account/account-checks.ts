@@ -10,9 +10,12 @@ import { type ApiError, apiErrors } from "../api-error.ts";
 import { type AccountResources, resourcesExceeded } from "../resources.ts";
 import type { StreamCheckContext } from "../stream/config/stream-check.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
-import { checkNewStream, checkStreamConfig } from "../stream/config/stream-config-check.ts";
+import {
+  checkNewStream,
+  checkStreamConfig,
+  checkStreamUpdate,
+} from "../stream/config/stream-config-check.ts";
 import { streamConfigJson } from "../stream/config/stream-config-json.ts";
-import { checkStreamUpdate } from "../stream/config/stream-update-check.ts";
 import type { ConfigIndex } from "./config-index.ts";
 
 type ConsumerLimits = StreamConfig["consumerLimits"];

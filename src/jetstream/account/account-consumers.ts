@@ -14,7 +14,12 @@ import type {
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
-import { checkConsumerConfig } from "../consumer/config/consumer-config-check.ts";
+import {
+  checkChangedOnWorkQueue,
+  checkConsumerConfig,
+  checkNewOnWorkQueue,
+  sameConsumerConfig,
+} from "../consumer/config/consumer-config-check.ts";
 import {
   type ConsumerDescription,
   encodeConsumerDescription,
@@ -24,20 +29,19 @@ import {
   withConsumerDefaults,
   withLifetime,
 } from "../consumer/config/consumer-defaults.ts";
-import { sameConsumerConfig } from "../consumer/config/consumer-update-check.ts";
 import { keyOrderOf } from "../consumer/config/key-order-config.ts";
-import {
-  checkChangedOnWorkQueue,
-  checkNewOnWorkQueue,
-} from "../consumer/config/work-queue-check.ts";
 import { Consumer, type DeleteReason } from "../consumer/consumer.ts";
 import type { ConsumerSettings } from "../consumer/consumer-deps.ts";
-import type { ConsumerLog, LoggedConsumer } from "../consumer/consumer-log.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
-import { noConsumerStore, type OpenConsumerStore } from "../consumer/state/consumer-store.ts";
+import {
+  type ConsumerLog,
+  LogConsumerStore,
+  type LoggedConsumer,
+  noConsumerStore,
+  type OpenConsumerStore,
+} from "../consumer/state/consumer-store.ts";
 import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.ts";
-import { LogConsumerStore } from "../consumer/state/log-consumer-store.ts";
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
 import { type AccountResources, zeroLimits } from "../resources.ts";
 import type { StreamLocation } from "../store/stores.ts";

@@ -13,8 +13,8 @@ import type {
   OnStreamDone,
   PurgeRequest,
   StreamAccess,
+  StreamListener,
 } from "../stream/stream-access.ts";
-import type { StreamListener } from "../stream/stream-listener.ts";
 
 const nowhere = { consumerSequence: 0, streamSequence: 0, lastActiveNanos: null };
 const untouched: Disposable = { [Symbol.dispose]: (): void => undefined };

@@ -1,14 +1,15 @@
 // Combines one of an account's streams, or its offline placeholder, with the stream's consumers.
 
 import { headerBlock } from "../../protocol/headers.ts";
-import type { ApiConsumer, ApiStream, OnApiDone, SourceStatus } from "../api/api-context.ts";
+import type { ApiConsumer, ApiStream, OnApiDone } from "../api/api-context.ts";
 import { apiErrors } from "../api-error.ts";
-import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
+import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import type { StreamBudget } from "../resources.ts";
 import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
+import type { SourceStatus } from "../stream/source/source-reader.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import { AccountConsumers, type ConsumersDeps } from "./account-consumers.ts";

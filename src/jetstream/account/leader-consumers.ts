@@ -1,13 +1,19 @@
 // Runs the consumers of a replicated stream while this server is its leader. Each period of leadership starts new consumers from
 // the replicated state, and stops them when it ends.
 
+import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { Lease } from "../../replication/lease.ts";
-import type { ConsumerLog } from "../consumer/consumer-log.ts";
+import type { ApiConsumer } from "../api/api-context.ts";
+import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import { type ConsumerStatus, storedStatus } from "../consumer/consumer-status.ts";
+import { backupOf, type ConsumerBackup } from "../consumer/state/consumer-backup.ts";
+import type { StateClock } from "../consumer/state/consumer-state.ts";
+import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
+import type { ConsumerReplica } from "../replica/consumer-replica.ts";
 import { LeadershipLog } from "../replica/leadership-log.ts";
 import type { ConsumerHost } from "../replica/replicated-stream.ts";
 import type { StreamReplica } from "../replica/stream-replica.ts";
 import type { AccountConsumers } from "./account-consumers.ts";
-import { FollowerConsumer } from "./follower-consumer.ts";
 
 export interface LeaderConsumersDeps {
   /** Creates an empty consumer set. */
@@ -78,5 +84,44 @@ export class LeaderConsumers implements ConsumerHost {
     this.#leadership = null;
     leadership?.log.end();
     void leadership?.consumers.stop("leadership");
+  }
+}
+
+/** Gives monitoring a read-only view of a consumer on a follower, from the state that the log has replicated. */
+export class FollowerConsumer implements ApiConsumer {
+  readonly name: string;
+  readonly config: ConsumerConfig;
+  readonly offlineReason: string = "";
+  readonly isFollower: boolean = true;
+  readonly #replica: ConsumerReplica;
+  readonly #clock: StateClock;
+
+  constructor(name: string, config: ConsumerConfig, replica: ConsumerReplica, clock: StateClock) {
+    this.name = name;
+    this.config = config;
+    this.#replica = replica;
+    this.#clock = clock;
+  }
+
+  get createdNanos(): bigint {
+    return this.#replica.createdNanos;
+  }
+
+  status(): ConsumerStatus {
+    const { ledger, pending } = this.#replica;
+    const wallNanos = BigInt(Math.round(this.#clock.wallMillis)) * bigNanosPerMilli;
+    return storedStatus(this.config, ledger, pending, wallNanos);
+  }
+
+  backup(lastSequence: number, maxListed?: number): ConsumerBackup {
+    return backupOf(this.#replica.ledger, this.#clock, lastSequence, maxListed);
+  }
+
+  unpin(): boolean {
+    return false;
+  }
+
+  reset(_sequence: bigint, onDone: (failure: string | null, startsFrom: number) => void): void {
+    onDone("this server is not the stream leader", 0);
   }
 }

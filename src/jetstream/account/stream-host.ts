@@ -10,7 +10,7 @@ import type { Advisories } from "../client/advisories.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import type { AccountResources, StreamBudget } from "../resources.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import type { OnDone, StreamLocation } from "../store/stores.ts";
+import type { OnDone, Stores, StreamLocation } from "../store/stores.ts";
 import type { CommitTarget, Committer } from "../stream/committer.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import {
@@ -21,7 +21,6 @@ import { Stream } from "../stream/stream.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { OfflineStream } from "./account-offline.ts";
-import { openStore } from "./account-stores.ts";
 import { AccountStream } from "./account-stream.ts";
 import { ConfigIndex } from "./config-index.ts";
 import type { LeaderConsumers } from "./leader-consumers.ts";
@@ -259,4 +258,26 @@ export class StreamHost {
   #locationOf(stream: string): StreamLocation {
     return { account: this.#account.name, stream };
   }
+}
+
+/**
+ * Opens the message store of a stream as its configuration specifies. Throws if the store cannot be opened. For `isNew`, see
+ * StreamStoreOptions.
+ */
+export function openStore(
+  stores: Stores,
+  account: string,
+  config: StreamConfig,
+  isNew = false,
+): MessageStore {
+  return stores.openMessages(
+    { account, stream: config.name },
+    {
+      storage: config.storage,
+      compression: config.compression,
+      firstSequence: Math.max(config.firstSequence, 1),
+      isAsync: config.persistMode === "async",
+      isNew,
+    },
+  );
 }

@@ -21,10 +21,9 @@ import type { ConsumerStatus } from "../consumer/consumer-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import type { StreamSourceConfig, SubjectTransformConfig } from "../stream/config/source-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
+import type { SourceStatus } from "../stream/source/source-reader.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
-import type { ApiCounts } from "./api-counts.ts";
 import type { ApiWatch } from "./api-watch.ts";
 import type { NatsHash } from "./backup/message-block.ts";
 import type { ClusterAdmin } from "./cluster-admin.ts";
@@ -142,20 +141,6 @@ export interface ApiStream {
   /** Excludes direct consumers. */
   readonly consumerCount: number;
   readonly consumerSet: ConsumerChanges;
-}
-
-/** The progress of a mirror or source. */
-export interface SourceStatus {
-  readonly name: string;
-  readonly external: StreamSourceConfig["external"];
-  readonly lag: number;
-  /** The origin stream's sequence of the last message received from a source; 0 if there is none. */
-  readonly sequence: number;
-  /** The time since the last contact with the origin; null if there has been none. */
-  readonly activeNanos: bigint | null;
-  readonly error: ApiError | null;
-  readonly filterSubject: string;
-  readonly subjectTransforms: readonly SubjectTransformConfig[];
 }
 
 export interface ApiConsumer {
@@ -315,4 +300,14 @@ export interface StreamCatalog {
 
 export function resultOf<T>(error: ApiError | null, value: T): ChangeResult<T> {
   return error === null ? { kind: "done", value } : { kind: "refused", error };
+}
+
+/** Counts API requests, for the monitoring endpoints and the account information reply. */
+export class ApiCounts {
+  /** Requests that got a reply, including errors. */
+  total = 0;
+  /** Requests that got an error reply. */
+  errors = 0;
+  /** Requests that were accepted and have no reply yet. */
+  inflight = 0;
 }

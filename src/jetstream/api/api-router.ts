@@ -2,6 +2,7 @@
 // executing server it queues requests, so that a flood neither starves messages nor grows without limit.
 
 import { byteTextAt } from "../../base/byte-text.ts";
+import { nanosPerMilli } from "../../base/time-units.ts";
 import {
   type ClientInfo,
   readClientInfo,
@@ -9,6 +10,9 @@ import {
 } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
+import { goDuration } from "../../formats/go-time.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Log } from "../../ports/log.ts";
 import { headerBlock, headerValue } from "../../protocol/headers.ts";
 import { apiErrors } from "../api-error.ts";
 import { decodeConsumerRequest } from "../consumer/config/consumer-config-json.ts";
@@ -26,7 +30,6 @@ import type {
   RequestDispatch,
   RoutedRequest,
 } from "./request-dispatch.ts";
-import { SlowRequests } from "./slow-requests.ts";
 
 /**
  * The API's subscriptions, after "API.". They cover as much as wildcards can while leaving out pull requests and direct gets.
@@ -84,6 +87,11 @@ interface Waiting {
   readonly serve: () => void;
   readonly call: ApiCall;
 }
+
+/** Requests are logged from this duration on. Clients usually time out after five seconds. */
+const slowMillis = 1000;
+/** The minimum interval between log lines. Slow requests in between are only counted. */
+const quietMillis = 1000;
 
 export class ApiRouter {
   readonly #context: ApiContext;
@@ -424,4 +432,66 @@ function refuseOffline(call: ApiCall, { type }: Route): void {
       type === "consumer_info" ? apiErrors.consumerOffline : apiErrors.streamOffline,
     );
   }
+}
+
+/**
+ * Logs API requests that took long, and where the time went: in the queue, in processing, or waiting for the disk or other
+ * servers. It does not affect how requests are executed.
+ */
+class SlowRequests {
+  readonly #clock: Clock;
+  readonly #log: Log;
+  #loggedMillis = Number.NEGATIVE_INFINITY;
+  #suppressed = 0;
+
+  constructor(clock: Clock, log: Log) {
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  /** Returns a wrapper of `serve` that times the request. */
+  watch(call: ApiCall, serve: () => void): () => void {
+    const queued = this.#clock.monotonicMillis();
+    let begun = queued;
+    let worked: number | null = null;
+    call.onAnswered = (): void => {
+      const end = this.#clock.monotonicMillis();
+      if (end - queued >= slowMillis) {
+        const work = worked ?? end - begun;
+        this.#warn(call.subject, [begun - queued, work, end - begun - work]);
+      }
+    };
+    return (): void => {
+      begun = this.#clock.monotonicMillis();
+      serve();
+      worked = this.#clock.monotonicMillis() - begun;
+    };
+  }
+
+  #warn(subject: string, [waited, worked, later]: readonly [number, number, number]): void {
+    const now = this.#clock.monotonicMillis();
+    if (now - this.#loggedMillis < quietMillis) {
+      this.#suppressed++;
+      return;
+    }
+    const parts = [
+      `${durationText(waited)} queued behind other requests`,
+      `${durationText(worked)} processing`,
+      `${durationText(later)} waiting for disk, other servers or deferred work`,
+    ];
+    const others =
+      this.#suppressed === 0
+        ? ""
+        : `; ${this.#suppressed} more slow requests since the last report`;
+    const whole = durationText(waited + worked + later);
+    this.#log.warn(
+      `JetStream API request ${JSON.stringify(subject)} took ${whole}: ${parts.join(", ")}${others}`,
+    );
+    this.#loggedMillis = now;
+    this.#suppressed = 0;
+  }
+}
+
+function durationText(millis: number): string {
+  return goDuration(Math.round(millis) * nanosPerMilli);
 }

@@ -3,8 +3,7 @@
 import { guaranteesLevel } from "../../replication/frame.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
-import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
-import { filtersOf } from "../consumer/config/consumer-config-check.ts";
+import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
 import {
   type ConsumerRequest,
   decodeConsumerRequest,

@@ -10,11 +10,15 @@ import { apiErrors } from "../api-error.ts";
 import { reportedMetadata } from "../asset-level.ts";
 import type { SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import { externalJson, transformsJson } from "../stream/config/source-config-json.ts";
-import { streamConfigJson } from "../stream/config/stream-config-json.ts";
+import {
+  externalJson,
+  streamConfigJson,
+  transformsJson,
+} from "../stream/config/stream-config-json.ts";
+import type { SourceStatus } from "../stream/source/source-reader.ts";
 import { streamIdentity } from "../stream/source/stream-identity.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
-import type { ApiContext, ApiStream, SourceStatus } from "./api-context.ts";
+import type { ApiContext, ApiStream } from "./api-context.ts";
 
 /** The most subjects in one reply. */
 export const maxSubjectDetails = 100_000;

@@ -3,20 +3,19 @@
 
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
-import type { StreamListener } from "../stream/stream-listener.ts";
+import type { StreamListener } from "../stream/stream-access.ts";
 import type { AckSubjectParts } from "./ack/ack-subject.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { keyOrderOf } from "./config/key-order-config.ts";
 import { ConsumerAdvisories } from "./consumer-advisories.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
-import type { LoggedConsumer } from "./consumer-log.ts";
 import { Cursor } from "./cursor.ts";
 import type { DeadLetterReason } from "./dead-letter.ts";
 import { MessageSender } from "./message-sender.ts";
 import type { Pacing } from "./pacing.ts";
 import { idleHeartbeat } from "./receive/status-headers.ts";
 import { ConsumerLedger } from "./state/consumer-ledger.ts";
-import type { ConsumerStore } from "./state/consumer-store.ts";
+import type { ConsumerStore, LoggedConsumer } from "./state/consumer-store.ts";
 import type { RemovalObserver } from "./state/removals.ts";
 
 /** The reason given in the advisory when a pending message is deleted from the stream. */

@@ -1,21 +1,22 @@
 // Assembles a consumer from its components and manages its lifecycle. It uses its stream only through stream-access.ts.
 
-import { bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
-import type { ApiError } from "../api-error.ts";
+import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
+import { type ApiError, unreadableNow } from "../api-error.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import type { StreamListener } from "../stream/stream-listener.ts";
+import { attemptRead } from "../store/unreadable.ts";
+import type { StreamListener } from "../stream/stream-access.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
 import { ackPattern, ackPrefix } from "./ack/ack-subject.ts";
 import { RedeliveryTimer } from "./ack/redelivery-timer.ts";
-import type { ConsumerConfig } from "./config/consumer-config.ts";
-import { filtersOf } from "./config/consumer-config-check.ts";
-import { checkConsumerUpdate } from "./config/consumer-update-check.ts";
+import { type ConsumerConfig, filtersOf } from "./config/consumer-config.ts";
+import { checkConsumerUpdate } from "./config/consumer-config-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
 import { checkKeyOrder, keyOrderOf } from "./config/key-order-config.ts";
 import { ConsumerCore, type CoreOwner } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
 import { type ConsumerStatus, storedStatus } from "./consumer-status.ts";
+import { startSequenceOf } from "./cursor.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
 import { OneShotTimer } from "./one-shot-timer.ts";
@@ -25,7 +26,6 @@ import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
-import { startOfReset } from "./reset-start.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
 import { applyMissedRemovals, applyPurge, applyRemoval } from "./state/removals.ts";
 
@@ -565,4 +565,33 @@ export class Consumer implements StreamListener, CoreOwner {
 
 function sortedPatterns(filter: SubjectFilter): string {
   return filter.isAll ? ">" : [...filter.patterns].sort().join(" ");
+}
+
+/**
+ * Returns the start sequence for a reset, or the reason why the deliver policy forbids it. Sequence 0 means just after the ack
+ * floor.
+ */
+function startOfReset(core: ConsumerCore, sequence: bigint): number | string {
+  if (sequence === 0n) {
+    return core.ledger.floorStream + 1;
+  }
+  const { config } = core;
+  const { store } = core.deps.stream;
+  const wanted = startSequenceOf(sequence);
+  switch (config.deliverPolicy) {
+    case "all":
+      return wanted;
+    case "by_start_sequence":
+      return sequence < config.optStartSequence ? "below start seq" : wanted;
+    case "by_start_time": {
+      const micros = Number((config.optStartTimeNanos ?? 0n) / bigNanosPerMicro);
+      const first = attemptRead(() => store.sequenceAt(micros));
+      if (first === "unavailable") {
+        return unreadableNow;
+      }
+      return wanted < first ? "below start time" : wanted;
+    }
+    default:
+      return "not allowed";
+  }
 }

@@ -4,7 +4,7 @@
 import { byteTextAt } from "../../base/byte-text.ts";
 import { equalBytes, utf8Bytes } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
-import { openStore } from "../account/account-stores.ts";
+import { openStore } from "../account/stream-host.ts";
 import { BackupError } from "../api/backup/backup-error.ts";
 import type { BlockRecord } from "../api/backup/message-block.ts";
 import { RestoredMessages } from "../api/backup/restored-messages.ts";

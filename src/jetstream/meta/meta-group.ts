@@ -14,13 +14,16 @@ import {
   type BootstrapAction,
   type BootstrapMessage,
   type FoundGroup,
+  fileName,
+  groupMark,
+  isMetaGroup,
   MetaBootstrap,
   notBootstrapped,
   type SavedBootstrap,
+  savedBootstrap,
 } from "./bootstrap.ts";
 import { Announcements, formerIdentities, retire } from "./former-identities.ts";
 import { isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
-import { type MetaHistory, metaHistory } from "./meta-history.ts";
 import {
   admit,
   dropLeft,
@@ -28,6 +31,7 @@ import {
   isMember,
   isOf,
   mayReport,
+  PendingChanges,
   promote,
 } from "./meta-members.ts";
 import {
@@ -37,11 +41,9 @@ import {
   type MetaMessage,
   readMetaMessage,
 } from "./meta-message.ts";
-import { type MetaListener, MetaReplica } from "./meta-replica.ts";
+import { type MetaHistory, type MetaListener, MetaReplica, metaHistory } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
-import { PendingChanges } from "./pending-changes.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
-import { fileName, groupMark, isMetaGroup, savedBootstrap } from "./saved-bootstrap.ts";
 
 const groupNameLength = 12;
 /** Requests and reports that had no effect are repeated at this interval. */

@@ -4,6 +4,7 @@
 import { concatBytes } from "../../base/bytes.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
+import type { PeerId } from "../../replication/replica-id.ts";
 import type {
   CommittedEntry,
   ReplicatedState,
@@ -14,7 +15,7 @@ import type { Sealer } from "../../storage/crypto/sealing.ts";
 import { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { readMetaEntry } from "./meta-entry.ts";
-import { MetaState } from "./meta-state.ts";
+import { MetaState, type PlacedStream } from "./meta-state.ts";
 
 const fileName = "meta";
 /** The snapshot file is rewritten after this many applied entries. */
@@ -31,6 +32,12 @@ export interface MetaListener {
   settled(): void;
   /** An operator has removed this server from the cluster. */
   dismissed(): void;
+}
+
+export interface MetaHistory {
+  readonly serverNames: ReadonlyMap<PeerId, string>;
+  /** Includes streams that the log deletes. */
+  readonly streams: readonly PlacedStream[];
 }
 
 export class MetaReplica implements ReplicatedState {
@@ -187,4 +194,28 @@ export class MetaReplica implements ReplicatedState {
       onDone(failure === null);
     });
   }
+}
+
+/**
+ * Reconstructs which servers and streams this server has ever heard of, from its meta snapshot and the log after it. The log need
+ * not be committed, so the result serves only to identify things, never as an assignment. It is available before there is a meta
+ * leader. `entries` are those that `applied` does not contain yet.
+ */
+export function metaHistory(applied: MetaState, entries: readonly CommittedEntry[]): MetaHistory {
+  const state = MetaState.decode(applied.encode()) ?? new MetaState();
+  const deleted: PlacedStream[] = [];
+  for (const { bytes } of entries) {
+    const entry = readMetaEntry(bytes);
+    const placed = entry?.kind === "streamGone" ? state.streams.get(entry.group) : undefined;
+    if (placed !== undefined) {
+      deleted.push(placed);
+    }
+    if (entry !== null) {
+      state.apply(entry);
+    }
+  }
+  return {
+    serverNames: new Map([...state.servers].map(([peer, { name }]) => [peer, name])),
+    streams: [...deleted, ...state.streams.values()],
+  };
 }

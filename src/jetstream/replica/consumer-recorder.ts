@@ -3,9 +3,9 @@
 
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
-import type { ConsumerLog, LoggedConsumer } from "../consumer/consumer-log.ts";
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
 import { ChangeWriter, snapshotOf } from "../consumer/state/consumer-state.ts";
+import type { ConsumerLog, LoggedConsumer } from "../consumer/state/consumer-store.ts";
 import { mayRemove, type StreamEntry } from "../stream/stream-entry.ts";
 import { consumerChange, entryKind, entryVersion } from "./entry-layout.ts";
 

@@ -1,8 +1,7 @@
 // Holds a consumer's state as the log describes it, without delivering messages. It is notified of removals from the stream just
 // as a running consumer is.
 
-import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
-import { filtersOf } from "../consumer/config/consumer-config-check.ts";
+import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { Cursor } from "../consumer/cursor.ts";
 import { ConsumerLedger } from "../consumer/state/consumer-ledger.ts";
@@ -14,8 +13,7 @@ import {
 } from "../consumer/state/consumer-state.ts";
 import { applyPurge, applyRemoval, dropMissingHeldBack } from "../consumer/state/removals.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import type { StreamAccess } from "../stream/stream-access.ts";
-import type { StreamListener } from "../stream/stream-listener.ts";
+import type { StreamAccess, StreamListener } from "../stream/stream-access.ts";
 import { consumerChange } from "./entry-layout.ts";
 
 export class ConsumerReplica implements StreamListener {

@@ -4,8 +4,8 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Lease } from "../../replication/lease.ts";
-import type { ConsumerLog, LoggedConsumer } from "../consumer/consumer-log.ts";
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
+import type { ConsumerLog, LoggedConsumer } from "../consumer/state/consumer-store.ts";
 
 export class LeadershipLog implements ConsumerLog {
   readonly lease: Lease;

@@ -17,16 +17,21 @@ import type {
   SnapshotTarget,
 } from "../../replication/replicated-state.ts";
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
-import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
+import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
 import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
 import type { Stream } from "../stream/stream.ts";
-import { isChanges } from "./changes-reader.ts";
-import { changesLevel, isConfiguration } from "./entry-layout.ts";
-import { ErasedMessages, isErasure } from "./erased-messages.ts";
+import { ChangesReader, isChanges } from "./changes-reader.ts";
+import {
+  changesLevel,
+  entryKind,
+  entryVersion,
+  isConfiguration,
+  removeFlag,
+} from "./entry-layout.ts";
+import { readEntry } from "./entry-reader.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
-import { lastSequenceIn } from "./log-coverage.ts";
 import { ReplicaReads } from "./replica-reads.ts";
 import { ReplicaRepair } from "./replica-repair.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
@@ -57,6 +62,9 @@ export interface ReplicatedStreamDeps {
   readonly onConfigured?: () => void;
   readonly onHalted: (reason: string) => void;
 }
+
+/** A replica that missed more erasures than this removes the older messages without overwriting them. */
+const maxErasures = 10_000;
 
 export class ReplicatedStream implements ReplicatedState {
   readonly stream: Stream;
@@ -490,4 +498,86 @@ export function progressOf(progress: ReplicaProgress): Uint8Array {
     writer.range(entry, 0, entry.length);
   }
   return writer.bytes.slice();
+}
+
+/**
+ * The highest sequence that these entries assign; 0 if they assign none. Messages are stored only after their entry is durable,
+ * so a stored message that no entry accounts for proves that the log lost its end.
+ */
+export function lastSequenceIn(entries: readonly CommittedEntry[]): number {
+  for (const { bytes } of entries.toReversed()) {
+    const last = isChanges(bytes) ? lastSequenceOfChanges(bytes) : 0;
+    if (last > 0) {
+      return last;
+    }
+    const entry = readEntry(bytes);
+    switch (entry?.kind) {
+      case "append":
+        return entry.endSequence;
+      case "batch":
+        return entry.drafts.at(-1)?.sequence ?? 0;
+      case "skip":
+        return entry.next - 1;
+      default:
+    }
+  }
+  return 0;
+}
+
+function lastSequenceOfChanges(entry: Uint8Array): number {
+  const reader = new ChangesReader().open(entry);
+  let last = 0;
+  for (let change = reader.next(); change !== null; change = reader.next()) {
+    last = change.kind === "append" ? change.endSequence : last;
+  }
+  return last;
+}
+
+function isErasure(entry: Uint8Array): boolean {
+  return (
+    entry[1] === entryKind.remove &&
+    entry[0] === entryVersion &&
+    ((entry[2] ?? 0) & removeFlag.erases) !== 0
+  );
+}
+
+/**
+ * Remembers the most recent erasures (secure deletes) of a replicated stream. An erasure is purged from the Raft log within
+ * seconds, so a replica that was down receives a snapshot instead of the entry. The snapshot therefore begins with these
+ * erasures.
+ */
+class ErasedMessages {
+  /** The remove entries by sequence, oldest first. */
+  readonly #entries: Map<number, Uint8Array> = new Map();
+
+  get entries(): Iterable<Uint8Array> {
+    return this.#entries.values();
+  }
+
+  add(erasure: Uint8Array): void {
+    const entry = readEntry(erasure);
+    if (entry?.kind === "remove") {
+      this.#entries.set(entry.sequence, erasure.slice());
+    }
+    if (this.#entries.size > maxErasures) {
+      const [oldest = 0] = this.#entries.keys();
+      this.#entries.delete(oldest);
+    }
+  }
+
+  /** The same snapshot with the erasures as its first piece. */
+  prependTo(snapshot: SnapshotSource): SnapshotSource {
+    const writer = new VarintWriter();
+    for (const entry of this.entries) {
+      writer.range(entry, 0, entry.length);
+    }
+    const pieces = writer.length === 0 ? [] : [writer.bytes.slice()];
+    return {
+      next: () => pieces.pop() ?? snapshot.next(),
+      get isBroken() {
+        return snapshot.isBroken === true;
+      },
+      close: () => snapshot.close(),
+    };
+  }
 }

@@ -4,17 +4,13 @@
 import { readableText } from "../../base/byte-text.ts";
 import { maxOf } from "../../base/lists.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
-import type {
-  ApiAccount,
-  ApiConsumer,
-  ApiStream,
-  SourceStatus,
-} from "../../jetstream/api/api-context.ts";
+import type { ApiAccount, ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
 import { firstSequenceOf } from "../../jetstream/api/stream-info.ts";
 import type { ConsumerPosition, ConsumerStatus } from "../../jetstream/consumer/consumer-status.ts";
 import type { KeyOrderStatus } from "../../jetstream/consumer/order/order-status.ts";
 import type { ScrubStatus } from "../../jetstream/store/scrubber.ts";
 import type { IntegrityCounts } from "../../jetstream/store/store-integrity.ts";
+import type { SourceStatus } from "../../jetstream/stream/source/source-reader.ts";
 import type { JetStreamStats } from "../../system/jetstream-stats.ts";
 import {
   reportedConsumerCount,

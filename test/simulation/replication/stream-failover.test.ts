@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { TurnWork } from "../../../src/base/turn-work.ts";
-import { nullAccountClient } from "../../../src/jetstream/client/null-account-client.ts";
+import { nullAccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { MessageDraft } from "../../../src/jetstream/stream/publish/message-draft.ts";

@@ -6,8 +6,7 @@ import {
   type Options,
   unlimitedJetStream,
 } from "../../../src/config/options/options.ts";
-import { HeldPublishes } from "../../../src/jetstream/cluster/held-publishes.ts";
-import { ReplicaRegistry } from "../../../src/jetstream/cluster/replica-registry.ts";
+import { HeldPublishes, ReplicaRegistry } from "../../../src/jetstream/cluster/replica-registry.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 

@@ -1,10 +1,12 @@
 // Provides a consumer store for tests that uses a journal as a standalone server does, and also writes the log entries that a
 // replica would follow.
 
-import type { ConsumerLog } from "../../../src/jetstream/consumer/consumer-log.ts";
-import type { OpenConsumerStore } from "../../../src/jetstream/consumer/state/consumer-store.ts";
+import {
+  type ConsumerLog,
+  LogConsumerStore,
+  type OpenConsumerStore,
+} from "../../../src/jetstream/consumer/state/consumer-store.ts";
 import { JournalConsumerStore } from "../../../src/jetstream/consumer/state/journal-consumer-store.ts";
-import { LogConsumerStore } from "../../../src/jetstream/consumer/state/log-consumer-store.ts";
 import type { StateJournal } from "../../../src/jetstream/store/state-journal.ts";
 import { RecorderPair } from "./recorder-pair.ts";
 

@@ -5,7 +5,7 @@
 import { onTestFinished } from "bun:test";
 import { TurnWork } from "../../../src/base/turn-work.ts";
 import type { AccountStream } from "../../../src/jetstream/account/account-stream.ts";
-import { nullAccountClient } from "../../../src/jetstream/client/null-account-client.ts";
+import { nullAccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import type { ConsumerDeps } from "../../../src/jetstream/consumer/consumer-deps.ts";
 import type { StateClock } from "../../../src/jetstream/consumer/state/consumer-state.ts";

@@ -1,18 +1,20 @@
-// Validates a consumer configuration, on its own and against its stream. Defaults must be filled in first. Clients match the
-// error texts. Rules that involve other consumers are in work-queue-check.ts.
+// Validates a consumer configuration: on its own, against its stream, against the other consumers of a work queue, and as an
+// update. Defaults must be filled in first. Clients match the error texts.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { containedError } from "../../../base/input-guard.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
+import { goJson } from "../../../formats/go-json.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { isSubset } from "../../../subjects/overlap.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
-import type { ConsumerConfig } from "./consumer-config.ts";
+import { type ConsumerConfig, filtersOf } from "./consumer-config.ts";
+import { consumerConfigJson } from "./consumer-config-json.ts";
 import { type ConsumerLimits, flowControlHeartbeatNanos } from "./consumer-defaults.ts";
-import { checkKeyOrder } from "./key-order-config.ts";
+import { checkKeyOrder, checkKeyOrderUpdate } from "./key-order-config.ts";
 
 const minHeartbeatNanos = 100n * bigNanosPerMilli;
 const maxNameBytes = 255;
@@ -21,6 +23,25 @@ const maxMetadataBytes = 128 * 1024;
 const assetName = /^[^ \t\r\n\f.*>\\/]+$/;
 const groupName = /^[a-zA-Z0-9/_=-]{1,16}$/;
 const wholeNumber = /^[+-]?\d+$/;
+
+/** The fields that cannot be updated, in the order in which they are checked. */
+const fixedFields: readonly (readonly [field: keyof ConsumerConfig, what: string])[] = [
+  ["deliverPolicy", "deliver policy"],
+  ["memoryStorage", "storage type"],
+  ["direct", "direct"],
+  ["sourcing", "sourcing"],
+  ["optStartSequence", "start sequence"],
+  ["optStartTimeNanos", "start time"],
+  ["ackPolicy", "ack policy"],
+  ["replay", "replay policy"],
+  ["idleHeartbeatNanos", "heart beats"],
+  ["flowControl", "flow control"],
+];
+
+interface NamedConfig {
+  readonly name: string;
+  readonly config: ConsumerConfig;
+}
 
 /** Returns null if the configuration is valid. */
 export function checkConsumerConfig(
@@ -53,13 +74,6 @@ export function checkConsumerConfig(
   } catch (error) {
     return apiErrors.consumerCreate(containedError(error));
   }
-}
-
-/** Returns the filters from `filter_subject` and `filter_subjects`. An empty list means all subjects. */
-export function filtersOf(config: ConsumerConfig): readonly string[] {
-  return config.filterSubject === ""
-    ? config.filterSubjects
-    : [...config.filterSubjects, config.filterSubject];
 }
 
 function checkNames(config: ConsumerConfig): ApiError | null {
@@ -331,4 +345,93 @@ function checkPlacement(stream: StreamConfig): ApiError | null {
   return (stream.placement?.preferred ?? "") === ""
     ? null
     : apiErrors.streamInvalidConfig("preferred server not permitted in placement");
+}
+
+/** Returns null if an existing consumer may be updated. `isBound` means that the current deliver subject has subscribers. */
+export function checkConsumerUpdate(
+  old: ConsumerConfig,
+  next: ConsumerConfig,
+  isBound: boolean,
+): ApiError | null {
+  if (sameConsumerConfig(old, next)) {
+    return null;
+  }
+  for (const [field, what] of fixedFields) {
+    if (old[field] !== next[field]) {
+      return apiErrors.consumerCreate(`${what} can not be updated`);
+    }
+  }
+  if (old.deliverSubject !== next.deliverSubject) {
+    if (old.deliverSubject === "") {
+      return apiErrors.consumerCreate("can not update pull consumer to push based");
+    }
+    if (next.deliverSubject === "") {
+      return apiErrors.consumerCreate("can not update push consumer to pull based");
+    }
+    if (isBound) {
+      return apiErrors.consumerNameExist;
+    }
+  }
+  if (old.maxWaiting !== next.maxWaiting) {
+    return apiErrors.consumerCreate("max waiting can not be updated");
+  }
+  return checkKeyOrderUpdate(old, next) ?? checkBackoffLength(next);
+}
+
+/** Whether the existing configuration already satisfies a create request for `next`. */
+export function sameConsumerConfig(old: ConsumerConfig, next: ConsumerConfig): boolean {
+  return goJson(consumerConfigJson(old)) === goJson(consumerConfigJson(next));
+}
+
+/**
+ * Validates a new consumer of a work-queue stream against the existing `others`, so that each message has only one consumer.
+ */
+export function checkNewOnWorkQueue(
+  config: ConsumerConfig,
+  others: Iterable<NamedConfig>,
+): ApiError | null {
+  if (!countsOnWorkQueue(config)) {
+    return null;
+  }
+  if (config.ackPolicy !== "explicit" && config.ackPolicy !== "flow_control") {
+    return apiErrors.consumerWqRequiresExplicitAck;
+  }
+  if (config.deliverPolicy !== "all") {
+    return apiErrors.consumerWqConsumerNotDeliverAll;
+  }
+  const rivals = [...others].filter((other) => countsOnWorkQueue(other.config));
+  if (rivals.length === 0) {
+    return null;
+  }
+  if (filtersOf(config).length === 0) {
+    return apiErrors.consumerWqMultipleUnfiltered;
+  }
+  return checkChangedOnWorkQueue("", config, rivals);
+}
+
+/** Checks that the filters of the consumer `name` do not overlap those of the others. */
+export function checkChangedOnWorkQueue(
+  name: string,
+  config: ConsumerConfig,
+  others: Iterable<NamedConfig>,
+): ApiError | null {
+  const filters = filtersOf(config);
+  if (filters.length === 0) {
+    return null;
+  }
+  const tree = PatternTrie.of(filters);
+  for (const other of others) {
+    if (other.name === name || !countsOnWorkQueue(other.config)) {
+      continue;
+    }
+    const theirs = filtersOf(other.config);
+    if (theirs.length === 0 || tree.collides(theirs)) {
+      return apiErrors.consumerWqConsumerNotUnique;
+    }
+  }
+  return null;
+}
+
+function countsOnWorkQueue(config: ConsumerConfig): boolean {
+  return !config.direct && !config.sourcing;
 }

@@ -51,3 +51,10 @@ export interface ConsumerConfig {
   readonly priorityPolicy: PriorityPolicy;
   readonly priorityTimeoutNanos: bigint;
 }
+
+/** Returns the filters from `filter_subject` and `filter_subjects`. An empty list means all subjects. */
+export function filtersOf(config: ConsumerConfig): readonly string[] {
+  return config.filterSubject === ""
+    ? config.filterSubjects
+    : [...config.filterSubjects, config.filterSubject];
+}

@@ -7,8 +7,7 @@ import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { isReservedDestination } from "../../reserved-destination.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
-import type { ConsumerConfig } from "./consumer-config.ts";
-import { filtersOf } from "./consumer-config-check.ts";
+import { type ConsumerConfig, filtersOf } from "./consumer-config.ts";
 
 const subjectKey = "midge.dead_letter.subject";
 

@@ -1,5 +1,8 @@
 // Manages the requests of a pull consumer. It accepts or rejects them, chooses one for each message, and sends their heartbeats
 // and final statuses. It does not handle the messages themselves.
+//
+// A priority group replaces round-robin delivery with a policy: overflow (a client only gets messages when there is a backlog),
+// pinned client (one client gets all messages until it goes idle) or prioritized.
 
 import { byteTextBytes } from "../../../base/byte-text.ts";
 import {
@@ -7,13 +10,14 @@ import {
   maxAllowanceBytes,
   maxBatchTargets,
 } from "../../../base/delivery-batch.ts";
+import { newNuid } from "../../../base/ids.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import { goDuration } from "../../../formats/go-time.ts";
+import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
-import { mayTake, PinnedClient, refusalOfPriority } from "./priority-group.ts";
 import { PullQueue, PullRequest } from "./pull-queue.ts";
-import type { PullSpec } from "./pull-request.ts";
+import type { PullPriority, PullSpec } from "./pull-request.ts";
 import type { Receiver } from "./receiver.ts";
 import { block, endOfRequest, status } from "./status-headers.ts";
 
@@ -26,6 +30,8 @@ const passes = "passes";
 
 /** Selects the status that waiting requests receive when the consumer stops: server shutdown, leadership change, or none. */
 export type StopReason = "shutdown" | "leadership" | "none";
+
+const lowestPriority = 9;
 
 export class PullReceiver implements Receiver {
   /** Null unless the priority policy is "pinned_client". */
@@ -380,5 +386,102 @@ export class PullReceiver implements Receiver {
       due = Math.min(due, request.due);
     });
     this.#arm(due);
+  }
+}
+
+/** Returns the status with which to reject the request, or "" if it is valid. */
+function refusalOfPriority(
+  wanted: PullPriority | null,
+  config: ConsumerConfig,
+  pin: PinnedClient | null,
+): string {
+  if (wanted === null) {
+    return "";
+  }
+  const { priorityPolicy, priorityGroups } = config;
+  if ((wanted.minPending !== 0 || wanted.minAckPending !== 0) && priorityPolicy !== "overflow") {
+    return "400 Bad Request - Not a Overflow Priority consumer";
+  }
+  if (wanted.id !== "" && priorityPolicy !== "pinned_client") {
+    return "400 Bad Request - Not a Pinned Client Priority consumer";
+  }
+  if (wanted.priority < 0 || wanted.priority > lowestPriority) {
+    return "400 Bad Request - Priority must be between 0 and 9";
+  }
+  if (priorityPolicy === "none") {
+    return "";
+  }
+  if (wanted.group === "") {
+    return "400 Bad Request - Priority Group missing";
+  }
+  if (!priorityGroups.includes(wanted.group)) {
+    return "400 Bad Request - Invalid Priority Group";
+  }
+  return pin === null || pin.admits(wanted) ? "" : "423 Nats-Pin-Id mismatch";
+}
+
+/** With the overflow policy, whether the backlog has reached one of the request's thresholds. */
+function mayTake(wanted: PullPriority | null, core: ConsumerCore): boolean {
+  if (wanted === null || (wanted.minPending <= 0 && wanted.minAckPending <= 0)) {
+    return true;
+  }
+  return (
+    (wanted.minPending > 0 && wanted.minPending <= core.cursor.pending) ||
+    (wanted.minAckPending > 0 && wanted.minAckPending <= core.ledger.pending.size)
+  );
+}
+
+/** Tracks the client that receives all messages of a priority group until it stops sending requests. */
+class PinnedClient {
+  /** "" if no client is pinned. */
+  id = "";
+  pinnedNanos: bigint | null = null;
+  readonly #core: ConsumerCore;
+  readonly #timer: OneShotTimer;
+  #lastSeenAt = 0;
+
+  constructor(core: ConsumerCore) {
+    this.#core = core;
+    this.#timer = new OneShotTimer(core.deps);
+  }
+
+  /** Creates a pin and returns its ID, or "" if the request names no group. */
+  assign(group: string): string {
+    if (group === "") {
+      return "";
+    }
+    const core = this.#core;
+    const id = newNuid(core.deps.random);
+    this.id = id;
+    this.pinnedNanos = core.deps.clock.wallNanos();
+    this.#lastSeenAt = core.now;
+    const timeoutMillis = (): number => Number(core.config.priorityTimeoutNanos) / nanosPerMilli;
+    const millisLeft = (): number => this.#lastSeenAt + timeoutMillis() - core.now;
+    this.#timer.countDown(timeoutMillis(), millisLeft, () => {
+      this.clear();
+      core.advisories.unpinned(group, "timeout");
+      core.owner.wantPump();
+    });
+    // The advisory is deferred because a delivery is in progress, and nothing else may be published until it is sent.
+    core.deps.turns.add(() => core.advisories.pinned(group, id));
+    return id;
+  }
+
+  /** Whether a request with this pin ID may be queued. A request from the pinned client resets the idle timeout. */
+  admits(wanted: PullPriority): boolean {
+    if (this.id === "" || wanted.id === "") {
+      return true;
+    }
+    if (wanted.id !== this.id) {
+      return false;
+    }
+    this.#lastSeenAt = this.#core.now;
+    return true;
+  }
+
+  clear(): void {
+    this.id = "";
+    this.pinnedNanos = null;
+    this.#timer.stop();
   }
 }

@@ -1,10 +1,10 @@
 // Defines the store in which a consumer persists its delivery state: its own journal (journal-consumer-store.ts), the Raft log of
-// its stream (log-consumer-store.ts), or none.
+// its stream, or none.
 
 import type { Lease } from "../../../replication/lease.ts";
-import type { LoggedConsumer } from "../consumer-log.ts";
-import type { ConsumerLedger } from "./consumer-ledger.ts";
-import { readSnapshot, type SnapshotDeps } from "./consumer-state.ts";
+import type { ConsumerConfig } from "../config/consumer-config.ts";
+import type { ConsumerLedger, LedgerRecorder } from "./consumer-ledger.ts";
+import { readSnapshot, type SnapshotDeps, type StateClock } from "./consumer-state.ts";
 
 /** The parts of a consumer that its store uses. */
 export interface StoredConsumer extends SnapshotDeps {
@@ -56,6 +56,36 @@ export const noConsumerStore: ConsumerStore = {
   close: () => Promise.resolve(),
 };
 
+export interface LoggedConsumer {
+  readonly name: string;
+  readonly createdNanos: bigint;
+  readonly config: ConsumerConfig;
+  readonly ledger: ConsumerLedger;
+  readonly clock: StateClock;
+  /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */
+  readonly resume: number;
+}
+
+/**
+ * Records a consumer's changes, for example to replicate them. Changes that follow from the stream's own entries, such as removed
+ * messages, are not logged, because a replica derives them when it applies those entries.
+ */
+export interface ConsumerLog {
+  /** Absent if no other server can take over the consumers. */
+  readonly lease?: Lease;
+  /** The consumer has started with its current state. The returned recorder receives every change to the ledger. */
+  began(consumer: LoggedConsumer): LedgerRecorder;
+  /** The consumer's position was reset. */
+  moved(consumer: LoggedConsumer): void;
+  configured(consumer: LoggedConsumer): void;
+  /** The consumer was deleted. */
+  ended(name: string): void;
+  /** Called at the end of a turn in which a consumer may have changed. */
+  turnEnded(): void;
+  /** Calls back when the changes so far, of the named consumer or of all, are committed. */
+  whenCommitted(onDone: () => void, name?: string): void;
+}
+
 /** Loads a snapshot into the ledger, as `ConsumerStore.recover` does. */
 export function recoverSnapshot(
   consumer: Omit<StoredConsumer, "logged">,
@@ -68,4 +98,56 @@ export function recoverSnapshot(
     consumer.ledger.startAt(1);
   }
   return resume;
+}
+
+/** Persists the state of a replicated stream's consumer as entries in that stream's Raft log. */
+export class LogConsumerStore implements ConsumerStore {
+  readonly failure: null = null;
+  readonly lease: Lease | undefined;
+  readonly #log: ConsumerLog;
+  readonly #consumer: StoredConsumer;
+  #snapshot: Uint8Array | null;
+
+  /** `snapshot` is the committed state, or null for a new consumer. */
+  constructor(log: ConsumerLog, snapshot: Uint8Array | null, consumer: StoredConsumer) {
+    this.lease = log.lease;
+    this.#log = log;
+    this.#snapshot = snapshot;
+    this.#consumer = consumer;
+  }
+
+  recover(report: (problem: string) => void): number | null {
+    const snapshot = this.#snapshot;
+    this.#snapshot = null;
+    return snapshot === null ? null : recoverSnapshot(this.#consumer, snapshot, report);
+  }
+
+  started(): void {
+    this.#consumer.ledger.recorder = this.#log.began(this.#consumer.logged);
+  }
+
+  moved(): void {
+    this.#log.moved(this.#consumer.logged);
+  }
+
+  configured(): void {
+    this.#log.configured(this.#consumer.logged);
+  }
+
+  deleted(): void {
+    this.#log.ended(this.#consumer.logged.name);
+  }
+
+  settle(): void {
+    this.#log.turnEnded();
+  }
+
+  whenDurable(onDone: (failure: string | null) => void): void {
+    this.#log.whenCommitted(() => onDone(null), this.#consumer.logged.name);
+  }
+
+  close(): Promise<void> {
+    this.#consumer.ledger.recorder = null;
+    return Promise.resolve();
+  }
 }

@@ -9,9 +9,8 @@ import { natsHeader } from "../publish/nats-headers.ts";
 import { needsLaterApi } from "../publish/rules/headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { BatchTotals } from "../stream-deps.ts";
-import { batchAck } from "./batch-answers.ts";
 import { BatchView } from "./batch-view.ts";
-import { maxBatchIdLength, OpenBatches, streamRefusal } from "./open-batches.ts";
+import { batchAck, maxBatchIdLength, OpenBatches, streamRefusal } from "./open-batches.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 

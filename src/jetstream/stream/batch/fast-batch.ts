@@ -9,13 +9,20 @@ import { natsHeader } from "../publish/nats-headers.ts";
 import { needsLaterApi } from "../publish/rules/headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { BatchTotals } from "../stream-deps.ts";
-import { batchAck, flowAck, flowError, flowGap } from "./batch-answers.ts";
 import {
   type FastBatchPublish,
   isFastBatchReply,
   parseFastBatchReply,
 } from "./fast-batch-reply.ts";
-import { maxBatchIdLength, OpenBatches, streamRefusal } from "./open-batches.ts";
+import {
+  batchAck,
+  flowAck,
+  flowError,
+  flowGap,
+  maxBatchIdLength,
+  OpenBatches,
+  streamRefusal,
+} from "./open-batches.ts";
 
 /** The largest interval between flow acknowledgements, in messages. It is divided among the open fast batches of a stream. */
 const flowShared = 500;

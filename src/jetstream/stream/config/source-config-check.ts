@@ -7,7 +7,6 @@ import { collide } from "../../../subjects/overlap.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
-import type { StreamSourceConfig, SubjectTransformConfig } from "./source-config.ts";
 import {
   badSubject,
   firstBroken,
@@ -18,7 +17,7 @@ import {
   type OpenConfig,
   type StreamCheckContext,
 } from "./stream-check.ts";
-import type { StreamConfig } from "./stream-config.ts";
+import type { StreamConfig, StreamSourceConfig, SubjectTransformConfig } from "./stream-config.ts";
 
 const apiPrefix = "$JS.API";
 

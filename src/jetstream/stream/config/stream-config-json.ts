@@ -2,7 +2,7 @@
 // fields match nats-server. Only types are validated, and missing fields decode to zero values.
 
 import { accepted, type Result, refused } from "../../../base/result.ts";
-import { goJson } from "../../../formats/go-json.ts";
+import { goJson, omitEmpty } from "../../../formats/go-json.ts";
 import { goTime } from "../../../formats/go-time.ts";
 import {
   bits64,
@@ -28,8 +28,15 @@ import {
   timeNanos,
   word,
 } from "../../../formats/json-kinds.ts";
-import { sourceKind, transformKind } from "./source-config-json.ts";
-import type { Placement, RepublishConfig, StreamConfig } from "./stream-config.ts";
+import type {
+  ExternalStream,
+  Placement,
+  RepublishConfig,
+  SourceConsumer,
+  StreamConfig,
+  StreamSourceConfig,
+  SubjectTransformConfig,
+} from "./stream-config.ts";
 
 const largestSequence = BigInt(Number.MAX_SAFE_INTEGER);
 
@@ -72,6 +79,33 @@ const discard = word("old", { old: "old", new: "new" });
 const storage = word("file", { file: "file", memory: "memory" });
 const compression = word("none", { none: "none", s2: "s2" }, () => "unknown compression algorithm");
 const persistMode = word("default", { "": "default", default: "default", async: "async" });
+
+const transformKind: RecordKind<SubjectTransformConfig> = record("server.SubjectTransformConfig", {
+  src: field("src", subjectText),
+  dest: field("dest", subjectText),
+});
+
+const externalKind = record<ExternalStream>("server.ExternalStream", {
+  api: field("api", subjectText),
+  deliver: field("deliver", subjectText),
+});
+
+const consumerKind = record<SourceConsumer>("server.StreamConsumerSource", {
+  name: optional("name", subjectText),
+  deliverSubject: optional("deliver_subject", subjectText),
+});
+
+export const sourceKind: RecordKind<StreamSourceConfig> = record("server.StreamSource", {
+  name: field("name", subjectText),
+  optStartSequence: optional("opt_start_seq", bits64),
+  optStartTimeNanos: optional("opt_start_time", timeNanos),
+  filterSubject: optional("filter_subject", subjectText),
+  subjectTransforms: optional("subject_transforms", listOf(transformKind)),
+  external: optional("external", maybe(externalKind)),
+  consumer: optional("consumer", maybe(consumerKind)),
+});
+
+export const externalJson: (external: ExternalStream) => object = externalKind.write;
 
 const streamFields: FieldTable<StreamConfig> = {
   name: field("name", subjectText),
@@ -170,4 +204,11 @@ export function decodeStreamDescription(bytes: Uint8Array): Result<StreamDescrip
   return created === null || config.name === ""
     ? refused("the stream's stored configuration is incomplete")
     : accepted({ config, createdNanos: created });
+}
+
+/** Returns undefined if there are no transforms. */
+export function transformsJson(
+  transforms: readonly SubjectTransformConfig[],
+): readonly object[] | undefined {
+  return omitEmpty(transforms.map(transformKind.write));
 }

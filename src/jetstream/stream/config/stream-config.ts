@@ -1,7 +1,5 @@
 // Defines the configuration of a stream. Durations are 63-bit nanosecond values as received, and counts are numbers.
 
-import type { StreamSourceConfig, SubjectTransformConfig } from "./source-config.ts";
-
 export type Storage = "file" | "memory";
 export type Retention = "limits" | "interest" | "workqueue";
 export type Discard = "old" | "new";
@@ -64,4 +62,33 @@ export interface StreamConfig {
   readonly persistMode: "default" | "async";
   /** Null if not set. */
   readonly metadata: Readonly<Record<string, string>> | null;
+}
+
+export interface SubjectTransformConfig {
+  readonly src: string;
+  readonly dest: string;
+}
+
+/** The subject prefixes that reach an origin in another account or domain. */
+export interface ExternalStream {
+  readonly api: string;
+  readonly deliver: string;
+}
+
+export interface SourceConsumer {
+  readonly name: string;
+  readonly deliverSubject: string;
+}
+
+export interface StreamSourceConfig {
+  readonly name: string;
+  /** 0 if not set. */
+  readonly optStartSequence: bigint;
+  /** Unix time in nanoseconds, or null if not set. */
+  readonly optStartTimeNanos: bigint | null;
+  readonly filterSubject: string;
+  readonly subjectTransforms: readonly SubjectTransformConfig[];
+  readonly external: ExternalStream | null;
+  /** An existing durable consumer to read from (ADR-60). If null, the server creates a consumer. */
+  readonly consumer: SourceConsumer | null;
 }

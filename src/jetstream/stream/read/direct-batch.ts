@@ -2,6 +2,7 @@
 // pauses while the client's connection has too much buffered output.
 
 import type { ReplyTo } from "../../../base/stored-reply.ts";
+import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { isAwaited, readMessage, readNext } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
@@ -9,7 +10,6 @@ import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
 import { type DirectResponder, missingStatus, noHeaders, replyOf } from "./direct-responder.ts";
-import { sequenceAtNanos } from "./sequence-at.ts";
 
 /** The most messages that a `multi_last` request may match. */
 const maxLastMessages = 1024;
@@ -199,4 +199,24 @@ function lastSequences(
     }
   }
   return [...found].sort((one, other) => one - other);
+}
+
+/**
+ * Finds the first message stored at or after a given time, with nanosecond precision. Returns the last sequence + 1 if there is
+ * no such message.
+ */
+function sequenceAtNanos(store: MessageStore, nanos: bigint): number {
+  const micros = nanos / bigNanosPerMicro;
+  const rest = Number(nanos - micros * bigNanosPerMicro);
+  let sequence = store.sequenceAt(Number(micros));
+  const message = new MessageView();
+  while (
+    rest > 0 &&
+    store.next(SubjectFilter.all, sequence, message) &&
+    message.timeMicros === Number(micros) &&
+    message.restNanos < rest
+  ) {
+    sequence = message.sequence + 1;
+  }
+  return sequence;
 }

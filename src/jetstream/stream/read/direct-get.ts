@@ -1,6 +1,7 @@
 // Serves direct gets (ADR-31), which return one raw message or a batch without going through the JetStream API.
 
 import type { PassingMessage } from "../../../broker/message.ts";
+import type { Timers } from "../../../ports/timers.ts";
 import { reservedQueue } from "../../../subjects/reserved.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
 import {
@@ -26,8 +27,6 @@ import {
   readRequest,
 } from "./direct-get-request.ts";
 import { DirectResponder, missingStatus, noHeaders } from "./direct-responder.ts";
-import { type DirectRequest, HeldRequests } from "./held-requests.ts";
-import { OriginService } from "./origin-service.ts";
 import type { ReadGate } from "./read-gate.ts";
 
 const requiredLevel = "412 Required Api Level";
@@ -38,6 +37,18 @@ const maxRequestsPerWait = 1024;
 const maxBytesPerWait = 1024 * 1024;
 const star = 0x2a;
 const tail = 0x3e;
+
+/** How often the origin's configuration is checked, because the origin may be on another server. */
+const checkMillis = 1000;
+
+/** The parts of a request message that a direct get uses. */
+type DirectRequest = Pick<
+  PassingMessage,
+  "bytes" | "replyStart" | "replyLength" | "headerStart" | "headerLength" | "body" | "bodyLength"
+>;
+
+const initialBytes = 256;
+const noBytes: Uint8Array = new Uint8Array(0);
 
 export class DirectGet {
   readonly #stream: StreamCore;
@@ -256,4 +267,119 @@ function isPlainGet(passing: PassingMessage, lastOfStart: number): boolean {
     }
   }
   return subjectLength > lastOfStart;
+}
+
+/**
+ * Subscribes a mirror to the direct gets of its origin, except while the origin has linearizable reads, which a mirror cannot
+ * give.
+ */
+class OriginService implements Disposable {
+  readonly #isAllowed: () => boolean;
+  readonly #subscribe: () => Disposable;
+  readonly #timer: Disposable;
+  #subscriptions: Disposable | null = null;
+
+  constructor(timers: Timers, isAllowed: () => boolean, subscribe: () => Disposable) {
+    this.#isAllowed = isAllowed;
+    this.#subscribe = subscribe;
+    this.#timer = timers.every(checkMillis, () => this.check());
+    this.check();
+  }
+
+  /** Subscribes or unsubscribes according to the origin's current configuration. Returns whether requests may be served. */
+  check(): boolean {
+    if (this.#isAllowed()) {
+      this.#subscriptions ??= this.#subscribe();
+      return true;
+    }
+    this.#unsubscribe();
+    return false;
+  }
+
+  [Symbol.dispose](): void {
+    this.#timer[Symbol.dispose]();
+    this.#unsubscribe();
+  }
+
+  #unsubscribe(): void {
+    this.#subscriptions?.[Symbol.dispose]();
+    this.#subscriptions = null;
+  }
+}
+
+/** Copies the direct gets of one turn into one buffer, so that they can wait for the same read index. */
+class HeldRequests {
+  #bytes: Uint8Array = new Uint8Array(initialBytes);
+  #length = 0;
+  #subjectBytes = 0;
+  /** The lengths of the reply subject, the headers and the body of each request. */
+  readonly #lengths: number[] = [];
+  readonly #subjects: (string | null)[] = [];
+
+  get count(): number {
+    return this.#subjects.length;
+  }
+
+  get byteLength(): number {
+    return this.#length + this.#subjectBytes;
+  }
+
+  /** `lastOf` is the subject that was appended to the API subject, if there is one. */
+  add(request: DirectRequest, lastOf: string | null): void {
+    const { bytes, replyStart, replyLength, headerStart, headerLength, bodyLength } = request;
+    this.#reserve(replyLength + headerLength + bodyLength);
+    this.#append(bytes, replyStart, replyLength);
+    this.#append(bytes, headerStart, headerLength);
+    if (bodyLength > 0) {
+      this.#bytes.set(request.body, this.#length);
+      this.#length += bodyLength;
+    }
+    this.#lengths.push(replyLength, headerLength, bodyLength);
+    this.#subjects.push(lastOf);
+    this.#subjectBytes += lastOf?.length ?? 0;
+  }
+
+  /** Visits the requests in the order of their arrival. `request` is only valid during the call. */
+  each(visit: (request: DirectRequest, lastOf: string | null) => void): void {
+    const bytes = this.#bytes;
+    const request = {
+      bytes,
+      replyStart: 0,
+      replyLength: 0,
+      headerStart: 0,
+      headerLength: 0,
+      body: noBytes,
+      bodyLength: 0,
+    };
+    let at = 0;
+    for (let index = 0; index < this.count; index++) {
+      request.replyStart = at;
+      request.replyLength = this.#lengths[index * 3] ?? 0;
+      request.headerStart = at + request.replyLength;
+      request.headerLength = this.#lengths[index * 3 + 1] ?? 0;
+      request.bodyLength = this.#lengths[index * 3 + 2] ?? 0;
+      at = request.headerStart + request.headerLength + request.bodyLength;
+      request.body = request.bodyLength > 0 ? bytes.subarray(at - request.bodyLength, at) : noBytes;
+      visit(request, this.#subjects[index] ?? null);
+    }
+  }
+
+  #reserve(length: number): void {
+    const needed = this.#length + length;
+    if (needed > this.#bytes.length) {
+      const bytes = new Uint8Array(Math.max(needed, this.#bytes.length * 2));
+      bytes.set(this.#bytes);
+      this.#bytes = bytes;
+    }
+  }
+
+  /** A loop, because the ranges are short and a subarray would be an allocation. */
+  #append(from: Uint8Array, start: number, length: number): void {
+    const bytes = this.#bytes;
+    const at = this.#length;
+    for (let offset = 0; offset < length; offset++) {
+      bytes[at + offset] = from[start + offset] ?? 0;
+    }
+    this.#length += length;
+  }
 }

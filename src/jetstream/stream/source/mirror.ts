@@ -4,8 +4,7 @@
 import type { PassingMessage } from "../../../broker/message.ts";
 import { withoutHeaders } from "../../../protocol/headers.ts";
 import type { ApiError } from "../../api-error.ts";
-import type { StreamSourceConfig } from "../config/source-config.ts";
-import type { StreamConfig } from "../config/stream-config.ts";
+import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";

@@ -1,7 +1,7 @@
 // Writes and parses the Nats-Stream-Source header, including its older forms, which records where a sourced message came from. It
 // also builds the index name, which distinguishes sources of the same stream by their filters and destinations.
 
-import type { StreamSourceConfig } from "../config/source-config.ts";
+import type { StreamSourceConfig } from "../config/stream-config.ts";
 
 const everything = ">";
 /** Separates multiple filters or destinations of one source. */

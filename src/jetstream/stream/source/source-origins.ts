@@ -13,8 +13,7 @@ import { isCopyIn } from "./mirror-position.ts";
 import { OriginJournal } from "./origin-journal.ts";
 import { parseSourceHeader } from "./source-header.ts";
 import { SourcePositions } from "./source-positions.ts";
-import type { SourceReader } from "./source-reader.ts";
-import type { OriginStatus } from "./source-status.ts";
+import type { SourceReader, SourceStatus } from "./source-reader.ts";
 import { Sources } from "./sources.ts";
 
 type OriginDeps = Pick<StreamDeps, "hashOf" | "openOrigins">;
@@ -37,11 +36,11 @@ export class Origins {
   }
 
   /** Returns null if the stream is not a mirror. */
-  mirrorStatus(): OriginStatus | null {
+  mirrorStatus(): SourceStatus | null {
     return this.#mirror?.reader.status() ?? null;
   }
 
-  sourceStatus(): readonly OriginStatus[] {
+  sourceStatus(): readonly SourceStatus[] {
     return this.#sources?.readers.map((reader) => reader.status()) ?? [];
   }
 

@@ -11,9 +11,8 @@ import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { readsHeader } from "../config/read-config.ts";
-import type { StreamSourceConfig } from "../config/source-config.ts";
+import type { StreamSourceConfig, SubjectTransformConfig } from "../config/stream-config.ts";
 import type { StreamCore } from "../stream-core.ts";
-import { FlowStall } from "./flow-stall.ts";
 import { SourceDelivery } from "./source-delivery.ts";
 import {
   createRequest,
@@ -28,7 +27,6 @@ import {
   parseResponse,
   resetRequest,
 } from "./source-request.ts";
-import type { OriginStatus } from "./source-status.ts";
 
 const maxTimeoutMillis = 30_000;
 /**
@@ -83,6 +81,22 @@ export interface OriginSink {
   restart(position: number, onReady: () => void): void;
   /** `subject` is already transformed. If an error is returned, the message is requested again. */
   store(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null;
+}
+
+const maxStalledHeartbeats = 3;
+
+/** The status of a mirror or source, as reported in stream info. */
+export interface SourceStatus {
+  readonly name: string;
+  readonly external: StreamSourceConfig["external"];
+  readonly lag: number;
+  /** The origin sequence of the last stored message. 0 if there is none, and for a mirror, whose own last sequence shows it. */
+  readonly sequence: number;
+  /** The time since the origin was last heard from, or null if it never was. */
+  readonly activeNanos: bigint | null;
+  readonly error: ApiError | null;
+  readonly filterSubject: string;
+  readonly subjectTransforms: readonly SubjectTransformConfig[];
 }
 
 export class SourceReader implements Subscriber {
@@ -152,7 +166,7 @@ export class SourceReader implements Subscriber {
     }
   }
 
-  status(): OriginStatus {
+  status(): SourceStatus {
     const { source } = this.#sink;
     const lastSeen = this.#lastSeenAt;
     const activeMillis = lastSeen === null ? null : this.#core.clock.monotonicMillis() - lastSeen;
@@ -498,4 +512,24 @@ function deliverSubject(source: StreamSourceConfig, kind: OriginKind, random: st
   const letter = kind === "mirror" ? "M" : "S";
   const prefix = source.external?.deliver || "$JS";
   return `${prefix}.${letter}.${random}`.replaceAll("..", ".");
+}
+
+/**
+ * Detects an origin whose heartbeats keep reporting the same unanswered flow control request. The responses are not reaching it,
+ * usually because its account does not export `$JS.FC.>`.
+ */
+class FlowStall {
+  #subject = "";
+  #heartbeats = 0;
+
+  get isStalled(): boolean {
+    return this.#heartbeats >= maxStalledHeartbeats;
+  }
+
+  /** `subject` is the stalled flow control subject in the heartbeat, or "". Returns true when a stall is first detected. */
+  onHeartbeat(subject: string): boolean {
+    this.#heartbeats = subject === "" ? 0 : (subject === this.#subject ? this.#heartbeats : 0) + 1;
+    this.#subject = subject;
+    return this.#heartbeats === maxStalledHeartbeats;
+  }
 }

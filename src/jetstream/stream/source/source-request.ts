@@ -12,7 +12,7 @@ import { isValidSubject } from "../../../subjects/subject.ts";
 import type { ApiError } from "../../api-error.ts";
 import { isReservedExceptApi } from "../../reserved-destination.ts";
 import { readsHeader } from "../config/read-config.ts";
-import type { StreamSourceConfig } from "../config/source-config.ts";
+import type { StreamSourceConfig } from "../config/stream-config.ts";
 import { identityHeader, lastSequenceHeader } from "./stream-identity.ts";
 
 const apiPrefix = "$JS.API";

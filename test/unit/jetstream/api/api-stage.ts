@@ -2,19 +2,18 @@
 // calls, a fixed clock, and turns that the test ends.
 
 import { TurnWork } from "../../../../src/base/turn-work.ts";
-import type {
-  AccountBytes,
-  AccountUsage,
-  ApiAccount,
-  ApiConsumer,
-  ApiContext,
-  ApiStream,
-  ConsumerChanges,
-  OnApiDone,
-  OnStream,
-  SourceStatus,
+import {
+  type AccountBytes,
+  type AccountUsage,
+  type ApiAccount,
+  type ApiConsumer,
+  type ApiContext,
+  ApiCounts,
+  type ApiStream,
+  type ConsumerChanges,
+  type OnApiDone,
+  type OnStream,
 } from "../../../../src/jetstream/api/api-context.ts";
-import { ApiCounts } from "../../../../src/jetstream/api/api-counts.ts";
 import { ApiRouter } from "../../../../src/jetstream/api/api-router.ts";
 import { ApiWatch } from "../../../../src/jetstream/api/api-watch.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
@@ -23,6 +22,7 @@ import { Advisories } from "../../../../src/jetstream/client/advisories.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import type { ConsumerStatus } from "../../../../src/jetstream/consumer/consumer-status.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
+import type { SourceStatus } from "../../../../src/jetstream/stream/source/source-reader.ts";
 import type { OnPurged, StreamAccess } from "../../../../src/jetstream/stream/stream-access.ts";
 import type { Log } from "../../../../src/ports/log.ts";
 import { passing, StageAccountClient } from "./stage-account-client.ts";

@@ -3,16 +3,16 @@
 
 import { expect, test } from "bun:test";
 import {
+  ackArgument,
+  ackVerbOf,
+  delayOf,
+} from "../../../../src/jetstream/consumer/ack/ack-handler.ts";
+import {
   AckNumbers,
   AckSubject,
   ackPattern,
   flowControlPrefix,
 } from "../../../../src/jetstream/consumer/ack/ack-subject.ts";
-import {
-  ackArgument,
-  ackVerbOf,
-  delayOf,
-} from "../../../../src/jetstream/consumer/ack/ack-verb.ts";
 import { parsePullRequest } from "../../../../src/jetstream/consumer/receive/pull-request.ts";
 import { ConsumerLedger } from "../../../../src/jetstream/consumer/state/consumer-ledger.ts";
 import {

@@ -4,8 +4,10 @@ import { expect, test } from "bun:test";
 import { StreamReplica } from "../../../../src/jetstream/replica/stream-replica.ts";
 import { MemoryJournal } from "../../../../src/jetstream/store/memory-journal.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
-import type { StreamSourceConfig } from "../../../../src/jetstream/stream/config/source-config.ts";
-import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
+import type {
+  StreamConfig,
+  StreamSourceConfig,
+} from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import type { StreamDeps } from "../../../../src/jetstream/stream/stream-deps.ts";
 import type { SimulatedTime } from "../../../simulation/host/simulated-time.ts";

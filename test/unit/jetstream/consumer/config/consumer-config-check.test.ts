@@ -3,20 +3,18 @@
 
 import { expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
-import { checkConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config-check.ts";
+import {
+  checkChangedOnWorkQueue,
+  checkConsumerConfig,
+  checkConsumerUpdate,
+  checkNewOnWorkQueue,
+  sameConsumerConfig,
+} from "../../../../../src/jetstream/consumer/config/consumer-config-check.ts";
 import {
   noConsumerLimits,
   withConsumerDefaults,
   withLifetime,
 } from "../../../../../src/jetstream/consumer/config/consumer-defaults.ts";
-import {
-  checkConsumerUpdate,
-  sameConsumerConfig,
-} from "../../../../../src/jetstream/consumer/config/consumer-update-check.ts";
-import {
-  checkChangedOnWorkQueue,
-  checkNewOnWorkQueue,
-} from "../../../../../src/jetstream/consumer/config/work-queue-check.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import { plainConfig } from "../../stream/stream-rig.ts";
 import { askedConfig, seconds } from "../consumer-rig.ts";

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
-import { checkConsumerUpdate } from "../../../../../src/jetstream/consumer/config/consumer-update-check.ts";
+import { checkConsumerUpdate } from "../../../../../src/jetstream/consumer/config/consumer-config-check.ts";
 import {
   checkKeyOrder,
   keyOrderOf,

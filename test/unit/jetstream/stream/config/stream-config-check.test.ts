@@ -1,12 +1,14 @@
 import { describe, expect, test } from "bun:test";
-import type { StreamSourceConfig } from "../../../../../src/jetstream/stream/config/source-config.ts";
 import type { StreamCheckContext } from "../../../../../src/jetstream/stream/config/stream-check.ts";
-import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
+import type {
+  StreamConfig,
+  StreamSourceConfig,
+} from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import {
   checkNewStream,
   checkStreamConfig,
+  checkStreamUpdate,
 } from "../../../../../src/jetstream/stream/config/stream-config-check.ts";
-import { checkStreamUpdate } from "../../../../../src/jetstream/stream/config/stream-update-check.ts";
 import { plainConfig } from "../stream-rig.ts";
 
 const second = 1_000_000_000n;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
-import type { StreamSourceConfig } from "../../../../../src/jetstream/stream/config/source-config.ts";
+import type { StreamSourceConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
 import { headerEntries } from "../../../../../src/protocol/headers.ts";
 import { FeatureRig, type plainConfig } from "../feature-rig.ts";

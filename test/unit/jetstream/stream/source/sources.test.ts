@@ -1,8 +1,10 @@
 import { expect, spyOn, test } from "bun:test";
 import { MemoryStore } from "../../../../../src/jetstream/store/memory-store.ts";
 import { UnreadableError } from "../../../../../src/jetstream/store/unreadable.ts";
-import type { StreamSourceConfig } from "../../../../../src/jetstream/stream/config/source-config.ts";
-import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
+import type {
+  StreamConfig,
+  StreamSourceConfig,
+} from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import { SourceDelivery } from "../../../../../src/jetstream/stream/source/source-delivery.ts";
 import {
   parseSourceHeader,

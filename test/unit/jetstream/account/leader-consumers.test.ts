@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { FollowerConsumer } from "../../../../src/jetstream/account/follower-consumer.ts";
+import { FollowerConsumer } from "../../../../src/jetstream/account/leader-consumers.ts";
 import { ConsumerReplica } from "../../../../src/jetstream/replica/consumer-replica.ts";
 import { ConsumerRig } from "../consumer/consumer-rig.ts";
 
