@@ -19,11 +19,12 @@ import { PacketError, packetType } from "../../src/mqtt/packet/codes.ts";
 import { PacketReader } from "../../src/mqtt/packet/packet-reader.ts";
 import { damaged, sampleConnect, samplePackets } from "../support/mqtt-samples.ts";
 import { type Level, packet } from "../support/raw-mqtt.ts";
-import { scaled, seedOr } from "../support/seeds.ts";
 import { Dice } from "./delivery-dice.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 
 const seed = seedOr(1);
-const rounds = scaled(10_000);
+/** Fewer rounds do not reach every kind of rejection. */
+const rounds = scaled(10_000, 10_000);
 
 /** The fields that are compared, or why there are none. */
 type Result = readonly unknown[] | string;

@@ -118,7 +118,7 @@ export const pointers: readonly Pointer[] = [
   ["tls: connection_rate_limit", "unit/tls/listener-security", "handshakes per second are limited"],
   [
     "tls: verify_cert_and_check_known_urls",
-    "unit/links/known-certificate",
+    "unit/links/mesh-login",
     "with a certificate for %s matches a configured URL: %p",
   ],
   [
