@@ -22,7 +22,8 @@ const pollMillis = 250;
 /** A follower subscribes to direct gets, or stops doing so, within this time. */
 const followerTickMillis = 1000;
 const maxPolls = 80;
-const times = /\d{4}-\d\d-\d\dT[\d:.]{8,}Z/g;
+/** Timestamps other than those of the settings, the age of a blocked key, and the consumer's creation time in a dead letter's id. */
+const times = /20(?!20)\d\d-[\d-]{5}T[\d:.]{8,}Z|seconds\\":\d+|dead-letter\.A\.\w\.\w+/g;
 /** These fields measure time, or describe a connection that a restart ends. */
 const transientFields = new Set(["active", "lag", "pause_remaining"]);
 
@@ -137,6 +138,10 @@ class HistoryRun {
   }
 
   async #do(step: HistoryStep): Promise<unknown> {
+    if (this.#scope.replicas === 1 && (step.kind === "push" || step.kind === "fetch")) {
+      // An unreplicated consumer does not sync its deliveries, so a power failure may repeat them.
+      this.#faults.endings = ["kill", "stop"];
+    }
     if (step.kind === "push") {
       return this.#receivePushed();
     }
@@ -348,7 +353,7 @@ function comparable(value: unknown): unknown {
     }
     return typeof member === "bigint" ? String(member) : member;
   });
-  return JSON.parse(text.replace(times, (time) => (/^(2020|2100)/.test(time) ? time : "time")));
+  return JSON.parse(text.replace(times, "time"));
 }
 
 function shown(step: HistoryStep): string {
