@@ -47,6 +47,7 @@ export class HistoryGenerator {
   readonly #used: Map<string, Setting[]> = new Map();
   /** The configuration with which each consumer was created. */
   readonly #consumers: Map<string, Json> = new Map();
+  readonly #filters: Map<string, Json> = new Map();
   #count = 0;
 
   constructor(seed: number, scope: Scope) {
@@ -164,13 +165,26 @@ export class HistoryGenerator {
       ...this.#draw(name, this.#settingsOf(name), this.#random.below(5)),
     };
     this.#consumers.set(name, this.#consumers.get(name) ?? config);
-    return request(`CONSUMER.CREATE.A.${name}`, { stream_name: "A", config });
+    return this.#consumerRequest(name, config, "");
   }
 
   #editConsumer(): HistoryStep {
     const name = this.#anyConsumer();
     const config = { ...this.#consumers.get(name), ...this.#edit(name, this.#settingsOf(name)) };
-    return request(`CONSUMER.CREATE.A.${name}`, { stream_name: "A", config, action: "update" });
+    return this.#consumerRequest(name, config, "update");
+  }
+
+  /**
+   * A consumer keeps its first filter. A wider one may or may not get the messages that the narrower one has skipped since the last
+   * delivery, because skipping is not stored.
+   */
+  #consumerRequest(name: string, drawn: Json, action: string): HistoryStep {
+    const { filter_subject = "", filter_subjects = [] } = drawn;
+    if (!this.#filters.has(name) && `${filter_subject}${filter_subjects}` !== "") {
+      this.#filters.set(name, { filter_subject, filter_subjects });
+    }
+    const config = { ...drawn, ...this.#filters.get(name) };
+    return request(`CONSUMER.CREATE.A.${name}`, { stream_name: "A", config, action });
   }
 
   #pauseConsumer(): HistoryStep {

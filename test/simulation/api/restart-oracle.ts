@@ -22,10 +22,15 @@ const pollMillis = 250;
 /** A follower subscribes to direct gets, or stops doing so, within this time. */
 const followerTickMillis = 1000;
 const maxPolls = 80;
-/** Timestamps other than those of the settings, the age of a blocked key, and the consumer's creation time in a dead letter's id. */
-const times = /20(?!20)\d\d-[\d-]{5}T[\d:.]{8,}Z|seconds\\":\d+|dead-letter\.A\.\w\.\w+/g;
-/** These fields measure time, or describe a connection that a restart ends. */
-const transientFields = new Set(["active", "lag", "pause_remaining"]);
+/** Timestamps other than those of the settings, and the consumer's creation time in a dead letter's id. */
+const times = /20(?!20)\d\d-[\d-]{5}T[\d:.]{8,}Z|dead-letter\.A\.\w\.\w+/g;
+/** These fields measure time, or how far a mirror lags. */
+const transientFields = new Set([
+  "active",
+  "lag",
+  "pause_remaining",
+  "midge.order.longest_blocked",
+]);
 
 export const deployments = ["standalone", "R1", "R3"] as const;
 export type DeploymentName = (typeof deployments)[number];

@@ -160,7 +160,7 @@ export function consumerSettings(scope: Scope, kind: ConsumerKind): readonly Set
     oneOf("description", "", "described"),
     [
       ...oneOf("deliver_policy", "all", "last", "new"),
-      { deliver_policy: "last_per_subject", filter_subject: "A.*" },
+      { deliver_policy: "last_per_subject", filter_subject: "A.*", filter_subjects: [] },
       { deliver_policy: "by_start_sequence", opt_start_seq: 4 },
       { deliver_policy: "by_start_time", opt_start_time: "2020-01-01T00:00:00Z" },
     ],

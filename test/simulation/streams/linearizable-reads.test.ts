@@ -16,7 +16,7 @@ const servers = [0, 1, 2];
 const success = ({ body }: Received): string | null =>
   body === "" || body.includes('"error"') ? null : body;
 
-for (const story of ["reads"] as const) {
+for (const story of ["reads", "reads-unreplicated"] as const) {
   test.each(seeds(3))(
     `${story}: no read is stale under faults (seed %d)`,
     (seed) => runWithHistory(runOf(seed, story)),
