@@ -85,7 +85,7 @@ describe("the twin against itself", () => {
       plain: plainImplementation.create(7),
       other: plainImplementation.create(7),
     });
-    const isEnough = (sequences: number): boolean => sequences >= 300;
+    const isEnough = (sequences: number): boolean => sequences >= scaled(300);
     expect(compareMany({ makePair, makeSequence, seed, isEnough }).failure).toBeNull();
   });
 
@@ -117,7 +117,7 @@ for (const { name, create } of wasmImplementationsFound) {
     test("repeating the same sequences needs no more memory", () => {
       const fabric = create(7);
       const needs = Array.from({ length: 12 }, () => {
-        for (let number = 0; number < 150; number += 1) {
+        for (let number = 0; number < scaled(150, 30); number += 1) {
           saidBy(fabric, sequenceOf(makeSequence, seed, number));
         }
         return fabric.memoryStatistics().arenaBytes;

@@ -144,14 +144,18 @@ export class PlainInterest {
 
   /** Returns the number of queue members. For plain interest, the result only says whether there is a subscriber. */
   weightOf({ account, subject, queue, source, origin }: Interest): number {
-    const members = [...this.#all.values()].filter(
-      (one) =>
+    const members: PlainSubscription[] = [];
+    for (const one of this.#all.values()) {
+      if (
         one.subject === subject &&
         one.account === account &&
         one.queue === queue &&
         one.source === source &&
-        one.origin === origin,
-    );
+        one.origin === origin
+      ) {
+        members.push(one);
+      }
+    }
     return queue === ""
       ? Math.min(members.length, 1)
       : members.reduce((sum, { link }) => sum + (link?.weight ?? 1), 0);

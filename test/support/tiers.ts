@@ -13,7 +13,12 @@ export const fastScale = 0.05;
 /** Files that need more than about three seconds of CPU in the fast tier. */
 export const slowFiles: readonly string[] = [
   "test/architecture/examples.test.ts",
+  "test/architecture/regular-expressions.test.ts",
   "test/contract/admission/admission.test.ts",
+  "test/contract/fabric/scale.test.ts",
+  "test/unit/**/bun-memory.test.ts",
+  "test/unit/**/consumer/batches.test.ts",
+  "test/unit/**/consumer/bounds.test.ts",
   "test/unit/**/program-probes.test.ts",
   "test/unit/cli/main.test.ts",
   "test/simulation/leafnodes/flapping-mirror.test.ts",
@@ -71,15 +76,25 @@ function isFast(path: string): boolean {
     : !matchesAny(slowFiles, path);
 }
 
+const knownImports = new Map<string, readonly string[]>();
+
+/** Returns the test code that a file imports. */
+function importsOf(path: string): readonly string[] {
+  return knownImports.getOrInsertComputed(path, () =>
+    transpiler
+      .scanImports(readFileSync(join(root, path)))
+      .filter(({ path: name }) => name.startsWith(".") && name.endsWith(".ts"))
+      .map(({ path: name }) => join(dirname(path), name))
+      .filter((imported) => imported.startsWith("test/")),
+  );
+}
+
 /** Whether the file imports seeds.ts, directly or through other test code, so that the fast tier runs only a part of it. */
 function isScaled(path: string): boolean {
   const reached = new Set([path]);
   for (const file of reached) {
-    for (const { path: name } of transpiler.scanImports(readFileSync(join(root, file)))) {
-      const imported = join(dirname(file), name);
-      if (name.startsWith(".") && imported.startsWith("test/") && imported.endsWith(".ts")) {
-        reached.add(imported);
-      }
+    for (const imported of importsOf(file)) {
+      reached.add(imported);
     }
   }
   return reached.has(seedsPath);

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { SequenceSet } from "../../../src/base/sequence-set.ts";
+import { scaled } from "../../support/seeds.ts";
 
 function runsOf(set: SequenceSet, from = 0): readonly (readonly [number, number])[] {
   const runs: [number, number][] = [];
@@ -104,7 +105,7 @@ describe("a set of sequences", () => {
         expect(loaded === null ? null : runsOf(loaded)).toEqual(plainRuns(plain));
         expect(loaded?.size).toBe(plain.size);
       }),
-      { numRuns: 50 },
+      { numRuns: scaled(50) },
     );
   });
 

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { matches } from "../../../src/subjects/overlap.ts";
 import { SubjectTree } from "../../../src/subjects/subject-tree.ts";
 import type { SubjectVisit } from "../../../src/subjects/subject-walk.ts";
+import { scaled } from "../../support/seeds.ts";
 
 type Entry = readonly [string, number];
 
@@ -140,7 +141,7 @@ describe("a tree of subjects", () => {
         expect(loaded.load(tree.dump())).toBe(true);
         expect(allOf(loaded)).toEqual(sorted(plain));
       }),
-      { numRuns: 150 },
+      { numRuns: scaled(150) },
     );
   });
 
@@ -156,7 +157,7 @@ describe("a tree of subjects", () => {
           expect(matching(treeOf(...subjects), ...patterns)).toEqual(expected);
         },
       ),
-      { numRuns: 300 },
+      { numRuns: scaled(300) },
     );
   });
 
