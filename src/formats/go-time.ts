@@ -27,6 +27,10 @@ const unitNanos: ReadonlyMap<string, bigint> = new Map([
   ["h", 3_600n * bigNanosPerSecond],
 ]);
 
+/** Go's zero time, 1 January of the year 1, which stands for a time that is not set. */
+export const zeroTime = "0001-01-01T00:00:00Z";
+export const zeroTimeNanos: bigint = -62_135_596_800_000_000_000n;
+
 /** Formats nanoseconds since 1970 as RFC 3339 in UTC, without trailing zeros in the fraction. */
 export function goTime(nanos: bigint): string {
   const second = floorDivide(nanos, bigNanosPerSecond);

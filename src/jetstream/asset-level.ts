@@ -1,8 +1,8 @@
 // Manages the metadata that records which API level a stream or consumer requires. The level is stored at creation, reported in
 // API replies together with the server's version, and checked again after a restart.
 
+import { zeroTimeNanos } from "../formats/go-time.ts";
 import type { ConsumerConfig } from "./consumer/config/consumer-config.ts";
-import { zeroTimeNanos } from "./consumer/config/consumer-config-json.ts";
 import type { ConsumerStatus } from "./consumer/consumer-status.ts";
 import { orderStatusKeys } from "./consumer/order/order-status.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";

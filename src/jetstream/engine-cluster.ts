@@ -15,7 +15,7 @@ import { ClusterAdvisories } from "./cluster/cluster-advisories.ts";
 import type { ClusteredEngineDeps } from "./cluster/cluster-deps.ts";
 import { ClusterDispatch } from "./cluster/cluster-dispatch.ts";
 import { ClusterRestores } from "./cluster/cluster-restores.ts";
-import { type KnownStream, StreamIndex } from "./cluster/cluster-streams.ts";
+import { type DecodedStream, StreamIndex } from "./cluster/cluster-streams.ts";
 import { ClusterUsage } from "./cluster/cluster-usage.ts";
 import { ClusterView } from "./cluster/cluster-view.ts";
 import { LeadershipTransfer } from "./cluster/leadership-transfer.ts";
@@ -28,7 +28,7 @@ import { StoredReplicas } from "./meta/stored-replicas.ts";
 import type { FoundStream } from "./store/stores.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
 
-const tendMillis = 1000;
+const maintenanceMillis = 1000;
 /** A server that is alone in its cluster waits at most this long to become the meta leader before it reports ready. */
 const readyMillis = 2000;
 
@@ -63,8 +63,8 @@ export class EngineCluster {
   /** Disposed of when the server begins to stop. */
   readonly #timedServices: DisposableStack = new DisposableStack();
   #onReady: (() => void) | null = null;
-  readonly #known: StreamIndex = new StreamIndex();
-  #isLookDue = false;
+  readonly #streams: StreamIndex = new StreamIndex();
+  #isReconcileDue = false;
   #missingServers = "";
 
   /** Throws ServerError when its files cannot be read. */
@@ -77,10 +77,10 @@ export class EngineCluster {
       ...deps,
       markers: this.#markers,
       service: () => this.#service,
-      onLead: () => this.#lookSoon(),
+      onLead: () => this.#scheduleReconcile(),
       onChanged: () => {
-        this.#service.lookSoon();
-        this.#lookSoon();
+        this.#service.scheduleReconcile();
+        this.#scheduleReconcile();
       },
     });
     this.#service = new ClusterService({
@@ -101,7 +101,7 @@ export class EngineCluster {
       },
     });
     const { meta, replicator } = this.#service;
-    const streams = (): ReadonlyMap<string, KnownStream> => this.#known.in(meta.state);
+    const streams = (): ReadonlyMap<string, DecodedStream> => this.#streams.all(meta.state);
     const isLocalUnreplicated = (account: string, stream: string): boolean =>
       this.#replicas.unreplicated(account, stream) !== null;
     const shared = {
@@ -169,8 +169,8 @@ export class EngineCluster {
       this.status.leads(account, stream);
     return new MetaCatalog({
       ...shared,
-      streams: () => this.#known.in(meta.state),
-      streamsOf: (account) => this.#known.ofAccount(meta.state, account),
+      streams: () => this.#streams.all(meta.state),
+      streamsOf: (account) => this.#streams.ofAccount(meta.state, account),
       local: this.#replicas,
       placement,
       restores: new ClusterRestores({
@@ -207,7 +207,7 @@ export class EngineCluster {
   }
 
   configsOf(account: string): ConfigIndex {
-    return this.#known.ofAccount(this.#service.meta.state, account);
+    return this.#streams.ofAccount(this.#service.meta.state, account);
   }
 
   leave(account: AccountAssets): void {
@@ -232,7 +232,7 @@ export class EngineCluster {
     this.#onReady = onReady;
     this.dispatch.start();
     this.#service.start();
-    this.#timedServices.use(timers.every(tendMillis, () => this.#tend()));
+    this.#timedServices.use(timers.every(maintenanceMillis, () => this.#maintain()));
     const isAlone = this.#deps.others()?.length === 0 && !this.#service.meta.isOfOthers;
     if (isAlone) {
       timers.after(readyMillis, () => this.#becomeReady());
@@ -241,8 +241,8 @@ export class EngineCluster {
     }
   }
 
-  #tend(): void {
-    this.#replicas.tend();
+  #maintain(): void {
+    this.#replicas.maintain();
     this.#stored.sweep();
     for (const replica of this.#replicas.replicated()) {
       const { replicated, local } = replica;
@@ -251,7 +251,7 @@ export class EngineCluster {
       }
     }
     this.#logMissingServers();
-    this.#lookSoon();
+    this.#scheduleReconcile();
   }
 
   /** Logs the servers that the bootstrap waits for. It needs all of them, or two halves could form two separate clusters. */
@@ -292,25 +292,25 @@ export class EngineCluster {
   // --- changes of the meta state
 
   #onChanged(): void {
-    this.#replicas.assignmentsChanged(this.#known.changed(this.#service.meta.state));
+    this.#replicas.assignmentsChanged(this.#streams.noteChanges(this.#service.meta.state));
     this.#administration.changed();
-    this.#lookSoon();
+    this.#scheduleReconcile();
   }
 
   /** Defers the work to the end of the turn, so that it never runs inside a Raft group's callback. */
-  #lookSoon(): void {
-    if (!this.#isLookDue) {
-      this.#isLookDue = true;
+  #scheduleReconcile(): void {
+    if (!this.#isReconcileDue) {
+      this.#isReconcileDue = true;
       this.#deps.storage.timers.endOfTurn(() => {
-        this.#isLookDue = false;
-        this.#look();
+        this.#isReconcileDue = false;
+        this.#reconcile();
       });
     }
   }
 
-  #look(): void {
+  #reconcile(): void {
     const { meta, replicator } = this.#service;
-    this.#advisories.look(this.#replicas.followAssignments());
+    this.#advisories.announceLeaders(this.#replicas.followAssignments());
     this.#replicas.unassigned.reconcile();
     if (meta.isLeading && meta.state?.servers.has(replicator.peer)) {
       this.#becomeReady();

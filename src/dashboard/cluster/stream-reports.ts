@@ -187,7 +187,7 @@ function localRow(jetStream: JetStreamView, stream: ApiStream): object {
     subjects: config.subjects.map(readableText),
     storage: config.storage,
     replicas: config.replicas,
-    cluster: context.cluster?.status.shown(access.account, access.name) ?? {
+    cluster: context.cluster?.status.clusterInfo(access.account, access.name) ?? {
       leader: context.serverName,
     },
     messages: state.messages,

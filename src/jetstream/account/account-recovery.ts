@@ -22,7 +22,7 @@ import {
 } from "../stream/config/stream-config-json.ts";
 import type { AccountAssets } from "./account-assets.ts";
 import type { AccountDeps } from "./account-deps.ts";
-import { OfflineConsumer } from "./account-offline.ts";
+import { offlineConsumer } from "./account-offline.ts";
 import type { AccountStream } from "./account-stream.ts";
 
 const unreadable = "its stored configuration cannot be read";
@@ -46,7 +46,7 @@ export function recoverStream(
   const openOffline = (reason: string): AccountStream => {
     const offline = assets.host.openOffline(description, reason);
     for (const consumer of found.consumers) {
-      adoptOffline(offline, readConsumer(consumer).description, reason);
+      offline.consumerSet.adoptOffline(offlineConsumer(readConsumer(consumer).description, reason));
     }
     return offline;
   };
@@ -102,7 +102,7 @@ function recoverConsumer(
     if (found.description !== null || holdsMessages) {
       local.takeOffline(`stopped - unsupported consumer ${quoted}`);
     }
-    adoptOffline(local, description, offlineReason);
+    local.consumerSet.adoptOffline(offlineConsumer(description, offlineReason));
     return;
   }
   try {
@@ -112,13 +112,10 @@ function recoverConsumer(
       local.takeOffline(`stopped - consumer ${quoted} could not be recovered`);
     }
     log.warn(`    Error adding consumer ${where}: ${messageOf(failure)}`);
-    adoptOffline(local, description, `recovery failed: ${messageOf(failure)}`);
+    local.consumerSet.adoptOffline(
+      offlineConsumer(description, `recovery failed: ${messageOf(failure)}`),
+    );
   }
-}
-
-function adoptOffline(local: AccountStream, consumer: ConsumerDescription, reason: string): void {
-  const { name, config, createdNanos } = consumer;
-  local.consumerSet.adoptOffline(new OfflineConsumer(name, config, createdNanos, reason));
 }
 
 function readStream({ place, description }: FoundStream): Found<StreamDescription> {

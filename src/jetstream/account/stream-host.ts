@@ -20,7 +20,7 @@ import {
 import { Stream } from "../stream/stream.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { AccountDeps } from "./account-deps.ts";
-import { OfflineStream } from "./account-offline.ts";
+import { offlineStream } from "./account-offline.ts";
 import { AccountStream } from "./account-stream.ts";
 import { ConfigIndex } from "./config-index.ts";
 import type { LeaderConsumers } from "./leader-consumers.ts";
@@ -143,7 +143,13 @@ export class StreamHost {
       firstSequence: 1,
       isAsync: false,
     });
-    const access = new OfflineStream(name, accountClient, config, createdNanos, empty);
+    const access = offlineStream({
+      account: name,
+      accountClient,
+      config,
+      createdNanos,
+      store: empty,
+    });
     const local = this.#list(access, null, resources.budgetFor("memory"));
     local.takeOffline(reason);
     this.claims.set(config.name, { ...config, subjects: [] });

@@ -1,5 +1,6 @@
 // Maps API subjects to their handlers, and to the checks that precede each handler, in one table.
 
+import { zeroTime } from "../../formats/go-time.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { accountInfo, purgeAccount } from "./account.ts";
 import type { ApiCall, ReplyForm, Serve } from "./api-call.ts";
@@ -29,7 +30,6 @@ import {
 } from "./consumers.ts";
 import type { ApiScope } from "./request-dispatch.ts";
 import { streamRefusalForOlderServers } from "./server-support.ts";
-import { zeroTime } from "./stream-info.ts";
 import { streamList, streamNames } from "./stream-lists.ts";
 import { deleteMessage, getMessage } from "./stream-messages.ts";
 import {

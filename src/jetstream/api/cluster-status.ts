@@ -56,7 +56,7 @@ export interface ClusterStatus {
   /** The number of Raft groups on this server. */
   readonly groupCount: number;
   /** The `cluster` block of a stream's info; undefined if this server has no replica of the stream. */
-  shown(account: string, stream: string): object | undefined;
+  clusterInfo(account: string, stream: string): object | undefined;
   /** The `cluster` block for a consumer with this many replicas. With one replica, it names only the cluster and the leader. */
   consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined;
   /** The name of the stream's Raft group; undefined if the meta state has no such stream. */

@@ -25,7 +25,7 @@ import { pathSeparators } from "./streams.ts";
 const nameLength = 8;
 
 /** The parts of the request subject. */
-interface SubjectParts {
+interface RequestSubject {
   readonly form: "unnamed" | "named" | "durable";
   readonly stream: string;
   /** "" if the subject names no consumer. */
@@ -46,7 +46,7 @@ export function createDurable(call: ApiCall): void {
   create(call, { form: "durable", stream: call.token(3), consumer: call.token(4), filter: "" });
 }
 
-function create(call: ApiCall, named: SubjectParts): void {
+function create(call: ApiCall, named: RequestSubject): void {
   const request = call.decoded(decodeConsumerRequest(call.text, call.context.settings));
   if (request === null || !call.isServed()) {
     return;
@@ -173,7 +173,7 @@ function refuseMismatch(call: ApiCall, stream: ApiStream): void {
 
 /** Returns null if the subject and the request body agree. */
 function refusalOf(
-  named: SubjectParts,
+  named: RequestSubject,
   { stream, config }: ConsumerRequest,
   isClustered: boolean,
 ): ApiError | null {

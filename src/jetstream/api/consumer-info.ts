@@ -3,7 +3,7 @@
 import { readableText } from "../../base/byte-text.ts";
 import { exactNonZero } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
-import { goTime } from "../../formats/go-time.ts";
+import { goTime, zeroTime } from "../../formats/go-time.ts";
 import { reportedMetadata, withDeadLetterStatus } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson } from "../consumer/config/consumer-config-json.ts";
@@ -11,7 +11,6 @@ import type { ConsumerPosition, PriorityGroupStatus } from "../consumer/consumer
 import { orderStatusMetadata } from "../consumer/order/order-status.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api-context.ts";
-import { zeroTime } from "./stream-info.ts";
 
 export function consumerInfoJson(
   context: ApiContext,

@@ -5,7 +5,7 @@ import { type Gradual, inTurns } from "../../base/gradual.ts";
 import { sorted } from "../../base/gradual-sort.ts";
 import { exactNonZero } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
-import { goTime } from "../../formats/go-time.ts";
+import { goTime, zeroTime, zeroTimeNanos } from "../../formats/go-time.ts";
 import { GradualList } from "../../formats/gradual-json.ts";
 import {
   bits64,
@@ -17,13 +17,11 @@ import {
 } from "../../formats/json-kinds.ts";
 import { apiErrors } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
-import { zeroTimeNanos } from "../consumer/config/consumer-config-json.ts";
 import { identityHeader } from "../stream/source/stream-identity.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
 import { originHeaders } from "./consumer-create.ts";
 import { consumerInfoJson } from "./consumer-info.ts";
-import { zeroTime } from "./stream-info.ts";
 import { listLimit, namesLimit, pageOf } from "./stream-lists.ts";
 
 const pageKind = shape("server.JSApiConsumersRequest", { offset: integer });

@@ -1,6 +1,7 @@
 // Sends the API requests that a clustered server makes on behalf of an account. They are ordinary API requests, so a
 // leader that runs an earlier release also replies to them.
 
+import { utf8Text } from "../../base/bytes.ts";
 import { requestInfoHeader } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { goJson } from "../../formats/go-json.ts";
@@ -15,7 +16,6 @@ import { type ApiError, apiErrors } from "../api-error.ts";
 import type { ApiContext } from "./api-context.ts";
 
 const infoTimeoutMillis = 4000;
-const decoder: TextDecoder = new TextDecoder();
 
 export interface InternalRequest {
   readonly account: string;
@@ -33,7 +33,7 @@ export function requestApi(
 ): void {
   const headers = headerBlock([[requestInfoHeader, goJson({ acc: account, server: serverName })]]);
   const receive = (reply: PassingMessage | null): void =>
-    onReply(reply && objectIn(decoder.decode(reply.body)));
+    onReply(reply && objectIn(utf8Text(reply.body)));
   systemClient.request(`$JS.API.${subject}`, body, timeoutMillis, receive, headers);
 }
 

@@ -5,7 +5,7 @@ import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { exactInteger } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
-import { goTime } from "../../formats/go-time.ts";
+import { goTime, zeroTime } from "../../formats/go-time.ts";
 import { apiErrors } from "../api-error.ts";
 import { reportedMetadata } from "../asset-level.ts";
 import type { SubjectTotals } from "../store/message-store.ts";
@@ -26,9 +26,6 @@ export const maxSubjectDetails = 100_000;
 const subjectBatchSize = 1000;
 /** The most deleted sequences in one reply. Listing more would take too much memory. */
 const maxDeletedDetails = 1_000_000;
-
-/** The JSON form of Go's zero time. */
-export const zeroTime = "0001-01-01T00:00:00Z";
 
 export interface StreamInfoRequest {
   /** Lists and replies to a create request omit some fields of the full info. */

@@ -49,7 +49,7 @@ import { type ApiError, apiErrors } from "../api-error.ts";
 import { withoutReplyKeys } from "../asset-level.ts";
 import type { ClusterAdvisories } from "../cluster/cluster-advisories.ts";
 import type { ClusterRestores } from "../cluster/cluster-restores.ts";
-import { alternatesOf, type KnownStream, knownStream } from "../cluster/cluster-streams.ts";
+import { alternatesOf, type DecodedStream, decodedStream } from "../cluster/cluster-streams.ts";
 import type { ClusterUsage } from "../cluster/cluster-usage.ts";
 import type { LocalReplicas } from "../cluster/local-replicas.ts";
 import type { RequestRouting } from "../cluster/request-routing.ts";
@@ -72,7 +72,7 @@ export interface MetaCatalogDeps {
   readonly timers: Timers;
   readonly meta: MetaGroup;
   /** Keyed by account and stream name, separated by a space. */
-  readonly streams: () => ReadonlyMap<string, KnownStream>;
+  readonly streams: () => ReadonlyMap<string, DecodedStream>;
   readonly streamsOf: (account: string) => ConfigIndex;
   readonly local: LocalReplicas;
   readonly placement: StreamPlacement;
@@ -288,7 +288,7 @@ export class MetaCatalog implements StreamCatalog {
 
   #validate(
     { account: { name }, config, isPedantic }: StreamChange,
-    known: KnownStream | null,
+    known: DecodedStream | null,
     consumerError: ApiError | null,
   ): Result<StreamConfig, ApiError> {
     const scope = this.#scopeOf(name);
@@ -464,7 +464,7 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   clusterInfo(account: string, stream: string): object | undefined {
-    return this.#deps.view.shown(account, stream);
+    return this.#deps.view.clusterInfo(account, stream);
   }
 
   consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined {
@@ -476,9 +476,9 @@ export class MetaCatalog implements StreamCatalog {
     return alternatesOf(meta.state, streams().values(), account, stream);
   }
 
-  #find(account: string, stream: string): KnownStream | null {
+  #find(account: string, stream: string): DecodedStream | null {
     const placed = this.#deps.meta.state?.find(account, stream);
-    return placed === undefined ? null : knownStream(placed);
+    return placed === undefined ? null : decodedStream(placed);
   }
 }
 

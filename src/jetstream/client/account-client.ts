@@ -57,7 +57,7 @@ export interface AccountClient {
   mustWait(onWritable: () => void): boolean;
 }
 
-const nothing: Disposable = { [Symbol.dispose]: (): void => undefined };
+export const noSubscription: Disposable = { [Symbol.dispose]: (): void => undefined };
 
 const noAnswers: Answers = {
   count: 0,
@@ -78,15 +78,15 @@ export const nullAccountClient: AccountClient = {
   replyStored: () => 0,
   deliverBatch: () => 0,
   openAnswers: () => noAnswers,
-  subscribe: () => nothing,
-  subscribeHere: () => nothing,
+  subscribe: () => noSubscription,
+  subscribeHere: () => noSubscription,
   request: (_subject, _body, _timeoutMillis, onReply) => {
     onReply(null);
-    return nothing;
+    return noSubscription;
   },
   hasInterest: () => false,
   hasListener: () => false,
-  watchInterest: () => nothing,
+  watchInterest: () => noSubscription,
   mustWait: () => false,
 };
 

@@ -8,7 +8,7 @@ import { peerOf } from "../../replication/replica-id.ts";
 import type { MetaGroup } from "../meta/meta-group.ts";
 import { ReadQueue, type ReadSource } from "../replica/read-queue.ts";
 import type { Assignments, ReadStream, WaitingSize } from "../stream/read/read-gate.ts";
-import { knownStream } from "./cluster-streams.ts";
+import { decodedStream } from "./cluster-streams.ts";
 import type { LocalReplicas } from "./local-replicas.ts";
 
 export class AssignmentReads implements Assignments {
@@ -68,7 +68,7 @@ export class AssignmentReads implements Assignments {
     const self = this.#meta.group && peerOf(this.#meta.group.id);
     return (
       placed === undefined ||
-      (knownStream(placed)?.createdNanos === createdNanos &&
+      (decodedStream(placed)?.createdNanos === createdNanos &&
         [...placed.replicas, ...placed.leaving].some((id) => peerOf(id) === self))
     );
   }

@@ -16,14 +16,14 @@ import { hasTag } from "../meta/placement.ts";
 import type { RescuedQuorum } from "../meta/rescue.ts";
 import type { Placement, StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
-import type { KnownStream } from "./cluster-streams.ts";
+import type { DecodedStream } from "./cluster-streams.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
 
-const lookMillis = 1000;
+const tickMillis = 1000;
 /**
  * While nothing changes, all streams are checked once in this many passes, because servers may have connected or disconnected.
  */
-const idleLooks = 10;
+const idleTicks = 10;
 /** The most streams whose missing replicas are assigned in one pass. */
 const maxRepairsPerPass = 100;
 
@@ -34,7 +34,7 @@ export interface ClusterAdministrationDeps {
   readonly replicator: Replicator;
   readonly placement: StreamPlacement;
   /** Keyed by account and stream name. */
-  readonly streams: () => ReadonlyMap<string, KnownStream>;
+  readonly streams: () => ReadonlyMap<string, DecodedStream>;
   readonly hashOf: (name: string) => string;
   /** Starts transferring the leadership of the stream's group. Returns false if no other member can lead. */
   readonly transferLeadership: (replica: ReplicaId, to?: ReplicaId) => boolean;
@@ -51,11 +51,11 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   readonly #ticker: Disposable;
   #removals: Removal[] = [];
   /** The number of passes since the meta state last changed. */
-  #looks = 0;
+  #ticks = 0;
 
   constructor(deps: ClusterAdministrationDeps) {
     this.#deps = deps;
-    this.#ticker = deps.timers.every(lookMillis, () => this.#look());
+    this.#ticker = deps.timers.every(tickMillis, () => this.#tick());
   }
 
   [Symbol.dispose](): void {
@@ -64,7 +64,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
 
   /** Called when the meta state has changed, or this server has lost the meta leadership. */
   changed(): void {
-    this.#looks = 0;
+    this.#ticks = 0;
     const { state, isLeading } = this.#deps.meta;
     const isKnown = ({ peer }: Removal): boolean =>
       state?.leaving.has(peer) === true || state?.servers.has(peer) === false;
@@ -202,8 +202,8 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     const { group } = known.placed.stream;
     const replicas = meta.state.replicasAt(group, origin.replicas.map(peerOf), random);
     meta.propose({ kind: "replicas", group, replicas, avoided: [] });
-    const { replicas: count, placement: place } = before.value.config;
-    const config: StreamConfig = { ...known.config, replicas: count, placement: place };
+    const { replicas: count, placement: formerPlacement } = before.value.config;
+    const config: StreamConfig = { ...known.config, replicas: count, placement: formerPlacement };
     return placement.describe(known, config);
   }
 
@@ -251,11 +251,11 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     }
   }
 
-  #look(): void {
+  #tick(): void {
     const { meta, replicator } = this.#deps;
     const { state, group, isLeading } = meta;
-    const isIdle = this.#looks % idleLooks !== 0 && state?.leaving.size === 0;
-    this.#looks++;
+    const isIdle = this.#ticks % idleTicks !== 0 && state?.leaving.size === 0;
+    this.#ticks++;
     if (!isLeading || state === null || group === null || isIdle) {
       return;
     }
@@ -291,7 +291,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
 
   #restoreMissingReplicas(): void {
     const { placement, streams } = this.#deps;
-    const isLacking = ({ placed, config }: KnownStream): boolean =>
+    const isLacking = ({ placed, config }: DecodedStream): boolean =>
       placed.origin === null && placed.replicas.length < config.replicas;
     for (const known of [...streams().values()].filter(isLacking).slice(0, maxRepairsPerPass)) {
       const staying = known.placed.replicas.map(peerOf);
@@ -302,7 +302,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
 
   // --- lookups
 
-  #find(account: string, stream: string): KnownStream | null {
+  #find(account: string, stream: string): DecodedStream | null {
     return this.#deps.streams().get(`${account} ${stream}`) ?? null;
   }
 

@@ -15,10 +15,10 @@ import type { ClusterView } from "./cluster-view.ts";
 
 const prefix = "$JS.EVENT.ADVISORY";
 const typePrefix = "io.nats.jetstream.advisory.v1";
-const lookMillis = 1000;
+const checkMillis = 1000;
 /** The ticks without a leader after which the quorum counts as lost, and the number of checks before the advisory is repeated. */
 const lostTicks = 100;
-const againLooks = 13;
+const repeatChecks = 13;
 
 export interface ClusterAdvisoriesDeps {
   readonly log: Log;
@@ -48,7 +48,7 @@ export class ClusterAdvisories implements Disposable {
 
   constructor(deps: ClusterAdvisoriesDeps) {
     this.#deps = deps;
-    this.#ticker = deps.timers.every(lookMillis, () => this.#lookForLost());
+    this.#ticker = deps.timers.every(checkMillis, () => this.#checkQuorums());
   }
 
   [Symbol.dispose](): void {
@@ -56,8 +56,8 @@ export class ClusterAdvisories implements Disposable {
   }
 
   /** Announces a new meta leader, and any of these replicas that has just become its group's leader. */
-  look(replicas: Iterable<LocalReplica>): void {
-    this.#lookAtMeta();
+  announceLeaders(replicas: Iterable<LocalReplica>): void {
+    this.#announceMetaLeader();
     for (const { local, replicated } of replicas) {
       const { group, isLeading } = replicated;
       if (group !== null && isLeading && this.#announcedTerms.get(group) !== group.term) {
@@ -91,7 +91,7 @@ export class ClusterAdvisories implements Disposable {
     return this.#deps.domain() || undefined;
   }
 
-  #lookAtMeta(): void {
+  #announceMetaLeader(): void {
     const { meta, view, log, clusterName, system } = this.#deps;
     const { group } = meta;
     const leader = group?.leader ?? ("" as ReplicaId);
@@ -173,8 +173,8 @@ export class ClusterAdvisories implements Disposable {
 
   // --- lost quorums
 
-  #lookForLost(): void {
-    this.#lookAtMeta();
+  #checkQuorums(): void {
+    this.#announceMetaLeader();
     if (this.#deps.replicator.isAtRest) {
       this.#lost.clear();
       return;
@@ -187,9 +187,9 @@ export class ClusterAdvisories implements Disposable {
         }
         continue;
       }
-      const looks = this.#lost.get(group) ?? 0;
-      this.#lost.set(group, (looks + 1) % againLooks);
-      if (looks === 0 && this.#isFirst(group)) {
+      const checks = this.#lost.get(group) ?? 0;
+      this.#lost.set(group, (checks + 1) % repeatChecks);
+      if (checks === 0 && this.#isFirst(group)) {
         this.#quorumLost(group, local);
       }
     }

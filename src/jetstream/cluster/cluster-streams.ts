@@ -11,87 +11,123 @@ import {
   type StreamDescription,
 } from "../stream/config/stream-config-json.ts";
 
-export interface KnownStream {
+/** A stream of the meta state, with its stored configuration decoded. */
+export interface DecodedStream extends StreamDescription {
   readonly placed: PlacedStream;
-  readonly config: StreamConfig;
-  readonly createdNanos: bigint;
 }
 
-const decoded: WeakMap<Uint8Array, StreamDescription> = new WeakMap();
+// The meta state replaces these keys instead of changing them, so a cached value is never out of date.
+const descriptionCache: WeakMap<Uint8Array, StreamDescription> = new WeakMap();
+const streamCache: WeakMap<PlacedStream, DecodedStream> = new WeakMap();
 
-/** Decodes the stored configuration and caches it. Returns null if it is of a later version. */
+/** Decodes a stream's stored configuration. Returns null if a later release wrote it and this one cannot read it. */
 export function descriptionOf({ description }: MetaStream): StreamDescription | null {
-  const known = decoded.get(description);
-  if (known !== undefined) {
-    return known;
+  const cached = descriptionCache.get(description);
+  if (cached !== undefined) {
+    return cached;
   }
-  const read = decodeStreamDescription(description);
-  if (read.ok) {
-    decoded.set(description, read.value);
+  const decoded = decodeStreamDescription(description);
+  if (!decoded.ok) {
+    return null;
   }
-  return read.ok ? read.value : null;
+  descriptionCache.set(description, decoded.value);
+  return decoded.value;
 }
 
-const readBefore: WeakMap<PlacedStream, KnownStream> = new WeakMap();
-
-/** Returns null if the stored configuration is of a later version. */
-export function knownStream(placed: PlacedStream): KnownStream | null {
-  const before = readBefore.get(placed);
-  const description = before === undefined ? descriptionOf(placed.stream) : null;
-  if (description === null) {
-    return before ?? null;
+/** Returns null if `descriptionOf` does. */
+export function decodedStream(placed: PlacedStream): DecodedStream | null {
+  const cached = streamCache.get(placed);
+  if (cached !== undefined) {
+    return cached;
   }
-  const made = { placed, ...description };
-  readBefore.set(placed, made);
-  return made;
+  const description = descriptionOf(placed.stream);
+  if (description === null) {
+    return null;
+  }
+  const stream = { placed, ...description };
+  streamCache.set(placed, stream);
+  return stream;
 }
 
 /**
- * Indexes all streams by account and name, separated by a space. The cost of one change does not grow with the number of streams.
+ * Indexes the streams of the meta state by name and by account. A change only marks its Raft group as stale, and the next lookup
+ * indexes the stale groups again, so the cost of a change does not grow with the number of streams.
  */
 export class StreamIndex {
-  readonly #all: Map<string, KnownStream> = new Map();
-  /** Maps each group name to its stream's key in `#all`. */
-  readonly #keys: Map<string, string> = new Map();
+  /** Keyed by account and stream name, separated by a space. */
+  readonly #byName: Map<string, DecodedStream> = new Map();
   readonly #byAccount: Map<string, ConfigIndex> = new Map();
-  readonly #stale: Set<string> = new Set();
-  #state: MetaState | null = null;
-  /** The state object that `changed` was last called with. */
-  #reportedState: MetaState | null = null;
+  /** Maps each Raft group to its stream's key in `#byName`. */
+  readonly #keyOfGroup: Map<string, string> = new Map();
+  readonly #staleGroups: Set<string> = new Set();
+  /** The state that the maps were built from. Installing a snapshot replaces the state object. */
+  #indexedState: MetaState | null = null;
+  /** The state that `noteChanges` was last called with. */
+  #notedState: MetaState | null = null;
 
-  /** Returns the groups that have changed, or null if the whole state was replaced. */
-  changed(state: MetaState | null): Iterable<string> | null {
-    const isOther = state !== this.#reportedState;
-    this.#reportedState = state;
-    for (const group of state?.changed ?? []) {
-      this.#stale.add(group);
-    }
-    return isOther ? null : (state?.changed ?? []);
+  /** Call after each change of the meta state. Returns the changed groups, or null if the whole state was replaced. */
+  noteChanges(state: MetaState | null): Iterable<string> | null {
+    const isReplaced = state !== this.#notedState;
+    const changed = state?.changed ?? [];
+    this.#notedState = state;
+    this.#markStale(changed);
+    return isReplaced ? null : changed;
   }
 
-  in(state: MetaState | null): ReadonlyMap<string, KnownStream> {
-    if (state !== this.#state) {
-      this.#state = state;
-      this.#all.clear();
-      this.#keys.clear();
-      this.#byAccount.clear();
-      for (const group of state?.streams.keys() ?? []) {
-        this.#stale.add(group);
-      }
-    }
-    for (const group of this.#stale) {
-      this.#renew(group, state?.streams.get(group));
-    }
-    this.#stale.clear();
-    return this.#all;
+  /** All streams, keyed by account and stream name, separated by a space. */
+  all(state: MetaState | null): ReadonlyMap<string, DecodedStream> {
+    this.#refresh(state);
+    return this.#byName;
   }
 
   ofAccount(state: MetaState | null, account: string): ConfigIndex {
-    this.in(state);
+    this.#refresh(state);
     return this.#byAccount.get(account) ?? new ConfigIndex();
   }
 
-  #index({ account, name }: MetaStream, config: StreamConfig | null): void {
+  #markStale(groups: Iterable<string>): void {
+    for (const group of groups) {
+      this.#staleGroups.add(group);
+    }
+  }
+
+  #refresh(state: MetaState | null): void {
+    if (state !== this.#indexedState) {
+      this.#indexedState = state;
+      this.#byName.clear();
+      this.#byAccount.clear();
+      this.#keyOfGroup.clear();
+      this.#markStale(state?.streams.keys() ?? []);
+    }
+    for (const group of this.#staleGroups) {
+      const placed = state?.streams.get(group);
+      const stream = placed === undefined ? null : decodedStream(placed);
+      stream === null ? this.#remove(group) : this.#add(group, stream);
+    }
+    this.#staleGroups.clear();
+  }
+
+  #add(group: string, stream: DecodedStream): void {
+    const { account, name } = stream.placed.stream;
+    const key = `${account} ${name}`;
+    this.#keyOfGroup.set(group, key);
+    this.#byName.set(key, stream);
+    this.#setConfig(stream.placed.stream, stream.config);
+  }
+
+  #remove(group: string): void {
+    const key = this.#keyOfGroup.get(group) ?? "";
+    const indexed = this.#byName.get(key)?.placed.stream;
+    this.#keyOfGroup.delete(group);
+    // A new stream, with another group, may have taken the name already.
+    if (indexed?.group === group) {
+      this.#byName.delete(key);
+      this.#setConfig(indexed, null);
+    }
+  }
+
+  /** A null `config` removes the stream from its account's index. */
+  #setConfig({ account, name }: MetaStream, config: StreamConfig | null): void {
     const streams = this.#byAccount.get(account) ?? new ConfigIndex();
     streams.set(name, config);
     if (streams.configs.size === 0) {
@@ -100,31 +136,12 @@ export class StreamIndex {
       this.#byAccount.set(account, streams);
     }
   }
-
-  #renew(group: string, placed: PlacedStream | undefined): void {
-    const known = placed === undefined ? null : knownStream(placed);
-    const before = this.#keys.get(group) ?? "";
-    const former = this.#all.get(before)?.placed.stream;
-    if (known !== null) {
-      const { account, name } = known.placed.stream;
-      this.#keys.set(group, `${account} ${name}`);
-      this.#all.set(`${account} ${name}`, known);
-      this.#index(known.placed.stream, known.config);
-    } else if (former?.group === group) {
-      // The check above matters because another stream may have taken the name by now.
-      this.#all.delete(before);
-      this.#index(former, null);
-    }
-    if (known === null) {
-      this.#keys.delete(group);
-    }
-  }
 }
 
 /** The stream and its mirrors. */
 export function alternatesOf(
   state: MetaState | null,
-  all: Iterable<KnownStream>,
+  all: Iterable<DecodedStream>,
   account: string,
   stream: string,
 ): readonly StreamAlternate[] {

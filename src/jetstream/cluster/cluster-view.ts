@@ -4,10 +4,9 @@
 import type { Gradual } from "../../base/gradual.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
-import { goDuration, goTime } from "../../formats/go-time.ts";
+import { goDuration, goTime, zeroTime } from "../../formats/go-time.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
-import type { Replicator } from "../../replication/replicator.ts";
 import type {
   AssignedStream,
   ClusterIdentity,
@@ -16,28 +15,20 @@ import type {
   LaggingReplica,
   ReplicationProgress,
 } from "../api/cluster-status.ts";
-import { metaProblem, unreadyStreams } from "../meta/cluster-health.ts";
-import type { MetaGroup } from "../meta/meta-group.ts";
+import { type ClusterHealthDeps, metaProblem, unreadyStreams } from "../meta/cluster-health.ts";
 import type { PlacedStream } from "../meta/meta-state.ts";
 import { decodeStreamDescription, placementJson } from "../stream/config/stream-config-json.ts";
-import type { KnownStream } from "./cluster-streams.ts";
+import type { DecodedStream } from "./cluster-streams.ts";
 
 /** The name by which NATS tools know the meta group. */
 const metaName = "_meta_";
-/** The JSON form of Go's zero time. */
-const zeroTime = "0001-01-01T00:00:00Z";
 
-export interface ClusterViewDeps {
-  readonly meta: MetaGroup;
-  readonly replicator: Replicator;
-  readonly serverName: string;
+export interface ClusterViewDeps extends ClusterHealthDeps {
   readonly clusterName: () => string;
   /** The account that carries Raft traffic. */
   readonly systemAccount: string;
   readonly hashOf: (name: string) => string;
-  readonly streams: () => ReadonlyMap<string, KnownStream>;
-  /** Whether the stream runs on this server without a Raft group. */
-  readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
+  readonly streams: () => ReadonlyMap<string, DecodedStream>;
   /** The numbers of queued API requests. */
   readonly waiting: () => { readonly requests: number; readonly infos: number };
 }
@@ -64,7 +55,7 @@ export class ClusterView implements ClusterStatus {
 
   // --- streams
 
-  shown(account: string, stream: string): object | undefined {
+  clusterInfo(account: string, stream: string): object | undefined {
     const { clusterName, serverName, isLocalUnreplicated } = this.#deps;
     const known = this.#find(account, stream);
     const group = this.#groupOf(known);
@@ -86,7 +77,7 @@ export class ClusterView implements ClusterStatus {
   consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined {
     const group = this.#groupOf(this.#find(account, stream));
     return replicas > 1 || group === undefined
-      ? this.shown(account, stream)
+      ? this.clusterInfo(account, stream)
       : { name: this.#deps.clusterName(), ...this.#leaderOf(group, false) };
   }
 
@@ -110,7 +101,7 @@ export class ClusterView implements ClusterStatus {
     return known && this.#assigned(known);
   }
 
-  #assigned({ placed: { stream, replicas }, config }: KnownStream): AssignedStream {
+  #assigned({ placed: { stream, replicas }, config }: DecodedStream): AssignedStream {
     const { account, name } = stream;
     return { account, name, config, servers: () => replicas.map((id) => this.nameOf(id)) };
   }
@@ -130,11 +121,11 @@ export class ClusterView implements ClusterStatus {
     );
   }
 
-  #find(account: string, stream: string): KnownStream | undefined {
+  #find(account: string, stream: string): DecodedStream | undefined {
     return this.#deps.streams().get(`${account} ${stream}`);
   }
 
-  #groupOf(known: KnownStream | undefined): ReplicaGroup | undefined {
+  #groupOf(known: DecodedStream | undefined): ReplicaGroup | undefined {
     return known && this.#deps.replicator.group(known.placed.stream.group);
   }
 

@@ -13,7 +13,7 @@ import type { LocalReplica } from "../account/local-replica.ts";
 import type { MetaStream } from "../meta/meta-entry.ts";
 import type { ReplicaHost } from "../meta/placed-replicas.ts";
 import type { OnDone } from "../store/stores.ts";
-import { descriptionOf, type KnownStream } from "./cluster-streams.ts";
+import { type DecodedStream, descriptionOf } from "./cluster-streams.ts";
 import { createStandalone, filesOf, openReplicated, replicasDirectory } from "./replica-opening.ts";
 import { type LocalReplicasDeps, ReplicaRegistry } from "./replica-registry.ts";
 import { demote, openDemoted, promote } from "./replica-scaling.ts";
@@ -70,7 +70,7 @@ export class LocalReplicas implements ReplicaHost {
   }
 
   /** The stream, if this server leads it and has applied this assignment. */
-  configured({ placed: { stream }, config }: KnownStream): AccountStream | null {
+  configured({ placed: { stream }, config }: DecodedStream): AccountStream | null {
     const state = this.#registry.named({ account: stream.account, stream: stream.name })?.state;
     if (state?.kind === "standalone") {
       return state.description === stream.description ? state.local : null;
@@ -267,14 +267,14 @@ export class LocalReplicas implements ReplicaHost {
   // --- halting and erasing
 
   /** Call about once a second. */
-  tend(): void {
+  maintain(): void {
     const { replicator } = this.#deps.service();
     this.unassigned.recheck();
     this.#registry.expireHolds();
     for (const replica of this.#registry.all.values()) {
       const { state, place } = replica;
       if (state.kind === "replicated") {
-        isClosed(replica) ? this.#halt(replica, state) : state.replicated.tend();
+        isClosed(replica) ? this.#halt(replica, state) : state.replicated.maintain();
       } else if (state.kind === "halted" && state.group !== null) {
         if (this.#deps.account(place.account)?.isEnabled && replicator.putBack(state.group)) {
           this.#registry.remove(replica);
@@ -338,13 +338,13 @@ function eraseReplica(registry: ReplicaRegistry, id: ReplicaId, onDone: () => vo
   }
   const isUnreplicated =
     replica !== null && "local" in replica.state && !("replicated" in replica.state);
-  const files = isUnreplicated ? replica.place : (markers.placeOf(id) ?? filesOf(id));
+  const files = isUnreplicated ? replica.place : (markers.locationOf(id) ?? filesOf(id));
   const onRemoved: OnDone = (kept) => {
     const path = `${directory}/${replicasDirectory}/${id}`;
     const reason =
       kept ?? failureOf(() => storage.disk.exists(path) && storage.disk.remove(path))?.message;
     if (reason === undefined) {
-      markers.gone(files);
+      markers.forget(files);
       onDone();
     } else {
       storage.log.error(`JetStream: files of a replica cannot be removed: ${reason}`);

@@ -18,7 +18,7 @@ export class ReplicaMarkers {
   readonly #stores: Stores;
   /** Keyed by account and stream name. */
   readonly #all: Map<string, ReplicaMarker> = new Map();
-  readonly #places: Map<string, StreamLocation> = new Map();
+  readonly #locations: Map<string, StreamLocation> = new Map();
   /** The stored configurations of replicated streams, as found at startup. */
   readonly #described: Map<string, Uint8Array> = new Map();
 
@@ -62,18 +62,18 @@ export class ReplicaMarkers {
   }
 
   /** Forgets a directory whose files have been removed. */
-  gone(place: StreamLocation): void {
+  forget(place: StreamLocation): void {
     const key = keyOf(place);
-    this.#places.delete(this.#all.get(key)?.id ?? "");
+    this.#locations.delete(this.#all.get(key)?.id ?? "");
     this.#all.delete(key);
     this.#described.delete(key);
   }
 
   #set(place: StreamLocation, marker: ReplicaMarker): void {
     const key = keyOf(place);
-    this.#places.delete(this.#all.get(key)?.id ?? "");
+    this.#locations.delete(this.#all.get(key)?.id ?? "");
     this.#all.set(key, marker);
-    this.#places.set(marker.id, place);
+    this.#locations.set(marker.id, place);
   }
 
   /** Whether this configuration was found in the directory at startup. Only the first call for a directory can return true. */
@@ -85,8 +85,8 @@ export class ReplicaMarkers {
   }
 
   /** The directory that holds the replica's files. */
-  placeOf(id: ReplicaId): StreamLocation | null {
-    return this.#places.get(id) ?? null;
+  locationOf(id: ReplicaId): StreamLocation | null {
+    return this.#locations.get(id) ?? null;
   }
 
   /**
@@ -95,7 +95,7 @@ export class ReplicaMarkers {
    */
   claim(id: ReplicaId, { account, name }: MetaStream): StreamLocation | null {
     const place = { account, stream: name };
-    const known = this.placeOf(id);
+    const known = this.locationOf(id);
     if (known !== null || this.at(place) !== null) {
       return known;
     }
@@ -105,7 +105,7 @@ export class ReplicaMarkers {
 
   /** Whether the replica could run without its log, which requires its files to be where a standalone server looks for them. */
   canBeUnreplicated(id: ReplicaId): boolean {
-    const place = this.placeOf(id);
+    const place = this.locationOf(id);
     return place !== null && place.account !== replicaFiles;
   }
 }

@@ -38,7 +38,7 @@ export function createStandalone(
   account.host.create(wanted, (local) => {
     if (local === null) {
       // The next periodic pass tries again.
-      markers.gone(replica.place);
+      markers.forget(replica.place);
       registry.remove(replica);
       replica.onSettled?.();
     } else {

@@ -14,7 +14,7 @@ import { ServerLoads } from "../meta/server-loads.ts";
 import { resourcesExceeded } from "../resources.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
-import type { KnownStream } from "./cluster-streams.ts";
+import type { DecodedStream } from "./cluster-streams.ts";
 
 const idLength = 8;
 
@@ -136,7 +136,7 @@ export class StreamPlacement {
   }
 
   /** Like `place`, for updating an existing stream. A new replica count or placement adds or removes replicas. */
-  change(known: KnownStream, config: StreamConfig): ApiError | null {
+  change(known: DecodedStream, config: StreamConfig): ApiError | null {
     const staying = this.#fitting(known, config);
     if (!this.#hasRoom(known, config, staying.slice(0, config.replicas))) {
       return resourcesExceeded(config.storage);
@@ -151,7 +151,7 @@ export class StreamPlacement {
   }
 
   /** Whether these servers can reserve the bytes by which `max_bytes` grows. */
-  #hasRoom({ placed }: KnownStream, config: StreamConfig, peers: readonly PeerId[]): boolean {
+  #hasRoom({ placed }: DecodedStream, config: StreamConfig, peers: readonly PeerId[]): boolean {
     const { state } = this.#deps.meta;
     const { isInMemory, maxBytes } = placed.stream;
     const growth = config.maxBytes - maxBytes;
@@ -166,7 +166,7 @@ export class StreamPlacement {
   }
 
   /** Proposes a new configuration for the stream without moving its replicas. */
-  describe({ placed, createdNanos }: KnownStream, config: StreamConfig): ApiError | null {
+  describe({ placed, createdNanos }: DecodedStream, config: StreamConfig): ApiError | null {
     const description = encodeStreamDescription({ config, createdNanos });
     const maxBytes = Math.max(config.maxBytes, 0);
     const stream = { ...placed.stream, description, maxBytes };
@@ -174,7 +174,7 @@ export class StreamPlacement {
   }
 
   /** Proposes a new set of replicas. Returns null if the proposal was made. */
-  relocate({ placed, config }: KnownStream, request: Relocation): ApiError | null {
+  relocate({ placed, config }: DecodedStream, request: Relocation): ApiError | null {
     const { meta } = this.#deps;
     const { group } = placed.stream;
     const min = Math.max(request.min ?? config.replicas, 1);
@@ -194,7 +194,7 @@ export class StreamPlacement {
   }
 
   /** The stream's current servers that satisfy the new placement: the leader first, then reachable servers, then the rest. */
-  #fitting({ placed }: KnownStream, config: StreamConfig): readonly PeerId[] {
+  #fitting({ placed }: DecodedStream, config: StreamConfig): readonly PeerId[] {
     const { meta, replicator } = this.#deps;
     const leader = replicator.group(placed.stream.group)?.leader;
     const rank = (replica: ReplicaId): number =>

@@ -140,7 +140,7 @@ export class UnassignedStreams {
     const { account, name, config, createdNanos } = state.local.access;
     const isInMemory = config.storage === "memory";
     const description = encodeStreamDescription({ config, createdNanos });
-    if (!isInMemory && this.#deps.markers.placeOf(id) === null) {
+    if (!isInMemory && this.#deps.markers.locationOf(id) === null) {
       this.#writeMarker(replica, state, id);
     } else if (decodeStreamDescription(description).ok) {
       const group = `S-R1${isInMemory ? "M" : "F"}-${id.slice(-groupSuffixLength)}`;
@@ -209,7 +209,7 @@ export class UnassignedStreams {
         stores.setAside(place, `${directory}/jetstream`, done),
       );
       if (failure === null) {
-        markers.gone(place);
+        markers.forget(place);
       }
       reason +=
         failure === null

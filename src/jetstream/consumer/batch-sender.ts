@@ -38,7 +38,7 @@ export class BatchSender {
   constructor(core: ConsumerCore, receiver: Receiver) {
     this.#core = core;
     this.#receiver = receiver;
-    this.#ackPrefix = byteTextBytes(ackPrefix(core.ackParts));
+    this.#ackPrefix = byteTextBytes(ackPrefix(core.ackNames));
   }
 
   /**

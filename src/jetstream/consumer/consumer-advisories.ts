@@ -2,15 +2,13 @@
 // subscription interest. Fields are listed in the order in which they are serialized.
 
 import { omitEmpty } from "../../formats/go-json.ts";
-import { goTime } from "../../formats/go-time.ts";
+import { goTime, zeroTime } from "../../formats/go-time.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
 
 const advisorySubject = "$JS.EVENT.ADVISORY.CONSUMER";
 const metricSubject = "$JS.EVENT.METRIC.CONSUMER";
 const advisoryType = "io.nats.jetstream.advisory.v1";
 const metricType = "io.nats.jetstream.metric.v1";
-/** Go's zero time, reported for a time that is not set. */
-const zeroTime = "0001-01-01T00:00:00Z";
 
 type EventFields = Readonly<Record<string, unknown>>;
 

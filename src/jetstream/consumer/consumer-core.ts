@@ -4,7 +4,7 @@
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { StreamListener } from "../stream/stream-access.ts";
-import type { AckSubjectParts } from "./ack/ack-subject.ts";
+import type { AckSubjectNames } from "./ack/ack-subject.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { keyOrderOf } from "./config/key-order-config.ts";
 import { ConsumerAdvisories } from "./consumer-advisories.ts";
@@ -76,7 +76,7 @@ export class ConsumerCore implements RemovalObserver {
     this.stateStore = deps.openStore(this);
   }
 
-  get ackParts(): AckSubjectParts {
+  get ackNames(): AckSubjectNames {
     const { stream, name, settings } = this.deps;
     return {
       stream: stream.name,
@@ -125,9 +125,9 @@ export class ConsumerCore implements RemovalObserver {
   }
 
   /** The accepted forms of the acknowledgement subject. The short form is always accepted, for messages delivered earlier. */
-  get acceptedAckSubjects(): readonly AckSubjectParts[] {
-    const { ackParts } = this;
-    return ackParts.namesDomain ? [{ ...ackParts, namesDomain: false }, ackParts] : [ackParts];
+  get acceptedAckSubjects(): readonly AckSubjectNames[] {
+    const { ackNames } = this;
+    return ackNames.namesDomain ? [{ ...ackNames, namesDomain: false }, ackNames] : [ackNames];
   }
 
   /** Whether the client acknowledges messages on their reply subjects, within the ack wait. */

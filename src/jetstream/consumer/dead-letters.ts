@@ -9,7 +9,7 @@ import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import { headerValue } from "../../protocol/headers.ts";
-import type { AccountClient } from "../client/account-client.ts";
+import { type AccountClient, noSubscription } from "../client/account-client.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import { readMessage } from "../store/message-reads.ts";
@@ -39,7 +39,6 @@ const logIntervalMillis = 60_000;
 
 const noReply = "no stream responded";
 const reserved = "the subject is reserved by the server";
-const nothing: Disposable = { [Symbol.dispose]: (): void => undefined };
 
 interface Given {
   readonly reason: DeadLetterReason;
@@ -194,12 +193,12 @@ export class DeadLetters implements RemovalGuard {
       return;
     }
     if (this.#stored === null && this.#due.length > 0) {
-      this.#lookBack();
+      this.#findStored();
       return;
     }
     const taken = this.#due.splice(0, free);
     for (const sequence of taken) {
-      this.#inFlight.set(sequence, nothing);
+      this.#inFlight.set(sequence, noSubscription);
     }
     // This also runs with nothing to send, to make the acknowledgements of stored dead letters durable.
     this.#core.stateStore.whenDurable((failure) => {
@@ -225,7 +224,7 @@ export class DeadLetters implements RemovalGuard {
   }
 
   /** Looks up which dead letters are already stored. Runs before the first one is sent. */
-  #lookBack(): void {
+  #findStored(): void {
     if (this.#search !== null || this.#retry.isWaiting) {
       return;
     }

@@ -4,7 +4,7 @@
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageView } from "../store/message-view.ts";
-import { AckSubject, type AckSubjectParts } from "./ack/ack-subject.ts";
+import { AckSubject, type AckSubjectNames } from "./ack/ack-subject.ts";
 import { DeferredDeliveries } from "./deferred-deliveries.ts";
 import { AddedHeader, type AddedKey, messageSizeKey, pinIdKey } from "./receive/status-headers.ts";
 
@@ -19,10 +19,10 @@ export class MessageSender {
   /** Null until the first call to `defer`. */
   deferred: DeferredDeliveries | null = null;
   readonly #accountClient: AccountClient;
-  readonly #names: { readonly ackParts: AckSubjectParts };
+  readonly #names: { readonly ackNames: AckSubjectNames };
   #ackSubject: AckSubject | null = null;
 
-  constructor(accountClient: AccountClient, names: { readonly ackParts: AckSubjectParts }) {
+  constructor(accountClient: AccountClient, names: { readonly ackNames: AckSubjectNames }) {
     this.#accountClient = accountClient;
     this.#names = names;
   }
@@ -35,7 +35,7 @@ export class MessageSender {
     pending: number,
     isHeadersOnly: boolean,
   ): number {
-    this.#ackSubject ??= new AckSubject(this.#names.ackParts);
+    this.#ackSubject ??= new AckSubject(this.#names.ackNames);
     const ackSubject = this.#ackSubject;
     ackSubject.write(view, deliveries, consumerSequence, pending);
     message.subjectBytes = view.bytes;

@@ -133,7 +133,7 @@ export class MetaBootstrap {
   tick(others: readonly PeerId[] | null): void {
     this.#ticks++;
     this.#quietTicks++;
-    this.look(others);
+    this.proposeIfFirst(others);
     const { promised, begun } = this.#saved;
     const open = begun ?? promised;
     // A server that knows no other servers need not wait.
@@ -149,7 +149,7 @@ export class MetaBootstrap {
   }
 
   /** Proposes a group if all other servers are reachable and have made no promise, and this server has the lowest peer ID. */
-  look(others: readonly PeerId[] | null): void {
+  proposeIfFirst(others: readonly PeerId[] | null): void {
     const isFirst = (peer: PeerId): boolean =>
       this.#self < peer && this.#announced.get(peer)?.isFree === true;
     if (this.#isFree && others !== null && others.length > 0 && others.every(isFirst)) {

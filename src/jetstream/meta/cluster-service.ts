@@ -37,7 +37,7 @@ export class ClusterService {
   readonly #replicas: PlacedReplicas;
   readonly #ticker: Ticker;
   #ticks = 0;
-  #isLookDue = false;
+  #isReconcileDue = false;
   #isAllDue = true;
   #wasCurrent = false;
 
@@ -53,17 +53,17 @@ export class ClusterService {
     const { replicator } = this;
     const listener = {
       changed: (): void => {
-        this.lookSoon();
+        this.scheduleReconcile();
         deps.onChanged();
       },
       leads: (isLeading: boolean): void => {
         if (isLeading) {
-          this.lookSoon();
+          this.scheduleReconcile();
         }
         deps.onLeading(isLeading);
       },
       dismissed: deps.onDismissed,
-      settled: (): void => this.lookSoon(),
+      settled: (): void => this.scheduleReconcile(),
       halted: (reason: string): void =>
         storage.log.error(
           `JetStream cluster: this server is not participating in the meta group: ${reason}`,
@@ -81,7 +81,7 @@ export class ClusterService {
       replicator,
       meta: this.meta,
       host,
-      lookSoon: () => this.lookSoon(),
+      scheduleReconcile: () => this.scheduleReconcile(),
     });
   }
 
@@ -90,7 +90,7 @@ export class ClusterService {
     this.#ticker.start();
     // A server with no peers to wait for bootstraps its meta group at once.
     this.meta.tick();
-    this.lookSoon();
+    this.scheduleReconcile();
   }
 
   /** Proposals in flight may or may not be committed. */
@@ -105,7 +105,7 @@ export class ClusterService {
     this.#noticeCurrent();
     if (this.#ticks % reconcileTicks === 0) {
       this.#isAllDue ||= this.#ticks % allTicks === 0;
-      this.lookSoon();
+      this.scheduleReconcile();
     }
   }
 
@@ -115,17 +115,17 @@ export class ClusterService {
     this.#wasCurrent = this.meta.isCurrent;
     if (this.#wasCurrent && !wasCurrent) {
       this.#isAllDue = true;
-      this.lookSoon();
+      this.scheduleReconcile();
       this.#deps.onChanged();
     }
   }
 
   /** Schedules a check of the assignments for the end of the turn, so that it never runs inside a Raft group's callback. */
-  lookSoon(): void {
-    if (!this.#isLookDue) {
-      this.#isLookDue = true;
+  scheduleReconcile(): void {
+    if (!this.#isReconcileDue) {
+      this.#isReconcileDue = true;
       this.#deps.storage.timers.endOfTurn(() => {
-        this.#isLookDue = false;
+        this.#isReconcileDue = false;
         if (this.#ticker.isRunning) {
           this.meta.advance();
           this.#noticeCurrent();

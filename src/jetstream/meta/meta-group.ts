@@ -120,7 +120,7 @@ export class MetaGroup {
       newId: () => `${groupMark}${newToken(storage.random, groupNameLength)}`,
       isAlone: () => this.#isAlone,
     });
-    this.#goOn(this.#saved);
+    this.#resumeSaved(this.#saved);
     if (this.#saved.group !== "" && this.#file.read() === null) {
       this.#actions.push({ kind: "save", saved: this.#saved });
     }
@@ -242,11 +242,6 @@ export class MetaGroup {
         entries.filter(({ index }) => index > replica.index),
       )
     );
-  }
-
-  /** The peers that are reachable now. */
-  get reached(): readonly PeerId[] {
-    return [...this.#peers].filter((peer) => !this.#deps.replicator.silenceOf(peer).isSilent);
   }
 
   /** Whether the group has members on other servers. */
@@ -384,7 +379,7 @@ export class MetaGroup {
   }
 
   /** Resumes the group recorded by the previous run, and removes the replicas of voided groups. */
-  #goOn({ group, begun, voided }: SavedBootstrap): void {
+  #resumeSaved({ group, begun, voided }: SavedBootstrap): void {
     const { replicator } = this.#deps;
     const known = replicator.names.filter(isMetaGroup);
     const name = group || begun?.id || known.find((one) => !voided.includes(one));
@@ -555,7 +550,7 @@ export class MetaGroup {
     }
     this.#bootstrap.receive(from, message);
     if (message.kind === "tell" && this.#bootstrap.group === "") {
-      this.#bootstrap.look(this.#deps.others());
+      this.#bootstrap.proposeIfFirst(this.#deps.others());
     }
     this.#work();
     if (message.kind === "found") {

@@ -52,7 +52,7 @@ export interface PlacedReplicasDeps {
   readonly meta: MetaGroup;
   readonly host: ReplicaHost;
   /** Schedules a call of `reconcile`. */
-  readonly lookSoon: () => void;
+  readonly scheduleReconcile: () => void;
 }
 
 type Members = ReplicaGroup["members"];
@@ -168,7 +168,7 @@ export class PlacedReplicas {
     if (isOnly(placed) && isLeftAlone(group, state) && meta.isCurrentFor(group)) {
       host.separate(assignment.replica, () => {
         this.#leave(assignment.group, () => undefined);
-        this.#deps.lookSoon();
+        this.#deps.scheduleReconcile();
       });
     }
     return isDone && !isOnly(placed);
@@ -185,7 +185,7 @@ export class PlacedReplicas {
       return null;
     }
     if (!isOnly(placed) || !host.serve(assignment.replica, placed.stream, hasGroup)) {
-      return this.#place(assignment, placed, state);
+      return this.#openAssigned(assignment, placed, state);
     }
     if (hasGroup) {
       this.#leave(assignment.group, () => undefined);
@@ -223,7 +223,7 @@ export class PlacedReplicas {
     const { replicator, host } = this.#deps;
     const onErased = (): void => {
       this.#erased.set(replica, true);
-      this.#deps.lookSoon();
+      this.#deps.scheduleReconcile();
     };
     const eraseData = (): void => host.erase(replica, onErased);
     this.#erased.set(replica, false);
@@ -243,7 +243,7 @@ export class PlacedReplicas {
     }
   }
 
-  #place(
+  #openAssigned(
     assignment: ReplicaAssignment,
     placed: PlacedStream,
     state: MetaState,

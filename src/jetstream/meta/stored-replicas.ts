@@ -29,7 +29,7 @@ export interface StoredReplicasDeps {
 interface MarkerRegistry {
   at(place: StreamLocation): ReplicaMarker | null;
   /** The directory no longer exists, so the stream's name is free. */
-  gone(place: StreamLocation): void;
+  forget(place: StreamLocation): void;
 }
 
 /** A replica with a Raft log whose assignment has not been seen yet. */
@@ -199,7 +199,7 @@ export class StoredReplicas {
       storage.log.warn(
         `JetStream stream ${nameOf(place)}: a replica that the meta group does not list ${outcome}`,
       );
-      markers.gone(place);
+      markers.forget(place);
     };
     if (isRedundant) {
       stores.removeStream(place, onDone);

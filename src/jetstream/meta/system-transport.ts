@@ -64,17 +64,17 @@ export class SystemTransport implements PeerTransport, Disposable {
       this.#client.watchInterest(({ subject, isIncomplete }) => {
         if (isIncomplete) {
           for (const peer of this.#peers) {
-            this.#look(peer, listener);
+            this.#updateReachability(peer, listener);
           }
         } else if (subject.startsWith(prefix) && subject !== this.#self) {
-          this.#look(subject.slice(prefix.length) as PeerId, listener);
+          this.#updateReachability(subject.slice(prefix.length) as PeerId, listener);
         }
       }),
     );
   }
 
   /** A peer is reachable while there is subscription interest in its subject. */
-  #look(peer: PeerId, listener: PeerListener): void {
+  #updateReachability(peer: PeerId, listener: PeerListener): void {
     const isThere = this.#client.hasListener(`${this.#prefix}${peer}`);
     if (isThere && !this.#peers.has(peer)) {
       this.#peers.add(peer);

@@ -65,7 +65,7 @@ export class DigestComparison {
   /** False from a start with damaged files until a whole pass finds no message here that may have been removed. */
   isVerified: boolean;
   /** The current shallow pass has found such a message. */
-  #hasDoubt = false;
+  #hasUnverifiedRange = false;
 
   constructor(context: RepairContext) {
     this.#context = context;
@@ -187,8 +187,8 @@ export class DigestComparison {
     }
     const isOver = below <= pass.next || below >= pass.below || ready.every((one) => one === null);
     if (isOver && !pass.isDeep) {
-      this.isVerified ||= !this.#hasDoubt && below >= pass.below;
-      this.#hasDoubt = false;
+      this.isVerified ||= !this.#hasUnverifiedRange && below >= pass.below;
+      this.#hasUnverifiedRange = false;
     }
     pass.next = isOver ? 0 : below;
     if (isOver) {
@@ -222,7 +222,8 @@ export class DigestComparison {
       }
       end = at <= last ? Math.min(end, at) : end;
       // A leader's removal is only proposed so far, and the next pass confirms it.
-      this.#hasDoubt ||= isDoubted(states, damage) && integrity.nextPresent(first) <= last;
+      this.#hasUnverifiedRange ||=
+        isDoubted(states, damage) && integrity.nextPresent(first) <= last;
     }
     this.#report(missing, "are missing here but present on other replicas; fetching them");
     this.#report(dropped, "are present here but removed on all other replicas; removing them");

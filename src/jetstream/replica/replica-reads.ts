@@ -56,7 +56,7 @@ export class ReplicaReads implements ReadGate {
   }
 
   /** Called every second on a follower. Subscribes to direct gets while the replica is fit to answer them. */
-  tend(group: ReplicaGroup | null): void {
+  maintain(group: ReplicaGroup | null): void {
     this.#queue.group = group;
     const now = this.#now;
     if (group?.isServed) {
@@ -176,7 +176,7 @@ export class ReplicaReads implements ReadGate {
 
   #subscribe(isServing: boolean): void {
     const { direct, config, origins } = this.#stream;
-    direct.serveOwn(isServing && config.allowDirect);
+    direct.serveOwnName(isServing && config.allowDirect);
     direct.serveOrigin(isServing ? origins.answersFor() : "");
   }
 

@@ -84,13 +84,13 @@ export class ReplicaRepair {
     this.#lost.confirmRemoval(first, last);
   }
 
-  receive(talk: ReplicaMessage): void {
-    const { from, bytes } = talk;
+  receive(received: ReplicaMessage): void {
+    const { from, bytes } = received;
     if (!this.#replica.stream.isAlive) {
       return;
     }
     if (!isRepairMessage(bytes)) {
-      this.#receiveLegacy(talk);
+      this.#receiveLegacy(received);
       return;
     }
     const message = decodeRepair(bytes);
@@ -108,14 +108,14 @@ export class ReplicaRepair {
 
   #receiveLegacy({ kind, from, bytes }: ReplicaMessage): void {
     if (kind === "question") {
-      this.#talk("answer", from, this.#lost.answerLegacy(bytes));
+      this.#sendLegacy("answer", from, this.#lost.answerLegacy(bytes));
     } else {
       this.#comparison.take(from, null);
-      this.#talk("question", from, this.#lost.takeLegacy(from, bytes));
+      this.#sendLegacy("question", from, this.#lost.takeLegacy(from, bytes));
     }
   }
 
-  #talk(kind: ReplicaMessage["kind"], to: ReplicaId, bytes: Uint8Array | null): void {
+  #sendLegacy(kind: ReplicaMessage["kind"], to: ReplicaId, bytes: Uint8Array | null): void {
     if (bytes !== null) {
       this.#replica.group?.talk(kind, to, bytes);
     }

@@ -123,7 +123,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   /** Periodic maintenance, called once a second. */
-  tend(): void {
+  maintain(): void {
     if (this.stream.failure !== null) {
       // The group halts when it next does any work.
       this.group?.wantFlush();
@@ -132,7 +132,7 @@ export class ReplicatedStream implements ReplicatedState {
     this.#repair?.tick();
     this.#reads.checkVerified();
     if (!this.#isLeading) {
-      this.#reads.tend(this.group);
+      this.#reads.maintain(this.group);
     }
   }
 
@@ -249,7 +249,7 @@ export class ReplicatedStream implements ReplicatedState {
       this.stream.stop();
       this.#deps.consumers.stopLeading();
       this.#reads.stopLeading();
-      this.tend();
+      this.maintain();
     }
   }
 
@@ -368,8 +368,8 @@ export class ReplicatedStream implements ReplicatedState {
     this.durableIndex = stored;
   }
 
-  receive(talk: ReplicaMessage): void {
-    this.#repair?.receive(talk);
+  receive(received: ReplicaMessage): void {
+    this.#repair?.receive(received);
   }
 
   // --- snapshots

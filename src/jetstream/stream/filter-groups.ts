@@ -42,9 +42,9 @@ interface Membership {
   readonly group: FilterGroup;
   /** The group's `stored` count when the listener was added. */
   readonly base: number;
-  /** Indexes into the group's `listeners` and `awake` lists. `awakePlace` is -1 if the listener is not awake. */
-  place: number;
-  awakePlace: number;
+  /** Indexes into the group's `listeners` and `awake` lists. `awakeIndex` is -1 if the listener is not awake. */
+  index: number;
+  awakeIndex: number;
 }
 
 export class FilterGroups {
@@ -91,8 +91,8 @@ export class FilterGroups {
       this.#index(group);
       this.#forget();
     }
-    const place = group.listeners.push(listener) - 1;
-    this.#members.set(listener, { group, base: group.stored, place, awakePlace: -1 });
+    const index = group.listeners.push(listener) - 1;
+    this.#members.set(listener, { group, base: group.stored, index, awakeIndex: -1 });
   }
 
   remove(listener: StreamListener): void {
@@ -103,9 +103,9 @@ export class FilterGroups {
     this.setAwake(listener, false, 0);
     this.#members.delete(listener);
     const { group } = member;
-    const moved = takeOut(group.listeners, member.place);
+    const moved = takeOut(group.listeners, member.index);
     if (moved !== undefined) {
-      this.#memberOf(moved).place = member.place;
+      this.#memberOf(moved).index = member.index;
     }
     if (group.listeners.length === 0) {
       this.#byFilter.delete(keyOf(group.filter));
@@ -130,22 +130,22 @@ export class FilterGroups {
 
   setAwake(listener: StreamListener, isAwake: boolean, visibleSequence: number): void {
     const member = this.#members.get(listener);
-    if (member === undefined || member.awakePlace >= 0 === isAwake) {
+    if (member === undefined || member.awakeIndex >= 0 === isAwake) {
       return;
     }
     const { group } = member;
     if (isAwake) {
-      member.awakePlace = group.awake.push(listener) - 1;
+      member.awakeIndex = group.awake.push(listener) - 1;
       if (group.lastStored > visibleSequence) {
         this.#willWake(group, group.lastStored);
       }
       return;
     }
-    const moved = takeOut(group.awake, member.awakePlace);
+    const moved = takeOut(group.awake, member.awakeIndex);
     if (moved !== undefined) {
-      this.#memberOf(moved).awakePlace = member.awakePlace;
+      this.#memberOf(moved).awakeIndex = member.awakeIndex;
     }
-    member.awakePlace = -1;
+    member.awakeIndex = -1;
   }
 
   /** Counts `messages` messages, ending at `sequence`, for each matching group. Listeners are woken when they become visible. */
@@ -325,11 +325,11 @@ function patternsOf(group: FilterGroup): readonly string[] {
 }
 
 /** Removes an item by moving the last item into its position. Returns the moved item, if any. */
-function takeOut<Item>(list: Item[], place: number): Item | undefined {
+function takeOut<Item>(list: Item[], index: number): Item | undefined {
   const last = list.pop();
-  if (last === undefined || place === list.length) {
+  if (last === undefined || index === list.length) {
     return undefined;
   }
-  list[place] = last;
+  list[index] = last;
   return last;
 }

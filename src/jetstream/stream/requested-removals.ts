@@ -96,13 +96,13 @@ export function purgeRequested(
     return;
   }
   changes.add(() => {
-    const goesOn =
+    const isUnfinished =
       target.isAlive && wide.step((entry, onCommitted) => target.propose(entry, onCommitted));
-    if (!goesOn) {
+    if (!isUnfinished) {
       const refusal = wide.isDone ? null : apiErrors.streamPurgeFailed("stream closed");
       target.whenDurable((failure) => finish(wide.removed, failure ?? refusal));
     }
-    return goesOn;
+    return isUnfinished;
   });
 }
 

@@ -117,8 +117,8 @@ export class Retention {
   #unneeded(from: number, leaving: StreamListener | null, found: number[]): number {
     const isQueue = this.#config.retention === "workqueue";
     let next = from;
-    for (let looked = 0; this.#store.next(SubjectFilter.all, next, this.#message); looked++) {
-      if (found.length === maxRemovalsPerStep || looked === maxScanned) {
+    for (let scanned = 0; this.#store.next(SubjectFilter.all, next, this.#message); scanned++) {
+      if (found.length === maxRemovalsPerStep || scanned === maxScanned) {
         return next;
       }
       const { sequence } = this.#message;

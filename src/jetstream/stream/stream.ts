@@ -529,6 +529,6 @@ export class Stream implements StreamCore {
   #subscribe(): void {
     const { config, accountClient } = this;
     this.ingest.listenTo(accountClient, this.#isRunning ? config.subjects : []);
-    this.direct.serveOwn(this.#isRunning && config.allowDirect);
+    this.direct.serveOwnName(this.#isRunning && config.allowDirect);
   }
 }

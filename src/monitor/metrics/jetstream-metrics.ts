@@ -232,7 +232,9 @@ function rowOf(
   labels: Labels,
 ): StreamRow {
   const { account, name } = stream.access;
-  const group = jetStream.context.cluster?.status.shown(account, name) as GroupStatus | undefined;
+  const group = jetStream.context.cluster?.status.clusterInfo(account, name) as
+    | GroupStatus
+    | undefined;
   const ownName = scrape.view.identity().name;
   const leader = group === undefined ? ownName : (group.leader ?? "");
   const isLeader = leader === ownName;

@@ -264,7 +264,7 @@ function streamBody(
   return {
     name: access.name,
     created: goTime(access.createdNanos),
-    cluster: status?.shown(access.account, access.name) ?? { leader: view.identity().name },
+    cluster: status?.clusterInfo(access.account, access.name) ?? { leader: view.identity().name },
     config: options.config ? streamConfigJson(access.config) : undefined,
     state: { ...stateJson(stream), consumer_count: reportedConsumerCount(stream) },
     integrity: integrityBody(stream),

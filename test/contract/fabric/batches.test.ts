@@ -14,7 +14,7 @@ import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, Stage, text } from "./fabric-stage.ts";
 
 const prefix = "$JS.ACK.S.C.";
-const ackParts = { stream: "S", consumer: "C", domain: "", accountHash: "", namesDomain: false };
+const ackNames = { stream: "S", consumer: "C", domain: "", accountHash: "", namesDomain: false };
 
 function storeOf(subjects: readonly string[], firstSequence = 1): MemoryStore {
   const store = new MemoryStore({ firstSequence, cost: "memory", onWritten: () => undefined });
@@ -56,7 +56,7 @@ describeFabrics("batches", (implementation) => {
     for (const first of [1, 99_999_950, 2 ** 32 - 50, 2 ** 53 - 200]) {
       const store = storeOf(new Array<string>(110).fill("a.b"), first);
       const view = new MessageView();
-      const ack = new AckSubject(ackParts);
+      const ack = new AckSubject(ackNames);
       let expected = "";
       for (let index = 0; index < 110 && store.read(first + index, view); index++) {
         ack.write(view, 1, index + 1, 109 - index);

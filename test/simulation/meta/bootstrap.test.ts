@@ -112,7 +112,7 @@ class BootstrapRun {
     const server = this.#servers.find(({ peer }) => peer === letter?.to);
     if (letter !== undefined && !isLost && server?.bootstrap) {
       server.bootstrap.receive(letter.from, letter.message);
-      server.bootstrap.look(this.#othersOf(server, this.#random.isOne(3)));
+      server.bootstrap.proposeIfFirst(this.#othersOf(server, this.#random.isOne(3)));
       this.#work(server);
     }
   }

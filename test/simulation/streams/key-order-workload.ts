@@ -1,7 +1,7 @@
 // Workers on an ordered consumer, with random keys, naks, timeouts and removals. No key may have two different messages out, no
 // message may be overtaken or lost, and none may return after its acknowledgement was confirmed.
 
-import { keyOrderStatusOf } from "../../../src/jetstream/consumer/order/order-status.ts";
+import { keyOrderStatusOf } from "../../support/jetstream/order-status.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import type { StreamCluster } from "./stream-cluster.ts";

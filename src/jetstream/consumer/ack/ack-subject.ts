@@ -23,7 +23,7 @@ const nanoDigits = 9;
 const receiverRoom = 128;
 const noBytes: Uint8Array = new Uint8Array(0);
 
-export interface AckSubjectParts {
+export interface AckSubjectNames {
   readonly stream: string;
   readonly consumer: string;
   readonly domain: string;
@@ -48,8 +48,8 @@ export class AckSubject {
   #receiver: Uint8Array = noBytes;
   #receiverStart = receiverRoom;
 
-  constructor(parts: AckSubjectParts) {
-    const prefix = byteTextBytes(ackPrefix(parts));
+  constructor(names: AckSubjectNames) {
+    const prefix = byteTextBytes(ackPrefix(names));
     this.bytes = new Uint8Array(receiverRoom + prefix.length + numbersRoom);
     this.bytes.set(prefix, receiverRoom);
     this.#numbersStart = receiverRoom + prefix.length;
@@ -149,23 +149,23 @@ class NumberText {
 }
 
 /** Returns the part of the subject before the numeric tokens. */
-export function ackPrefix(parts: AckSubjectParts): string {
-  return `$JS.ACK.${ackTokens(parts)}.`;
+export function ackPrefix(names: AckSubjectNames): string {
+  return `$JS.ACK.${ackTokens(names)}.`;
 }
 
 /** Returns the wildcard subject that matches all acknowledgements of this form. */
-export function ackPattern(parts: AckSubjectParts): string {
-  return `${ackPrefix(parts)}*.*.*.*.${parts.namesDomain ? ">" : "*"}`;
+export function ackPattern(names: AckSubjectNames): string {
+  return `${ackPrefix(names)}*.*.*.*.${names.namesDomain ? ">" : "*"}`;
 }
 
-export function flowControlPrefix(parts: AckSubjectParts): string {
-  return `$JS.FC.${ackTokens(parts)}.`;
+export function flowControlPrefix(names: AckSubjectNames): string {
+  return `$JS.FC.${ackTokens(names)}.`;
 }
 
-function ackTokens(parts: AckSubjectParts): string {
-  const asset = `${parts.stream}.${parts.consumer}`;
-  const domain = parts.domain === "" ? "_" : parts.domain;
-  return parts.namesDomain ? `${domain}.${parts.accountHash}.${asset}` : asset;
+function ackTokens(names: AckSubjectNames): string {
+  const asset = `${names.stream}.${names.consumer}`;
+  const domain = names.domain === "" ? "_" : names.domain;
+  return names.namesDomain ? `${domain}.${names.accountHash}.${asset}` : asset;
 }
 
 /** Parses the numbers in an acknowledgement subject that identify the message. The object is reused. */

@@ -58,9 +58,6 @@ const priorityPolicies: Readonly<Record<string, PriorityPolicy>> = {
   prioritized: "prioritized",
 };
 
-/** Go's zero time, 1 January of the year 1. Clients send it for an unset time, and it is returned unchanged. */
-export const zeroTimeNanos: bigint = -62_135_596_800_000_000_000n;
-
 const replays = { instant: "instant", original: "original" } as const;
 const actions = { "": "", create: "create", update: "update" } as const;
 

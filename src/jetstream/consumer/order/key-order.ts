@@ -453,12 +453,12 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   #describe(sequence: number, key: Key): BusyKey {
-    const { ledger, deps, now, ackParts } = this.#core;
+    const { ledger, deps, now, ackNames } = this.#core;
     const isRead = readMessage(deps.stream.store, sequence, passing) === "found";
     const index = ledger.pending.find(sequence);
     const isBlocked = this.#state.blocked.has(sequence);
     const failed = isBlocked ? "blocked" : "dead_letter";
-    const prefix = ackPrefix({ ...ackParts, namesDomain: false });
+    const prefix = ackPrefix({ ...ackNames, namesDomain: false });
     return {
       key: isRead ? shownKey(this.#messageKey.textOf(passing)) : "",
       sequence,

@@ -64,10 +64,10 @@ export class PushReceiver implements Receiver, Subscriber {
   }
 
   start(): void {
-    const { config, accountClient, ackParts } = this.#core;
+    const { config, accountClient, ackNames } = this.#core;
     this.retarget();
     if (config.flowControl) {
-      this.#subscription = accountClient.subscribe(`${flowControlPrefix(ackParts)}*`, this);
+      this.#subscription = accountClient.subscribe(`${flowControlPrefix(ackNames)}*`, this);
     }
     if (config.idleHeartbeatNanos > 0n) {
       this.#awaitHeartbeat(Number(config.idleHeartbeatNanos) / nanosPerMilli);
@@ -221,8 +221,8 @@ export class PushReceiver implements Receiver, Subscriber {
   }
 
   #sendRequest(): void {
-    const { deps, sender, ackParts } = this.#core;
-    this.#requestSubject = flowControlPrefix(ackParts) + newToken(deps.random, tokenLength);
+    const { deps, sender, ackNames } = this.#core;
+    this.#requestSubject = flowControlPrefix(ackNames) + newToken(deps.random, tokenLength);
     this.#requestBytes = this.#bytesInFlight;
     sender.sendStatus(this.#to, status.flowControlRequest, byteTextBytes(this.#requestSubject));
   }

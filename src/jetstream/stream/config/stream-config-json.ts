@@ -1,6 +1,7 @@
 // Converts a stream configuration to and from the JSON used in requests, responses and on disk. Field names, order and omitted
 // fields match nats-server. Only types are validated, and missing fields decode to zero values.
 
+import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { goJson, omitEmpty } from "../../../formats/go-json.ts";
 import { goTime } from "../../../formats/go-time.ts";
@@ -190,13 +191,12 @@ export interface StreamDescription {
 /** Encodes the stored configuration of a stream. */
 export function encodeStreamDescription({ config, createdNanos }: StreamDescription): Uint8Array {
   const description = { created: goTime(createdNanos), config: streamConfigJson(config) };
-  return new TextEncoder().encode(goJson(description));
+  return utf8Bytes(goJson(description));
 }
 
 /** An unknown field makes the whole configuration invalid, because this server could not honour it. */
 export function decodeStreamDescription(bytes: Uint8Array): Result<StreamDescription, string> {
-  const text = new TextDecoder().decode(bytes);
-  const decoded = decodeRequest(text, descriptionKind, { isStrict: true });
+  const decoded = decodeRequest(utf8Text(bytes), descriptionKind, { isStrict: true });
   if (!decoded.ok) {
     return decoded;
   }

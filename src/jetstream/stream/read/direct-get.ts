@@ -68,7 +68,7 @@ export class DirectGet {
   }
 
   /** Starts or stops serving requests under the stream's own name. */
-  serveOwn(isServed: boolean): void {
+  serveOwnName(isServed: boolean): void {
     this.#isOwnWanted = isServed;
     if (isServed && !this.#isWithheld) {
       this.#own ??= this.#subscribe(this.#stream.name, (passing, lastOfStart) =>
@@ -83,7 +83,7 @@ export class DirectGet {
   /** While set, the requests under the stream's own name are left to its other replicas. */
   withhold(isWithheld: boolean): void {
     this.#isWithheld = isWithheld;
-    this.serveOwn(this.#isOwnWanted);
+    this.serveOwnName(this.#isOwnWanted);
   }
 
   /** On a follower of a mirror, serves requests under the origin's name. An empty name stops that. */
@@ -95,7 +95,7 @@ export class DirectGet {
   }
 
   end(): void {
-    this.serveOwn(false);
+    this.serveOwnName(false);
     this.serveOrigin("");
   }
 

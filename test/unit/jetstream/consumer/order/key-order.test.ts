@@ -8,15 +8,13 @@ import {
   readConsumerRecord,
 } from "../../../../../src/jetstream/api/backup/consumer-record.ts";
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
-import {
-  keyOrderStatusOf,
-  orderStatusMetadata,
-} from "../../../../../src/jetstream/consumer/order/order-status.ts";
+import { orderStatusMetadata } from "../../../../../src/jetstream/consumer/order/order-status.ts";
 import {
   type ConsumerBackup,
   snapshotOfBackup,
 } from "../../../../../src/jetstream/consumer/state/consumer-backup.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
+import { keyOrderStatusOf } from "../../../../support/jetstream/order-status.ts";
 import type { Headers, TogetherPublished } from "../../stream/stream-rig.ts";
 import { ConsumerRig, type Inbox, type Received, seconds } from "../consumer-rig.ts";
 
