@@ -1,11 +1,11 @@
 // Holds configured secrets, plaintext or bcrypt, and checks client input against them. A secret cannot be read back, and
 // plaintext secrets are compared in constant time.
 
+import { utf8Bytes } from "../base/bytes.ts";
 import type { UserOptions } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 
 const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
-const encoder: TextEncoder = new TextEncoder();
 
 export class Password {
   readonly isBcrypt: boolean;
@@ -30,7 +30,7 @@ export class Password {
   /** If `signal` is aborted, a bcrypt check may end early with false. */
   matches(given: string, signal?: AbortSignal): boolean | Promise<boolean> {
     return this.isBcrypt
-      ? this.#crypto.verifyBcrypt(encoder.encode(given), this.#hash, signal)
+      ? this.#crypto.verifyBcrypt(utf8Bytes(given), this.#hash, signal)
       : this.#crypto.equalInConstantTime(digestOf(given, this.#crypto), this.#digest);
   }
 }
@@ -41,7 +41,7 @@ export function isSameText(one: string, other: string, crypto: Crypto): boolean 
 }
 
 function digestOf(text: string, crypto: Crypto): Uint8Array {
-  return crypto.sha256(encoder.encode(text));
+  return crypto.sha256(utf8Bytes(text));
 }
 
 /** Caches the passwords of configured users, so that each is hashed once and not again on every reload. */

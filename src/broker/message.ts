@@ -3,10 +3,9 @@
 
 import { byteTextAt } from "../base/byte-text.ts";
 import { ByteTextCache } from "../base/byte-text-cache.ts";
+import { utf8Bytes, utf8Text } from "../base/bytes.ts";
 import type { AccountIndex, HandoffRows, SlotIndex, SubscriptionRef } from "../wasm/fabric.ts";
 
-const decoder = new TextDecoder();
-const encoder = new TextEncoder();
 const noBytes = new Uint8Array(0);
 
 export interface KeptMessage {
@@ -162,7 +161,7 @@ export class PassingMessage {
 
   /** The body as UTF-8. */
   bodyText(): string {
-    return decoder.decode(this.body);
+    return utf8Text(this.body);
   }
 
   keep(): KeptMessage {
@@ -186,5 +185,5 @@ export function messageBytes(body: Uint8Array | string): Uint8Array {
   if (typeof body !== "string") {
     return body;
   }
-  return body === "" ? noBytes : encoder.encode(body);
+  return body === "" ? noBytes : utf8Bytes(body);
 }

@@ -1,5 +1,6 @@
 // Parses, formats and compares the X.509 distinguished names of certificate subjects.
 
+import { utf8Bytes } from "../base/bytes.ts";
 import { trimEnd } from "../base/trim.ts";
 
 /** One attribute: ["CN", "ann"]. */
@@ -29,8 +30,6 @@ const numbers: Readonly<Record<string, string>> = {
 const printable = /^[A-Za-z0-9 '()+,\-./:=?]*$/;
 const printableTag = 0x13;
 const utf8Tag = 0x0c;
-
-const encoder: TextEncoder = new TextEncoder();
 
 /** Formats a subject for monitoring: "CN=ann,O=Midge". `subject` lists the certificate's RDNs. */
 export function subjectText(subject: readonly string[]): string {
@@ -136,7 +135,7 @@ function escaped(value: string): string {
 
 /** Returns the value as a DER string in hex. Supports only lengths up to 255 bytes, which is enough for names. */
 function derOf(value: string): string {
-  const bytes = encoder.encode(value);
+  const bytes = utf8Bytes(value);
   const tag = printable.test(value) ? printableTag : utf8Tag;
   const length = bytes.length < 128 ? [bytes.length] : [0x81, bytes.length & 0xff];
   return Uint8Array.from([tag, ...length, ...bytes]).toHex();

@@ -1,6 +1,7 @@
 // Encodes and decodes nkeys: ed25519 and x25519 keys as text whose first letter gives the role. The text is base32 over a prefix
 // byte, the key and a checksum. Signature operations are delegated to the Crypto port.
 
+import { utf8Bytes } from "../base/bytes.ts";
 import type { Crypto } from "../ports/crypto.ts";
 
 export type NkeyRole = "account" | "cluster" | "curve" | "operator" | "server" | "user";
@@ -44,7 +45,6 @@ const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 const digits: ReadonlyMap<string, number> = new Map(
   [...alphabet].map((letter, value) => [letter, value]),
 );
-const encoder: TextEncoder = new TextEncoder();
 
 export function encodePublicNkey(role: NkeyRole, key: Uint8Array): string {
   return encode(Uint8Array.of(prefixes[role], ...key));
@@ -106,7 +106,7 @@ export function signatureError(
     return "User nkey not valid";
   }
   const isVerified =
-    bytes.length === 64 && crypto.verifyEd25519(decoded.key, encoder.encode(nonce), bytes);
+    bytes.length === 64 && crypto.verifyEd25519(decoded.key, utf8Bytes(nonce), bytes);
   return isVerified ? null : "Signature not verified";
 }
 

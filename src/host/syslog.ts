@@ -6,6 +6,7 @@ import { createSocket, type Socket as DatagramSocket } from "node:dgram";
 import { closeSync } from "node:fs";
 import { connect, isIPv6, type Socket } from "node:net";
 import { constants } from "node:os";
+import { utf8Bytes } from "../base/bytes.ts";
 import { DiskError, failureOf } from "../base/server-error.ts";
 import { parseSyslogAddress, type SyslogAddress } from "../formats/syslog-address.ts";
 import { diskFailure } from "./disk-failure.ts";
@@ -23,7 +24,6 @@ const maxWaitingLines = 1000;
 const maxWaitingBytes = 1024 * 1024;
 const reconnectMillis = 1000;
 const months = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(" ");
-const encoder: TextEncoder = new TextEncoder();
 
 interface Sender extends Disposable {
   send(line: string): void;
@@ -105,7 +105,7 @@ class LocalSender implements Sender {
   }
 
   send(line: string): void {
-    const bytes = encoder.encode(line);
+    const bytes = utf8Bytes(line);
     if (this.#socket?.send(bytes) !== true) {
       this[Symbol.dispose]();
       failureOf(() => {
@@ -162,7 +162,7 @@ class DatagramSender implements Sender {
 
   send(line: string): void {
     if (this.#waiting === null) {
-      this.#socket.send(encoder.encode(line), () => undefined);
+      this.#socket.send(utf8Bytes(line), () => undefined);
     } else if (this.#waiting.length < maxWaitingLines) {
       this.#waiting.push(line);
     }

@@ -1,5 +1,6 @@
 // Encodes and decodes the CONNECT that a server sends when it dials a route, gateway or leaf node link.
 
+import { utf8Bytes } from "../base/bytes.ts";
 import type { Result } from "../base/result.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
 
@@ -90,12 +91,10 @@ const nothing: ReadonlySet<keyof LinkConnect> = new Set();
 /** All fields at their defaults, as a base for object spread. */
 export const emptyLinkConnect: LinkConnect = emptyRecord(table);
 
-const encoder: TextEncoder = new TextEncoder();
-
 /** Routes and gateways send some fields even when they are empty. */
 export function linkConnectLine(connect: LinkConnect, isLeafnode: boolean): Uint8Array {
   const json = writeRecord(table, connect, isLeafnode ? nothing : routed);
-  return encoder.encode(`CONNECT ${json}\r\n`);
+  return utf8Bytes(`CONNECT ${json}\r\n`);
 }
 
 /** An error message quotes at most a field name, because the input may contain secrets. */

@@ -1,5 +1,6 @@
 // Encodes and decodes the INFO that servers exchange on routes, gateways and leaf node links.
 
+import { utf8Bytes } from "../base/bytes.ts";
 import type { Result } from "../base/result.ts";
 import type { SubjectLists } from "../config/options/user-options.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
@@ -155,10 +156,8 @@ const always: ReadonlySet<keyof LinkInfo> = new Set([
 /** All fields at their defaults, as a base for object spread. */
 export const emptyLinkInfo: LinkInfo = emptyRecord(table);
 
-const encoder: TextEncoder = new TextEncoder();
-
 export function linkInfoLine(info: LinkInfo): Uint8Array {
-  return encoder.encode(`INFO ${writeRecord(table, info, always)}\r\n`);
+  return utf8Bytes(`INFO ${writeRecord(table, info, always)}\r\n`);
 }
 
 /** An error message quotes at most a field name. */

@@ -3,6 +3,7 @@
 
 import type { Account } from "../accounts/account.ts";
 import { byteTextAt, readableText } from "../base/byte-text.ts";
+import { utf8Text } from "../base/bytes.ts";
 import type { Result } from "../base/result.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
@@ -45,7 +46,6 @@ const tracingProtocol = 3;
 
 const pingLine: Uint8Array = new TextEncoder().encode("PING\r\n");
 const pongLine: Uint8Array = new TextEncoder().encode("PONG\r\n");
-const decoder: TextDecoder = new TextDecoder();
 const nothing: Uint8Array = new Uint8Array(0);
 const space = 0x20;
 const tab = 0x09;
@@ -211,9 +211,7 @@ export abstract class LinkSession implements Link {
         return this.connection.isHeld ? opResult.stop : opResult.resume;
       case opKind.publishDenied: {
         const { subjectStart, subjectLength } = op;
-        this.onDenied(
-          decoder.decode(op.bytes.subarray(subjectStart, subjectStart + subjectLength)),
-        );
+        this.onDenied(utf8Text(op.bytes.subarray(subjectStart, subjectStart + subjectLength)));
         return opResult.resume;
       }
       case opKind.mapped:
@@ -260,7 +258,7 @@ export abstract class LinkSession implements Link {
 
   #take(line: Uint8Array): void {
     const spaceAt = line.findIndex((byte) => byte === space || byte === tab);
-    const verb = decoder.decode(spaceAt < 0 ? line : line.subarray(0, spaceAt)).toUpperCase();
+    const verb = utf8Text(spaceAt < 0 ? line : line.subarray(0, spaceAt)).toUpperCase();
     const rest = spaceAt < 0 ? nothing : line.subarray(spaceAt);
     switch (verb) {
       case "":
@@ -279,7 +277,7 @@ export abstract class LinkSession implements Link {
         this.#dispatch(readLinkConnect(rest), verb, (connect) => this.onConnect(connect));
         return;
       case "-ERR":
-        this.onError(decoder.decode(rest).trim().replace(/^'|'$/g, ""));
+        this.onError(utf8Text(rest).trim().replace(/^'|'$/g, ""));
         return;
       default:
         if (!this.onLine(byteTextAt(line, 0, line.length))) {

@@ -1,6 +1,7 @@
 // Dials through an HTTP proxy with a CONNECT request. After the response, the proxy only relays bytes.
 
 import { byteTextAt, readableText } from "../base/byte-text.ts";
+import { utf8Bytes } from "../base/bytes.ts";
 import { NetworkError } from "../base/server-error.ts";
 import { hostAndPort } from "../formats/address.ts";
 import { parseOrigin } from "../formats/http-origin.ts";
@@ -18,7 +19,6 @@ export interface ProxyAddress {
 
 const maxHeadBytes = 64 * 1024;
 const headEnd = "\r\n\r\n";
-const encoder: TextEncoder = new TextEncoder();
 
 export function throughProxy(
   network: Pick<Network, "dial">,
@@ -48,9 +48,9 @@ export function throughProxy(
 }
 
 function requestFor(target: string, { user, password }: ProxyAddress): Uint8Array {
-  const login = encoder.encode(`${user}:${password}`).toBase64();
+  const login = utf8Bytes(`${user}:${password}`).toBase64();
   const authorization = user === "" ? "" : `Proxy-Authorization: Basic ${login}\r\n`;
-  return encoder.encode(`CONNECT ${target} HTTP/1.1\r\nHost: ${target}\r\n${authorization}\r\n`);
+  return utf8Bytes(`CONNECT ${target} HTTP/1.1\r\nHost: ${target}\r\n${authorization}\r\n`);
 }
 
 class Tunnel implements SocketHandlers {

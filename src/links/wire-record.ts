@@ -1,5 +1,6 @@
 // Encodes and decodes the JSON records that servers exchange. One table gives each field's JSON name and its default value.
 
+import { utf8Text } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 
@@ -9,8 +10,6 @@ type WireValue = string | number | boolean | readonly string[] | JsonObject | nu
 export type WireTable<Record_> = {
   readonly [Name in keyof Record_]: readonly [json: string, absent: Record_[Name]];
 };
-
-const decoder: TextDecoder = new TextDecoder();
 
 export function emptyRecord<R extends object>(table: WireTable<R>): R {
   const fields = Object.entries<readonly [string, unknown]>(table);
@@ -42,7 +41,7 @@ export function readRecord<R extends object>(
   table: WireTable<R>,
   bytes: Uint8Array,
 ): Result<R, string> {
-  const parsed = parseJsonObject(decoder.decode(bytes));
+  const parsed = parseJsonObject(utf8Text(bytes));
   if (!parsed.ok) {
     // The syntax error would quote part of the input, which may contain a password.
     return refused("not a valid JSON object");

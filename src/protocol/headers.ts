@@ -1,7 +1,7 @@
 // Reads and edits message header blocks as bytes. A block is NATS/1.0, an optional status, and `Key: value` lines up to an empty
 // line. Any input is tolerated: malformed lines are preserved but never match. Keys are case-sensitive.
 
-import { concatBytes } from "../base/bytes.ts";
+import { concatBytes, utf8Bytes } from "../base/bytes.ts";
 export interface HeaderStatus {
   /** 0 if the block has no status. */
   readonly code: number;
@@ -14,7 +14,6 @@ const lineFeed = 0x0a;
 const colon = 0x3a;
 const space = 0x20;
 
-const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const empty: Uint8Array = new Uint8Array(0);
 
@@ -33,7 +32,7 @@ export function headerBlock(
 ): Uint8Array {
   const first = status === "" ? versionLine : `${versionLine} ${status}`;
   const lines = entries.map(([key, value]) => headerLine(key, value)).join("");
-  return encoder.encode(`${first}\r\n${lines}\r\n`);
+  return utf8Bytes(`${first}\r\n${lines}\r\n`);
 }
 
 /** Status and description of the first line, "503" or "408 Request Timeout". */
@@ -48,7 +47,7 @@ export function statusOf(block: Uint8Array): HeaderStatus {
 
 /** Returns the first value of the key without leading spaces, or null. */
 export function headerValue(block: Uint8Array, key: string): string | null {
-  const wanted = encoder.encode(key);
+  const wanted = utf8Bytes(key);
   for (const line of headerLinesOf(block)) {
     if (isLineOf(block, line, wanted)) {
       return valueIn(block, line, wanted.length);
@@ -58,7 +57,7 @@ export function headerValue(block: Uint8Array, key: string): string | null {
 }
 
 export function headerValues(block: Uint8Array, key: string): readonly string[] {
-  const wanted = encoder.encode(key);
+  const wanted = utf8Bytes(key);
   const values: string[] = [];
   for (const line of headerLinesOf(block)) {
     if (isLineOf(block, line, wanted)) {
@@ -83,8 +82,8 @@ export function headerEntries(block: Uint8Array): readonly (readonly [string, st
 
 /** Returns the block with a header appended. If the block is empty, creates a new one. */
 export function withHeader(block: Uint8Array, key: string, value: string): Uint8Array {
-  const line = encoder.encode(`${headerLine(key, value)}\r\n`);
-  const kept = block.length === 0 ? encoder.encode(`${versionLine}\r\n`) : withoutEnd(block);
+  const line = utf8Bytes(`${headerLine(key, value)}\r\n`);
+  const kept = block.length === 0 ? utf8Bytes(`${versionLine}\r\n`) : withoutEnd(block);
   return concatBytes([kept, line]);
 }
 
@@ -95,7 +94,7 @@ export function withOnlyHeader(block: Uint8Array, key: string, value: string): U
 
 /** Removes all lines with this key. Returns an empty array if neither a header nor a status remains. */
 export function withoutHeader(block: Uint8Array, key: string): Uint8Array {
-  const wanted = encoder.encode(key);
+  const wanted = utf8Bytes(key);
   return withoutLines(block, (line) => isLineOf(block, line, wanted));
 }
 
@@ -137,7 +136,7 @@ function withoutEnd(block: Uint8Array): Uint8Array {
   const endsLine = (length: number): boolean =>
     block[length - 2] === carriageReturn && block[length - 1] === lineFeed;
   if (!endsLine(block.length)) {
-    return concatBytes([block, encoder.encode("\r\n")]);
+    return concatBytes([block, utf8Bytes("\r\n")]);
   }
   return endsLine(block.length - 2) ? block.subarray(0, block.length - 2) : block;
 }

@@ -1,6 +1,7 @@
 // Encodes the INFO message. The field order and the omission of empty fields match nats-server byte for byte, because clients and
 // their tests depend on them.
 
+import { utf8Bytes } from "../base/bytes.ts";
 /** Fields that are null, false, 0, "" or empty are omitted, except those marked "Always sent". */
 export interface ServerInfo {
   /** Always sent. */
@@ -93,11 +94,9 @@ const alwaysThere: ReadonlySet<string> = new Set([
   "max_payload",
 ]);
 
-const encoder: TextEncoder = new TextEncoder();
-
 /** Returns the complete protocol line: `INFO {...} ` followed by CRLF. */
 export function infoLine(info: ServerInfo): Uint8Array {
-  return encoder.encode(`INFO ${infoJson(info)} \r\n`);
+  return utf8Bytes(`INFO ${infoJson(info)} \r\n`);
 }
 
 export function infoJson(info: ServerInfo): string {

@@ -1,6 +1,7 @@
 // Defines the protocol errors that a client can receive: the text of each, whether it closes the connection, and the close
 // reason.
 
+import { utf8Bytes } from "../base/bytes.ts";
 import { goQuote, goQuoteBytes } from "../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "./closed-reason.ts";
 
@@ -131,11 +132,9 @@ export function tooManyTokensViolation(subject: Text): OpenViolation {
   return open(`Permissions Violation for Subscription to ${quoted(subject)}, too many tokens`);
 }
 
-const encoder: TextEncoder = new TextEncoder();
-
 /** The line for the client: -ERR 'text'. */
 export function errorLine(sent: Violation): Uint8Array {
-  return encoder.encode(`-ERR '${sent.text}'\r\n`);
+  return utf8Bytes(`-ERR '${sent.text}'\r\n`);
 }
 
 function quoted(text: Text): string {

@@ -3,6 +3,7 @@
 
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import { decodeJwt, issueTimeOf } from "../auth/jwt/jwt.ts";
+import { utf8Bytes } from "../base/bytes.ts";
 import type { ResolverOptions } from "../config/options/operator-mode-options.ts";
 import { isPublicNkey } from "../formats/nkey.ts";
 import type { Crypto } from "../ports/crypto.ts";
@@ -21,7 +22,6 @@ const deletionMillis = 10_000;
 const fileMode = 0o640;
 
 const digestBytes = 32;
-const encoder: TextEncoder = new TextEncoder();
 
 export class JwtDirectory implements AccountResolver {
   readonly #disk: Disk;
@@ -296,7 +296,7 @@ class JwtDigest {
     this.#mix(this.#digests.get(account));
     this.#digests.delete(account);
     if (jwt !== null) {
-      const digest = this.#crypto.sha256(encoder.encode(jwt));
+      const digest = this.#crypto.sha256(utf8Bytes(jwt));
       this.#digests.set(account, digest);
       this.#mix(digest);
     }

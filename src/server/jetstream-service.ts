@@ -3,6 +3,7 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
+import { utf8Bytes } from "../base/bytes.ts";
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -63,7 +64,6 @@ const internalRequester: Requester = {
   kind: "JetStream",
   clientType: "",
 };
-const encoder: TextEncoder = new TextEncoder();
 
 /** JetStream cannot start. */
 export class JetStreamError extends ServerError {}
@@ -532,7 +532,7 @@ export class JetStreamService implements Service {
 }
 
 function hashOf({ crypto }: Host, name: string): string {
-  const digest = crypto.sha256(encoder.encode(name)).subarray(0, hashLength);
+  const digest = crypto.sha256(utf8Bytes(name)).subarray(0, hashLength);
   return Array.from(digest, (byte) => hashAlphabet[byte % hashAlphabet.length]).join("");
 }
 

@@ -2,6 +2,7 @@
 // leaves the JWTs to the ClaimsStore. Every server sends its own reply.
 
 import { readableText } from "../base/byte-text.ts";
+import { utf8Text } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Replies, Request } from "./replies.ts";
 import type { SystemChannel } from "./system-channel.ts";
@@ -40,7 +41,6 @@ export interface ClaimsRequestDeps {
   readonly store: ClaimsStore;
 }
 
-const decoder: TextDecoder = new TextDecoder();
 const done = 200;
 const failed = 500;
 const accountToken = 3;
@@ -116,5 +116,5 @@ function tokenOf({ subject }: PassingMessage, position: number): string {
 }
 
 function textOf({ body }: PassingMessage): string {
-  return decoder.decode(body).trim();
+  return utf8Text(body).trim();
 }

@@ -1,6 +1,7 @@
 // Serves the simple system requests: user info, and the number of subscribers of a subject.
 
 import { byteTextOf, readableText } from "../base/byte-text.ts";
+import { utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { nanosPerMilli, nanosPerSecond } from "../base/time-units.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { PermissionOptions } from "../config/options/user-options.ts";
@@ -14,8 +15,6 @@ import type { InterestStats, RequesterDetails } from "./server-stats.ts";
 import type { SystemChannel } from "./system-channel.ts";
 import type { SystemView } from "./system-view.ts";
 
-const encoder = new TextEncoder();
-const decoder = new TextDecoder();
 const requestInfo = "Nats-Request-Info";
 const base64 = /^[A-Za-z0-9+/]+={0,2}$/;
 const accountToken = 3;
@@ -99,7 +98,7 @@ export class InfoRequests implements Disposable {
     }
     const options = requestInfoOf(message);
     const account = options.text("svc") || options.text("acc") || this.#deps.systemAccount;
-    const [subject = "", queue = null] = decoder.decode(message.body).trim().split(" ");
+    const [subject = "", queue = null] = utf8Text(message.body).trim().split(" ");
     this.#sendCount(message, account, subject, queue);
   }
 
@@ -132,7 +131,7 @@ export class InfoRequests implements Disposable {
 }
 
 function requestInfoOf(message: PassingMessage): OptionReader {
-  const info = encoder.encode(headerValue(message.headers, requestInfo) ?? "");
+  const info = utf8Bytes(headerValue(message.headers, requestInfo) ?? "");
   return new OptionReader("ClientInfo", info);
 }
 
@@ -142,7 +141,7 @@ function queueOf(text: string): string | null | undefined {
     return null;
   }
   return text.length % 4 === 0 && base64.test(text)
-    ? decoder.decode(Uint8Array.from(atob(text), (character) => character.charCodeAt(0)))
+    ? utf8Text(Uint8Array.from(atob(text), (character) => character.charCodeAt(0)))
     : undefined;
 }
 

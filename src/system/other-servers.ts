@@ -1,6 +1,7 @@
 // Tracks the other servers, as learned from their system events, and each account's connection count on them. A server is
 // forgotten when it announces its shutdown or stays silent for too long.
 
+import { utf8Text } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import { goJson } from "../formats/go-json.ts";
 import { Fields, isJsonObject, parseJsonObject } from "../formats/json-fields.ts";
@@ -174,10 +175,8 @@ export class OtherServers implements Disposable {
   }
 }
 
-const decoder: TextDecoder = new TextDecoder();
-
 function parse(body: Uint8Array): Fields | null {
-  const parsed = parseJsonObject(decoder.decode(body));
+  const parsed = parseJsonObject(utf8Text(body));
   return parsed.ok ? new Fields(parsed.value) : null;
 }
 

@@ -1,6 +1,7 @@
 // Sends the replies to system requests, with the server stamp and compressed on request. Only gzip is supported; a request that
 // accepts only other encodings gets a reply marked as `identity`.
 
+import { utf8Bytes } from "../base/bytes.ts";
 import type { TurnWork } from "../base/turn-work.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import { goJson } from "../formats/go-json.ts";
@@ -10,7 +11,6 @@ import { headerBlock, headerValue } from "../protocol/headers.ts";
 import type { ReplyError, Stamps } from "./envelope.ts";
 import type { SystemChannel } from "./system-channel.ts";
 
-const encoder = new TextEncoder();
 const noHeaders = new Uint8Array(0);
 const acceptEncoding = "Accept-Encoding";
 
@@ -78,7 +78,7 @@ export class Replies {
     if (encoding === "") {
       this.#channel.publish(reply, body);
     } else if (encoding.includes("gzip") && this.#compression) {
-      const packed = this.#compression.gzip(encoder.encode(body));
+      const packed = this.#compression.gzip(utf8Bytes(body));
       this.#channel.publish(reply, packed, { headers: encodedAs("gzip") });
     } else {
       this.#channel.publish(reply, body, { headers: encodedAs("identity") });

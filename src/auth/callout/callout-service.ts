@@ -1,6 +1,7 @@
 // Performs an auth callout: it sends a signed request to the service in its account and validates the signed response, which
 // contains a user JWT issued for this request only. The caller applies the permissions in that JWT.
 
+import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
@@ -67,8 +68,6 @@ export interface CalloutDeps {
 }
 
 const audience = "nats-authorization-request";
-const encoder: TextEncoder = new TextEncoder();
-const decoder: TextDecoder = new TextDecoder();
 const noHeaders: Uint8Array = new Uint8Array(0);
 
 export class CalloutService {
@@ -89,7 +88,7 @@ export class CalloutService {
     }
     // A new user key for each request prevents responses from being replayed.
     const userKey = encodePublicNkey("user", crypto.ed25519PublicKey(random.bytes(32)));
-    const plain = encoder.encode(this.#requestJwt(callout, userKey, transport));
+    const plain = utf8Bytes(this.#requestJwt(callout, userKey, transport));
     const isSealed = callout.xkey !== "";
     const body = isSealed ? this.#box.seal(plain, callout.xkey) : plain;
     if (body === null) {
@@ -154,13 +153,13 @@ export class CalloutService {
     if (reply.length === 0) {
       return refused(`Auth callout violation: "no reason supplied" on account "${account}"`);
     }
-    const isSealed = xkey !== "" && !decoder.decode(reply.subarray(0, 3)).startsWith(jwtPrefix);
+    const isSealed = xkey !== "" && !utf8Text(reply.subarray(0, 3)).startsWith(jwtPrefix);
     const plain = isSealed ? this.#box.open(reply, xkey) : reply;
     if (plain === null) {
       return refused(`Error decrypting auth callout response on account "${account}"`);
     }
     const { crypto, identity } = this.#deps;
-    const response = decodeJwtOf("authorization_response", decoder.decode(plain), crypto);
+    const response = decodeJwtOf("authorization_response", utf8Text(plain), crypto);
     if (!response.ok) {
       return refused(`Auth callout response not valid: ${response.refusal}`);
     }

@@ -1,6 +1,7 @@
 // Decodes and signs NATS JWTs: three base64url parts, signed with the nkey named as the issuer. A decoded JWT has a valid
 // signature. The caller decides whether to trust the issuer and interprets the claims.
 
+import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import {
@@ -61,9 +62,6 @@ const signers: Readonly<Record<JwtKind, readonly NkeyRole[] | null>> = {
   generic: null,
 };
 
-const encoder: TextEncoder = new TextEncoder();
-const decoder: TextDecoder = new TextDecoder();
-
 /** On failure, returns an error message that quotes nothing from the JWT except field names. */
 export function decodeJwt(text: string, crypto: Crypto): Result<Jwt, string> {
   return guardedRead(() => verifiedJwt(text, crypto));
@@ -93,7 +91,7 @@ function verifiedJwt(text: string, crypto: Crypto): Result<Jwt, string> {
   const { issuer, version, kind } = jwt.value;
   const key = decodePublicNkey(issuer);
   const signature = bytesIn(signed);
-  const message = encoder.encode(version === 1 ? body : `${head}.${body}`);
+  const message = utf8Bytes(version === 1 ? body : `${head}.${body}`);
   const isSigned =
     key !== null &&
     key.role !== "curve" &&
@@ -189,7 +187,7 @@ function objectIn(part: string): Result<JsonObject, string> {
   if (bytes === null) {
     return refused("illegal base64 data");
   }
-  const parsed = parseJsonObject(decoder.decode(bytes));
+  const parsed = parseJsonObject(utf8Text(bytes));
   return parsed.ok && isJsonObject(parsed.value) ? parsed : refused("not a JSON object");
 }
 
@@ -211,10 +209,10 @@ export function signClaims(
   claims: Readonly<Record<string, unknown>>,
 ): string {
   // The JWT ID is a hash of all other claims.
-  const jti = crypto.sha256(encoder.encode(JSON.stringify(claims))).toHex();
-  const header = encoded(encoder.encode('{"typ":"JWT","alg":"ed25519-nkey"}'));
-  const text = `${header}.${encoded(encoder.encode(JSON.stringify({ ...claims, jti })))}`;
-  return `${text}.${encoded(crypto.signEd25519(seed, encoder.encode(text)))}`;
+  const jti = crypto.sha256(utf8Bytes(JSON.stringify(claims))).toHex();
+  const header = encoded(utf8Bytes('{"typ":"JWT","alg":"ed25519-nkey"}'));
+  const text = `${header}.${encoded(utf8Bytes(JSON.stringify({ ...claims, jti })))}`;
+  return `${text}.${encoded(crypto.signEd25519(seed, utf8Bytes(text)))}`;
 }
 
 function encoded(bytes: Uint8Array): string {

@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import type { LatencyOptions } from "../../config/options/options.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
@@ -27,7 +28,6 @@ import {
 const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const idLength = 22;
 const noBytes: Uint8Array = new Uint8Array(0);
-const encoder: TextEncoder = new TextEncoder();
 /** The exporting account always gets full details of its own responder. */
 const responderDisclosure: Disclosure = { isDetailed: true, namesServer: true, service: "" };
 
@@ -117,7 +117,7 @@ export class LatencyReporter {
       subject: byteTextOf(latency.subject),
       reply: "",
       headers: noBytes,
-      body: encoder.encode(metric),
+      body: utf8Bytes(metric),
     });
     wantFlush();
     router.route();

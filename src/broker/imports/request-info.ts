@@ -2,6 +2,7 @@
 // connection, so that a request needs no JSON encoding. The caller decides how much is disclosed.
 
 import { readableText } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { isJsonObject, parseJsonObject } from "../../formats/json-fields.ts";
@@ -151,8 +152,7 @@ interface Known {
   readonly prepared: Map<Disclosure, Prepared>;
 }
 
-const encoder: TextEncoder = new TextEncoder();
-const key: Uint8Array = encoder.encode(`\n${requestInfoHeader}:`);
+const key: Uint8Array = utf8Bytes(`\n${requestInfoHeader}:`);
 const versionLineLength = "NATS/1.0\r\n".length;
 const emptyLineLength = 2;
 const lineFeed = 0x0a;
@@ -233,7 +233,7 @@ export class RequestInfo {
 
 function prepare(info: Partial<ClientInfo>): Prepared {
   const json = goJson(info);
-  const block = encoder.encode(`NATS/1.0\r\n${requestInfoHeader}: ${json}\r\n\r\n`);
+  const block = utf8Bytes(`NATS/1.0\r\n${requestInfoHeader}: ${json}\r\n\r\n`);
   const line = block.subarray(versionLineLength, block.length - emptyLineLength);
   return { json, line, block };
 }

@@ -1,5 +1,6 @@
 // Builds the INFO lines for clients. The common part is encoded once, and only the per-connection fields are inserted.
 
+import { utf8Bytes } from "../../base/bytes.ts";
 import { infoJson, type ServerInfo } from "../../protocol/server-info.ts";
 
 /** The INFO fields that differ per connection. */
@@ -18,8 +19,6 @@ export interface PersonalInfo {
 const placeholder = 987_654_321_987_654;
 const placeholderText = `"client_id":${placeholder}`;
 
-const encoder: TextEncoder = new TextEncoder();
-
 /** One encoded kind of INFO, valid until its content changes. */
 export class InfoTemplate {
   readonly #head: string;
@@ -35,7 +34,7 @@ export class InfoTemplate {
   line(personal: PersonalInfo): Uint8Array {
     const ip = personal.clientIp === "" ? "" : `,"client_ip":"${personal.clientIp}"`;
     const nonce = personal.nonce === "" ? "" : `,"nonce":"${personal.nonce}"`;
-    return encoder.encode(`${this.#head}${personal.clientId}${ip}${nonce}${this.#tail}`);
+    return utf8Bytes(`${this.#head}${personal.clientId}${ip}${nonce}${this.#tail}`);
   }
 }
 

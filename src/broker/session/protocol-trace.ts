@@ -1,7 +1,7 @@
 // Logs a protocol trace of one connection, one line per operation. It parses the bytes separately, so the fast path is
 // unaffected. Secrets in CONNECT are redacted, and input that it cannot parse is skipped.
 
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { goQuoteBytes } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
 import { redactedConnect } from "../../protocol/redaction.ts";
@@ -14,7 +14,6 @@ export interface TraceLimits {
   readonly maxTracedMessageLength: number;
 }
 
-const decoder: TextDecoder = new TextDecoder();
 const newLine = 0x0a;
 const carriageReturn = 0x0d;
 const lineEndLength = 2;
@@ -151,7 +150,7 @@ class OpStream {
       return 0;
     }
     const textEnd = bytes[end - 1] === carriageReturn ? end - 1 : end;
-    this.#awaited = this.#onLine(decoder.decode(bytes.subarray(0, textEnd)));
+    this.#awaited = this.#onLine(utf8Text(bytes.subarray(0, textEnd)));
     return end + 1;
   }
 

@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { headerBlock, withOnlyHeader } from "../../protocol/headers.ts";
@@ -88,7 +89,6 @@ interface Traced {
 }
 
 const noHeaders: Uint8Array = new Uint8Array(0);
-const encoder: TextEncoder = new TextEncoder();
 /** A larger trace, as produced by hundreds of thousands of receivers, is not sent. */
 const maxRecordBytes = 64 * 1024 * 1024;
 const payloadTooLarge = "maximum payload exceeded";
@@ -337,7 +337,7 @@ export class MessageTraces {
     if (this.accountClient === null || !account.isOpen) {
       return;
     }
-    const plain = encoder.encode(record.json(this.accountClient.stamp()));
+    const plain = utf8Bytes(record.json(this.accountClient.stamp()));
     if (plain.length > maxRecordBytes) {
       refusals.logError(`a trace of ${plain.length} bytes was not sent`);
       return;

@@ -1,12 +1,12 @@
 // Computes the configuration digest. It covers only the values, encoded as nats-server encodes them, so that a file has the same
 // digest in both servers.
 
+import { utf8Bytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { goJson } from "../../formats/go-json.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { type ConfigEntries, type ConfigNode, takeText } from "./tree.ts";
 
-const encoder: TextEncoder = new TextEncoder();
 const firstSize = 4096;
 const quoteSign = 0x22;
 const longestEscape = 6;
@@ -20,7 +20,7 @@ const forms: Uint8Array = Uint8Array.from({ length: 128 }, (_, code) => {
 });
 
 const forHtml: Readonly<Record<number, readonly number[]>> = Object.fromEntries(
-  [..."<>&"].map((char) => [char.charCodeAt(0), [...encoder.encode(goJson(char).slice(1, -1))]]),
+  [..."<>&"].map((char) => [char.charCodeAt(0), [...utf8Bytes(goJson(char).slice(1, -1))]]),
 );
 
 export function* digestOf(entries: ConfigEntries, crypto: Pick<Crypto, "sha256">): Gradual<string> {
@@ -151,7 +151,7 @@ class JsonBytes {
           bytes[at++] = byte;
         }
       } else {
-        this.#append(encoder.encode(goJson(text.toWellFormed())));
+        this.#append(utf8Bytes(goJson(text.toWellFormed())));
         return;
       }
     }

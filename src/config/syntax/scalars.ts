@@ -1,5 +1,6 @@
 // Reads one scalar for the lexer: a quoted, block or bare string, a number, a date, a boolean or a variable reference.
 
+import { utf8Bytes } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";
 import { Cursor, formatCharacter, isBreak, isDigit, nothing } from "./cursor.ts";
 import type { Token, TokenKind } from "./token.ts";
@@ -30,7 +31,6 @@ const escapes: ReadonlyMap<string, string> = new Map([
   ["\\", "\\"],
 ]);
 
-const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 export function readScalar(cursor: Cursor): Token {
@@ -269,7 +269,7 @@ class StringParts {
       if (typeof piece === "number") {
         bytes.push(piece);
       } else {
-        pushAll(bytes, encoder.encode(piece));
+        pushAll(bytes, utf8Bytes(piece));
       }
     }
     return decoder.decode(Uint8Array.from(bytes));

@@ -1,14 +1,12 @@
 // Rewrites the Nats-Request-Info header received over a leaf node link, so that the peer can claim only the link's own account.
 // The caller decides which links need this.
 
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes, utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { requestInfoHeader } from "../../broker/imports/request-info.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 
-const encoder: TextEncoder = new TextEncoder();
-const decoder: TextDecoder = new TextDecoder();
-const key: Uint8Array = encoder.encode(`${requestInfoHeader}:`);
+const key: Uint8Array = utf8Bytes(`${requestInfoHeader}:`);
 const lineFeed = 0x0a;
 /** The fields of a longer header are discarded, because re-encoding could make it several times as long. */
 const maxClaimBytes = 32 * 1024;
@@ -27,7 +25,7 @@ export function withAccountOfLink(block: Uint8Array, account: string): Uint8Arra
       kept.push(block.subarray(from, start));
       if (from === 0) {
         const info = { ...claimed(block.subarray(start + key.length, end)), acc: account };
-        kept.push(encoder.encode(`${requestInfoHeader}: ${goJson(info)}\r\n`));
+        kept.push(utf8Bytes(`${requestInfoHeader}: ${goJson(info)}\r\n`));
       }
       from = end;
     }
@@ -45,7 +43,7 @@ function hasBytes({ length }: Uint8Array): boolean {
  * be too deep to encode.
  */
 function claimed(value: Uint8Array): JsonObject {
-  const parsed = value.length > maxClaimBytes ? null : parseJsonObject(decoder.decode(value));
+  const parsed = value.length > maxClaimBytes ? null : parseJsonObject(utf8Text(value));
   const fields = Object.entries(parsed?.ok ? parsed.value : {});
   return Object.fromEntries(
     fields.filter(([name, one]) => (name === "acc" || !/^acc$/i.test(name)) && isFlat(one)),

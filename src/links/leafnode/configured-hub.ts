@@ -2,6 +2,7 @@
 // link closes.
 
 import type { Account } from "../../accounts/account.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { decoratedValues } from "../../base/decorated-text.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { type NetworkError, ServerError } from "../../base/server-error.ts";
@@ -61,8 +62,6 @@ type HubCredentials = Pick<
   LinkConnect,
   "user" | "password" | "token" | "nkey" | "jwt" | "signature"
 >;
-
-const encoder: TextEncoder = new TextEncoder();
 
 export class ConfiguredHub implements Disposable {
   #remote: LeafnodeRemote;
@@ -389,7 +388,7 @@ function signedBy(
   if (decoded === null) {
     return null;
   }
-  const signature = crypto.signEd25519(decoded.seed, encoder.encode(nonce));
+  const signature = crypto.signEd25519(decoded.seed, utf8Bytes(nonce));
   return {
     key: encodePublicNkey(decoded.role, crypto.ed25519PublicKey(decoded.seed)),
     signature: signature.toBase64({ alphabet: "base64url", omitPadding: true }),

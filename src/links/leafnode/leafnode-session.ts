@@ -5,6 +5,7 @@ import type { Account } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
 import { makeNonce } from "../../auth/authenticator.ts";
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import type { Admission, AdmittedSession } from "../../broker/admission/admission.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import { type ConnectionRecord, wallNanos } from "../../broker/connection/connection-record.ts";
@@ -60,8 +61,6 @@ const alwaysAllowed = /^(?:\$LDS|_GR_|\$GR)\./;
 
 /** nats-server up to 2.15.1 treats these subjects as always allowed, so a violation is dropped without closing the link. */
 const mqttPrefix = "$MQTT.";
-
-const encoder: TextEncoder = new TextEncoder();
 
 export interface LeafnodeDeps extends LinkDeps {
   readonly leafnodes: Leafnodes<LeafnodeSession>;
@@ -357,7 +356,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   }
 
   protected sendLine(line: string): void {
-    this.connection.write(encoder.encode(`${line}\r\n`));
+    this.connection.write(utf8Bytes(`${line}\r\n`));
   }
 
   // --- the peer's interest
