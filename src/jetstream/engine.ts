@@ -90,7 +90,8 @@ export class Engine {
   readonly #interests: InterestWatch = new InterestWatch();
   readonly #turnHook: Disposable;
   /** `local` is the stream that failed, or null if it was still being opened. */
-  readonly #failures: Map<string, AssetFailure & { local: AccountStream | null }> = new Map();
+  readonly #failures: Map<string, { failure: AssetFailure; local: AccountStream | null }> =
+    new Map();
   readonly #systemAdvisories: Advisories;
   readonly #router: ApiRouter;
   readonly #cluster: EngineCluster | null;
@@ -165,7 +166,8 @@ export class Engine {
   /** Streams and consumers that have failed and no longer acknowledge messages. */
   get failures(): readonly AssetFailure[] {
     this.#forgetEndedFailures();
-    return [...this.#failures.values(), ...(this.#cluster?.failures ?? [])];
+    const own = Array.from(this.#failures.values(), ({ failure }) => failure);
+    return [...own, ...(this.#cluster?.failures ?? [])];
   }
 
   /** Sync latencies of the streams' own files, and of the journal that replicas share. */
@@ -467,8 +469,8 @@ export class Engine {
 
   /** A failure ends when its stream is deleted or closed. */
   #forgetEndedFailures(): void {
-    for (const [key, { account, stream, local }] of this.#failures) {
-      if (local !== null && this.#accounts.get(account)?.stream(stream) !== local) {
+    for (const [key, { failure, local }] of this.#failures) {
+      if (local !== null && this.#accounts.get(failure.account)?.stream(failure.stream) !== local) {
         this.#failures.delete(key);
       }
     }
@@ -481,7 +483,7 @@ export class Engine {
     if (this.#failures.get(key)?.local === local) {
       return;
     }
-    this.#failures.set(key, { ...failure, local });
+    this.#failures.set(key, { failure, local });
     if (reason === haltReason) {
       // The stream has logged the exception.
       return;
