@@ -44,7 +44,7 @@ export interface AdmittingStream extends SchedulingStream {
   isWanted(subject: TextBytes): boolean;
 }
 
-// All streams share these, because one run is admitted and proposed at a time.
+// All streams share these, because a run of several messages is proposed before the next one is admitted.
 const hash: IdHash = new IdHash();
 const runIds: RunIds = new RunIds(maxRunMessages);
 
@@ -162,19 +162,21 @@ export class Admission {
     if (!draft.hasId || this.#stream.config.mirror !== null) {
       return draft.total;
     }
-    draft.idHashes = null;
+    draft.hashId(0, hash);
+    this.duplicateOf = view.sequenceOfId(hash);
+    if (this.duplicateOf > 0 || draft.total === 1) {
+      return this.duplicateOf > 0 ? 0 : 1;
+    }
     runIds.clear();
-    let count = 0;
+    runIds.add(hash);
+    let count = 1;
     for (; count < draft.total; count++) {
       draft.hashId(count, hash);
-      const known = view.sequenceOfId(hash);
-      if (known > 0 || !runIds.add(hash)) {
-        this.duplicateOf = count === 0 ? known : 0;
+      if (view.sequenceOfId(hash) > 0 || !runIds.add(hash)) {
         break;
       }
     }
-    // The hashes last only until the next admission, and the messages of an atomic batch wait longer than that.
-    draft.idHashes = count > 1 ? runIds : null;
+    draft.idHashes = runIds;
     return count;
   }
 

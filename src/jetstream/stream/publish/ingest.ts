@@ -129,11 +129,10 @@ export class Ingest implements Subscriber {
     if (!this.#readHeaders(bytes, rows.headerStart(row), rows.headerLength(row))) {
       return;
     }
-    extendRun(
-      draft,
-      message,
-      maxMessages > 1 ? rows.plainRows(row, maxRunMessageBytes, maxMessages) : 1,
-    );
+    const plain = maxMessages > 1 ? rows.plainRows(row, maxRunMessageBytes, maxMessages) : 1;
+    if (plain > 1) {
+      extendRun(draft, message, plain);
+    }
     const offered = draft.total;
     this.#publishing.publish(draft, rows, row);
     const taken = draft.total;

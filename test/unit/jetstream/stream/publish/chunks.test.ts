@@ -1,10 +1,11 @@
 // Tests that a sequence of publishes gives the same replies and the same stream however it is cut into chunks, and however many
 // entries are in flight. The reference is an unreplicated stream that receives one publish at a time.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { utf8Text } from "../../../../../src/base/bytes.ts";
 import type { KeptMessage } from "../../../../../src/broker/message.ts";
 import { noAccountLimits } from "../../../../../src/jetstream/resources.ts";
+import { MessageDraft } from "../../../../../src/jetstream/stream/publish/message-draft.ts";
 import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
 import {
   randomChunks,
@@ -133,4 +134,27 @@ test("consecutive publishes on one subject share a ticket", () => {
   rig.askTogether(Array.from({ length: 20 }, () => message));
   expect(rig.store.written).toBe(1);
   expect(rig.store.state.messages).toBe(20);
+});
+
+test("a stream that admits one message at a time does not collect a long run for each", () => {
+  const rig = new StreamRig({ subjectTransform: { src: "s.*", dest: "t.{{wildcard(1)}}" } });
+  using add = spyOn(MessageDraft.prototype, "add");
+  rig.askTogether(Array.from({ length: 500 }, () => ({ subject: "s.a", body: "x", reply: "" })));
+  expect(rig.store.state.messages).toBe(500);
+  expect(add.mock.calls.length).toBeLessThan(2 * 500);
+});
+
+test.each([
+  ["an unreplicated", StreamRig],
+  ["a replicated", HeldRig],
+])("on %s stream, a rollup that no consumer wants still removes messages", (_, Rig) => {
+  const rig = new Rig({ retention: "interest", allowRollup: true });
+  rig.stream.listen(new TestListener("s.a"));
+  rig.send("s.a");
+  rig.send("s.b", "", { "Nats-Rollup": "all" });
+  rig.send("s.a");
+  if (rig instanceof HeldRig) {
+    rig.commit();
+  }
+  expect(rig.sequences).toEqual([3]);
 });
