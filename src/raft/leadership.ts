@@ -2,6 +2,7 @@
 // created on election and dropped when the leadership ends, so no leader state outlives its term.
 
 import { type Entry, encodeMembers, entryKind, maxMembers, noBytes } from "./entry.ts";
+import type { RaftLog } from "./log.ts";
 import type { MemberStore } from "./member-store.ts";
 import {
   allOf,
@@ -16,7 +17,6 @@ import {
 import type { Appended } from "./message.ts";
 import type { Outbox } from "./outbox.ts";
 import { Progress } from "./progress.ts";
-import { Reads } from "./reads.ts";
 
 /** Limits the entry bytes in one message. A single entry may exceed it. */
 const maxMessageBytes = 256 * 1024;
@@ -41,6 +41,8 @@ export interface LeaderDeps {
   /** Members whose servers have missed their heartbeats. */
   readonly silent: ReadonlySet<MemberId>;
 }
+
+const none: readonly number[] = [];
 
 export class Leadership {
   readonly term: number;
@@ -397,5 +399,57 @@ export class Leadership {
     const others = [...voters.slice(at), ...voters.slice(0, at)];
     const transferees = others.filter((id) => id !== this.#self && !this.#silent.has(id));
     return transferees.sort((one, other) => this.matchOf(other) - this.matchOf(one))[0] ?? noMember;
+  }
+}
+
+interface Read {
+  readonly ticket: number;
+  /** The commit index that must be applied before the read is served. */
+  readonly index: number;
+  /** The round that confirms the leadership for this read. */
+  readonly round: number;
+}
+
+/**
+ * Holds linearizable reads until a quorum has confirmed that this node is still the leader. All reads that arrive between two
+ * rounds of messages share the next round. No clock is needed.
+ */
+class Reads {
+  /** The most recently started round. */
+  round = 0;
+  readonly #waiting: Read[] = [];
+  #lastTicket = 0;
+
+  get areWaiting(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  add(index: number): number {
+    this.#lastTicket++;
+    this.#waiting.push({ ticket: this.#lastTicket, index, round: this.round + 1 });
+    return this.#lastTicket;
+  }
+
+  beginRound(): void {
+    if ((this.#waiting.at(-1)?.round ?? 0) > this.round) {
+      this.round++;
+    }
+  }
+
+  /** Removes and returns the tickets of the reads that can be served. `roundOf` gives the last round that a member confirmed. */
+  take(
+    { quorumMembers, loweredQuorum }: RaftLog,
+    applied: number,
+    roundOf: (id: MemberId) => number,
+  ): readonly number[] {
+    if (this.#waiting.length === 0) {
+      return none;
+    }
+    const isReady = ({ index, round }: Read): boolean =>
+      index <= applied && isQuorum(quorumMembers, (id) => roundOf(id) >= round, loweredQuorum);
+    const count = this.#waiting.findIndex((read) => !isReady(read));
+    return this.#waiting
+      .splice(0, count < 0 ? this.#waiting.length : count)
+      .map(({ ticket }) => ticket);
   }
 }

@@ -2,13 +2,13 @@
 
 import { unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
-import type { Action } from "../raft/action.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "../raft/entry.ts";
 import type { MembersRefusal, ProposalRefusal } from "../raft/leadership.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
 import { allOf, type MemberId, type Members, noMember } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
+import type { Action } from "../raft/outbox.ts";
 import { RaftNode } from "../raft/raft-node.ts";
 import type { FrameItem, ReplicaMessage } from "./frame.ts";
 import { Lease } from "./lease.ts";

@@ -11,11 +11,10 @@ import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import type { Segment } from "../../storage/segment/segment.ts";
 import type { FileCheckpoints } from "./file-checkpoints.ts";
 import type { FileStoreContext, RecoveredFileStore } from "./file-store-recovery.ts";
-import { recountStep } from "./index-recount.ts";
 import type { LostList } from "./lost-list.ts";
-import { messageCost } from "./message-cost.ts";
-import type { IndexedStore, MessageIndex } from "./message-index.ts";
-import type { MessageStore, NewMessage } from "./message-store.ts";
+import { type CostKind, messageCost } from "./message-cost.ts";
+import { type IndexedStore, MessageIndex } from "./message-index.ts";
+import { emptyMessage, type MessageStore, type NewMessage } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
 import { fillView, messageAt } from "./record-view.ts";
 import type { ScrubTarget } from "./scrubber.ts";
@@ -29,6 +28,9 @@ const reviewMillis = 100;
 const retryMillis = 1000;
 /** Restored records held in memory. At this limit their segments are rewritten before more are accepted. */
 const maxRestoredBytes = 64 * 1024 * 1024;
+/** Limits on one step of a recount. */
+const maxStepMessages = 2000;
+const maxStepBytes = 512 * 1024;
 /** At startup, up to this many previously lost messages that the checkpoint still lists are read again. */
 const maxRecheckedMessages = 1000;
 
@@ -413,4 +415,43 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       }
     }
   }
+}
+
+interface RecountSource {
+  nextPresent(from: number): number;
+  peek(sequence: number, into: MessageView): boolean;
+}
+
+/**
+ * Corrects the subject totals and the byte count of an index after messages were permanently lost. The subject and size of an
+ * unreadable message are unknown, so the index still includes them. All remaining messages are counted again, a few in each step.
+ * Returns "done" when the index has taken the new totals, and "failed" when a message could not be read.
+ */
+function recountStep(
+  index: MessageIndex,
+  store: IndexedStore,
+  source: RecountSource,
+  cost: CostKind,
+): "done" | "more" | "failed" {
+  index.recount ??= new MessageIndex(store, index.state.firstSequence);
+  const { recount } = index;
+  const view = new MessageView();
+  const message = emptyMessage();
+  const subject = new TextBytes();
+  let bytes = 0;
+  for (let count = 0; count < maxStepMessages && bytes < maxStepBytes; count++) {
+    const sequence = source.nextPresent(recount.state.lastSequence + 1);
+    if (sequence > index.state.lastSequence) {
+      index.adopt(recount);
+      return "done";
+    }
+    if (!source.peek(sequence, view)) {
+      return "failed";
+    }
+    const size = messageCost(cost, view.subjectLength, view.headerLength, view.bodyLength);
+    message.sequence = sequence;
+    recount.added(message, subject.copy(view.bytes, view.subjectStart, view.subjectLength), size);
+    bytes += size;
+  }
+  return "more";
 }

@@ -3,6 +3,8 @@
 
 import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
+import { TicketQueue } from "../../base/ticket-queue.ts";
+import type { Timers } from "../../ports/timers.ts";
 import type { Block } from "../../storage/block/block.ts";
 import type { Records } from "../../storage/block/single-record.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
@@ -30,7 +32,6 @@ import { backPointer, fillView, messageAt } from "./record-view.ts";
 import { noRecord } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 import { attemptRead, ReadErrorLog, unavailableOrRethrow } from "./unreadable.ts";
-import { WaitingSyncs } from "./waiting-syncs.ts";
 
 export class FileStore implements MessageStore {
   onDurable: () => void = () => {};
@@ -495,6 +496,40 @@ export class FileStore implements MessageStore {
   #lose(sequence: number): void {
     if (this.integrity.noteLost(sequence)) {
       this.#readFirstTime();
+    }
+  }
+}
+
+/** Tracks the callers that wait for a sync of messages that were acknowledged without one. */
+class WaitingSyncs {
+  readonly #log: SegmentedLog;
+  readonly #timers: Timers;
+  readonly #waiting: TicketQueue<() => void> = new TicketQueue();
+
+  constructor(log: SegmentedLog, timers: Timers) {
+    this.#log = log;
+    this.#timers = timers;
+  }
+
+  /** Calls `onDone` once all changes so far are synced. It is never called if the disk fails first. */
+  add(onDone: () => void): void {
+    this.#waiting.add(this.#log.written, onDone);
+    this.#log.flush();
+    this.advance();
+  }
+
+  /** Called after each write or sync. Completes the satisfied waiters, and starts a sync if any remain. */
+  advance(): void {
+    const done = this.#waiting.takeUpTo(this.#log.synced);
+    if (done.length > 0) {
+      this.#timers.endOfTurn(() => {
+        for (const onDone of done) {
+          onDone();
+        }
+      });
+    }
+    if (this.#waiting.items.length > 0) {
+      this.#log.syncWritten();
     }
   }
 }

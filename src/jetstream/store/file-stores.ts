@@ -1,8 +1,7 @@
 // Manages a server's assets on disk: opens the stores of streams and consumers under one directory, stores their configurations,
 // and finds them at startup. It has no stream or consumer logic.
 
-import type { CopyBytes } from "../../base/bytes.ts";
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { type CopyBytes, utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { failureOf, messageOrRethrow } from "../../base/server-error.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -11,9 +10,14 @@ import type { Memory } from "../../ports/memory.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { directoryName, nameOfDirectory } from "../../storage/asset-names.ts";
-import { keyName } from "../../storage/crypto/key-file.ts";
+import { keyName, readKeyFile, writeKeyCopy } from "../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../storage/crypto/sealing.ts";
-import { asideEnding, type OnReplaced, readWhole } from "../../storage/file/atomic-file.ts";
+import {
+  asideEnding,
+  type OnReplaced,
+  readWhole,
+  replaceFileNow,
+} from "../../storage/file/atomic-file.ts";
 import { beginAfter, endAfter } from "../../storage/file/clean-end.ts";
 import { DirectoryRemoval } from "../../storage/file/directory-removal.ts";
 import { JournalFile } from "../../storage/file/journal-file.ts";
@@ -23,7 +27,6 @@ import { makeStorage } from "../../storage/make-storage.ts";
 import { RedoLog } from "../../storage/redo/redo-log.ts";
 import type { SegmentLimits } from "../../storage/segment/segment-size.ts";
 import { SmallFiles } from "../../storage/small-files.ts";
-import { AssetSealers } from "./asset-sealers.ts";
 import { FileStore } from "./file-store.ts";
 import type { MessageStore } from "./message-store.ts";
 import { Scrubber } from "./scrubber.ts";
@@ -502,4 +505,53 @@ class FileStores implements Stores {
 function contextOf(place: StreamLocation, consumer?: string): string {
   const stream = `${place.account}/${place.stream}`;
   return consumer === undefined ? stream : `${stream}/${consumer}`;
+}
+
+/**
+ * Creates the sealer for an asset, and stores the asset's wrapped key in its directory. The `SealerSource` defines the key
+ * format.
+ */
+class AssetSealers {
+  readonly #deps: LogDeps;
+  readonly #small: SmallFiles;
+  readonly #source: SealerSource | null;
+
+  constructor(deps: LogDeps, small: SmallFiles, source: SealerSource | null) {
+    this.#deps = deps;
+    this.#small = small;
+    this.#source = source;
+  }
+
+  /**
+   * Returns null for plaintext. `compression` is null for everything but message segments: only those record whether they are sealed.
+   * `isNew`: the asset has no stored configuration yet. Throws DiskError or SealError.
+   */
+  of(
+    directory: string,
+    context: string,
+    compression: "none" | "s2" | null,
+    isNew: () => boolean,
+  ): Sealer | null {
+    if (this.#source === null) {
+      return null;
+    }
+    const deps = this.#deps;
+    return this.#source.sealerFor({
+      context,
+      compression: compression ?? "none",
+      acceptsPlaintext: compression === null,
+      savedKey: readKeyFile(deps, directory),
+      saveKey: (key) => {
+        const path = `${directory}/${keyName}`;
+        if (isNew()) {
+          // The asset is not acknowledged until its configuration is durable, and the journal holds that after this key.
+          this.#small.replaceSync(path, key);
+        } else {
+          replaceFileNow(deps, directory, keyName, key);
+          this.#small.renew(path, key);
+        }
+        writeKeyCopy(deps, directory, key);
+      },
+    });
+  }
 }

@@ -1,8 +1,8 @@
-// Serializes the parts of a message index as a sequence of opaque byte arrays, and parses them again. The enclosing file's
-// checksums detect damage.
+// Holds the state of a message index, and serializes the parts of the index as a sequence of opaque byte arrays. The enclosing
+// file's checksums detect damage.
 
 import type { SubjectTreeDump } from "../../subjects/subject-tree.ts";
-import { IndexState } from "./index-state.ts";
+import type { StoreState } from "./message-store.ts";
 
 export interface IndexParts {
   readonly state: Uint8Array;
@@ -21,6 +21,64 @@ export interface IndexSource {
 const magic = 0x3158494d;
 /** A part with a greater length is invalid. */
 const maxBytes = 2 ** 32;
+
+/** The persisted fields, in their serialized order. */
+const fields = [
+  "messages",
+  "bytes",
+  "firstSequence",
+  "lastSequence",
+  "firstTimeMicros",
+  "firstRestNanos",
+  "lastTimeMicros",
+  "lastRestNanos",
+] as const;
+
+/**
+ * Holds a store's state, which is updated in place so that a reference always shows current values. Only the message index writes
+ * it.
+ */
+export class IndexState implements StoreState {
+  static readonly dumpBytes: number = fields.length * 8;
+
+  messages = 0;
+  bytes = 0;
+  firstSequence: number;
+  lastSequence: number;
+  firstTimeMicros = 0;
+  firstRestNanos = 0;
+  lastTimeMicros = 0;
+  lastRestNanos = 0;
+  subjects = 0;
+  deleted = 0;
+
+  constructor(firstSequence: number) {
+    this.firstSequence = firstSequence;
+    this.lastSequence = firstSequence - 1;
+  }
+
+  dump(): Uint8Array {
+    const bytes = new Uint8Array(IndexState.dumpBytes);
+    const view = new DataView(bytes.buffer);
+    for (const [index, field] of fields.entries()) {
+      view.setFloat64(index * 8, this[field], true);
+    }
+    return bytes;
+  }
+
+  /** Returns false if the values are not a valid state. */
+  load(bytes: Uint8Array): boolean {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    for (const [index, field] of fields.entries()) {
+      const value = view.getFloat64(index * 8, true);
+      if (!Number.isSafeInteger(value) || value < 0) {
+        return false;
+      }
+      this[field] = value;
+    }
+    return this.firstSequence <= this.lastSequence + 1;
+  }
+}
 
 export function writeIndex(parts: IndexParts): readonly Uint8Array[] {
   const { root, size, freeWords, pages } = parts.subjects;

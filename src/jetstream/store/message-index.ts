@@ -7,8 +7,7 @@ import { SequenceSet } from "../../base/sequence-set.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { SubjectTree } from "../../subjects/subject-tree.ts";
 import { CountCache } from "./count-cache.ts";
-import { type IndexSource, readIndex, writeIndex } from "./index-dump.ts";
-import { IndexState } from "./index-state.ts";
+import { type IndexSource, IndexState, readIndex, writeIndex } from "./index-dump.ts";
 import {
   type MessageContent,
   messageTag,
@@ -16,9 +15,7 @@ import {
   type SubjectTotals,
 } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
-import { addRestored, firstPossible, lastPossible } from "./subject-bounds.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
-import { VisitedTotals } from "./visited-totals.ts";
 
 /** Following one back link costs as much as scanning this many consecutive messages. */
 const hopCost = 5;
@@ -45,10 +42,15 @@ export const unknownNeighbour: number = -1;
 
 const tags: readonly number[] = Object.values(messageTag);
 
+/** After this many subjects, the attempt to narrow a search is abandoned. */
+const maxBounds = 4096;
+
+type EachEntry = (visit: (entry: number) => boolean) => void;
+
 export class MessageIndex {
   readonly state: IndexState;
   /**
-   * A second index that is being built from the stored messages (index-recount.ts). It is discarded when a change invalidates it.
+   * A second index that is being built from the stored messages (file-integrity.ts). It is discarded when a change invalidates it.
    */
   recount: MessageIndex | null = null;
   /** Messages that became unreadable after they were counted. The subject totals and the byte count still include them. */
@@ -608,5 +610,96 @@ export class MessageIndex {
       count += found;
     }
     return count;
+  }
+}
+
+/** Returns the lowest sequence at or after `from` that one of the subjects may have, or 0 if there is none. */
+function firstPossible(subjects: SubjectTree, each: EachEntry, from: number): number {
+  let lowest = 0;
+  let left = maxBounds;
+  each((entry) => {
+    left--;
+    if (subjects.last(entry) >= from) {
+      const first = Math.max(subjects.first(entry), from);
+      lowest = lowest === 0 ? first : Math.min(lowest, first);
+    }
+    if (left === 0) {
+      lowest = from;
+    }
+    return left > 0 && lowest !== from;
+  });
+  return lowest;
+}
+
+/** Returns the highest sequence at or before `upTo` that one of the subjects may have, or 0 if there is none. */
+function lastPossible(subjects: SubjectTree, each: EachEntry, upTo: number): number {
+  let highest = 0;
+  let left = maxBounds;
+  each((entry) => {
+    left--;
+    if (subjects.first(entry) <= upTo) {
+      highest = Math.max(highest, Math.min(subjects.last(entry), upTo));
+    }
+    if (left === 0) {
+      highest = upTo;
+    }
+    return left > 0 && highest !== upTo;
+  });
+  return highest;
+}
+
+/** Widens the subject's bounds to include the sequence, and adds `added` to its count. Returns the number of subjects. */
+function addRestored(
+  subjects: SubjectTree,
+  subject: string,
+  sequence: number,
+  added: number,
+): number {
+  const entry = subjects.insert(subject);
+  const messages = subjects.messages(entry);
+  const first = messages === 0 ? sequence : subjects.first(entry);
+  const last = messages === 0 ? sequence : subjects.last(entry);
+  // A stale value is only a bound, so a sequence beyond it is exact.
+  const isFirstStale = messages > 0 && subjects.isFirstStale(entry) && sequence >= first;
+  const isLastStale = messages > 0 && subjects.isLastStale(entry) && sequence <= last;
+  subjects.set(entry, messages + added, Math.min(first, sequence), Math.max(last, sequence));
+  subjects.setStale(entry, isFirstStale, isLastStale);
+  return subjects.size;
+}
+
+/** Provides a subject's totals during an iteration. Stale first and last sequences are resolved only when they are accessed. */
+class VisitedTotals implements SubjectTotals {
+  readonly #subjects: SubjectTree;
+  readonly #settle: (entry: number, subject: string) => void;
+  #entry = 0;
+  #subject = "";
+
+  constructor(subjects: SubjectTree, settle: (entry: number, subject: string) => void) {
+    this.#subjects = subjects;
+    this.#settle = settle;
+  }
+
+  visit(entry: number, subject: string): this {
+    this.#entry = entry;
+    this.#subject = subject;
+    return this;
+  }
+
+  get messages(): number {
+    return this.#subjects.messages(this.#entry);
+  }
+
+  get first(): number {
+    if (this.#subjects.isFirstStale(this.#entry)) {
+      this.#settle(this.#entry, this.#subject);
+    }
+    return this.#subjects.first(this.#entry);
+  }
+
+  get last(): number {
+    if (this.#subjects.isLastStale(this.#entry)) {
+      this.#settle(this.#entry, this.#subject);
+    }
+    return this.#subjects.last(this.#entry);
   }
 }

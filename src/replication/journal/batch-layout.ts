@@ -12,14 +12,15 @@
 import { assert } from "../../base/assert.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import type { Entry } from "../../raft/entry.ts";
+import { type Entry, readMembers, type SnapshotPoint, writeMembers } from "../../raft/entry.ts";
+import type { SavedState } from "../../raft/member-store.ts";
+import type { MemberId } from "../../raft/members.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import type { RecordChecksum } from "../../storage/log/record-checksum.ts";
-import { type GroupSummary, readSummary, writeSummary } from "./group-summary.ts";
-import { countEmptySectors, sectorBytes } from "./sectors.ts";
 
 export const batchKind = { head: 1, entry: 2, filler: 3, tail: 4 } as const;
 
+export const sectorBytes = 512;
 const contentAt = 5;
 const checksumBytes = 8;
 const recordOverhead: number = contentAt + checksumBytes;
@@ -31,6 +32,23 @@ const fillerByte = 0xa5;
 const trialUnit = 2 ** 24;
 /** The bytes of an entry of this size are written from the log itself, and not copied into the batch. */
 const minBorrowedBytes = 16 * 1024;
+
+/**
+ * A group's Raft state except the entries. It is stored twice per batch, so that one bad sector cannot lose a vote, a snapshot
+ * point or the position of the log's end.
+ */
+export interface GroupSummary {
+  readonly group: string;
+  /** The local replica's ID, or `noMember` if the replica was removed. */
+  readonly member: MemberId;
+  readonly state: SavedState;
+  readonly marker: SnapshotPoint;
+  /** True if this batch holds all entries after the snapshot point, so that the group needs no earlier batch. */
+  readonly isComplete: boolean;
+  /** The end of the log after this batch. */
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+}
 
 export interface BatchHead {
   readonly length: number;
@@ -239,4 +257,65 @@ export function readEntry(content: Uint8Array): BatchEntry {
   assert(!reader.isBroken, "a journal record has a valid checksum but cannot be decoded");
   const bytes = content.subarray(content.length - reader.bytesLeft);
   return { summary, previousTerm, entry: { index, term, kind, bytes } };
+}
+
+function writeSummary(writer: VarintWriter, summary: GroupSummary): void {
+  const { state, marker } = summary;
+  writer.text(summary.group);
+  writer.text(summary.member);
+  writer.number(state.term);
+  writer.text(state.vote);
+  writer.number(state.lostTerm);
+  writer.number(marker.index);
+  writer.number(marker.term);
+  writeMembers(writer, marker.members);
+  writer.byte(summary.isComplete ? 1 : 0);
+  writer.number(summary.lastIndex);
+  writer.number(summary.lastTerm);
+}
+
+function readSummary(reader: VarintReader): GroupSummary {
+  return {
+    group: reader.text(),
+    member: reader.text() as MemberId,
+    state: { term: reader.number(), vote: reader.text() as MemberId, lostTerm: reader.number() },
+    marker: { index: reader.number(), term: reader.number(), members: readMembers(reader) },
+    isComplete: reader.byte() === 1,
+    lastIndex: reader.number(),
+    lastTerm: reader.number(),
+  };
+}
+
+/**
+ * Counts the sectors whose share of the concatenated parts is all zeros. `origin` is the file offset of the first part. A disk
+ * writes a sector completely or not at all, and an unwritten one reads as zeros, so the count distinguishes a torn write from
+ * damage.
+ */
+export function countEmptySectors(parts: readonly Uint8Array[], origin: number): number {
+  let count = 0;
+  let left = sectorBytes - (origin % sectorBytes);
+  // Null while no byte of the current sector has been seen.
+  let isZero: boolean | null = null;
+  for (const part of parts) {
+    for (let at = 0; at < part.length; ) {
+      const length = Math.min(left, part.length - at) | 0;
+      isZero = isZero !== false && isEmpty(part, at, at + length);
+      at += length;
+      left -= length;
+      if (left === 0) {
+        count += isZero ? 1 : 0;
+        isZero = null;
+        left = sectorBytes;
+      }
+    }
+  }
+  return count + (isZero === true ? 1 : 0);
+}
+
+export function isEmpty(bytes: Uint8Array, from: number, to: number): boolean {
+  let at = from;
+  while (at < to && bytes[at] === 0) {
+    at++;
+  }
+  return at >= to;
 }

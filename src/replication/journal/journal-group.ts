@@ -5,10 +5,15 @@ import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedState } from "../../raft/member-store.ts";
 import type { MemberId } from "../../raft/members.ts";
 import type { EntryRun, GroupPart } from "./batch-layout.ts";
-import { GroupPosition } from "./group-position.ts";
 
 /** The approximate size of a group's summary in a batch. */
 const summaryBytes = 256;
+
+interface Span {
+  readonly segment: number;
+  /** The lowest index that was written to this segment. */
+  first: number;
+}
 
 export class JournalGroup {
   readonly name: string;
@@ -91,5 +96,41 @@ export class JournalGroup {
       lastTerm: this.#lastTerm,
     };
     return { summary, runs };
+  }
+}
+
+/** Tracks the oldest journal segment that a group still needs. */
+export class GroupPosition {
+  #spans: Span[] = [];
+  #lastSegment = 0;
+
+  /**
+   * Records a write. `first` is its lowest index, or infinity if it has no entries. `isComplete` means that it supersedes all
+   * earlier writes.
+   */
+  wrote(segment: number, first: number, isComplete: boolean): void {
+    if (isComplete) {
+      this.#spans = [];
+    }
+    this.#lastSegment = segment;
+    const last = this.#spans.at(-1);
+    if (last?.segment === segment) {
+      last.first = Math.min(last.first, first);
+    } else if (first < Number.POSITIVE_INFINITY) {
+      this.#spans.push({ segment, first });
+    }
+  }
+
+  /**
+   * Returns the segment with the first entry after the snapshot point or, if the log is empty, with the group's latest summary.
+   */
+  neededFrom(markedIndex: number, lastIndex: number): number {
+    while ((this.#spans[1]?.first ?? Number.POSITIVE_INFINITY) <= markedIndex + 1) {
+      this.#spans.shift();
+    }
+    if (lastIndex <= markedIndex) {
+      this.#spans = [];
+    }
+    return this.#spans[0]?.segment ?? this.#lastSegment;
   }
 }

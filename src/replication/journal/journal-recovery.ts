@@ -2,11 +2,14 @@
 // damage, which is reported for each group it may affect.
 
 import { ServerError } from "../../base/server-error.ts";
+import { decodeMembers, type Entry, entryKind, noBytes } from "../../raft/entry.ts";
+import { RaftLog } from "../../raft/log.ts";
+import type { SavedMember } from "../../raft/member-store.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import { readAll } from "../../storage/file/open-files.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
-import type { BatchEntry } from "./batch-layout.ts";
-import { GroupHistory } from "./group-history.ts";
+import { type BatchEntry, type GroupSummary, isEmpty, sectorBytes } from "./batch-layout.ts";
+import { GroupPosition } from "./journal-group.ts";
 import {
   readSegmentHead,
   type SegmentHead,
@@ -14,7 +17,6 @@ import {
   segmentName,
   segmentNumbers,
 } from "./journal-segment.ts";
-import { isEmpty, sectorBytes } from "./sectors.ts";
 import { type FoundBatch, SegmentWalk } from "./segment-walk.ts";
 import { readWatermark, type Watermark, watermarkPath } from "./watermark.ts";
 
@@ -226,4 +228,112 @@ function isUnwritten(bytes: Uint8Array): boolean {
 
 function isUnfinished({ isClosed, isDamaged }: FoundBatch): boolean {
   return !isClosed || isDamaged;
+}
+
+interface Step {
+  readonly summary: GroupSummary;
+  readonly entries: readonly BatchEntry[];
+}
+
+/**
+ * Rebuilds one group's log from its records in the journal. Later records reveal gaps: each entry carries the term of the
+ * previous entry, and each batch records where the log ended.
+ */
+class GroupHistory {
+  readonly place: GroupPosition = new GroupPosition();
+  #steps: Step[] = [];
+  #log: RaftLog = new RaftLog();
+  /** True if the end of the log could not be reconstructed. */
+  #isBroken = false;
+  /** A later batch is missing. It may have held a higher term, a vote or more entries of this group. */
+  mayBeStale = false;
+
+  /** Adds the group's part of a batch that is stored in `segment`. */
+  add(summary: GroupSummary, entries: readonly BatchEntry[], segment: number): void {
+    this.mayBeStale = false;
+    if (summary.isComplete) {
+      this.#steps = [];
+    }
+    this.#steps.push({ summary, entries });
+    const first = entries.reduce((min, { entry }) => Math.min(min, entry.index), Infinity);
+    this.place.wrote(segment, first, summary.isComplete);
+  }
+
+  get last(): GroupSummary | null {
+    return this.#steps.at(-1)?.summary ?? null;
+  }
+
+  /** Returns the rebuilt state, or null if the group has no records. */
+  restore(): SavedMember | null {
+    const { last } = this;
+    if (last === null) {
+      return null;
+    }
+    // Skip compacted entries, whose segments may already have been deleted.
+    const { marker, state } = last;
+    this.#log = new RaftLog(marker);
+    this.#isBroken = false;
+    for (const { summary, entries } of this.#steps) {
+      for (const found of entries) {
+        if (found.entry.index > marker.index) {
+          this.#put(found);
+        }
+      }
+      if (summary.lastIndex >= marker.index) {
+        this.#end(summary);
+      }
+    }
+    return {
+      state: this.#isBroken ? { ...state, lostTerm: state.term } : state,
+      log: this.#log,
+    };
+  }
+
+  #put({ entry, previousTerm }: BatchEntry): void {
+    const log = this.#log;
+    const known = log.at(entry.index);
+    if (known?.term === entry.term) {
+      if (known.kind === entryKind.damaged && isReadable(entry)) {
+        log.repair(entry);
+      }
+      return;
+    }
+    if (known !== undefined) {
+      log.cut(entry.index);
+    }
+    if (this.#reaches(entry.index - 1, previousTerm)) {
+      log.append(isReadable(entry) ? entry : damagedAt(entry.index, entry.term));
+    }
+  }
+
+  #end({ lastIndex, lastTerm }: GroupSummary): void {
+    if (this.#log.lastIndex > lastIndex) {
+      this.#log.cut(lastIndex + 1);
+    }
+    this.#isBroken = !this.#reaches(lastIndex, lastTerm);
+  }
+
+  /**
+   * Extends the log to `index` with damaged placeholders, if its last term is `term`. One leader's entries are consecutive, so a
+   * gap between two entries of a term has that term too. Returns false if the terms differ, because the terms in the gap are then
+   * unknown.
+   */
+  #reaches(index: number, term: number): boolean {
+    const log = this.#log;
+    const isKnown = log.lastTerm === term;
+    while (isKnown && log.lastIndex < index) {
+      log.append(damagedAt(log.lastIndex + 1, term));
+    }
+    return isKnown;
+  }
+}
+
+function isReadable({ kind, bytes }: Entry): boolean {
+  return (
+    kind !== entryKind.damaged && (kind !== entryKind.members || decodeMembers(bytes) !== null)
+  );
+}
+
+function damagedAt(index: number, term: number): Entry {
+  return { index, term, kind: entryKind.damaged, bytes: noBytes };
 }

@@ -16,7 +16,6 @@ import { BatchWriter } from "./batch-layout.ts";
 import { JournalGroup } from "./journal-group.ts";
 import { type FoundJournal, recoverJournal } from "./journal-recovery.ts";
 import { encodeSegmentHead, segmentName } from "./journal-segment.ts";
-import { lastSegmentToFree } from "./rewrite-plan.ts";
 import { type Watermark, WatermarkFile, watermarkPath } from "./watermark.ts";
 
 /** A new segment is started when the current one reaches this size. */
@@ -31,6 +30,8 @@ const minFreedBytes = 2 * 1024 * 1024;
  */
 const maxBufferBytes = 1024 * 1024;
 const maxBusyBytes = 16 * 1024 * 1024;
+/** A rewrite must free at least this many times the bytes that it writes. */
+const minGain = 4;
 const ownerLength = 12;
 /** The last segment is extended sparsely by this much beyond its content. The amount doubles with each extension. */
 const minReserveBytes = 32 * 1024;
@@ -519,4 +520,44 @@ export class Journal {
       this.#owner.onFailed(reason);
     }
   }
+}
+
+interface SegmentSize {
+  readonly number: number;
+  readonly bytes: number;
+}
+
+interface GroupNeed {
+  /** The oldest segment that the group needs. */
+  readonly neededFrom: number;
+  readonly rewriteBytes: number;
+}
+
+/**
+ * Returns the number of the newest segment that is worth freeing together with all older ones, by rewriting the logs of the groups
+ * that still need them. Returns 0 if there is none. `segments` are in ascending order.
+ */
+function lastSegmentToFree(
+  segments: readonly SegmentSize[],
+  groups: Iterable<GroupNeed>,
+  minBytes: number,
+): number {
+  const costs = new Map<number, number>();
+  for (const { neededFrom, rewriteBytes } of groups) {
+    costs.set(neededFrom, (costs.get(neededFrom) ?? 0) + rewriteBytes);
+  }
+  let last = 0;
+  let freed = 0;
+  let cost = 0;
+  for (const { number, bytes } of segments) {
+    freed += bytes;
+    cost += costs.get(number) ?? 0;
+    if (freed >= minBytes && freed >= cost * minGain) {
+      // Later segments must pay for their own rewrites.
+      last = number;
+      freed = 0;
+      cost = 0;
+    }
+  }
+  return last;
 }

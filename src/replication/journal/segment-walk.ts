@@ -7,12 +7,14 @@ import {
   type BatchHead,
   batchKind,
   contentOf,
+  countEmptySectors,
+  isEmpty,
   minRecordBytes,
   readEntry,
   readHead,
+  sectorBytes,
 } from "./batch-layout.ts";
 import { segmentHeadBytes } from "./journal-segment.ts";
-import { countEmptySectors, isEmpty, sectorBytes } from "./sectors.ts";
 
 export interface FoundBatch {
   /** The file offset of the batch; an estimate if it is damaged. */

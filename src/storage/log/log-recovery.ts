@@ -1,22 +1,21 @@
 // Recovers a log from disk: finds its segments, the real end of the last one, the live messages and any damage. It truncates only
 // an unacknowledged tail, and never deletes damaged data.
 
-import type { SequenceSet } from "../../base/sequence-set.ts";
+import { SequenceSet } from "../../base/sequence-set.ts";
 import type { Sealer } from "../crypto/sealing.ts";
-import { type RewrittenTail, rewriteTail } from "../log-tail.ts";
+import { type LogPosition, markAt, type RewrittenTail, rewriteTail } from "../log-tail.ts";
 import { Segment } from "../segment/segment.ts";
+import { decodeFooter } from "../segment/segment-footer.ts";
 import { encodeHeader, headerBytes } from "../segment/segment-header.ts";
 import { SegmentList } from "../segment/segment-list.ts";
 import { SegmentReader } from "../segment/segment-reader.ts";
-import { SegmentTable } from "../segment/segment-table.ts";
-import { TableBuilder } from "../segment/table-builder.ts";
+import { SegmentTable, TableBuilder } from "../segment/segment-table.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { type FoundSegment, findSalt, findSegments } from "./log-files.ts";
 import { LogWalk, type RecoveryVisitor, type WalkRules } from "./log-walk.ts";
-import { fieldOffset, readUint64, recordKind } from "./record.ts";
+import { fieldOffset, readUint64, recordKind, recordOverhead, relaxedMark } from "./record.ts";
 import { type RecordVisitor, walkRecords } from "./record-walk.ts";
-import { Removals } from "./removals.ts";
-import { TailInspector } from "./tail-inspector.ts";
+import { type ByteRange, isTorn } from "./torn.ts";
 
 /** A segment's state at the time of a checkpoint. */
 export interface SegmentSummary {
@@ -405,4 +404,143 @@ function knownSegment(file: FoundSegment, known: readonly SegmentSummary[]): Seg
 
 function newSalt(deps: LogDeps): bigint {
   return new DataView(deps.random.bytes(8).buffer).getBigUint64(0, true);
+}
+
+/** Accumulates tombstones into a set of removed sequences and a sequence below which all messages are removed. */
+class Removals {
+  readonly removed: SequenceSet = new SequenceSet();
+  below = 0;
+
+  /** Adds the removals in a record. Records without tombstones are ignored. */
+  note(bytes: Uint8Array, view: DataView, at: number): void {
+    const kind = bytes[at + fieldOffset.kind];
+    const sequence = readUint64(view, at + fieldOffset.sequence);
+    if (kind === recordKind.removed) {
+      this.removed.addRange(sequence, readUint64(view, at + fieldOffset.timeMicros));
+    } else if (kind === recordKind.removedBelow) {
+      this.below = Math.max(this.below, sequence);
+    } else if (kind === recordKind.footer) {
+      // A footer repeats its segment's tombstones, which may have become unreadable.
+      const end = at + view.getUint32(at + fieldOffset.length, true);
+      const footer = decodeFooter(bytes.subarray(at, end), at);
+      this.addAll(footer?.removed ?? null, footer?.removedBelow ?? 0);
+    }
+  }
+
+  addAll(removed: SequenceSet | null, below: number): void {
+    removed?.eachRun((first, last) => {
+      this.removed.addRange(first, last);
+      return true;
+    });
+    this.below = Math.max(this.below, below);
+  }
+}
+
+interface DamagedStretch extends ByteRange {
+  /** The start of the unfinished atomic batch that precedes this range, or -1 if there is none. */
+  readonly openStart: number;
+}
+
+/**
+ * Finds the real end of a log. After a power failure, any parts of the batch in flight may be on disk; that batch was never
+ * acknowledged and is truncated. Damage to data that was completely written is different, and is never truncated.
+ */
+class TailInspector implements RecordVisitor {
+  readonly #segment: number;
+  readonly #reader: SegmentReader;
+  readonly #openTag: number;
+  /** The file offset of the scanned bytes. */
+  readonly #origin: number;
+  readonly #damaged: DamagedStretch[] = [];
+  /** The position in the last sync marker, or null if there is none. */
+  mark: LogPosition | null = null;
+  /** Everything before this offset was durable. */
+  #durablePosition: number;
+  /** The mode in the last sync marker, or the log's current mode until one is found. */
+  #isRelaxed: boolean;
+  #openStart = -1;
+  /** The start of an atomic batch that is interrupted by damage, and the start of that damage; -1 if there is none. */
+  #brokenStart = -1;
+  #brokenAt = -1;
+
+  /** A message with `openTag` must be followed by another. A run of such messages at the end of the log is discarded. */
+  constructor(
+    segment: number,
+    reader: SegmentReader,
+    promise: { readonly openTag: number; readonly isRelaxed: boolean },
+    origin: number,
+  ) {
+    this.#isRelaxed = promise.isRelaxed;
+    this.#segment = segment;
+    this.#reader = reader;
+    this.#openTag = promise.openTag;
+    this.#origin = origin;
+    this.#durablePosition = origin;
+  }
+
+  record(bytes: Uint8Array, view: DataView, at: number): void {
+    const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, place) => {
+      this.#inner(inner, innerView, place, at);
+    });
+    if (!isOpen) {
+      this.damaged(bytes, view, at, at + view.getUint32(at, true));
+    }
+  }
+
+  damaged(_bytes: Uint8Array, _view: DataView, from: number, to: number): void {
+    this.#damaged.push({ from, to, openStart: this.#openStart });
+    if (this.#openStart >= 0) {
+      this.#brokenStart = this.#openStart;
+      this.#brokenAt = from;
+    }
+    this.#openStart = -1;
+  }
+
+  /** Returns the file offset at which to truncate, or -1 to keep the whole file. `bytes` are the scanned bytes. */
+  cut(bytes: Uint8Array): number {
+    const torn = this.#isRelaxed
+      ? undefined
+      : this.#damaged.find(
+          (stretch) =>
+            stretch.from + this.#origin >= this.#durablePosition &&
+            isTorn(bytes, stretch, this.#origin, recordOverhead, () =>
+              this.#reader.isSoundButLength(bytes, stretch.from, stretch.to),
+            ),
+        );
+    const own = this.#isBroken ? this.#brokenStart : this.#openStart;
+    const open = torn === undefined ? own : torn.openStart;
+    if (open >= 0) {
+      return this.#origin + open;
+    }
+    return torn === undefined ? -1 : this.#origin + torn.from;
+  }
+
+  /**
+   * True if damage after the durable position interrupts an atomic batch. A relaxed log can keep such a batch's start without its
+   * end.
+   */
+  get #isBroken(): boolean {
+    const isOld = this.#brokenAt + this.#origin < this.#durablePosition;
+    return this.#brokenStart >= 0 && this.#isRelaxed && !isOld;
+  }
+
+  #inner(bytes: Uint8Array, view: DataView, at: number, outer: number): void {
+    const kind = bytes[at + fieldOffset.kind];
+    const tags = bytes[at + fieldOffset.tags] ?? 0;
+    const mark = markAt(bytes, view, at);
+    if (mark !== null) {
+      this.mark = mark;
+      this.#durablePosition = mark.segment === this.#segment ? mark.place : this.#origin;
+      this.#isRelaxed = (tags & relaxedMark) !== 0;
+    } else if (kind === recordKind.message || kind === recordKind.erased) {
+      const isOpen = (tags & this.#openTag) !== 0;
+      if (!isOpen) {
+        this.#openStart = -1;
+      } else if (this.#openStart < 0) {
+        // Start at the interrupted batch; otherwise truncation would leave it at the end of the log.
+        this.#openStart = this.#isBroken ? this.#brokenStart : outer;
+      }
+      this.#brokenStart = -1;
+    }
+  }
 }

@@ -19,8 +19,7 @@ import { type ErasingLog, type ErasureResult, LogErasing } from "./log-erasing.t
 import type { LogCheckpoint } from "./log-recovery.ts";
 import { LogSync } from "./log-sync.ts";
 import { type LogEnd, LogWriter } from "./log-writer.ts";
-import { PendingRemovals } from "./pending-removals.ts";
-import type { RecordContent } from "./record.ts";
+import { type RecordContent, recordKind } from "./record.ts";
 import { WriteAhead } from "./write-ahead.ts";
 
 /** The approximate memory use of a log's objects. */
@@ -676,5 +675,53 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       cache.remove(segment.table);
     }
     files.close(segment.path);
+  }
+}
+
+/**
+ * Collects a log's unwritten removals, as ranges of sequences and a new first sequence, and turns them into tombstone records.
+ * The log decides when they are written.
+ */
+class PendingRemovals {
+  /** Alternating first and last sequences of the ranges. */
+  #runs: number[] = [];
+  #below = 0;
+
+  add(sequence: number): void {
+    const runs = this.#runs;
+    const last = runs.length - 1;
+    if (last > 0 && runs[last] === sequence - 1) {
+      runs[last] = sequence;
+    } else {
+      runs.push(sequence, sequence);
+    }
+  }
+
+  addRange(first: number, last: number): void {
+    this.#runs.push(first, last);
+  }
+
+  addBelow(first: number): void {
+    this.#below = Math.max(this.#below, first);
+  }
+
+  /** Appends the tombstones to the writer and records them in the segment's state. */
+  write(writer: LogWriter, segment: Segment): void {
+    const runs = this.#runs;
+    for (let at = 0; at < runs.length; at += 2) {
+      const first = runs[at] ?? 0;
+      const last = runs[at + 1] ?? 0;
+      if (last >= this.#below) {
+        writer.change(recordKind.removed, first, last);
+        segment.noteRemoved(first, last);
+      }
+    }
+    if (runs.length > 0) {
+      this.#runs = [];
+    }
+    if (this.#below > segment.removedBelow) {
+      writer.change(recordKind.removedBelow, this.#below, 0);
+      segment.removedBelow = this.#below;
+    }
   }
 }

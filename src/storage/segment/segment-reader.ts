@@ -5,8 +5,7 @@ import { Block, blockBytes } from "../block/block.ts";
 import type { BlockBuffers } from "../block/block-buffers.ts";
 import { maxSingleReadBytes, type Records } from "../block/single-record.ts";
 import { openUnencrypted } from "../crypto/asset-sealer.ts";
-import type { Sealer } from "../crypto/sealing.ts";
-import { SealError } from "../crypto/sealing.ts";
+import { SealError, type Sealer } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import {
   checksumBytes,
@@ -19,8 +18,7 @@ import { type RecordVisitor, walkRecords } from "../log/record-walk.ts";
 import type { Segment } from "./segment.ts";
 import { decodeFooter, footerTailBytes, type SegmentFooter } from "./segment-footer.ts";
 import { headerBytes } from "./segment-header.ts";
-import { SegmentTable } from "./segment-table.ts";
-import { TableBuilder } from "./table-builder.ts";
+import { SegmentTable, TableBuilder } from "./segment-table.ts";
 
 export type RecordVisit = (bytes: Uint8Array, view: DataView, at: number) => void;
 

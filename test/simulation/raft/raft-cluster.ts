@@ -4,12 +4,12 @@
 import { unreachable } from "../../../src/base/assert.ts";
 import type { IntegerSource } from "../../../src/base/ids.ts";
 import { VarintWriter } from "../../../src/formats/varint-writer.ts";
-import type { Action } from "../../../src/raft/action.ts";
 import { RaftLog } from "../../../src/raft/log.ts";
 import { noState } from "../../../src/raft/member-store.ts";
 import type { MemberId } from "../../../src/raft/members.ts";
 import type { Message } from "../../../src/raft/message.ts";
 import { readMessage, writeMessage } from "../../../src/raft/message-layout.ts";
+import type { Action } from "../../../src/raft/outbox.ts";
 import type { RaftNode } from "../../../src/raft/raft-node.ts";
 import { RaftChecker } from "./raft-checker.ts";
 import { appliedTo, RaftStation } from "./raft-station.ts";

@@ -1,8 +1,8 @@
 // Simulates one Raft group from a seed. Random faults occur for a while, and after they stop the group must make progress.
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
-import type { Action } from "../../../src/raft/action.ts";
 import { allOf, type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
+import type { Action } from "../../../src/raft/outbox.ts";
 import type { RaftNode } from "../../../src/raft/raft-node.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { RaftCluster } from "./raft-cluster.ts";

@@ -23,10 +23,10 @@
 //   compact 1                      drop the log entries that the state already covers
 
 import { utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
-import type { Action } from "../../../src/raft/action.ts";
 import { decodeMembers, type Entry, entryKind } from "../../../src/raft/entry.ts";
 import { type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
 import { readMessage } from "../../../src/raft/message-layout.ts";
+import type { Action } from "../../../src/raft/outbox.ts";
 import { type Letter, RaftCluster } from "./raft-cluster.ts";
 import type { RaftStation } from "./raft-station.ts";
 

@@ -15,7 +15,7 @@ import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
 import { ConsumerRecorder } from "../../../../src/jetstream/replica/consumer-recorder.ts";
 import { ConsumerReplica } from "../../../../src/jetstream/replica/consumer-replica.ts";
 import { readEntry } from "../../../../src/jetstream/replica/entry-reader.ts";
-import { MemoryJournal } from "../../../../src/jetstream/store/memory-journal.ts";
+import { MemoryJournal } from "../../../../src/jetstream/store/memory-stores.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { consumerDifference } from "../../../support/jetstream/consumer-difference.ts";
 import { FakeAccountClient, type Heard } from "../../../support/jetstream/fake-account-client.ts";

@@ -12,7 +12,7 @@ import {
 import type { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
 import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
-import { MemoryJournal } from "../../../../src/jetstream/store/memory-journal.ts";
+import { MemoryJournal } from "../../../../src/jetstream/store/memory-stores.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { headerEntries, statusOf } from "../../../../src/protocol/headers.ts";
 import { followedConsumer } from "../../../support/jetstream/replica-gate.ts";

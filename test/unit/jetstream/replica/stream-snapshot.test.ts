@@ -5,7 +5,7 @@ import { SequenceSet } from "../../../../src/base/sequence-set.ts";
 import { SnapshotReceiver } from "../../../../src/jetstream/replica/snapshot-receiver.ts";
 import { eachEntry, StreamSnapshot } from "../../../../src/jetstream/replica/stream-snapshot.ts";
 import { noMember, noMembers } from "../../../../src/raft/members.ts";
-import { OutgoingSnapshot } from "../../../../src/replication/outgoing-snapshot.ts";
+import { OutgoingSnapshot } from "../../../../src/replication/snapshot-transfers.ts";
 import { endFollowing } from "../../../support/jetstream/replica-gate.ts";
 import { StreamRig } from "../stream/stream-rig.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { ConsumerLedger } from "../../../../../src/jetstream/consumer/state/consumer-ledger.ts";
 import { JournalConsumerStore } from "../../../../../src/jetstream/consumer/state/journal-consumer-store.ts";
-import { MemoryJournal } from "../../../../../src/jetstream/store/memory-journal.ts";
+import { MemoryJournal } from "../../../../../src/jetstream/store/memory-stores.ts";
 
 class Stage {
   now = 1000;

@@ -3,7 +3,7 @@ import {
   maxPositions,
   PositionRing,
   SubjectPositions,
-} from "../../../../src/jetstream/store/subject-positions.ts";
+} from "../../../../src/jetstream/store/message-search.ts";
 
 function ringOf(places: readonly number[]): Float64Array {
   const ring = new PositionRing();

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { MessageDigest } from "../../../../src/jetstream/import/message-digest.ts";
+import { MessageDigest } from "../../../../src/jetstream/import/stream-writer.ts";
 
 function digestOf(bytes: Uint8Array, start = 0, sequence = 1, nanos = 5): string {
   const digest = new MessageDigest();
