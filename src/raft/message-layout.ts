@@ -175,13 +175,13 @@ function readFlag(reader: VarintReader): boolean {
   return value === 1;
 }
 
-function writeMarker(writer: VarintWriter, { index, term, members }: SnapshotPoint): void {
+export function writeMarker(writer: VarintWriter, { index, term, members }: SnapshotPoint): void {
   writer.number(index);
   writer.number(term);
   writeMembers(writer, members);
 }
 
-function readMarker(reader: VarintReader): SnapshotPoint {
+export function readMarker(reader: VarintReader): SnapshotPoint {
   return { index: reader.number(), term: reader.number(), members: readMembers(reader) };
 }
 

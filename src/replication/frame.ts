@@ -4,10 +4,10 @@
 import { ByteTextCache } from "../base/byte-text-cache.ts";
 import { VarintReader } from "../formats/varint-reader.ts";
 import { VarintWriter } from "../formats/varint-writer.ts";
-import { readMembers, type SnapshotPoint, writeMembers } from "../raft/entry.ts";
+import type { SnapshotPoint } from "../raft/entry.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
-import { readMessage, writeMessage } from "../raft/message-layout.ts";
+import { readMarker, readMessage, writeMarker, writeMessage } from "../raft/message-layout.ts";
 
 const frameVersion = 1;
 
@@ -166,9 +166,7 @@ export class FrameWriter {
     if (item.kind === "piece") {
       const { marker, bytes } = item;
       writer.byte(item.isLast ? 1 : 0);
-      writer.number(marker.index);
-      writer.number(marker.term);
-      writeMembers(writer, marker.members);
+      writeMarker(writer, marker);
       writer.range(bytes, 0, bytes.length);
     }
   }
@@ -231,7 +229,7 @@ function readItem(reader: VarintReader, bytes: Uint8Array): FrameItem | null {
         snapshotId: reader.number(),
         piece: reader.number(),
         isLast: reader.byte() === 1,
-        marker: { index: reader.number(), term: reader.number(), members: readMembers(reader) },
+        marker: readMarker(reader),
         bytes: reader.range(),
       };
     case itemKind.question:

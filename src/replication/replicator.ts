@@ -421,14 +421,13 @@ export class Replicator {
 
   #open(): Journal {
     const { storage: deps, directory, sealer, segmentBytes } = this.#options;
-    const journal: Journal = new Journal(
+    return new Journal(
       { deps, directory, sealer, ...(segmentBytes === undefined ? {} : { segmentBytes }) },
       {
         onDurable: (ticket) => this.#onDurable(ticket),
         onFailed: (reason) => this.#onFailed(reason),
       },
     );
-    return journal;
   }
 
   #add(group: ReplicaGroup): ReplicaGroup {

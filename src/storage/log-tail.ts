@@ -3,8 +3,6 @@
 
 import type { LogDeps } from "./log/log-deps.ts";
 import { fieldOffset, readUint64, recordKind } from "./log/record.ts";
-import { walkRecords } from "./log/record-walk.ts";
-import type { Segment } from "./segment/segment.ts";
 import { headerBytes } from "./segment/segment-header.ts";
 import type { SegmentList } from "./segment/segment-list.ts";
 
@@ -32,7 +30,7 @@ export function rewriteTail(
   if (!deps.assets.mayBeUnsynced) {
     return null;
   }
-  const found = mark ?? markBefore(deps, list, known);
+  const found = mark ?? markBefore(list, known);
   const durable = found === null || isBefore(found, known) ? known : found;
   const paths: string[] = [];
   for (const { number, path, end } of list.segments) {
@@ -50,35 +48,18 @@ export function rewriteTail(
 /**
  * Finds the last sync marker in the earlier segments. A log that is rarely synced can fill whole segments without writing one.
  */
-function markBefore(deps: LogDeps, list: SegmentList, known: LogPosition): LogPosition | null {
-  const before = list.segments.filter(({ number }) => number > known.segment).slice(0, -1);
+function markBefore({ segments, reader }: SegmentList, known: LogPosition): LogPosition | null {
+  const before = segments.filter(({ number }) => number > known.segment).slice(0, -1);
   for (const segment of before.reverse()) {
-    const mark = lastMark(deps, list, segment);
+    let mark: LogPosition | null = null;
+    reader.walkOpened(reader.bytes(segment, 0, segment.end), headerBytes, (bytes, view, at) => {
+      mark = markAt(bytes, view, at) ?? mark;
+    });
     if (mark !== null) {
       return mark;
     }
   }
   return null;
-}
-
-function lastMark(
-  { checksum }: LogDeps,
-  { reader }: SegmentList,
-  segment: Segment,
-): LogPosition | null {
-  let mark: LogPosition | null = null;
-  const bytes = reader.bytes(segment, 0, segment.end);
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const range = { start: headerBytes, end: bytes.length };
-  walkRecords(bytes, view, range, reader.salt, checksum, {
-    record: (outer, outerView, at) => {
-      reader.each(outer, outerView, at, (inner, innerView, place) => {
-        mark = markAt(inner, innerView, place) ?? mark;
-      });
-    },
-    damaged: () => undefined,
-  });
-  return mark;
 }
 
 /** Returns the durable position in a sync marker, or null for any other record. */

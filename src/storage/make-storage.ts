@@ -57,12 +57,15 @@ export interface StorageOptions {
   readonly timers: Timers;
   readonly random: Random;
   readonly log: Log;
+  /** The compiled checksum module, from `host.checksumModule`. */
   readonly checksumModule: WebAssembly.Module;
   /** The fastest byte copy that the runtime offers. */
   readonly copyBytes?: CopyBytes;
+  /** 0 is `sync_interval: always`, where durable means synced. Otherwise durable means written, and data is synced at this interval. */
   readonly syncIntervalMillis: number;
   /** The maximum number of concurrent syncs; 0 selects the default. */
   readonly maxConcurrentIo?: number;
+  /** Requests a `commitTurn` call at the end of this turn. It may be called repeatedly. */
   readonly wake: () => void;
   /** Overrides of the size limits, so that tests reach them with little data. */
   readonly segmentLimits?: SegmentLimits;

@@ -3,7 +3,7 @@
 // data is used.
 
 import { failureOf } from "../base/server-error.ts";
-import type { Disk, DiskFile } from "../ports/disk.ts";
+import type { Disk, OnSynced } from "../ports/disk.ts";
 import type { OpenFiles } from "./file/open-files.ts";
 import type { SyncGate } from "./file/sync-gate.ts";
 
@@ -63,38 +63,18 @@ export class Rewriting {
     failureOf(() => this.#disk.syncVolumeNow(directory));
     let left = unsynced.length;
     for (const { path, onFailed } of unsynced) {
-      this.#sync(path, (failure) => {
+      const onSynced: OnSynced = (failure) => {
         if (failure !== null) {
-          onFailed(failure);
+          onFailed(failure.message);
         }
         left--;
         if (left === 0) {
           onDone();
         }
-      });
+      };
+      // The file may be deleted while it waits for its turn.
+      const exists = (): boolean => this.#disk.exists(path);
+      this.#gate.run((onEnded) => this.#files.sync(path, onEnded), onSynced, exists);
     }
-  }
-
-  #sync(path: string, onDone: (failure: string | null) => void): void {
-    this.#gate.enter(() => {
-      const failure = failureOf(() => {
-        // The file has been deleted in the meantime.
-        if (!this.#disk.exists(path)) {
-          this.#gate.leave();
-          onDone(null);
-          return;
-        }
-        const file: DiskFile = this.#files.pin(path);
-        file.sync((failed) => {
-          this.#files.unpin(file);
-          this.#gate.leave();
-          onDone(failed?.message ?? null);
-        });
-      });
-      if (failure !== null) {
-        this.#gate.leave();
-        onDone(failure.message);
-      }
-    });
   }
 }

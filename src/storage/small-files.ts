@@ -7,6 +7,7 @@ import { trampoline } from "../base/lists.ts";
 import { failureOf } from "../base/server-error.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { type OnReplaced, readWhole, replaceFile, replaceUnsynced } from "./file/atomic-file.ts";
+import { directoriesAbove } from "./file/directories.ts";
 import { JournalFile } from "./file/journal-file.ts";
 import { journalPath } from "./file/journal-format.ts";
 import type { LogDeps } from "./log/log-deps.ts";
@@ -392,12 +393,5 @@ export class ByDirectory<Value> {
     for (const path of [...(this.#within.get(directory) ?? [])]) {
       this.delete(path);
     }
-  }
-}
-
-/** Yields the ancestors of a path: "a/b" and "a" for "a/b/c". */
-export function* directoriesAbove(path: string): Generator<string> {
-  for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
-    yield path.slice(0, end);
   }
 }

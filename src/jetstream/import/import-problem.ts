@@ -1,6 +1,7 @@
 // Defines how the import of a nats-server store reports what it cannot read.
 
 import { ServerError } from "../../base/server-error.ts";
+import { FieldReader } from "../api/backup/field-reader.ts";
 
 export interface ImportProblem {
   /** An error means that stored data would be missing after the import. A warning means that nothing is known to be missing. */
@@ -18,4 +19,9 @@ export class UnreadableFileError extends ServerError {
   constructor(message: string) {
     super("import", message);
   }
+}
+
+/** The reader throws UnreadableFileError. `name` identifies the bytes in its message. */
+export function fieldsOf(bytes: Uint8Array, name: string): FieldReader {
+  return new FieldReader(bytes, () => new UnreadableFileError(`${name} is malformed`));
 }

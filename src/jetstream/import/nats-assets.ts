@@ -5,7 +5,6 @@ import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { type JsonMap, type JsonValue, parseJsonText } from "../../formats/exact-json.ts";
 import { DecodeState, type Kind, timeNanos } from "../../formats/json-kinds.ts";
-import { BackupError } from "../api/backup/backup-error.ts";
 import { readConsumerState } from "../api/backup/consumer-record.ts";
 import { type Metadata, requiredLevelOf } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
@@ -18,8 +17,7 @@ import { apiLevel } from "../engine-settings.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { checkStreamConfig } from "../stream/config/stream-config-check.ts";
 import { type StreamDescription, streamConfigKind } from "../stream/config/stream-config-json.ts";
-import { FieldReader } from "./field-reader.ts";
-import { type Report, UnreadableFileError } from "./import-problem.ts";
+import { fieldsOf, type Report, UnreadableFileError } from "./import-problem.ts";
 import type { NatsFiles } from "./nats-files.ts";
 
 const metaName = "meta.inf";
@@ -60,15 +58,9 @@ export function readConsumerDescription(
 /** Returns null if the consumer has not stored any state. */
 export function readState(files: NatsFiles): ConsumerBackup | null {
   const bytes = files.has(stateName) ? files.read(stateName) : null;
-  try {
-    return bytes === null || bytes.length === 0
-      ? null
-      : readConsumerState("", files.decrypted(stateName, bytes));
-  } catch (failure) {
-    throw failure instanceof BackupError
-      ? new UnreadableFileError(`${stateName} is malformed`)
-      : failure;
-  }
+  return bytes === null || bytes.length === 0
+    ? null
+    : readConsumerState(fieldsOf(files.decrypted(stateName, bytes), stateName));
 }
 
 /**
@@ -79,7 +71,7 @@ export function readSourcePositions(files: NatsFiles): readonly unknown[] | null
   if (!files.has(sourcesName)) {
     return null;
   }
-  const reader = new FieldReader(files.read(sourcesName), sourcesName);
+  const reader = fieldsOf(files.read(sourcesName), sourcesName);
   if (reader.byte() !== 1) {
     throw reader.malformed();
   }

@@ -9,8 +9,7 @@ import { decodeS2 } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
-import { FieldReader } from "./field-reader.ts";
-import { type Report, UnreadableFileError } from "./import-problem.ts";
+import { fieldsOf, type Report, UnreadableFileError } from "./import-problem.ts";
 import type { Assigned, AssignedStream, Assignments } from "./inventory.ts";
 import { consumerConfigOf, createdAt, jsonIn, objectIn, streamConfigOf } from "./nats-assets.ts";
 import { NatsFiles, namesIn } from "./nats-files.ts";
@@ -180,7 +179,7 @@ export class NatsCluster {
 
 /** Returns 0 for an entry that is not a message. */
 function messageTime(entry: Uint8Array): bigint {
-  let reader = new FieldReader(entry, "an entry");
+  let reader = fieldsOf(entry, "an entry");
   let code = reader.byte();
   if (code === operation.batchMessage || code === operation.batchCommit) {
     reader.skip(reader.fixed(2));
@@ -188,7 +187,7 @@ function messageTime(entry: Uint8Array): bigint {
     code = reader.byte();
   }
   if (code === operation.compressedMessage) {
-    reader = new FieldReader(decompressed(reader.rest()), "an entry");
+    reader = fieldsOf(decompressed(reader.rest()), "an entry");
   } else if (code !== operation.message) {
     return 0n;
   }

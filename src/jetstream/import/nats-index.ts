@@ -2,8 +2,8 @@
 // trace. The file has versions 1 (nats-server 2.10) to 4 (2.14 and 2.15).
 
 import { SequenceSet } from "../../base/sequence-set.ts";
-import { FieldReader } from "./field-reader.ts";
-import { UnreadableFileError } from "./import-problem.ts";
+import type { FieldReader } from "../api/backup/field-reader.ts";
+import { fieldsOf, UnreadableFileError } from "./import-problem.ts";
 import { hashBytes } from "./nats-files.ts";
 
 const indexMagic = 11;
@@ -33,7 +33,7 @@ export interface NatsIndex {
 
 /** Throws UnreadableFileError. */
 export function decodeIndex(content: Uint8Array): NatsIndex {
-  const reader = new FieldReader(content, "index.db");
+  const reader = fieldsOf(content, "index.db");
   const [magic, version] = [reader.byte(), reader.byte()];
   if (magic !== indexMagic || version < 1 || version > latestVersion) {
     throw new UnreadableFileError(`index.db has the unknown version ${version}`);

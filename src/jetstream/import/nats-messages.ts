@@ -13,8 +13,7 @@ import {
   isTornRecord,
   readMessageBlock,
 } from "../api/backup/message-block.ts";
-import { FieldReader } from "./field-reader.ts";
-import { type Report, UnreadableFileError } from "./import-problem.ts";
+import { fieldsOf, type Report, UnreadableFileError } from "./import-problem.ts";
 import { hashBytes, type NatsFiles } from "./nats-files.ts";
 import { decodeIndex, deletedIn, type NatsIndex } from "./nats-index.ts";
 
@@ -199,7 +198,7 @@ export class NatsMessages {
     if (!equalBytes(bytes.subarray(0, compressedMagic.length), compressedMagic)) {
       return bytes;
     }
-    const reader = new FieldReader(bytes.subarray(compressedMagic.length), "its header");
+    const reader = fieldsOf(bytes.subarray(compressedMagic.length), "its header");
     // Some releases store the compressed size here instead of the original one.
     reader.number();
     const content = reader.rest();

@@ -3,8 +3,7 @@
 
 import { byteTextAt } from "../../base/byte-text.ts";
 import type { BlockRecord } from "../api/backup/message-block.ts";
-import { FieldReader } from "./field-reader.ts";
-import { type Report, UnreadableFileError } from "./import-problem.ts";
+import { fieldsOf, type Report, UnreadableFileError } from "./import-problem.ts";
 import type { NatsFiles } from "./nats-files.ts";
 import { NatsMessages } from "./nats-messages.ts";
 
@@ -17,7 +16,7 @@ const batchHeadBytes = 40;
 export const entryType = { normal: 0, snapshot: 6 } as const;
 
 export function readPeers(files: NatsFiles): readonly string[] {
-  const reader = new FieldReader(files.read("peers.idx"), "peers.idx");
+  const reader = fieldsOf(files.read("peers.idx"), "peers.idx");
   reader.skip(4);
   const peers = new Set<string>();
   for (let left = reader.fixed(4); left > 0; left--) {
@@ -41,7 +40,7 @@ export function readSnapshot(
   if (latest === undefined) {
     return { index: 0, data: new Uint8Array(0) };
   }
-  const reader = new FieldReader(files.readChecked(`snapshots/${latest.name}`, group), latest.name);
+  const reader = fieldsOf(files.readChecked(`snapshots/${latest.name}`, group), latest.name);
   reader.skip(8);
   const index = reader.fixed(8);
   reader.skip(reader.fixed(4));
@@ -61,10 +60,7 @@ export function readLog(
     }
   };
   const visitBatch = ({ sequence, bytes, bodyStart, bodyLength }: BlockRecord): void => {
-    const reader = new FieldReader(
-      bytes.subarray(bodyStart, bodyStart + bodyLength),
-      `entry ${sequence}`,
-    );
+    const reader = fieldsOf(bytes.subarray(bodyStart, bodyStart + bodyLength), `entry ${sequence}`);
     reader.skip(batchHeadBytes);
     for (let left = sequence > after ? reader.fixed(2) : 0; left > 0; left--) {
       const entry = reader.take(reader.fixed(4));

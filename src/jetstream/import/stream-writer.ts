@@ -74,23 +74,13 @@ export class StreamWriter {
   }
 
   add(record: BlockRecord): void {
-    const { sequence, timeNanos, bytes, headerStart, headerLength, bodyStart, bodyLength } = record;
-    const subject = byteTextAt(bytes, record.subjectStart, record.subjectLength);
+    const subject = byteTextAt(record.bytes, record.subjectStart, record.subjectLength);
     try {
-      this.#messages.add({
-        sequence,
-        timeNanos,
-        subject,
-        bytes,
-        headerStart,
-        headerLength,
-        bodyStart,
-        bodyLength,
-      });
+      this.#messages.add(subject, record);
     } catch (failure) {
       throw failure instanceof BackupError ? new ServerError("import", failure.message) : failure;
     }
-    this.#digest.add(record, Number(timeNanos & low32Bits));
+    this.#digest.add(record, Number(record.timeNanos & low32Bits));
   }
 
   /** Waits until the previous block is durable, so that at most two blocks are held in memory. */
@@ -116,18 +106,13 @@ export class StreamWriter {
     const store = this.#store;
     if (lastSequence > store.state.lastSequence && lastTimeNanos > 0n) {
       // A store keeps the time of its last message when that message is removed.
-      const empty = {
-        bytes: new Uint8Array(0),
-        headerStart: 0,
-        headerLength: 0,
-        bodyStart: 0,
-        bodyLength: 0,
-      };
-      this.#messages.add({
+      const empty = { headerStart: 0, headerLength: 0, bodyStart: 0, bodyLength: 0 };
+      const bytes = new Uint8Array(0);
+      this.#messages.add("_", {
         ...empty,
+        bytes,
         sequence: lastSequence,
         timeNanos: lastTimeNanos,
-        subject: "_",
       });
       store.remove(lastSequence, false);
     }

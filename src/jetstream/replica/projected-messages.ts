@@ -3,10 +3,11 @@
 // proposed and loses messages that it lists as removed. Methods that read from the store throw UnreadableError.
 
 import { TextBytes } from "../../base/text-bytes.ts";
+import type { MessageContent } from "../../storage/log/record.ts";
 import { matches } from "../../subjects/overlap.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { type CostKind, messageCost } from "../store/message-cost.ts";
-import type { MessageContent, MessageStore } from "../store/message-store.ts";
+import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { MessageDraft } from "../stream/publish/message-draft.ts";

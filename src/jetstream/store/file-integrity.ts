@@ -417,11 +417,6 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   }
 }
 
-interface RecountSource {
-  nextPresent(from: number): number;
-  peek(sequence: number, into: MessageView): boolean;
-}
-
 /**
  * Corrects the subject totals and the byte count of an index after messages were permanently lost. The subject and size of an
  * unreadable message are unknown, so the index still includes them. All remaining messages are counted again, a few in each step.
@@ -430,7 +425,7 @@ interface RecountSource {
 function recountStep(
   index: MessageIndex,
   store: IndexedStore,
-  source: RecountSource,
+  source: Pick<StoreIntegrity, "nextPresent" | "peek">,
   cost: CostKind,
 ): "done" | "more" | "failed" {
   index.recount ??= new MessageIndex(store, index.state.firstSequence);

@@ -1,14 +1,9 @@
 // Manages a server's assets on disk: opens the stores of streams and consumers under one directory, stores their configurations,
 // and finds them at startup. It has no stream or consumer logic.
 
-import { type CopyBytes, utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { failureOf, messageOrRethrow } from "../../base/server-error.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Disk } from "../../ports/disk.ts";
-import type { Log } from "../../ports/log.ts";
 import type { Memory } from "../../ports/memory.ts";
-import type { Random } from "../../ports/random.ts";
-import type { Timers } from "../../ports/timers.ts";
 import { directoryName, nameOfDirectory } from "../../storage/asset-names.ts";
 import { keyName, readKeyFile, writeKeyCopy } from "../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../storage/crypto/sealing.ts";
@@ -23,9 +18,8 @@ import { DirectoryRemoval } from "../../storage/file/directory-removal.ts";
 import { JournalFile } from "../../storage/file/journal-file.ts";
 import { journalPath } from "../../storage/file/journal-format.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
-import { makeStorage } from "../../storage/make-storage.ts";
+import { makeStorage, type StorageOptions } from "../../storage/make-storage.ts";
 import { RedoLog } from "../../storage/redo/redo-log.ts";
-import type { SegmentLimits } from "../../storage/segment/segment-size.ts";
 import { SmallFiles } from "../../storage/small-files.ts";
 import { FileStore } from "./file-store.ts";
 import type { MessageStore } from "./message-store.ts";
@@ -44,42 +38,19 @@ import {
 } from "./stores.ts";
 import { YoungJournal } from "./young-journal.ts";
 
-export interface FileStoresOptions {
-  readonly disk: Disk;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
-  readonly log: Log;
-  /** The compiled checksum module, from `host.checksumModule`. */
-  readonly checksumModule: WebAssembly.Module;
-  /** The host's fast byte copy (`Host.memory.copy`), if it has one. */
-  readonly copyBytes?: CopyBytes;
+export interface FileStoresOptions extends StorageOptions {
   /** Takes back the memory of cache blocks that are no longer used. If omitted, it is kept. */
   readonly pages?: Pick<Memory, "release">;
   /** `<store_dir>/jetstream`. It is created if missing, and locked for this process. */
   readonly directory: string;
-  /**
-   * 0 is `sync_interval: always`, where durable means synced. Otherwise durable means written, and data is synced at this
-   * interval.
-   */
-  readonly syncIntervalMillis: number;
-  /** The maximum number of concurrent syncs; 0 selects the default. */
-  readonly maxConcurrentIo?: number;
+
   /** Bytes per second that the scrubber reads. 0, or no value, turns it off. */
   readonly scrubRate?: number;
   /** Null disables compression and encryption. */
   readonly sealers: SealerSource | null;
-  /** Requests a `commitTurn` call at the end of this turn. It may be called repeatedly. */
-  readonly wake: () => void;
+
   /** The stores for streams and consumers with memory storage. */
   readonly memory: Stores;
-  /** Overrides of the size limits, so that tests reach them with little data. */
-  readonly segmentLimits?: SegmentLimits;
-  readonly blockCacheBytes?: number;
-  readonly checkpointBytes?: number;
-  readonly smallFilesBytes?: number;
-  readonly redoFileBytes?: number;
-  readonly minSharers?: number;
 }
 
 /** Throws DiskError if the directory is unusable or locked by another process. */
@@ -106,7 +77,6 @@ const unreplicatedMarker = "sole";
 class FileStores implements Stores {
   readonly #options: FileStoresOptions;
   readonly #deps: LogDeps;
-  readonly #sealers: AssetSealers;
   readonly #removal: DirectoryRemoval;
   readonly #lock: Disposable;
   readonly #redo: RedoLog;
@@ -143,7 +113,6 @@ class FileStores implements Stores {
       const at = path.lastIndexOf("/");
       this.#removal.remove(path.slice(0, at), path.slice(at + 1), () => undefined);
     });
-    this.#sealers = new AssetSealers(this.#deps, this.#small, options.sealers);
     const { pages } = options;
     this.#releaseTimer =
       pages && timers.every(idleBlockMillis, () => this.#deps.cache.buffers.releaseIdle(pages));
@@ -323,13 +292,36 @@ class FileStores implements Stores {
     });
   }
 
+  /**
+   * Creates an asset's sealer, and stores a new wrapped key in its directory. Returns null for plaintext. `compression` is null for
+   * everything but message segments: only those record whether they are sealed. Throws DiskError or SealError.
+   */
   #sealerOf(
     directory: string,
     context: string,
     compression: "none" | "s2" | null = null,
   ): Sealer | null {
-    const isNew = (): boolean => !this.#options.disk.exists(`${directory}/${descriptionName}`);
-    return this.#sealers.of(directory, context, compression, isNew);
+    const { sealers, disk } = this.#options;
+    if (sealers === null) {
+      return null;
+    }
+    return sealers.sealerFor({
+      context,
+      compression: compression ?? "none",
+      acceptsPlaintext: compression === null,
+      savedKey: readKeyFile(this.#deps, directory),
+      saveKey: (key) => {
+        const path = `${directory}/${keyName}`;
+        if (disk.exists(`${directory}/${descriptionName}`)) {
+          replaceFileNow(this.#deps, directory, keyName, key);
+          this.#small.renew(path, key);
+        } else {
+          // The asset is not acknowledged until its configuration is durable, and the journal holds that after this key.
+          this.#small.replaceSync(path, key);
+        }
+        writeKeyCopy(this.#deps, directory, key);
+      },
+    });
   }
 
   #accountDirectory(place: StreamLocation): string {
@@ -505,53 +497,4 @@ class FileStores implements Stores {
 function contextOf(place: StreamLocation, consumer?: string): string {
   const stream = `${place.account}/${place.stream}`;
   return consumer === undefined ? stream : `${stream}/${consumer}`;
-}
-
-/**
- * Creates the sealer for an asset, and stores the asset's wrapped key in its directory. The `SealerSource` defines the key
- * format.
- */
-class AssetSealers {
-  readonly #deps: LogDeps;
-  readonly #small: SmallFiles;
-  readonly #source: SealerSource | null;
-
-  constructor(deps: LogDeps, small: SmallFiles, source: SealerSource | null) {
-    this.#deps = deps;
-    this.#small = small;
-    this.#source = source;
-  }
-
-  /**
-   * Returns null for plaintext. `compression` is null for everything but message segments: only those record whether they are sealed.
-   * `isNew`: the asset has no stored configuration yet. Throws DiskError or SealError.
-   */
-  of(
-    directory: string,
-    context: string,
-    compression: "none" | "s2" | null,
-    isNew: () => boolean,
-  ): Sealer | null {
-    if (this.#source === null) {
-      return null;
-    }
-    const deps = this.#deps;
-    return this.#source.sealerFor({
-      context,
-      compression: compression ?? "none",
-      acceptsPlaintext: compression === null,
-      savedKey: readKeyFile(deps, directory),
-      saveKey: (key) => {
-        const path = `${directory}/${keyName}`;
-        if (isNew()) {
-          // The asset is not acknowledged until its configuration is durable, and the journal holds that after this key.
-          this.#small.replaceSync(path, key);
-        } else {
-          replaceFileNow(deps, directory, keyName, key);
-          this.#small.renew(path, key);
-        }
-        writeKeyCopy(deps, directory, key);
-      },
-    });
-  }
 }

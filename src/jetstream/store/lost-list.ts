@@ -4,6 +4,7 @@
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { readWhole, replaceFileNow } from "../../storage/file/atomic-file.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
+import type { IndexSource } from "./index-dump.ts";
 import type { MessageIndex } from "./message-index.ts";
 import type { LostMessages } from "./message-store.ts";
 
@@ -142,7 +143,7 @@ export class LostList implements LostMessages {
 }
 
 /** Returns null if the bytes were not written by `LostList.dump`. */
-export function loadLost(source: { take(length: number): Uint8Array | null }): LostMessages | null {
+export function loadLost(source: IndexSource): LostMessages | null {
   const [bytes, count] = numbersOf(source.take(headNumbers * 8)) ?? [];
   if (bytes === undefined || count === undefined || !(count <= maxListed)) {
     return null;

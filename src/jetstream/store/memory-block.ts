@@ -10,8 +10,9 @@
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
+import type { MessageContent } from "../../storage/log/record.ts";
 import { isOfSlab } from "./block-slabs.ts";
-import type { MessageContent } from "./message-store.ts";
+import type {} from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 
 /** The link value for a neighbour that is unknown or too far away to encode. */

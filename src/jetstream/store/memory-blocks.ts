@@ -4,9 +4,10 @@
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
+import type { MessageContent } from "../../storage/log/record.ts";
 import { type BlockSlabs, fullBlockBytes } from "./block-slabs.ts";
 import { MemoryBlock } from "./memory-block.ts";
-import type { MessageContent } from "./message-store.ts";
+import type {} from "./message-store.ts";
 
 /** The first block starts small, because most streams are small. */
 const firstBlockBytes = 1024;

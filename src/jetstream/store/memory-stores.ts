@@ -4,10 +4,11 @@
 import { type CopyBytes, copyBytes } from "../../base/bytes.ts";
 import { Histogram } from "../../base/histogram.ts";
 import { syncMillisBounds } from "../../storage/file/group-commit.ts";
+import type { RecoveredState } from "../../storage/file/journal-file.ts";
 import type { Pages } from "./block-slabs.ts";
 import { MemoryStore } from "./memory-store.ts";
 import type { MessageStore } from "./message-store.ts";
-import type { RecoveredState, StateJournal } from "./state-journal.ts";
+import type { StateJournal } from "./state-journal.ts";
 import {
   byLocation,
   type FoundStream,

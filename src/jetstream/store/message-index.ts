@@ -5,20 +5,16 @@ import { assert } from "../../base/assert.ts";
 import { DeadlineQueue } from "../../base/deadline-queue.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
+import type { MessageContent } from "../../storage/log/record.ts";
 import { SubjectTree } from "../../subjects/subject-tree.ts";
 import { CountCache } from "./count-cache.ts";
 import { type IndexSource, IndexState, readIndex, writeIndex } from "./index-dump.ts";
-import {
-  type MessageContent,
-  messageTag,
-  type NewMessage,
-  type SubjectTotals,
-} from "./message-store.ts";
+import { messageTag, type NewMessage, type SubjectTotals } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 
 /** Following one back link costs as much as scanning this many consecutive messages. */
-const hopCost = 5;
+export const hopCost = 5;
 /** The extra steps allowed for removed messages when following a subject's back links. */
 export const maxRemoved: number = 64;
 
@@ -44,8 +40,6 @@ const tags: readonly number[] = Object.values(messageTag);
 
 /** After this many subjects, the attempt to narrow a search is abandoned. */
 const maxBounds = 4096;
-
-type EachEntry = (visit: (entry: number) => boolean) => void;
 
 export class MessageIndex {
   readonly state: IndexState;
@@ -213,7 +207,7 @@ export class MessageIndex {
     state.messages++;
     this.#tag(sequence, sequence, message.tags);
     const isCounted = this.miscounted.remove(sequence);
-    state.subjects = addRestored(this.#subjects, message.subject, sequence, isCounted ? 0 : 1);
+    this.#addRestored(message.subject, sequence, isCounted ? 0 : 1);
     if (!isCounted) {
       state.bytes += cost;
       if (expiresMicros > 0) {
@@ -310,12 +304,39 @@ export class MessageIndex {
    * messages, and is meant for filters that do not match everything.
    */
   firstPossible(filter: SubjectFilter, from: number): number {
-    return firstPossible(this.#subjects, (visit) => this.#eachEntry(filter, visit), from);
+    const subjects = this.#subjects;
+    let lowest = 0;
+    let left = maxBounds;
+    this.#eachEntry(filter, (entry) => {
+      left--;
+      if (subjects.last(entry) >= from) {
+        const first = Math.max(subjects.first(entry), from);
+        lowest = lowest === 0 ? first : Math.min(lowest, first);
+      }
+      if (left === 0) {
+        lowest = from;
+      }
+      return lowest !== from;
+    });
+    return lowest;
   }
 
   /** Like `firstPossible`, backwards: returns an upper bound for the last match at or before `upTo`. */
   lastPossible(filter: SubjectFilter, upTo: number): number {
-    return lastPossible(this.#subjects, (visit) => this.#eachEntry(filter, visit), upTo);
+    const subjects = this.#subjects;
+    let highest = 0;
+    let left = maxBounds;
+    this.#eachEntry(filter, (entry) => {
+      left--;
+      if (subjects.first(entry) <= upTo) {
+        highest = Math.max(highest, Math.min(subjects.last(entry), upTo));
+      }
+      if (left === 0) {
+        highest = upTo;
+      }
+      return highest !== upTo;
+    });
+    return highest;
   }
 
   /** Counts the matching messages from `from` on. */
@@ -471,6 +492,21 @@ export class MessageIndex {
     return before;
   }
 
+  /** Widens the subject's bounds to include the sequence, and adds `added` to its count. */
+  #addRestored(subject: string, sequence: number, added: number): void {
+    const subjects = this.#subjects;
+    const entry = subjects.insert(subject);
+    const messages = subjects.messages(entry);
+    const first = messages === 0 ? sequence : subjects.first(entry);
+    const last = messages === 0 ? sequence : subjects.last(entry);
+    // A stale value is only a bound, so a sequence beyond it is exact.
+    const isFirstStale = messages > 0 && subjects.isFirstStale(entry) && sequence >= first;
+    const isLastStale = messages > 0 && subjects.isLastStale(entry) && sequence <= last;
+    subjects.set(entry, messages + added, Math.min(first, sequence), Math.max(last, sequence));
+    subjects.setStale(entry, isFirstStale, isLastStale);
+    this.state.subjects = subjects.size;
+  }
+
   #uncount(view: MessageView, previous: number, next: number): void {
     const subjects = this.#subjects;
     const { bytes, subjectStart, subjectLength, sequence } = view;
@@ -611,60 +647,6 @@ export class MessageIndex {
     }
     return count;
   }
-}
-
-/** Returns the lowest sequence at or after `from` that one of the subjects may have, or 0 if there is none. */
-function firstPossible(subjects: SubjectTree, each: EachEntry, from: number): number {
-  let lowest = 0;
-  let left = maxBounds;
-  each((entry) => {
-    left--;
-    if (subjects.last(entry) >= from) {
-      const first = Math.max(subjects.first(entry), from);
-      lowest = lowest === 0 ? first : Math.min(lowest, first);
-    }
-    if (left === 0) {
-      lowest = from;
-    }
-    return left > 0 && lowest !== from;
-  });
-  return lowest;
-}
-
-/** Returns the highest sequence at or before `upTo` that one of the subjects may have, or 0 if there is none. */
-function lastPossible(subjects: SubjectTree, each: EachEntry, upTo: number): number {
-  let highest = 0;
-  let left = maxBounds;
-  each((entry) => {
-    left--;
-    if (subjects.first(entry) <= upTo) {
-      highest = Math.max(highest, Math.min(subjects.last(entry), upTo));
-    }
-    if (left === 0) {
-      highest = upTo;
-    }
-    return left > 0 && highest !== upTo;
-  });
-  return highest;
-}
-
-/** Widens the subject's bounds to include the sequence, and adds `added` to its count. Returns the number of subjects. */
-function addRestored(
-  subjects: SubjectTree,
-  subject: string,
-  sequence: number,
-  added: number,
-): number {
-  const entry = subjects.insert(subject);
-  const messages = subjects.messages(entry);
-  const first = messages === 0 ? sequence : subjects.first(entry);
-  const last = messages === 0 ? sequence : subjects.last(entry);
-  // A stale value is only a bound, so a sequence beyond it is exact.
-  const isFirstStale = messages > 0 && subjects.isFirstStale(entry) && sequence >= first;
-  const isLastStale = messages > 0 && subjects.isLastStale(entry) && sequence <= last;
-  subjects.set(entry, messages + added, Math.min(first, sequence), Math.max(last, sequence));
-  subjects.setStale(entry, isFirstStale, isLastStale);
-  return subjects.size;
 }
 
 /** Provides a subject's totals during an iteration. Stale first and last sequences are resolved only when they are accessed. */

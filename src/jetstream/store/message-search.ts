@@ -1,7 +1,7 @@
 // Searches a store's messages by subject and time, using the index and a source that reads single messages. It holds no messages.
 
 import { TextBytes } from "../../base/text-bytes.ts";
-import { type IndexedStore, type MessageIndex, maxRemoved } from "./message-index.ts";
+import { hopCost, type IndexedStore, type MessageIndex, maxRemoved } from "./message-index.ts";
 import { MessageView } from "./message-view.ts";
 import { type ChainSource, firstLinked, messageBefore, walkChain } from "./subject-chains.ts";
 import { SubjectFilter } from "./subject-filter.ts";
@@ -27,8 +27,6 @@ const maxSteps = 512;
 export const maxPositions = 1024;
 /** The number of subjects whose sequences are cached. */
 const maxCachedSubjects = 256;
-/** Following one back link costs as much as scanning this many consecutive messages. */
-const hopCost = 5;
 
 /** The cached sequences of one subject. */
 interface Known {

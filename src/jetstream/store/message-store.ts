@@ -4,27 +4,10 @@
 
 import type { RecordRange } from "../../base/delivery-batch.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
+import type { MessageContent } from "../../storage/log/record.ts";
 import type { MessageView } from "./message-view.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
-
-/** A message without its subject. The caller reuses the object and its buffers, so the store copies the bytes and keeps no reference. */
-export interface MessageContent {
-  /** Must be above the store's last sequence. Skipped sequences count as deleted. */
-  sequence: number;
-  timeMicros: number;
-  restNanos: number;
-  headerBytes: Uint8Array;
-  headerStart: number;
-  headerLength: number;
-  bodyBytes: Uint8Array;
-  bodyStart: number;
-  bodyLength: number;
-  /** The expiry time from a per-message TTL; 0 means never. */
-  expiresMicros: number;
-  /** A bit set of `messageTag` values, which let recovery find these messages without reading all others. */
-  tags: number;
-}
 
 export interface NewMessage extends MessageContent {
   /** A byte string, with one byte per character. */

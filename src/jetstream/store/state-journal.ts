@@ -1,6 +1,8 @@
 // Defines the interface of a journal for a small, frequently changing state, such as a consumer's. It holds a snapshot followed
 // by changes, and only the owner interprets the bytes.
 
+import type { RecoveredState } from "../../storage/file/journal-file.ts";
+
 export interface StateJournal {
   /** Returns the state found on opening, or null for a new journal. Later calls return null. */
   takeRecovered(): RecoveredState | null;
@@ -26,9 +28,4 @@ export interface StateJournal {
   /** The reason why the journal could not be read or can no longer be written; null if it is healthy. */
   readonly failure: string | null;
   close(): Promise<void>;
-}
-
-export interface RecoveredState {
-  readonly snapshot: Uint8Array;
-  readonly changes: readonly Uint8Array[];
 }

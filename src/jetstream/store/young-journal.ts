@@ -2,8 +2,8 @@
 // is a small file that shares one sync with all others of the turn. The real journal starts with the first change.
 
 import type { OnReplaced } from "../../storage/file/atomic-file.ts";
-import type { JournalFile } from "../../storage/file/journal-file.ts";
-import type { RecoveredState, StateJournal } from "./state-journal.ts";
+import type { JournalFile, RecoveredState } from "../../storage/file/journal-file.ts";
+import type { StateJournal } from "./state-journal.ts";
 
 /** A larger initial state goes directly to the journal. */
 const smallBytes = 4096;

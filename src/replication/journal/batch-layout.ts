@@ -12,15 +12,16 @@
 import { assert } from "../../base/assert.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import { type Entry, readMembers, type SnapshotPoint, writeMembers } from "../../raft/entry.ts";
+import type { Entry, SnapshotPoint } from "../../raft/entry.ts";
 import type { SavedState } from "../../raft/member-store.ts";
 import type { MemberId } from "../../raft/members.ts";
+import { readMarker, writeMarker } from "../../raft/message-layout.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import type { RecordChecksum } from "../../storage/log/record-checksum.ts";
+import { areZeros, sectorBytes } from "../../storage/log/torn.ts";
 
 export const batchKind = { head: 1, entry: 2, filler: 3, tail: 4 } as const;
 
-export const sectorBytes = 512;
 const contentAt = 5;
 const checksumBytes = 8;
 const recordOverhead: number = contentAt + checksumBytes;
@@ -266,9 +267,7 @@ function writeSummary(writer: VarintWriter, summary: GroupSummary): void {
   writer.number(state.term);
   writer.text(state.vote);
   writer.number(state.lostTerm);
-  writer.number(marker.index);
-  writer.number(marker.term);
-  writeMembers(writer, marker.members);
+  writeMarker(writer, marker);
   writer.byte(summary.isComplete ? 1 : 0);
   writer.number(summary.lastIndex);
   writer.number(summary.lastTerm);
@@ -279,7 +278,7 @@ function readSummary(reader: VarintReader): GroupSummary {
     group: reader.text(),
     member: reader.text() as MemberId,
     state: { term: reader.number(), vote: reader.text() as MemberId, lostTerm: reader.number() },
-    marker: { index: reader.number(), term: reader.number(), members: readMembers(reader) },
+    marker: readMarker(reader),
     isComplete: reader.byte() === 1,
     lastIndex: reader.number(),
     lastTerm: reader.number(),
@@ -299,7 +298,7 @@ export function countEmptySectors(parts: readonly Uint8Array[], origin: number):
   for (const part of parts) {
     for (let at = 0; at < part.length; ) {
       const length = Math.min(left, part.length - at) | 0;
-      isZero = isZero !== false && isEmpty(part, at, at + length);
+      isZero = isZero !== false && areZeros(part, at, at + length);
       at += length;
       left -= length;
       if (left === 0) {
@@ -310,12 +309,4 @@ export function countEmptySectors(parts: readonly Uint8Array[], origin: number):
     }
   }
   return count + (isZero === true ? 1 : 0);
-}
-
-export function isEmpty(bytes: Uint8Array, from: number, to: number): boolean {
-  let at = from;
-  while (at < to && bytes[at] === 0) {
-    at++;
-  }
-  return at >= to;
 }

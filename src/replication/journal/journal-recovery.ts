@@ -8,7 +8,8 @@ import type { SavedMember } from "../../raft/member-store.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import { readAll } from "../../storage/file/open-files.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
-import { type BatchEntry, type GroupSummary, isEmpty, sectorBytes } from "./batch-layout.ts";
+import { areZeros, sectorBytes } from "../../storage/log/torn.ts";
+import type { BatchEntry, GroupSummary } from "./batch-layout.ts";
 import { GroupPosition } from "./journal-group.ts";
 import {
   readSegmentHead,
@@ -122,8 +123,7 @@ class JournalRecovery {
       const isRetired = segment.number < (watermark?.firstSegment ?? 0);
       const isUnused = isRetired || (segment === all.at(-1) && isUnwritten(segment.bytes));
       if (isUnused) {
-        this.#deps.files.close(segment.path);
-        this.#deps.disk.remove(segment.path);
+        this.#deps.files.remove(segment.path);
       }
       return !isUnused;
     });
@@ -221,8 +221,8 @@ class JournalRecovery {
 function isUnwritten(bytes: Uint8Array): boolean {
   return (
     bytes.length < segmentHeadBytes ||
-    (isEmpty(bytes, 0, sectorBytes) &&
-      isEmpty(bytes, segmentHeadBytes - sectorBytes, segmentHeadBytes))
+    (areZeros(bytes, 0, sectorBytes) &&
+      areZeros(bytes, segmentHeadBytes - sectorBytes, segmentHeadBytes))
   );
 }
 

@@ -4,18 +4,15 @@
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { trimEnd } from "../../base/trim.ts";
 import { readUint64, writeUint64 } from "../../storage/log/record.ts";
-import type { RecordChecksum } from "../../storage/log/record-checksum.ts";
+import type { HeaderFormat, RecordChecksum } from "../../storage/log/record-checksum.ts";
 
-/** "MIDGERFT" */
-const magic = 0x5446_5245_4744_494dn;
-const headBytes = 64;
+/** The magic number is "MIDGERFT". */
+const format: HeaderFormat = { magic: 0x5446_5245_4744_494dn, length: 64, copyAt: 4096 };
 const endAt = 24;
 const ownerAt = 32;
 const ownerBytes = 24;
-const sumAt: number = headBytes - 8;
-const pageBytes = 4096;
 /** The offset of the first batch. */
-export const segmentHeadBytes: number = pageBytes + headBytes;
+export const segmentHeadBytes: number = format.copyAt + format.length;
 const nameForm: RegExp = /^\d{10}\.raft$/;
 
 export interface SegmentHead {
@@ -45,33 +42,25 @@ export function encodeSegmentHead(
 ): Uint8Array {
   const bytes = new Uint8Array(segmentHeadBytes);
   const view = new DataView(bytes.buffer);
-  view.setBigUint64(0, magic, true);
   view.setBigUint64(8, salt, true);
   writeUint64(view, 16, number);
   writeUint64(view, endAt, previousEnd);
   bytes.set(utf8Bytes(owner).subarray(0, ownerBytes), ownerAt);
-  view.setBigUint64(sumAt, checksum.of(bytes.subarray(0, sumAt)), true);
-  bytes.copyWithin(pageBytes, 0, headBytes);
+  checksum.sealHeader(bytes, view, format);
   return bytes;
 }
 
 /** Returns null if neither copy of the header is readable. */
 export function readSegmentHead(bytes: Uint8Array, checksum: RecordChecksum): SegmentHead | null {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const at = [0, pageBytes].find(
-    (start) =>
-      start + headBytes <= bytes.length &&
-      view.getBigUint64(start, true) === magic &&
-      view.getBigUint64(start + sumAt, true) === checksum.of(bytes.subarray(start, start + sumAt)),
-  );
-  if (at === undefined) {
+  const view = checksum.findHeader(bytes, format);
+  if (view === null) {
     return null;
   }
-  const owner = utf8Text(bytes.subarray(at + ownerAt, at + ownerAt + ownerBytes));
+  const owner = utf8Text(new Uint8Array(view.buffer, view.byteOffset + ownerAt, ownerBytes));
   return {
-    salt: view.getBigUint64(at + 8, true),
-    number: readUint64(view, at + 16),
-    previousEnd: readUint64(view, at + endAt),
+    salt: view.getBigUint64(8, true),
+    number: readUint64(view, 16),
+    previousEnd: readUint64(view, endAt),
     owner: trimEnd(owner, "\0"),
   };
 }

@@ -11,6 +11,7 @@ import { type MemberId, noMember } from "../../raft/members.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { LogSync } from "../../storage/log/log-sync.ts";
+import { newSalt } from "../../storage/log/record-checksum.ts";
 import { WriteAhead } from "../../storage/log/write-ahead.ts";
 import { BatchWriter } from "./batch-layout.ts";
 import { JournalGroup } from "./journal-group.ts";
@@ -111,8 +112,7 @@ export class Journal {
     this.#nextSegment = recovered.nextSegment;
     this.#nextBatch = Math.max(1, recovered.nextBatch);
     this.owner = recovered.identity?.owner ?? newToken(deps.random, ownerLength);
-    this.#salt =
-      recovered.identity?.salt ?? new DataView(deps.random.bytes(8).buffer).getBigUint64(0, true);
+    this.#salt = recovered.identity?.salt ?? newSalt(deps.random);
     this.#isEnded = !recovered.goesOn;
     if (this.#segments.length === 0) {
       this.#create();
@@ -135,12 +135,8 @@ export class Journal {
       );
     }
     this.#sync = new LogSync(deps, directory, {
-      onSynced: (ticket) => {
-        this.#onSynced(ticket);
-      },
-      onFailed: (reason) => {
-        this.#fail(reason);
-      },
+      onSynced: (ticket) => this.#onSynced(ticket),
+      onFailed: (reason) => this.#fail(reason),
     });
   }
 
@@ -501,11 +497,10 @@ export class Journal {
   }
 
   #deleteRetired(below: number): void {
-    const { files, disk, log } = this.#options.deps;
+    const { files, log } = this.#options.deps;
     for (const number of this.#retired.filter((one) => one < below)) {
       this.#endedBytes.delete(number);
-      files.close(this.#pathOf(number));
-      const failure = failureOf(() => disk.remove(this.#pathOf(number)));
+      const failure = failureOf(() => files.remove(this.#pathOf(number)));
       if (failure !== null) {
         // The next start tries again.
         log.warn(`Replication: ${failure.message}`);

@@ -2,17 +2,16 @@
 
 import { SealError, type Sealer } from "../../storage/crypto/sealing.ts";
 import type { RecordChecksum } from "../../storage/log/record-checksum.ts";
+import { areZeros, endOfWritten, sectorBytes } from "../../storage/log/torn.ts";
 import {
   type BatchEntry,
   type BatchHead,
   batchKind,
   contentOf,
   countEmptySectors,
-  isEmpty,
   minRecordBytes,
   readEntry,
   readHead,
-  sectorBytes,
 } from "./batch-layout.ts";
 import { segmentHeadBytes } from "./journal-segment.ts";
 
@@ -65,7 +64,7 @@ export class SegmentWalk {
       if (good < length) {
         at = this.#nextSound(good);
         // Trailing zeros are preallocated space, not damage.
-        if (at < length || !isEmpty(this.#bytes, good, length)) {
+        if (at < length || !areZeros(this.#bytes, good, length)) {
           this.#batch(good).isDamaged = true;
         }
       }
@@ -92,7 +91,7 @@ export class SegmentWalk {
       return this.#isHeadTorn(start);
     }
     // A failed write may have stored a prefix. A complete batch never ends with a zero byte.
-    const isShort = this.#written < start + head.length;
+    const isShort = this.#writtenEnd < start + head.length;
     return isShort || this.#emptyIn(start, head.length) > head.empty;
   }
 
@@ -100,13 +99,13 @@ export class SegmentWalk {
   #isHeadTorn(start: number): boolean {
     const kindAt = start + 4;
     const { length } = this.#bytes;
-    const isUnwritten = isEmpty(this.#bytes, start, Math.min(kindAt + 1, length));
-    if (isUnwritten || this.#written <= kindAt || this.#isSectorEmpty(kindAt)) {
+    const isUnwritten = areZeros(this.#bytes, start, Math.min(kindAt + 1, length));
+    if (isUnwritten || this.#writtenEnd <= kindAt || this.#isSectorEmpty(kindAt)) {
       return true;
     }
     const recordLength = this.#view.getUint32(start, true);
     // In a complete batch, the head is always followed by more data.
-    const isShort = this.#written <= start + recordLength;
+    const isShort = this.#writtenEnd <= start + recordLength;
     const isHead = this.#bytes[kindAt] === batchKind.head;
     return isHead && (isShort || this.#emptyIn(start, recordLength) > 0);
   }
@@ -115,19 +114,14 @@ export class SegmentWalk {
     return countEmptySectors([this.#bytes.subarray(start, start + length)], start);
   }
 
-  /** The offset after the last non-zero byte. */
-  get #written(): number {
-    let end = this.#bytes.length;
-    while (end > 0 && this.#bytes[end - 1] === 0) {
-      end--;
-    }
-    return end;
+  get #writtenEnd(): number {
+    return endOfWritten(this.#bytes, 0, this.#bytes.length);
   }
 
   /** True if the bytes from `from` to the end of that sector are all zeros. */
   #isSectorEmpty(from: number): boolean {
     const end = (Math.floor(from / sectorBytes) + 1) * sectorBytes;
-    return isEmpty(this.#bytes, from, Math.min(end, this.#bytes.length));
+    return areZeros(this.#bytes, from, Math.min(end, this.#bytes.length));
   }
 
   #record(at: number): void {

@@ -9,9 +9,10 @@ import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { readAll } from "../../storage/file/open-files.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { readUint64, writeUint64 } from "../../storage/log/record.ts";
+import type { HeaderFormat } from "../../storage/log/record-checksum.ts";
 
-/** "MIDGEWMK" */
-const magic = 0x4b4d_5745_4744_494dn;
+/** The magic number is "MIDGEWMK". */
+const format: HeaderFormat = { magic: 0x4b4d_5745_4744_494dn, length: 104, copyAt: 104 };
 const saltAt = 8;
 const batchAt = 16;
 const firstSegmentAt = 24;
@@ -21,8 +22,7 @@ const lastSegmentAt = 48;
 const reservedBytesAt = 56;
 const flagsAt = 64;
 const ownerAt = 72;
-const checksumAt = 96;
-const recordBytes = 104;
+const ownerBytes = 24;
 const flag = { mayLackGroups: 1, isReceivingSnapshot: 2 } as const;
 
 export interface Watermark {
@@ -58,28 +58,24 @@ export function readWatermark(
   if (!disk.exists(path)) {
     return "missing";
   }
-  const file = readAll(disk, path);
-  for (const at of [0, recordBytes].filter((start) => start + recordBytes <= file.length)) {
-    const bytes = file.subarray(at, at + recordBytes);
-    const view = new DataView(bytes.buffer, bytes.byteOffset, recordBytes);
-    const sum = checksum.of(bytes.subarray(0, checksumAt));
-    if (view.getBigUint64(0, true) === magic && view.getBigUint64(checksumAt, true) === sum) {
-      const flags = view.getUint8(flagsAt);
-      return {
-        owner: utf8Text(bytes.subarray(ownerAt, checksumAt)).replaceAll("\0", ""),
-        salt: view.getBigUint64(saltAt, true),
-        batch: readUint64(view, batchAt),
-        firstSegment: readUint64(view, firstSegmentAt),
-        lastSegment: readUint64(view, lastSegmentAt),
-        reservedBytes: readUint64(view, reservedBytesAt),
-        rewriteBelow: readUint64(view, rewriteBelowAt),
-        termCeiling: readUint64(view, termCeilingAt),
-        mayLackGroups: (flags & flag.mayLackGroups) !== 0,
-        isReceivingSnapshot: (flags & flag.isReceivingSnapshot) !== 0,
-      };
-    }
+  const view = checksum.findHeader(readAll(disk, path), format);
+  if (view === null) {
+    return "damaged";
   }
-  return "damaged";
+  const owner = new Uint8Array(view.buffer, view.byteOffset + ownerAt, ownerBytes);
+  const flags = view.getUint8(flagsAt);
+  return {
+    owner: utf8Text(owner).replaceAll("\0", ""),
+    salt: view.getBigUint64(saltAt, true),
+    batch: readUint64(view, batchAt),
+    firstSegment: readUint64(view, firstSegmentAt),
+    lastSegment: readUint64(view, lastSegmentAt),
+    reservedBytes: readUint64(view, reservedBytesAt),
+    rewriteBelow: readUint64(view, rewriteBelowAt),
+    termCeiling: readUint64(view, termCeilingAt),
+    mayLackGroups: (flags & flag.mayLackGroups) !== 0,
+    isReceivingSnapshot: (flags & flag.isReceivingSnapshot) !== 0,
+  };
 }
 
 export class WatermarkFile {
@@ -87,7 +83,7 @@ export class WatermarkFile {
   readonly value: Watermark;
   readonly #deps: LogDeps;
   readonly #path: string;
-  readonly #bytes: Uint8Array = new Uint8Array(2 * recordBytes);
+  readonly #bytes: Uint8Array = new Uint8Array(2 * format.length);
   readonly #view: DataView = new DataView(this.#bytes.buffer);
   #isDirty = false;
   #syncing: Promise<void> | null = null;
@@ -97,9 +93,8 @@ export class WatermarkFile {
     this.#deps = deps;
     this.#path = path;
     this.value = value;
-    this.#view.setBigUint64(0, magic, true);
     this.#view.setBigUint64(saltAt, value.salt, true);
-    this.#bytes.set(utf8Bytes(value.owner).subarray(0, checksumAt - ownerAt), ownerAt);
+    this.#bytes.set(utf8Bytes(value.owner).subarray(0, ownerBytes), ownerAt);
     deps.files.close(path);
     deps.files.file(path, deps.disk.exists(path) ? "update" : "create");
     this.writeAndSync();
@@ -125,8 +120,7 @@ export class WatermarkFile {
     bytes[flagsAt] =
       (value.mayLackGroups ? flag.mayLackGroups : 0) |
       (value.isReceivingSnapshot ? flag.isReceivingSnapshot : 0);
-    view.setBigUint64(checksumAt, this.#deps.checksum.of(bytes.subarray(0, checksumAt)), true);
-    bytes.copyWithin(recordBytes, 0, recordBytes);
+    this.#deps.checksum.sealHeader(bytes, view, format);
     this.#deps.files.file(this.#path).write(bytes, 0, bytes.length, 0);
     this.#isDirty = true;
   }
@@ -139,17 +133,14 @@ export class WatermarkFile {
 
   /** Syncs in the background. Throws DiskError if the sync cannot start. */
   sync(onDone: (failure: string | null) => void): void {
-    const { files } = this.#deps;
-    const file = files.pin(this.#path);
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#isDirty = false;
-    this.#syncing = promise;
-    file.sync((failure) => {
-      files.unpin(file);
+    this.#deps.files.sync(this.#path, (failure) => {
       this.#syncing = null;
       onDone(failure?.message ?? null);
       resolve();
     });
+    this.#isDirty = false;
+    this.#syncing = promise;
   }
 
   /** Resolves when no background sync is running. */

@@ -40,7 +40,7 @@ export class Block implements Cached {
   /** True after eviction. A holder of this block must look it up again. */
   isGone = false;
   /** Called when the cache evicts the block. */
-  onEvict: () => void;
+  onEvict: (() => void) | null = null;
   #sequences: Float64Array = noSequences;
   #offsets: Uint32Array = noOffsets;
   #count = 0;
@@ -59,7 +59,6 @@ export class Block implements Cached {
     this.#max = max;
     this.isLarge = isLarge;
     this.#buffers = buffers;
-    this.onEvict = ignore;
     this.bytes = bytes;
     this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     this.used = used;
@@ -100,7 +99,7 @@ export class Block implements Cached {
   }
 
   evict(): void {
-    this.onEvict();
+    this.onEvict?.();
     this.leave();
   }
 
@@ -224,5 +223,3 @@ export class Block implements Cached {
     this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 }
-
-function ignore(): void {}

@@ -35,3 +35,18 @@ export interface SealRequest {
 export interface SealerSource {
   sealerFor(request: SealRequest): Sealer | null;
 }
+
+/** Returns a copy of the opened bytes, the bytes themselves if there is no sealer, or null if they cannot be opened. */
+export function openedOrNull(
+  sealer: Pick<Sealer, "open"> | null,
+  bytes: Uint8Array,
+): Uint8Array | null {
+  try {
+    return sealer === null ? bytes : sealer.open(bytes).slice();
+  } catch (failure) {
+    if (failure instanceof SealError) {
+      return null;
+    }
+    throw failure;
+  }
+}

@@ -50,9 +50,7 @@ export function replaceFile(
     } catch (failure) {
       gate.leave();
       // Report even an immediate failure asynchronously.
-      timers.endOfTurn(() => {
-        onDone(messageOrRethrow(failure));
-      });
+      timers.endOfTurn(() => onDone(messageOrRethrow(failure)));
     }
   });
 }

@@ -5,8 +5,9 @@
 //    | magic, 8 bytes  | length (u32)  | bytes  | checksum (u64) | ... | length 0 is the end |
 //    +-----------------+---------------+--------+----------------+-----+---------------------+
 
+import { concatBytes } from "../../base/bytes.ts";
 import type { DiskFile } from "../../ports/disk.ts";
-import { SealError, type Sealer } from "../crypto/sealing.ts";
+import { openedOrNull, type Sealer } from "../crypto/sealing.ts";
 import { checksumBytes } from "../log/record.ts";
 import type { RecordChecksum } from "../log/record-checksum.ts";
 
@@ -128,13 +129,7 @@ export class ChunkedReader {
       this.#at += count;
       missing -= count;
     }
-    const gathered = new Uint8Array(length);
-    let at = 0;
-    for (const part of parts) {
-      gathered.set(part, at);
-      at += part.length;
-    }
-    return gathered;
+    return concatBytes(parts);
   }
 
   /** Returns false at the end of the file or at a damaged chunk. */
@@ -155,7 +150,8 @@ export class ChunkedReader {
     if (count < whole.length || new DataView(whole.buffer).getBigUint64(end, true) !== sum) {
       return false;
     }
-    const content = this.#opened(whole.subarray(lengthBytes, end));
+    // This copies the sealer's output, so bytes taken from this chunk stay valid until the next `take`.
+    const content = openedOrNull(this.#sealer, whole.subarray(lengthBytes, end));
     if (content === null) {
       return false;
     }
@@ -163,17 +159,5 @@ export class ChunkedReader {
     this.#chunk = content;
     this.#at = 0;
     return true;
-  }
-
-  #opened(content: Uint8Array): Uint8Array | null {
-    try {
-      // Copy the sealer's output, because bytes taken from this chunk must stay valid until the next `take`.
-      return this.#sealer === null ? content : this.#sealer.open(content).slice();
-    } catch (failure) {
-      if (failure instanceof SealError) {
-        return null;
-      }
-      throw failure;
-    }
   }
 }

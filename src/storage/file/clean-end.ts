@@ -1,7 +1,7 @@
 // Records and detects a clean shutdown. A killed process leaves unsynced data, and everything that recovery finds must stay, so
 // the whole volume is synced first. That can be slow, and is skipped after a clean shutdown.
 
-import { ServerError } from "../../base/server-error.ts";
+import { failureOf } from "../../base/server-error.ts";
 import type { Disk } from "../../ports/disk.ts";
 
 const name = ".clean";
@@ -52,13 +52,7 @@ export class OpenAssets {
  * Writes the clean-shutdown marker. It is not synced and errors are ignored, since losing it only slows down the next startup.
  */
 export function endAfter(assets: OpenAssets, disk: Disk, directory: string): void {
-  try {
-    if (assets.haveEndedCleanly) {
-      disk.writeText(`${directory}/${name}`, "");
-    }
-  } catch (failure) {
-    if (!(failure instanceof ServerError)) {
-      throw failure;
-    }
+  if (assets.haveEndedCleanly) {
+    failureOf(() => disk.writeText(`${directory}/${name}`, ""));
   }
 }

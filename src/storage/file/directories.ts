@@ -1,7 +1,6 @@
 // Creates directories durably. Assets share ancestor directories, so each caller is given all ancestors that still need a sync,
 // regardless of which caller changed them.
 
-import { DiskError } from "../../base/server-error.ts";
 import type { Disk, OnSynced } from "../../ports/disk.ts";
 import type { SyncGate } from "./sync-gate.ts";
 
@@ -33,49 +32,25 @@ export class Directories {
     if (isMissing) {
       this.#disk.makeDirectory(path);
     }
-    return this.#unsettled.size === 0 ? [] : this.#above(path);
+    return this.#unsettled.size === 0
+      ? []
+      : [...directoriesAbove(path), "/"].filter((above) => this.#unsettled.has(above));
   }
 
-  /** Like `Disk.syncDirectory`, but subject to the limit on concurrent syncs. */
+  /** Like `Disk.syncDirectory`, but subject to the limit on concurrent syncs. A failure to start is passed to `onDone` too. */
   sync(directory: string, onDone: OnSynced): void {
-    let isNow = true;
-    let thrown: DiskError | null = null;
-    this.#gate.enter(() => {
-      const failure = this.#begin(directory, onDone);
-      if (failure !== null) {
-        this.#gate.leave();
-        thrown = failure;
-      }
-      if (failure !== null && !isNow) {
-        onDone(failure);
-      }
-    });
-    isNow = false;
-    if (thrown !== null) {
-      throw thrown as DiskError;
-    }
-  }
-
-  #begin(directory: string, onDone: OnSynced): DiskError | null {
-    const changes = this.#unsettled.get(directory);
-    try {
+    this.#gate.run((onEnded) => {
+      const changes = this.#unsettled.get(directory);
       this.#disk.syncDirectory(directory, (failure) => {
-        this.#gate.leave();
         if (failure === null && this.#unsettled.get(directory) === changes) {
           this.#unsettled.delete(directory);
         }
-        onDone(failure);
+        onEnded(failure);
       });
-      return null;
-    } catch (failure) {
-      if (failure instanceof DiskError) {
-        return failure;
-      }
-      throw failure;
-    }
+    }, onDone);
   }
 
-  /** Syncs the directories concurrently. Throws DiskError. */
+  /** Syncs the directories concurrently. */
   syncAll(directories: readonly string[], onDone: (failure: string | null) => void): void {
     let left = directories.length;
     let first: string | null = null;
@@ -98,18 +73,11 @@ export class Directories {
     }
     this.#disk.syncDirectoryNow(path);
   }
+}
 
-  #above(path: string): readonly string[] {
-    const found: string[] = [];
-    for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
-      const directory = path.slice(0, end);
-      if (this.#unsettled.has(directory)) {
-        found.push(directory);
-      }
-    }
-    if (this.#unsettled.has("/")) {
-      found.push("/");
-    }
-    return found;
+/** Yields the ancestors of a path: "a/b" and "a" for "a/b/c". */
+export function* directoriesAbove(path: string): Generator<string> {
+  for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
+    yield path.slice(0, end);
   }
 }

@@ -62,9 +62,7 @@ export class DirectoryRemoval {
   }
 
   #later(failure: string | null, onDone: OnReplaced): void {
-    this.#timers.endOfTurn(() => {
-      onDone(failure);
-    });
+    this.#timers.endOfTurn(() => onDone(failure));
   }
 
   /** Queues a directory for background removal. After a failure, the next startup tries again. */

@@ -1,10 +1,11 @@
 // Stores a small, frequently changing state as a snapshot followed by changes. A new snapshot goes to a second file, and the old
 // file is kept until the new one is durable. Only the owner interprets the bytes.
 
-import { ServerError } from "../../base/server-error.ts";
+import { failureOf } from "../../base/server-error.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { LogSync } from "../log/log-sync.ts";
+import { newSalt } from "../log/record-checksum.ts";
 import { maxSharedWriteBytes, type RedoBatch } from "../redo/redo.ts";
 import type { Committed } from "./group-commit.ts";
 import {
@@ -35,25 +36,25 @@ export interface JournalOptions {
   readonly isRelaxed: boolean;
 }
 
-export interface RecoveredJournal {
+export interface RecoveredState {
   readonly snapshot: Uint8Array;
   readonly changes: readonly Uint8Array[];
 }
 
 export class JournalFile implements Committed {
   readonly commitsInParts = false;
-  onDurable: () => void = ignore;
-  onFailed: (reason: string) => void = ignore;
+  onDurable: () => void = () => {};
+  onFailed: (reason: string) => void = () => {};
   written = 0;
   durable = 0;
   /** The total size of the changes after the snapshot. */
   changeBytes = 0;
   failure: string | null = null;
   /** True if some or all of the stored state is unreadable. */
-  readonly isDamaged: boolean;
+  isDamaged = true;
   readonly #options: JournalOptions;
   readonly #sync: LogSync;
-  #recovered: RecoveredJournal | null = null;
+  #recovered: RecoveredState | null = null;
   /** Incremented for each new file; 0 if there is no file yet. */
   #generation = 0;
   #path: string;
@@ -83,14 +84,10 @@ export class JournalFile implements Committed {
     this.#path = journalPath(directory, options.name, 0);
     deps.assets.opened();
     this.#sync = new LogSync(deps, directory, {
-      onSynced: (ticket) => {
-        this.#onSynced(ticket);
-      },
-      onFailed: (reason) => {
-        this.#fail(reason);
-      },
+      onSynced: (ticket) => this.#onSynced(ticket),
+      onFailed: (reason) => this.#fail(reason),
     });
-    this.isDamaged = this.#attempt(() => this.#recover()) ?? true;
+    this.#attempt(() => this.#recover());
   }
 
   get canShareSync(): boolean {
@@ -104,7 +101,7 @@ export class JournalFile implements Committed {
     );
   }
 
-  takeRecovered(): RecoveredJournal | null {
+  takeRecovered(): RecoveredState | null {
     const recovered = this.#recovered;
     this.#recovered = null;
     return recovered;
@@ -146,9 +143,7 @@ export class JournalFile implements Committed {
       this.syncWritten();
       return;
     }
-    this.#attempt(() => {
-      this.#write();
-    });
+    this.#attempt(() => this.#write());
     this.#promise(batch);
     if (this.#kept > maxKeptBytes || (this.#kept > 0 && this.#hasDropped)) {
       this.#dropKept();
@@ -183,8 +178,8 @@ export class JournalFile implements Committed {
     this.#bytes = noBytes;
   }
 
-  /** Loads the newest readable file. Returns true if some of the state is unreadable. */
-  #recover(): boolean {
+  /** Loads the newest readable file, and sets `isDamaged`. Throws DiskError. */
+  #recover(): void {
     const { deps, directory, name, sealer } = this.#options;
     const { disk, log } = deps;
     deps.group.redo?.repair(directory);
@@ -196,17 +191,17 @@ export class JournalFile implements Committed {
       .sort((one, other) => other.generation - one.generation);
     const [newest] = found;
     if (newest === undefined) {
-      const isLost = there.some((path) => disk.size(path) > journalHeadBytes);
-      if (isLost) {
+      this.isDamaged = there.some((path) => disk.size(path) > journalHeadBytes);
+      if (this.isDamaged) {
         log.error(`JetStream: ${directory}/${name}: the state cannot be read`);
       }
-      return isLost;
+      return;
     }
     if (newest.isDamaged) {
       log.error(`JetStream: ${newest.path}: part of the state cannot be read`);
     }
     this.#take(newest);
-    return newest.isDamaged;
+    this.isDamaged = newest.isDamaged;
   }
 
   #take(found: FoundJournal): void {
@@ -219,9 +214,7 @@ export class JournalFile implements Committed {
     this.#end = found.end;
     this.changeBytes = changes.reduce((sum, change) => sum + change.length, 0);
     if (found.end < found.size) {
-      const file = this.#options.deps.files.file(found.path);
-      file.truncate(found.end);
-      file.syncNow();
+      this.#options.deps.files.truncateNow(found.path, found.end);
     }
     this.#secure(found);
   }
@@ -237,9 +230,7 @@ export class JournalFile implements Committed {
     const { assets, rewriting } = this.#options.deps;
     if (assets.mayBeUnsynced) {
       rewriting.rewrite(path, 0, end);
-      rewriting.syncLater(path, (reason) => {
-        this.#fail(reason);
-      });
+      rewriting.syncLater(path, (reason) => this.#fail(reason));
     }
   }
 
@@ -250,7 +241,7 @@ export class JournalFile implements Committed {
       this.#setGeneration(this.#generation + 1);
     }
     this.#isNew = true;
-    this.#salt = new DataView(deps.random.bytes(8).buffer).getBigUint64(0, true);
+    this.#salt = newSalt(deps.random);
     this.#used = 0;
     this.#kept = 0;
     this.#hasDropped = true;
@@ -309,8 +300,7 @@ export class JournalFile implements Committed {
       this.#sync.makeDirectory();
       if (disk.exists(path)) {
         // Delete the file of two generations ago, so that its old bytes cannot appear in unwritten parts of the new file.
-        files.close(path);
-        disk.remove(path);
+        files.remove(path);
       }
       files.file(path, "create").write(this.#bytes, 0, this.#used, 0);
       this.#end = this.#used;
@@ -399,19 +389,10 @@ export class JournalFile implements Committed {
     }
   }
 
-  #attempt<T>(work: () => T): T | null {
-    try {
-      return work();
-    } catch (failure) {
-      if (!(failure instanceof ServerError)) {
-        throw failure;
-      }
+  #attempt(work: () => void): void {
+    const failure = failureOf(work);
+    if (failure !== null) {
       this.#fail(failure.message);
-      return null;
     }
   }
-}
-
-function ignore(): void {
-  // The default callback, until the owner sets its own.
 }

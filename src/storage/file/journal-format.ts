@@ -7,7 +7,7 @@
 //
 //    record: total length (u32), kind (u32), bytes, checksum (u64) XORed with the salt
 
-import { SealError, type Sealer } from "../crypto/sealing.ts";
+import { openedOrNull, type Sealer } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { checksumBytes, readUint64, writeUint64 } from "../log/record.ts";
 import type { RecordChecksum } from "../log/record-checksum.ts";
@@ -22,7 +22,7 @@ export const journalKind = {
 } as const;
 
 export const journalHeadBytes = 64;
-const copyBytes = 32;
+const headFormat = { length: 32, copyAt: 32 } as const;
 const contentAt = 8;
 export const journalRecordOverhead: number = contentAt + checksumBytes;
 /** "MIDGEJNL" */
@@ -54,11 +54,9 @@ export function encodeJournalHead(
 ): Uint8Array {
   const bytes = new Uint8Array(journalHeadBytes);
   const view = new DataView(bytes.buffer);
-  view.setBigUint64(0, magic, true);
   view.setBigUint64(8, salt, true);
   writeUint64(view, 16, generation);
-  view.setBigUint64(24, checksum.of(bytes.subarray(0, 24)), true);
-  bytes.copyWithin(copyBytes, 0, copyBytes);
+  checksum.sealHeader(bytes, view, { magic, ...headFormat });
   return bytes;
 }
 
@@ -82,24 +80,14 @@ export function readJournal(
   sealer: Sealer | null,
 ): FoundJournal | null {
   const bytes = readAll(disk, path);
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const head = readJournalHead(bytes, checksum);
   if (head === null) {
     return null;
   }
-  const walk = new JournalWalk(bytes, view, head.salt, checksum, sealer);
+  const walk = new JournalWalk(bytes, head.salt, checksum, sealer);
   walk.run();
-  return walk.snapshot === null
-    ? null
-    : {
-        path,
-        ...head,
-        end: walk.end,
-        size: bytes.length,
-        snapshot: walk.snapshot,
-        changes: walk.changes,
-        isDamaged: walk.isDamaged,
-      };
+  const { end, snapshot, changes, isDamaged } = walk;
+  return snapshot && { path, ...head, end, size: bytes.length, snapshot, changes, isDamaged };
 }
 
 export function readJournalHead(
@@ -107,18 +95,8 @@ export function readJournalHead(
   checksum: RecordChecksum,
   magic: bigint = journalMagic,
 ): { readonly salt: bigint; readonly generation: number } | null {
-  for (let start = 0; start + copyBytes <= Math.min(bytes.length, journalHeadBytes); ) {
-    const copy = bytes.subarray(start, start + copyBytes);
-    const view = new DataView(copy.buffer, copy.byteOffset, copyBytes);
-    if (
-      view.getBigUint64(0, true) === magic &&
-      view.getBigUint64(24, true) === checksum.of(copy.subarray(0, 24))
-    ) {
-      return { salt: view.getBigUint64(8, true), generation: readUint64(view, 16) };
-    }
-    start += copyBytes;
-  }
-  return null;
+  const view = checksum.findHeader(bytes, { magic, ...headFormat });
+  return view && { salt: view.getBigUint64(8, true), generation: readUint64(view, 16) };
 }
 
 class JournalWalk {
@@ -132,15 +110,9 @@ class JournalWalk {
   end: number = journalHeadBytes;
   isDamaged = false;
 
-  constructor(
-    bytes: Uint8Array,
-    view: DataView,
-    salt: bigint,
-    checksum: RecordChecksum,
-    sealer: Sealer | null,
-  ) {
+  constructor(bytes: Uint8Array, salt: bigint, checksum: RecordChecksum, sealer: Sealer | null) {
     this.#bytes = bytes;
-    this.#view = view;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     this.#salt = salt;
     this.#checksum = checksum;
     this.#sealer = sealer;
@@ -165,7 +137,13 @@ class JournalWalk {
       this.end = good;
       if (good < length) {
         const next = this.#nextSound(good + 1);
-        if (this.#isTorn(good, next)) {
+        const isWhole = (): boolean =>
+          this.#checksum.isSoundButLength(
+            this.#bytes.subarray(good),
+            this.#salt,
+            journalRecordOverhead,
+          );
+        if (isTorn(this.#bytes, { from: good, to: next }, 0, journalRecordOverhead, isWhole)) {
           return;
         }
         this.isDamaged = true;
@@ -177,7 +155,7 @@ class JournalWalk {
 
   #record(at: number): void {
     const end = at + this.#view.getUint32(at, true) - checksumBytes;
-    const content = this.#opened(this.#bytes.slice(at + contentAt, end));
+    const content = openedOrNull(this.#sealer, this.#bytes.slice(at + contentAt, end));
     if (content === null) {
       this.isDamaged = true;
     } else if (this.#view.getUint32(at + 4, true) === journalKind.change) {
@@ -187,41 +165,22 @@ class JournalWalk {
     }
   }
 
-  #opened(content: Uint8Array): Uint8Array | null {
-    try {
-      return this.#sealer === null ? content : this.#sealer.open(content).slice();
-    } catch (failure) {
-      if (failure instanceof SealError) {
-        return null;
-      }
-      throw failure;
-    }
-  }
-
-  #isTorn(from: number, to: number): boolean {
-    const { length } = this.#bytes;
-    return isTorn(this.#bytes, { from, to }, 0, journalRecordOverhead, () => {
-      const whole = this.#bytes.slice(from, length);
-      const view = new DataView(whole.buffer);
-      if (whole.length < journalRecordOverhead) {
-        return false;
-      }
-      view.setUint32(0, whole.length, true);
-      return this.#isSound(whole, view, 0);
-    });
-  }
-
   #nextSound(from: number): number {
     const { length } = this.#bytes;
-    let at = from;
-    while (at + journalRecordOverhead <= length && !this.#isSound(this.#bytes, this.#view, at)) {
-      at++;
+    for (let at = from; at < length; at++) {
+      if (
+        this.#checksum.isSound(
+          this.#bytes,
+          this.#view,
+          at,
+          length,
+          this.#salt,
+          journalRecordOverhead,
+        )
+      ) {
+        return at;
+      }
     }
-    return at + journalRecordOverhead <= length ? at : length;
-  }
-
-  #isSound(bytes: Uint8Array, view: DataView, at: number): boolean {
-    const { length } = bytes;
-    return this.#checksum.isSound(bytes, view, at, length, this.#salt, journalRecordOverhead);
+    return length;
   }
 }

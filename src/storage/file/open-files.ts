@@ -2,7 +2,7 @@
 // use and closed on eviction, but never while it is being synced.
 
 import { DiskError } from "../../base/server-error.ts";
-import type { Disk, DiskFile, FileAccess } from "../../ports/disk.ts";
+import type { Disk, DiskFile, FileAccess, OnSynced } from "../../ports/disk.ts";
 
 interface Opened {
   readonly file: DiskFile;
@@ -69,6 +69,28 @@ export class OpenFiles {
       this.close(path);
       return this.file(path).read(into, start, length, position);
     }
+  }
+
+  /** Syncs the file in the background, and keeps it open meanwhile. Throws DiskError if the sync cannot start. */
+  sync(path: string, onDone: OnSynced): void {
+    const file = this.pin(path);
+    file.sync((failure) => {
+      this.unpin(file);
+      onDone(failure);
+    });
+  }
+
+  /** Truncates the file, and blocks until that is durable. Throws DiskError. */
+  truncateNow(path: string, length: number): void {
+    const file = this.file(path);
+    file.truncate(length);
+    file.syncNow();
+  }
+
+  /** Closes and deletes the file. Throws DiskError. */
+  remove(path: string): void {
+    this.close(path);
+    this.#disk.remove(path);
   }
 
   /** Returns the file and keeps it open until a matching `unpin`. */

@@ -1,7 +1,9 @@
 // Limits the number of concurrent file and directory syncs, and queues the rest in order. Each sync holds a file descriptor and a
 // thread, and ten thousand assets may request one at the same time.
 
+import { failureOf } from "../../base/server-error.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { OnSynced } from "../../ports/disk.ts";
 
 export interface SyncWaits {
   /** The number of syncs that are waiting now. */
@@ -51,6 +53,29 @@ export class SyncGate {
     } else {
       this.#waiting.push({ begin, sinceMillis: this.#clock.monotonicMillis() });
     }
+  }
+
+  /**
+   * Starts a sync when a slot is free, unless it is no longer wanted by then. If it is not started, `onDone` may be called before this
+   * returns, with the error that `start` threw, if any.
+   */
+  run(start: (onEnded: OnSynced) => void, onDone: OnSynced, isWanted?: () => boolean): void {
+    const onEnded: OnSynced = (failure) => {
+      this.leave();
+      onDone(failure);
+    };
+    this.enter(() => {
+      let isStarted = false;
+      const failure = failureOf(() => {
+        if (isWanted?.() !== false) {
+          start(onEnded);
+          isStarted = true;
+        }
+      });
+      if (!isStarted) {
+        onEnded(failure);
+      }
+    });
   }
 
   leave(): void {

@@ -16,11 +16,6 @@ const pairNumbers = 2;
 /** A higher row count is treated as corruption, because that many rows would be read. */
 const maxCount = 1 << 26;
 
-export interface OwnerBytes {
-  /** Returns the owner's next `length` bytes, or null if they are missing or damaged. */
-  take(length: number): Uint8Array | null;
-}
-
 /** Writes the checkpoint without syncing it, and returns the open file. Throws DiskError. */
 export function writeCheckpoint(
   deps: LogDeps,
@@ -50,20 +45,16 @@ export function readCheckpoint<T>(
   deps: LogDeps,
   path: string,
   sealer: Sealer | null,
-  use: (checkpoint: LogCheckpoint, owned: OwnerBytes) => T | null,
+  use: (checkpoint: LogCheckpoint, owned: ChunkedReader) => T | null,
 ): T | null {
   const { disk, checksum } = deps;
   if (!disk.exists(path)) {
     return null;
   }
-  const file = disk.openFile(path, "read");
-  try {
-    const reader = new ChunkedReader(file, checksum, sealer);
-    const checkpoint = decode(reader);
-    return checkpoint === null ? null : use(checkpoint, reader);
-  } finally {
-    file[Symbol.dispose]();
-  }
+  using file = disk.openFile(path, "read");
+  const reader = new ChunkedReader(file, checksum, sealer);
+  const checkpoint = decode(reader);
+  return checkpoint === null ? null : use(checkpoint, reader);
 }
 
 function encode(checkpoint: LogCheckpoint): Uint8Array {
@@ -110,12 +101,13 @@ function decode(reader: ChunkedReader): LogCheckpoint | null {
     return null;
   }
   const saltValue = new DataView(salt.buffer, salt.byteOffset).getBigUint64(0, true);
-  const [found, segment, place, nextSequence, removedBelow, count] = take(reader, 6) ?? [];
+  const [found, segment = 0, place = 0, nextSequence = 0, removedBelow = 0, count] =
+    take(reader, 6) ?? [];
   const summaries = takeMany(reader, count, summaryNumbers);
   const table = new SegmentTable();
-  const entries = takeMany(reader, takeOne(reader), pairNumbers);
+  const entries = takeMany(reader, take(reader, 1)?.[0], pairNumbers);
   const removed = new SequenceSet();
-  const runs = takeMany(reader, takeOne(reader), pairNumbers);
+  const runs = takeMany(reader, take(reader, 1)?.[0], pairNumbers);
   if (found !== version || summaries === null || entries === null || runs === null) {
     return null;
   }
@@ -125,16 +117,8 @@ function decode(reader: ChunkedReader): LogCheckpoint | null {
   for (const [first = 0, last = 0] of runs) {
     removed.addRange(first, last);
   }
-  return {
-    salt: saltValue,
-    segment: segment ?? 0,
-    place: place ?? 0,
-    nextSequence: nextSequence ?? 0,
-    removedBelow: removedBelow ?? 0,
-    segments: summaries.map(summaryOf),
-    table,
-    removed,
-  };
+  const segments = summaries.map(summaryOf);
+  return { salt: saltValue, segment, place, nextSequence, removedBelow, segments, table, removed };
 }
 
 function summaryOf(numbers: readonly number[]): SegmentSummary {
@@ -151,10 +135,6 @@ function take(reader: ChunkedReader, count: number): number[] | null {
   }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return Array.from({ length: count }, (_, index) => readUint64(view, index * 8));
-}
-
-function takeOne(reader: ChunkedReader): number | undefined {
-  return take(reader, 1)?.[0];
 }
 
 function takeMany(

@@ -133,9 +133,7 @@ export class LogCompaction {
   onSynced(): void {
     const work = this.#work;
     if (work?.isSynced === true && this.#log.synced >= work.ticket) {
-      this.#attempt(() => {
-        this.#settle(work);
-      });
+      this.#attempt(() => this.#settle(work));
     }
   }
 
@@ -150,9 +148,7 @@ export class LogCompaction {
     if (this.#timer === null && !this.#isOver) {
       this.#timer = this.#deps.timers.after(millis, () => {
         this.#timer = null;
-        this.#attempt(() => {
-          this.#step();
-        });
+        this.#attempt(() => this.#step());
       });
     }
   }
@@ -427,8 +423,7 @@ export class LogCompaction {
     const { disk, files, directories } = this.#deps;
     const { directory } = this.#log;
     const [first] = work.olds;
-    const areThere = this.#areThere(work);
-    if (first === undefined || !areThere) {
+    if (first === undefined || !this.#areThere(work)) {
       this.#drop();
       this.#schedule(pauseMillis);
       return;
@@ -456,10 +451,7 @@ export class LogCompaction {
       }
     };
     this.#unremoved++;
-    const thrown = failureOf(() => directories.sync(directory, onSynced));
-    if (thrown !== null) {
-      onSynced(thrown);
-    }
+    directories.sync(directory, onSynced);
     this.#schedule(pauseMillis);
   }
 
@@ -483,10 +475,8 @@ export class LogCompaction {
   }
 
   #removeOthers(others: readonly Segment[]): void {
-    const { disk, files } = this.#deps;
     for (const { path } of others) {
-      files.close(path);
-      disk.remove(path);
+      this.#deps.files.remove(path);
     }
   }
 

@@ -209,12 +209,9 @@ export class LogErasing {
       return;
     }
     erasure.step = "directory";
-    const onSynced = (failure: Error | null): void =>
-      failure === null ? this.#end(erasure, "erased") : this.#fail(erasure, failure.message);
-    const thrown = failureOf(() => this.#deps.directories.sync(this.#log.directory, onSynced));
-    if (thrown !== null) {
-      onSynced(thrown);
-    }
+    this.#deps.directories.sync(this.#log.directory, (failure) =>
+      failure === null ? this.#end(erasure, "erased") : this.#fail(erasure, failure.message),
+    );
   }
 
   #fail(erasure: Erasure, reason: string): void {

@@ -4,9 +4,9 @@
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import { type LogPosition, markAt, type RewrittenTail, rewriteTail } from "../log-tail.ts";
-import { Segment } from "../segment/segment.ts";
+import { headerOf, Segment } from "../segment/segment.ts";
 import { decodeFooter } from "../segment/segment-footer.ts";
-import { encodeHeader, headerBytes } from "../segment/segment-header.ts";
+import { headerBytes } from "../segment/segment-header.ts";
 import { SegmentList } from "../segment/segment-list.ts";
 import { SegmentReader } from "../segment/segment-reader.ts";
 import { SegmentTable, TableBuilder } from "../segment/segment-table.ts";
@@ -14,7 +14,8 @@ import type { LogDeps } from "./log-deps.ts";
 import { type FoundSegment, findSalt, findSegments } from "./log-files.ts";
 import { LogWalk, type RecoveryVisitor, type WalkRules } from "./log-walk.ts";
 import { fieldOffset, readUint64, recordKind, recordOverhead, relaxedMark } from "./record.ts";
-import { type RecordVisitor, walkRecords } from "./record-walk.ts";
+import { newSalt, type RecordChecksum } from "./record-checksum.ts";
+import type { RecordVisitor } from "./record-walk.ts";
 import { type ByteRange, isTorn } from "./torn.ts";
 
 /** A segment's state at the time of a checkpoint. */
@@ -64,7 +65,8 @@ export class LogRecovery {
   readonly #removals: Removals = new Removals();
   /** The segments to scan, each with its starting offset. */
   readonly #walked: { readonly segment: Segment; readonly from: number }[] = [];
-  readonly #firstSequence: number;
+  /** The first sequence recorded in the log. The one in the options applies only to a new log. */
+  readonly firstSequence: number;
   /** The number of bytes that are missing or damaged. */
   damagedBytes = 0;
   walkedBytes = 0;
@@ -76,10 +78,10 @@ export class LogRecovery {
     this.#options = options;
     const { deps, directory, sealer, checkpoint } = options;
     const found = findSegments(deps, directory);
-    const salt = findSalt(deps, found) ?? checkpoint?.salt ?? newSalt(deps);
+    const salt = findSalt(deps, found) ?? checkpoint?.salt ?? newSalt(deps.random);
     this.#reader = new SegmentReader(deps, sealer, salt);
     this.list = new SegmentList([], this.#reader);
-    this.#firstSequence = found[0]?.header?.firstSequence ?? options.firstSequence;
+    this.firstSequence = found[0]?.header?.firstSequence ?? options.firstSequence;
     const known = checkpoint !== null && this.#fits(checkpoint, found) ? checkpoint : null;
     this.isFromCheckpoint = known !== null;
     this.#makeSegments(found, known);
@@ -102,16 +104,11 @@ export class LogRecovery {
     return this.list.segmentOf(sequence)?.isCompacted === true;
   }
 
-  /** The first sequence recorded in the log. The one in the options applies only to a new log. */
-  get firstSequence(): number {
-    return this.#firstSequence;
-  }
-
   /** Passes the live messages to the visitor, and returns the next sequence. Throws DiskError. */
   replay(visitor: RecoveryVisitor): number {
     const { checkpoint } = this.#options;
     const start =
-      this.isFromCheckpoint && checkpoint !== null ? checkpoint.nextSequence : this.#firstSequence;
+      this.isFromCheckpoint && checkpoint !== null ? checkpoint.nextSequence : this.firstSequence;
     const { removed, below } = this.#removals;
     const { kept, isReplicated } = this.#options;
     const rules = { removed, removedBelow: below, kept, isReplicated };
@@ -122,7 +119,7 @@ export class LogRecovery {
       } else {
         walk.resume(segment);
       }
-      this.#walk(segment, from, walk);
+      this.#reader.walk(this.#reader.bytes(segment, from, segment.end), 0, walk);
       this.walkedBytes += segment.end - from;
     }
     walk.end();
@@ -153,7 +150,7 @@ export class LogRecovery {
         this.list.add(knownSegment(file, known));
       } else if (this.#isUnfinished(file)) {
         this.#takeAway(file);
-      } else if (file.header === null && !this.#hasMessages(file)) {
+      } else if (file.header === null && this.#firstIn(file) === 0) {
         this.#setAside(file);
       } else {
         const segment = this.#newSegment(file);
@@ -233,16 +230,14 @@ export class LogRecovery {
     if (isKnown) {
       own.addAll(checkpoint.removed, checkpoint.removedBelow);
     }
-    this.#walk(segment, from, {
+    this.#reader.walk(this.#reader.bytes(segment, from, segment.end), 0, {
       record: (bytes, view, at) => {
         builder.record(bytes, view, at);
-        this.#reader.each(bytes, view, at, (inner, innerView, place) => {
-          own.note(inner, innerView, place);
-        });
+        this.#reader.each(bytes, view, at, (inner, innerView, offset) =>
+          own.note(inner, innerView, offset),
+        );
       },
-      damaged: (bytes, view, at) => {
-        builder.damaged(bytes, view, at);
-      },
+      damaged: (bytes, view, at) => builder.damaged(bytes, view, at),
     });
     segment.removed = own.removed;
     segment.removedBelow = own.below;
@@ -256,14 +251,11 @@ export class LogRecovery {
 
   /** Truncates the last segment at the start of any unfinished write. */
   #recoverTail(segment: Segment, from: number): void {
-    const validate = new TailInspector(segment.number, this.#reader, this.#options, from);
+    const inspector = new TailInspector(segment.number, this.#reader, this.#options, from);
     const { deps } = this.#options;
     const bytes = this.#reader.bytes(segment, from, segment.end);
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    const { salt } = this.#reader;
-    const range = { start: 0, end: bytes.length };
-    const good = walkRecords(bytes, view, range, salt, deps.checksum, validate);
-    const cut = validate.cut(bytes);
+    const good = this.#reader.walk(bytes, 0, inspector);
+    const cut = inspector.cut(bytes, deps.checksum);
     const end = cut < 0 ? from + good : cut;
     if (cut >= 0) {
       deps.log.warn(
@@ -271,44 +263,28 @@ export class LogRecovery {
       );
     }
     if (end < segment.end) {
-      const file = deps.files.file(segment.path);
-      file.truncate(end);
-      file.syncNow();
+      deps.files.truncateNow(segment.path, end);
     }
     segment.end = end;
     const { checkpoint } = this.#options;
     const isKnown = this.isFromCheckpoint && checkpoint !== null;
     const known = isKnown ? checkpoint : { segment: 0, place: 0 };
-    this.tail = rewriteTail(deps, this.list, validate.mark, known);
-  }
-
-  #walk(segment: Segment, from: number, visitor: RecordVisitor): void {
-    const bytes = this.#reader.bytes(segment, from, segment.end);
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    const { checksum } = this.#options.deps;
-    const range = { start: 0, end: bytes.length };
-    walkRecords(bytes, view, range, this.#reader.salt, checksum, visitor);
-  }
-
-  #hasMessages(file: FoundSegment): boolean {
-    return this.#firstIn(file) > 0;
+    this.tail = rewriteTail(deps, this.list, inspector.mark, known);
   }
 
   /** Returns the first message sequence in a segment whose header is unreadable, or 0 if it has no messages. */
   #firstIn(file: FoundSegment): number {
     let first = 0;
     const segment = new Segment({ ...file, isSealed: false, firstSequence: 0 });
-    segment.end = file.size;
-    this.#walk(segment, Math.min(headerBytes, file.size), {
-      record: (bytes, view, at) => {
-        this.#reader.each(bytes, view, at, (inner, innerView, place) => {
-          if (first === 0 && inner[place + fieldOffset.kind] === recordKind.message) {
-            first = readUint64(innerView, place + fieldOffset.sequence);
-          }
-        });
+    this.#reader.walkOpened(
+      this.#reader.bytes(segment, headerBytes, file.size),
+      0,
+      (bytes, view, at) => {
+        if (first === 0 && bytes[at + fieldOffset.kind] === recordKind.message) {
+          first = readUint64(view, at + fieldOffset.sequence);
+        }
       },
-      damaged: () => undefined,
-    });
+    );
     return first;
   }
 
@@ -317,7 +293,7 @@ export class LogRecovery {
     if (file.header !== null || file.size < headerBytes) {
       return file.header === null;
     }
-    const isWanted = this.#options.isRelaxed && this.#hasMessages(file);
+    const isWanted = this.#options.isRelaxed && this.#firstIn(file) > 0;
     return !isWanted && this.#isHeaderMissing(file.path);
   }
 
@@ -330,20 +306,8 @@ export class LogRecovery {
   /** Writes a header that never reached the disk although later messages did. Without its salt, they could become unreadable. */
   #giveHeader(segment: Segment): void {
     const { checksum, files } = this.#options.deps;
-    const { number, lastNumber, isSealed, firstSequence } = segment;
-    const header = encodeHeader(
-      {
-        isSealed,
-        isCompacted: false,
-        salt: this.#reader.salt,
-        number,
-        lastNumber,
-        firstSequence: Math.min(this.#firstSequence, firstSequence),
-        nextSequence: firstSequence,
-        previousEnd: 0,
-      },
-      checksum,
-    );
+    const log = { salt: this.#reader.salt, firstSequence: this.firstSequence, previousEnd: 0 };
+    const header = headerOf(segment, log, checksum);
     const file = files.file(segment.path);
     file.write(header, 0, headerBytes, 0);
     file.syncNow();
@@ -351,9 +315,8 @@ export class LogRecovery {
 
   /** Deletes an unfinished file. Nothing in it was acknowledged. */
   #takeAway(file: FoundSegment): void {
-    const { disk, files, log } = this.#options.deps;
-    files.close(file.path);
-    disk.remove(file.path);
+    const { files, log } = this.#options.deps;
+    files.remove(file.path);
     const what = `JetStream: removing ${file.path}, whose creation was never completed`;
     if (file.size === 0 && !this.#options.isRelaxed) {
       // An empty file is normal if the process was killed between creating and writing it. No data was lost.
@@ -400,10 +363,6 @@ function knownSegment(file: FoundSegment, known: readonly SegmentSummary[]): Seg
   segment.liveBytes = known.reduce((sum, summary) => sum + summary.liveBytes, 0);
   segment.end = header?.isCompacted === true ? size : (last?.end ?? size);
   return segment;
-}
-
-function newSalt(deps: LogDeps): bigint {
-  return new DataView(deps.random.bytes(8).buffer).getBigUint64(0, true);
 }
 
 /** Accumulates tombstones into a set of removed sequences and a sequence below which all messages are removed. */
@@ -479,9 +438,9 @@ class TailInspector implements RecordVisitor {
   }
 
   record(bytes: Uint8Array, view: DataView, at: number): void {
-    const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, place) => {
-      this.#inner(inner, innerView, place, at);
-    });
+    const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, offset) =>
+      this.#inner(inner, innerView, offset, at),
+    );
     if (!isOpen) {
       this.damaged(bytes, view, at, at + view.getUint32(at, true));
     }
@@ -497,14 +456,18 @@ class TailInspector implements RecordVisitor {
   }
 
   /** Returns the file offset at which to truncate, or -1 to keep the whole file. `bytes` are the scanned bytes. */
-  cut(bytes: Uint8Array): number {
+  cut(bytes: Uint8Array, checksum: RecordChecksum): number {
     const torn = this.#isRelaxed
       ? undefined
       : this.#damaged.find(
           (stretch) =>
             stretch.from + this.#origin >= this.#durablePosition &&
             isTorn(bytes, stretch, this.#origin, recordOverhead, () =>
-              this.#reader.isSoundButLength(bytes, stretch.from, stretch.to),
+              checksum.isSoundButLength(
+                bytes.subarray(stretch.from, stretch.to),
+                this.#reader.salt,
+                recordOverhead,
+              ),
             ),
         );
     const own = this.#isBroken ? this.#brokenStart : this.#openStart;

@@ -2,8 +2,8 @@
 // module tracks the durable position, and deletes files once the change that made them obsolete is durable. A small
 // write can become durable through the redo log instead, and its file is then synced later.
 
-import { failureOf, messageOf } from "../../base/server-error.ts";
-import type { DiskFile } from "../../ports/disk.ts";
+import { failureOf } from "../../base/server-error.ts";
+import type { OnSynced } from "../../ports/disk.ts";
 import type { RewrittenTail } from "../log-tail.ts";
 import type { RedoBatch, SharedFile } from "../redo/redo.ts";
 import type { LogDeps } from "./log-deps.ts";
@@ -251,16 +251,15 @@ export class LogSync {
     sync.left = paths.length + directories.length;
     sync.path = paths.at(-1) ?? "";
     this.#sharedPath = null;
-    this.#deps.group.onSyncStarted();
+    const { group, gate, files } = this.#deps;
+    const onDone: OnSynced = (failure) => this.#ended(sync, failure?.message ?? null);
+    group.onSyncStarted();
     for (const path of paths) {
-      this.#syncFile(sync, path);
+      const isWanted = (): boolean => !this.#forgotten.has(path);
+      gate.run((onEnded) => files.sync(path, onEnded), onDone, isWanted);
     }
     for (const path of directories) {
-      this.#attempt(sync, () => {
-        this.#deps.directories.sync(path, (failure) => {
-          this.#ended(sync, failure?.message ?? null);
-        });
-      });
+      this.#deps.directories.sync(path, onDone);
     }
   }
 
@@ -300,37 +299,6 @@ export class LogSync {
     this.#running.push(sync);
     this.#securing.push({ sync, onDone });
     this.#run(sync, [path], []);
-  }
-
-  #syncFile(sync: RunningSync, path: string): void {
-    const { files, gate } = this.#deps;
-    gate.enter(() => {
-      if (this.#forgotten.has(path)) {
-        gate.leave();
-        this.#ended(sync, null);
-        return;
-      }
-      const isBegun = this.#attempt(sync, () => {
-        const file: DiskFile = files.pin(path);
-        file.sync((failure) => {
-          files.unpin(file);
-          gate.leave();
-          this.#ended(sync, failure?.message ?? null);
-        });
-      });
-      if (!isBegun) {
-        gate.leave();
-      }
-    });
-  }
-
-  /** Starts one part of a sync. An error while starting counts as a failure of the sync. */
-  #attempt(sync: RunningSync, begin: () => void): boolean {
-    const failure = failureOf(begin);
-    if (failure !== null) {
-      this.#ended(sync, failure.message);
-    }
-    return failure === null;
   }
 
   #ended(sync: RunningSync, failure: string | null): void {
@@ -391,21 +359,15 @@ export class LogSync {
     if (this.#pendingDeletions.length === 0) {
       return;
     }
-    const { disk, files, log } = this.#deps;
-    const kept: PendingDeletion[] = [];
-    for (const pendingDeletions of this.#pendingDeletions) {
-      if (pendingDeletions.ticket > ticket) {
-        kept.push(pendingDeletions);
-        continue;
-      }
-      files.close(pendingDeletions.path);
-      try {
-        disk.remove(pendingDeletions.path);
-      } catch (failure) {
+    const { files, log } = this.#deps;
+    const due = this.#pendingDeletions.filter((deletion) => deletion.ticket <= ticket);
+    this.#pendingDeletions = this.#pendingDeletions.filter((deletion) => deletion.ticket > ticket);
+    for (const { path } of due) {
+      const failure = failureOf(() => files.remove(path));
+      if (failure !== null) {
         // The file holds no live data, and the next startup finds it again.
-        log.warn(`JetStream: ${messageOf(failure)}`);
+        log.warn(`JetStream: ${failure.message}`);
       }
     }
-    this.#pendingDeletions = kept;
   }
 }

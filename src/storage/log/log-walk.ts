@@ -39,10 +39,7 @@ const plausibleGap = 1_000_000;
 
 export class LogWalk implements RecordVisitor {
   readonly #reader: SegmentReader;
-  readonly #removed: SequenceSet;
-  readonly #removedBelow: number;
-  readonly #kept: SequenceSet;
-  readonly #isReplicated: boolean;
+  readonly #rules: WalkRules;
   readonly #visitor: RecoveryVisitor;
   #segment: Segment | null = null;
   /** The expected sequence of the next message. */
@@ -54,17 +51,9 @@ export class LogWalk implements RecordVisitor {
   #isPendingMessage = false;
   damagedBytes = 0;
 
-  constructor(
-    reader: SegmentReader,
-    { removed, removedBelow, kept, isReplicated }: WalkRules,
-    next: number,
-    visitor: RecoveryVisitor,
-  ) {
+  constructor(reader: SegmentReader, rules: WalkRules, next: number, visitor: RecoveryVisitor) {
     this.#reader = reader;
-    this.#removed = removed;
-    this.#removedBelow = removedBelow;
-    this.#kept = kept;
-    this.#isReplicated = isReplicated;
+    this.#rules = rules;
     this.#next = next;
     this.#visitor = visitor;
   }
@@ -94,7 +83,7 @@ export class LogWalk implements RecordVisitor {
     // After damage at the end of the log, only tombstones show which sequences were assigned.
     let given = 0;
     if (this.#pendingBytes > 0) {
-      this.#removed.eachRun((_first, last) => {
+      this.#rules.removed.eachRun((_first, last) => {
         given = last;
         return true;
       });
@@ -156,10 +145,10 @@ export class LogWalk implements RecordVisitor {
     if (segment !== null) {
       segment.lastSequence = sequence;
     }
+    const { removed, removedBelow, kept } = this.#rules;
     const isLive =
       bytes[at + fieldOffset.kind] === recordKind.message &&
-      ((sequence >= this.#removedBelow && !this.#removed.has(sequence)) ||
-        this.#kept.has(sequence));
+      ((sequence >= removedBelow && !removed.has(sequence)) || kept.has(sequence));
     if (isLive) {
       if (segment !== null) {
         segment.live++;
@@ -194,7 +183,7 @@ export class LogWalk implements RecordVisitor {
     if (this.#pendingBytes === 0) {
       return;
     }
-    if (this.#isReplicated) {
+    if (this.#rules.isReplicated) {
       // At the end of the log a wrong guess would use up a sequence. The Raft log or a snapshot restores anything that is missing
       // there.
       const isNextMessage = this.#isPendingMessage && this.#pendingSequence === this.#next;
@@ -216,16 +205,16 @@ export class LogWalk implements RecordVisitor {
   #account(last: number): void {
     const sequence = this.#pendingSequence;
     // If the first unreadable record's sequence is plausible, the sequences before it were skipped rather than lost.
-    const isBelieved = this.#pendingBytes > 0 && sequence <= last && !this.#isReplicated;
+    const isBelieved = this.#pendingBytes > 0 && sequence <= last && !this.#rules.isReplicated;
     const first = isBelieved ? sequence : this.#next;
-    const from = Math.max(this.#next, this.#removedBelow, first);
+    const from = Math.max(this.#next, this.#rules.removedBelow, first);
     let isMissed = last < this.#next;
-    for (let at = this.#removed.nextAbsent(from); at <= last; ) {
-      const removed = this.#removed.nextPresent(at);
+    for (let at = this.#rules.removed.nextAbsent(from); at <= last; ) {
+      const removed = this.#rules.removed.nextPresent(at);
       const end = removed < 0 ? last : Math.min(last, removed - 1);
       this.#visitor.lost(at, end);
       isMissed = true;
-      at = this.#removed.nextAbsent(end + 1);
+      at = this.#rules.removed.nextAbsent(end + 1);
     }
     this.damagedBytes += isMissed ? this.#pendingBytes : 0;
     this.#pendingBytes = 0;

@@ -13,9 +13,9 @@ import {
   backLimit,
   backUnknown,
   fieldOffset,
+  type MessageContent,
   maxSkippedSequences,
   messageLength,
-  type RecordContent,
   readUint64,
   recordKind,
   recordOverhead,
@@ -115,7 +115,7 @@ export class LogWriter {
   /**
    * Adds a message and returns its record length. `previous` is the previous sequence on its subject: 0 if none, -1 if unknown.
    */
-  message(content: RecordContent, subject: TextBytes, previous: number): number {
+  message(content: MessageContent, subject: TextBytes, previous: number): number {
     const length = messageLength(content, subject);
     const back = backTo(previous, content.sequence);
     const place = this.#place(length);
@@ -271,19 +271,11 @@ export class LogWriter {
       checksum.seal(bytes, view, written, used, salt);
     }
     const part = bytes.subarray(written, used);
-    return this.#sealer === null ? part : this.#frameOf(this.#sealer.seal(part), block);
-  }
-
-  /** Wraps sealed records in a frame record whose header holds their sequence range. */
-  #frameOf(sealed: Uint8Array, block: Block): Uint8Array {
-    const length = recordOverhead + sealed.length;
-    const frame = new Uint8Array(length);
-    const view = new DataView(frame.buffer);
+    if (this.#sealer === null) {
+      return part;
+    }
     const [first, last] = rangeOf(block, this.#segment.firstSequence);
-    writeChange(frame, view, 0, length, recordKind.sealed, first, last);
-    frame.set(sealed, fieldOffset.content);
-    this.#deps.checksum.seal(frame, view, 0, length, this.#reader.salt);
-    return frame;
+    return checksum.frameOf(this.#sealer.seal(part), first, last, salt);
   }
 }
 

@@ -1,8 +1,16 @@
-// Computes and verifies the checksums of runs of records. Records that fit into the checksum module's window are processed in one
-// call; a longer record is processed separately.
+// Computes and verifies the checksums of file headers and of runs of records. Records that fit into the checksum module's window
+// are processed in one call; a longer record is processed separately.
 
+import type { Random } from "../../ports/random.ts";
 import type { Checksum } from "../../wasm/checksum.ts";
-import { checksumBytes, recordOverhead } from "./record.ts";
+import { checksumBytes, fieldOffset, recordKind, recordOverhead, writeChange } from "./record.ts";
+
+/** A file header that begins with a magic number, ends with its checksum, and is stored again at `copyAt`. */
+export interface HeaderFormat {
+  readonly magic: bigint;
+  readonly length: number;
+  readonly copyAt: number;
+}
 
 export class RecordChecksum {
   readonly #checksum: Checksum;
@@ -81,6 +89,48 @@ export class RecordChecksum {
     );
   }
 
+  /** Wraps compressed or encrypted records in a checksummed frame record, whose header holds their sequence range. */
+  frameOf(sealed: Uint8Array, first: number, last: number, salt: bigint): Uint8Array {
+    const frame = new Uint8Array(recordOverhead + sealed.length);
+    const view = new DataView(frame.buffer);
+    writeChange(frame, view, 0, frame.length, recordKind.sealed, first, last);
+    frame.set(sealed, fieldOffset.content);
+    this.seal(frame, view, 0, frame.length, salt);
+    return frame;
+  }
+
+  /** Whether the bytes are one valid record apart from the length field. */
+  isSoundButLength(bytes: Uint8Array, salt: bigint, min: number): boolean {
+    if (bytes.length < min) {
+      return false;
+    }
+    const record = bytes.slice();
+    const view = new DataView(record.buffer);
+    view.setUint32(0, record.length, true);
+    return this.isSound(record, view, 0, record.length, salt, min);
+  }
+
+  /** Completes a header, whose other fields are at the start of `bytes`, with its magic number, checksum and second copy. */
+  sealHeader(bytes: Uint8Array, view: DataView, { magic, length, copyAt }: HeaderFormat): void {
+    const sumAt = length - checksumBytes;
+    view.setBigUint64(0, magic, true);
+    view.setBigUint64(sumAt, this.of(bytes.subarray(0, sumAt)), true);
+    bytes.copyWithin(copyAt, 0, length);
+  }
+
+  /** Returns the first valid copy of the header at the start of `bytes`, or null if neither is valid. */
+  findHeader(bytes: Uint8Array, { magic, length, copyAt }: HeaderFormat): DataView | null {
+    const sumAt = length - checksumBytes;
+    for (const at of [0, copyAt].filter((start) => start + length <= bytes.length)) {
+      const view = new DataView(bytes.buffer, bytes.byteOffset + at, length);
+      const sum = this.of(bytes.subarray(at, at + sumAt));
+      if (view.getBigUint64(0, true) === magic && view.getBigUint64(sumAt, true) === sum) {
+        return view;
+      }
+    }
+    return null;
+  }
+
   #sumOf(bytes: Uint8Array, at: number, length: number, salt: bigint): bigint {
     return this.#checksum.of(bytes.subarray(at, at + length - checksumBytes)) ^ salt;
   }
@@ -100,4 +150,9 @@ function pieceEnd(view: DataView, start: number, end: number, reach: number): nu
     }
     at = next;
   }
+}
+
+/** Returns a random value that makes the checksums of one log or file differ from those of any other. */
+export function newSalt(random: Random): bigint {
+  return new DataView(random.bytes(8).buffer).getBigUint64(0, true);
 }

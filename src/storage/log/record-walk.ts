@@ -3,6 +3,7 @@
 
 import { isPlausible } from "./record.ts";
 import type { RecordChecksum } from "./record-checksum.ts";
+import { endOfWritten } from "./torn.ts";
 
 export interface RecordVisitor {
   /** Reports a valid record at `at`. */
@@ -21,7 +22,7 @@ export function walkRecords(
   visitor: RecordVisitor,
 ): number {
   const { end } = range;
-  const written = behindLastByte(bytes, range.start, end);
+  const written = endOfWritten(bytes, range.start, end);
   let at = range.start;
   while (at < written) {
     const bad = checksum.check(bytes, view, at, end, salt);
@@ -52,13 +53,4 @@ function findRecord(
     }
   }
   return end;
-}
-
-/** Returns the offset after the last non-zero byte. The last record can extend beyond it, since a checksum may end in zeros. */
-function behindLastByte(bytes: Uint8Array, start: number, end: number): number {
-  let last = end;
-  while (last > start && bytes[last - 1] === 0) {
-    last--;
-  }
-  return last;
 }

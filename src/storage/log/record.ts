@@ -72,23 +72,26 @@ export const maxSubjectLength = 0xffff;
 
 const span32 = 0x1_0000_0000;
 
-/** A message to be written, without its subject. The caller reuses the object and its buffers, so no reference to them is kept. */
-export interface RecordContent {
-  readonly sequence: number;
-  readonly timeMicros: number;
-  readonly restNanos: number;
-  readonly headerBytes: Uint8Array;
-  readonly headerStart: number;
-  readonly headerLength: number;
-  readonly bodyBytes: Uint8Array;
-  readonly bodyStart: number;
-  readonly bodyLength: number;
-  readonly expiresMicros: number;
-  readonly tags: number;
+/** A message without its subject. The caller reuses the object and its buffers, so the store copies the bytes and keeps no reference. */
+export interface MessageContent {
+  /** Must be above the store's last sequence. Skipped sequences count as deleted. */
+  sequence: number;
+  timeMicros: number;
+  restNanos: number;
+  headerBytes: Uint8Array;
+  headerStart: number;
+  headerLength: number;
+  bodyBytes: Uint8Array;
+  bodyStart: number;
+  bodyLength: number;
+  /** The expiry time from a per-message TTL; 0 means never. */
+  expiresMicros: number;
+  /** A bit set of the store's `messageTag` values, which let recovery find these messages without reading all others. */
+  tags: number;
 }
 
 /** The result is an int32 for the JIT compiler too. One floating-point length would slow down all later writes to its block. */
-export function messageLength(content: RecordContent, subject: TextBytes): number {
+export function messageLength(content: MessageContent, subject: TextBytes): number {
   return (recordOverhead + subject.length + content.headerLength + content.bodyLength) | 0;
 }
 
@@ -131,7 +134,7 @@ export function writeMessage(
   bytes: Uint8Array,
   view: DataView,
   at: number,
-  content: RecordContent,
+  content: MessageContent,
   subject: TextBytes,
   leftOut: number,
   back: number,

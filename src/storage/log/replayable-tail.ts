@@ -5,10 +5,9 @@ import type { Sealer } from "../crypto/sealing.ts";
 import { type LogPosition, markAt } from "../log-tail.ts";
 import { Segment } from "../segment/segment.ts";
 import { headerBytes } from "../segment/segment-header.ts";
-import { SegmentReader } from "../segment/segment-reader.ts";
+import { type RecordVisit, SegmentReader } from "../segment/segment-reader.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { type FoundSegment, findSalt, findSegments } from "./log-files.ts";
-import { walkRecords } from "./record-walk.ts";
 
 const wholeLog: LogPosition = { segment: 0, place: 0 };
 
@@ -34,7 +33,7 @@ export function truncateReplayableTail(
   const walked: WalkedSegment[] = [];
   let durable: LogPosition | null = null;
   for (let at = found.length - 1; at >= 0 && !isBehind(found[at], durable); at--) {
-    const segment = walk(deps, reader, found[at], found[at + 1]);
+    const segment = walk(reader, found[at], found[at + 1]);
     walked.unshift(segment);
     durable ??= segment.mark;
   }
@@ -58,7 +57,6 @@ function isBehind(file: FoundSegment | undefined, durable: LogPosition | null): 
 }
 
 function walk(
-  deps: LogDeps,
   reader: SegmentReader,
   file: FoundSegment | undefined,
   next: FoundSegment | undefined,
@@ -72,23 +70,15 @@ function walk(
     return { mark: null, damaged: [] };
   }
   const segment = new Segment({ ...file, isSealed: header.isSealed, firstSequence: 0 });
-  const bytes = reader.bytes(segment, 0, size);
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const damaged: number[] = [];
   let mark: LogPosition | null = null;
   // Exclude the footer, which is disposable and never synced.
   const known = next?.header?.previousEnd ?? 0;
-  const range = { start: headerBytes, end: known > 0 ? Math.min(known, size) : size };
-  const end = walkRecords(bytes, view, range, reader.salt, deps.checksum, {
-    record: (outer, outerView, at) => {
-      reader.each(outer, outerView, at, (inner, innerView, place) => {
-        mark = markAt(inner, innerView, place) ?? mark;
-      });
-    },
-    damaged: (_bytes, _view, from) => {
-      damaged.push(from);
-    },
-  });
+  const scanned = reader.bytes(segment, 0, known > 0 ? Math.min(known, size) : size);
+  const visit: RecordVisit = (bytes, view, at) => {
+    mark = markAt(bytes, view, at) ?? mark;
+  };
+  const end = reader.walkOpened(scanned, headerBytes, visit, (from) => damaged.push(from));
   if (end < known) {
     damaged.push(end);
   }
@@ -99,17 +89,13 @@ function walk(
  * Deletes the later segments first, durably and before their names are reused, so that a restart in between finds the same end.
  */
 function cut(deps: LogDeps, directory: string, files: readonly FoundSegment[], end: number): void {
-  const { disk } = deps;
   const [first, ...others] = files;
   for (const { path } of (end > headerBytes ? others : [...files]).reverse()) {
-    deps.files.close(path);
-    disk.remove(path);
+    deps.files.remove(path);
   }
-  disk.syncDirectoryNow(directory);
+  deps.disk.syncDirectoryNow(directory);
   if (first !== undefined && end > headerBytes) {
-    const file = deps.files.file(first.path);
-    file.truncate(end);
-    file.syncNow();
+    deps.files.truncateNow(first.path, end);
   }
   deps.log.notice(
     `JetStream: ${first?.path} ends at ${end} after a power failure: later messages are replayed from the Raft log`,

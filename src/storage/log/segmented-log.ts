@@ -7,8 +7,8 @@ import type { TextBytes } from "../../base/text-bytes.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import { type Committed, maxWriteDelayMillis } from "../file/group-commit.ts";
 import { maxSharedWriteBytes, type RedoBatch } from "../redo/redo.ts";
-import { Segment, segmentName } from "../segment/segment.ts";
-import { beginning, writeEnding } from "../segment/segment-ends.ts";
+import { headerOf, Segment, segmentName } from "../segment/segment.ts";
+import { encodeFooter } from "../segment/segment-footer.ts";
 import { headerBytes } from "../segment/segment-header.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
 import { isSegmentFull } from "../segment/segment-size.ts";
@@ -19,7 +19,7 @@ import { type ErasingLog, type ErasureResult, LogErasing } from "./log-erasing.t
 import type { LogCheckpoint } from "./log-recovery.ts";
 import { LogSync } from "./log-sync.ts";
 import { type LogEnd, LogWriter } from "./log-writer.ts";
-import { type RecordContent, recordKind } from "./record.ts";
+import { type MessageContent, recordKind } from "./record.ts";
 import { WriteAhead } from "./write-ahead.ts";
 
 /** The approximate memory use of a log's objects. */
@@ -135,12 +135,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     const { reader } = list;
     this.#writer = new LogWriter(deps, reader, sealer, this.#active, context);
     this.#sync = new LogSync(deps, directory, {
-      onSynced: (ticket) => {
-        this.#onSynced(ticket);
-      },
-      onFailed: (reason) => {
-        this.fail(reason);
-      },
+      onSynced: (ticket) => this.#onSynced(ticket),
+      onFailed: (reason) => this.fail(reason),
     });
     this.#sync.placed(this.#active.number, this.#active.end, context.tail);
     for (const segment of list.segments) {
@@ -219,7 +215,12 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   /**
    * `previous` is the previous sequence on the subject: 0 if none, -1 if unknown. `isSameChange` reuses the last change's ticket.
    */
-  append(content: RecordContent, subject: TextBytes, previous: number, isSameChange = false): void {
+  append(
+    content: MessageContent,
+    subject: TextBytes,
+    previous: number,
+    isSameChange = false,
+  ): void {
     if (!isSameChange) {
       this.#change();
     }
@@ -385,11 +386,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       await this.#sync.ended();
     }
     if (this.failure === null && !this.#isActiveNew) {
-      this.#failWith(
-        failureOf(() => {
-          this.#cutAhead(this.#active);
-        }),
-      );
+      this.#failWith(failureOf(() => this.#cutAhead(this.#active)));
     }
   }
 
@@ -541,27 +538,19 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     const head: Uint8Array[] = [];
     let start = active.end;
     if (this.#isActiveNew) {
-      head.push(
-        beginning(active, {
-          salt: this.list.reader.salt,
-          firstSequence: this.firstSequence,
-          previousEnd: this.#finished?.end ?? 0,
-          checksum: this.#deps.checksum,
-        }),
-      );
+      const log = {
+        salt: this.list.reader.salt,
+        firstSequence: this.firstSequence,
+        previousEnd: this.#finished?.end ?? 0,
+      };
+      head.push(headerOf(active, log, this.#deps.checksum));
       start = headerBytes;
     }
     const { segment, place } = this.#sync;
     const parts = this.#writer.takeParts(start, { segment, place, isRelaxed: this.#isRelaxed });
     const end = parts.reduce((sum, part) => sum + part.length, start);
     if (this.#isActiveNew) {
-      this.#cutAhead(this.#finished);
-      writeEnding(this.#deps, this.list.reader, this.#finished, active.firstSequence);
-      const finished = this.#finished;
-      this.#finished = null;
-      if (finished !== null) {
-        this.#compaction.note(finished);
-      }
+      this.#closeFinished();
       this.#sync.makeDirectory();
       files.file(active.path, "create").writeAll([...head, ...parts], 0);
       this.#sync.madeFile();
@@ -585,11 +574,35 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
   }
 
-  /** Throws DiskError. */
-  #cutAhead(segment: Segment | null): void {
-    if (segment !== null) {
-      this.#ahead.cut(this.#deps.files.file(segment.path), segment.end);
+  /** Writes the footer of the previous segment. It is only an optimization, so it is not synced. Throws DiskError. */
+  #closeFinished(): void {
+    const finished = this.#finished;
+    if (finished === null) {
+      return;
     }
+    this.#cutAhead(finished);
+    const { table, removedBelow } = finished;
+    if (table !== null) {
+      const { reader } = this.list;
+      const { files, checksum } = this.#deps;
+      // Derived from the next sequence, so that it is correct even if the last messages are unreadable.
+      const lastSequence = this.#active.firstSequence - 1;
+      const removed = finished.removed ?? new SequenceSet();
+      const footer = encodeFooter(
+        { table, removed, removedBelow, lastSequence },
+        reader.salt,
+        checksum,
+      );
+      files.file(finished.path).write(footer, 0, footer.length, finished.end);
+      reader.keepTable(finished, table);
+    }
+    this.#finished = null;
+    this.#compaction.note(finished);
+  }
+
+  /** Throws DiskError. */
+  #cutAhead(segment: Segment): void {
+    this.#ahead.cut(this.#deps.files.file(segment.path), segment.end);
   }
 
   #promise(): void {

@@ -1,7 +1,7 @@
 // Distinguishes a torn record, which was never completely written, from one that was damaged later. A disk writes a sector
 // completely or not at all, and an unwritten sector of a new file reads as zeros or is beyond the end of the file.
 
-const sectorBytes = 512;
+export const sectorBytes = 512;
 
 export interface ByteRange {
   readonly from: number;
@@ -43,11 +43,20 @@ function isMissing(bytes: Uint8Array, origin: number, from: number, end: number)
   return false;
 }
 
-function areZeros(bytes: Uint8Array, from: number, to: number): boolean {
+export function areZeros(bytes: Uint8Array, from: number, to: number): boolean {
   for (let at = from; at < to; at++) {
     if (bytes[at] !== 0) {
       return false;
     }
   }
   return true;
+}
+
+/** Returns the offset after the last non-zero byte. The last record can extend beyond it, since a checksum may end in zeros. */
+export function endOfWritten(bytes: Uint8Array, start: number, end: number): number {
+  let last = end;
+  while (last > start && bytes[last - 1] === 0) {
+    last--;
+  }
+  return last;
 }

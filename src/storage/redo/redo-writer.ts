@@ -4,6 +4,7 @@ import { failureOf } from "../../base/server-error.ts";
 import { encodeJournalHead, journalHeadBytes } from "../file/journal-format.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { LogSync } from "../log/log-sync.ts";
+import { newSalt } from "../log/record-checksum.ts";
 import { WriteAhead } from "../log/write-ahead.ts";
 import { maxSharedWriteBytes, type RedoBatch, type SharedFile } from "./redo.ts";
 import { identityOf, redoMagic, redoOverhead, writeRedoHead } from "./redo-format.ts";
@@ -43,7 +44,7 @@ export class RedoWriter implements RedoBatch {
     this.#directory = directory;
     this.#path = path;
     this.#owner = owner;
-    this.#salt = new DataView(deps.random.bytes(8).buffer).getBigUint64(0, true);
+    this.#salt = newSalt(deps.random);
     this.#sync = new LogSync(deps, directory, {
       onSynced: () => this.#ended(),
       onFailed: (reason) => this.#fail(reason),

@@ -30,20 +30,16 @@ export class SegmentCheck {
       files.file(path, "create");
       return "damaged";
     }
-    const file = disk.openFile(path, "read");
-    try {
-      const size = file.size();
-      if (size < segment.end) {
-        return "damaged";
-      }
-      if (place === 0) {
-        return this.#isHeaderSound(this.#read(file, 0, headerBytes)) ? headerBytes : "damaged";
-      }
-      const next = this.#checkRecords(file, salt, place, Math.min(end, size));
-      return next === place && place < segment.end ? "damaged" : next;
-    } finally {
-      file[Symbol.dispose]();
+    using file = disk.openFile(path, "read");
+    const size = file.size();
+    if (size < segment.end) {
+      return "damaged";
     }
+    if (place === 0) {
+      return this.#isHeaderSound(this.#read(file, 0, headerBytes)) ? headerBytes : "damaged";
+    }
+    const next = this.#checkRecords(file, salt, place, Math.min(end, size));
+    return next === place && place < segment.end ? "damaged" : next;
   }
 
   #isHeaderSound(bytes: Uint8Array): boolean {

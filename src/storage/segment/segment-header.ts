@@ -8,13 +8,11 @@
 //    +-------+------+-----+------------+------+--------+------------+---------------+--------------+----------+------+
 
 import { readUint64, writeUint64 } from "../log/record.ts";
-import type { RecordChecksum } from "../log/record-checksum.ts";
+import type { HeaderFormat, RecordChecksum } from "../log/record-checksum.ts";
 
 export const headerBytes = 128;
-const copyBytes = 64;
-const checksumAt = 56;
-/** "MIDGELOG" */
-const magic = 0x474f4c454744494dn;
+/** The magic number is "MIDGELOG". */
+const format: HeaderFormat = { magic: 0x474f4c454744494dn, length: 64, copyAt: 64 };
 const version = 1;
 const sealedFlag = 1;
 const compactedFlag = 2;
@@ -40,7 +38,6 @@ export interface SegmentHeader {
 export function encodeHeader(header: SegmentHeader, checksum: RecordChecksum): Uint8Array {
   const bytes = new Uint8Array(headerBytes);
   const view = new DataView(bytes.buffer);
-  view.setBigUint64(0, magic, true);
   view.setUint8(8, version);
   view.setUint8(9, (header.isSealed ? sealedFlag : 0) | (header.isCompacted ? compactedFlag : 0));
   view.setUint16(10, 0, true);
@@ -50,33 +47,16 @@ export function encodeHeader(header: SegmentHeader, checksum: RecordChecksum): U
   writeUint64(view, 32, header.lastNumber);
   writeUint64(view, 40, header.firstSequence);
   writeUint64(view, 48, header.nextSequence);
-  view.setBigUint64(checksumAt, checksum.of(bytes.subarray(0, checksumAt)), true);
-  bytes.copyWithin(copyBytes, 0, copyBytes);
+  checksum.sealHeader(bytes, view, format);
   return bytes;
 }
 
 /** Returns null if neither copy is valid. */
 export function decodeHeader(bytes: Uint8Array, checksum: RecordChecksum): SegmentHeader | null {
-  for (
-    let start = 0;
-    start + copyBytes <= Math.min(bytes.length, headerBytes);
-    start += copyBytes
-  ) {
-    const copy = bytes.subarray(start, start + copyBytes);
-    const view = new DataView(copy.buffer, copy.byteOffset, copyBytes);
-    const sum = checksum.of(copy.subarray(0, checksumAt));
-    const isSound =
-      view.getBigUint64(0, true) === magic &&
-      view.getBigUint64(checksumAt, true) === sum &&
-      view.getUint8(8) === version;
-    if (isSound) {
-      return readCopy(view);
-    }
+  const view = checksum.findHeader(bytes, format);
+  if (view === null || view.getUint8(8) !== version) {
+    return null;
   }
-  return null;
-}
-
-function readCopy(view: DataView): SegmentHeader {
   const flags = view.getUint8(9);
   return {
     isSealed: (flags & sealedFlag) !== 0,

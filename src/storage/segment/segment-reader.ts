@@ -1,11 +1,12 @@
 // Loads the blocks of a log's segments from the cache or from disk, verifying every record. Invalid records are omitted and
 // logged, and are never returned.
 
+import { concatBytes } from "../../base/bytes.ts";
 import { Block, blockBytes } from "../block/block.ts";
 import type { BlockBuffers } from "../block/block-buffers.ts";
 import { maxSingleReadBytes, type Records } from "../block/single-record.ts";
 import { openUnencrypted } from "../crypto/asset-sealer.ts";
-import { SealError, type Sealer } from "../crypto/sealing.ts";
+import { openedOrNull, type Sealer } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import {
   checksumBytes,
@@ -22,7 +23,6 @@ import { SegmentTable, TableBuilder } from "./segment-table.ts";
 
 export type RecordVisit = (bytes: Uint8Array, view: DataView, at: number) => void;
 
-const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 /** The number of sequences that are tried on a record whose sequence field may be damaged. */
 const triedSequences = 256;
 /** The number of bytes read from the end of a file to find its footer. Most footers fit. */
@@ -108,7 +108,7 @@ export class SegmentReader {
       table.wasUsed = true;
       return table;
     }
-    const found = this.footer(segment)?.table ?? this.walkedTable(segment);
+    const found = this.footer(segment)?.table ?? this.#walkedTable(segment);
     // The new table may have different block boundaries from the previous one.
     this.forgetBlocks(segment);
     this.keepTable(segment, found);
@@ -140,16 +140,11 @@ export class SegmentReader {
     this.#deps.cache.add(table);
   }
 
-  /** Reads the file from `start` to `end`, or to the end of the file if that comes first. */
-  bytes(segment: Segment, start: number, end: number): Uint8Array {
-    return this.#bytesOf(segment, start, end);
-  }
-
   /** Returns null if the segment's footer is missing or damaged. */
   footer(segment: Segment): SegmentFooter | null {
     const size = this.#deps.files.file(segment.path).size();
     const start = Math.max(headerBytes, size - footerGuess);
-    let tail = this.#bytesOf(segment, start, size);
+    let tail = this.bytes(segment, start, size);
     if (tail.length < recordOverhead + footerTailBytes) {
       return null;
     }
@@ -161,12 +156,38 @@ export class SegmentReader {
     tail =
       length <= tail.length
         ? tail.subarray(tail.length - length)
-        : this.#bytesOf(segment, size - length, size);
+        : this.bytes(segment, size - length, size);
     const view = new DataView(tail.buffer, tail.byteOffset, tail.byteLength);
     const isSound =
       view.getUint32(0, true) === length &&
       this.#deps.checksum.isSound(tail, view, 0, tail.length, this.salt);
     return isSound ? decodeFooter(tail, size - length) : null;
+  }
+
+  /** Visits the records in the bytes from `start` on. Returns the offset at which only zeros follow. */
+  walk(bytes: Uint8Array, start: number, visitor: RecordVisitor): number {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    return walkRecords(
+      bytes,
+      view,
+      { start, end: bytes.length },
+      this.salt,
+      this.#deps.checksum,
+      visitor,
+    );
+  }
+
+  /** Like `walk`, but visits the records inside sealed frames. `onDamaged` gets the start of each invalid range. */
+  walkOpened(
+    bytes: Uint8Array,
+    start: number,
+    visit: RecordVisit,
+    onDamaged?: (from: number) => void,
+  ): number {
+    return this.walk(bytes, start, {
+      record: (outer, view, at) => this.each(outer, view, at, visit),
+      damaged: (_bytes, _view, from) => onDamaged?.(from),
+    });
   }
 
   /** Visits a record or, for a sealed frame, the records inside it. Returns false if the frame cannot be opened. */
@@ -184,17 +205,6 @@ export class SegmentReader {
       visit(opened, inner, place);
     }
     return true;
-  }
-
-  /** Whether bytes[from, to) are a valid record apart from the length field. */
-  isSoundButLength(bytes: Uint8Array, from: number, to: number): boolean {
-    const record = bytes.slice(from, to);
-    if (record.length < recordOverhead) {
-      return false;
-    }
-    const view = new DataView(record.buffer);
-    view.setUint32(0, record.length, true);
-    return this.#deps.checksum.isSound(record, view, 0, record.length, this.salt);
   }
 
   /** Searches from `first` for a sequence that gives the record at `from` a valid checksum. Returns 0 if none is found. */
@@ -215,26 +225,21 @@ export class SegmentReader {
   }
 
   /** Returns the records inside a sealed frame, or null if it cannot be opened or any of them is invalid. */
-  #opened(bytes: Uint8Array, view: DataView, at: number): Uint8Array<ArrayBuffer> | null {
+  #opened(bytes: Uint8Array, view: DataView, at: number): Uint8Array | null {
     const end = at + view.getUint32(at, true) - checksumBytes;
     const content = bytes.subarray(at + fieldOffset.content, end);
-    try {
-      // A stream whose compression was turned off has no sealer, but may still have compressed frames.
-      const opened = (this.#sealer?.open(content) ?? openUnencrypted(content)).slice();
-      const inner = new DataView(opened.buffer);
-      const { checksum } = this.#deps;
-      return checksum.check(opened, inner, 0, opened.length, this.salt) === opened.length
-        ? opened
-        : null;
-    } catch (failure) {
-      if (failure instanceof SealError) {
-        return null;
-      }
-      throw failure;
+    // A stream whose compression was turned off has no sealer, but may still have compressed frames.
+    const opened = openedOrNull(this.#sealer ?? { open: openUnencrypted }, content);
+    if (opened === null) {
+      return null;
     }
+    const inner = new DataView(opened.buffer);
+    const good = this.#deps.checksum.check(opened, inner, 0, opened.length, this.salt);
+    return good === opened.length ? opened : null;
   }
 
-  #bytesOf(segment: Segment, start: number, end: number): Uint8Array {
+  /** Reads the file from `start` to `end`, or to the end of the file if that comes first. */
+  bytes(segment: Segment, start: number, end: number): Uint8Array {
     const bytes = new Uint8Array(Math.max(0, end - start));
     const { files } = this.#deps;
     const count = files.read(segment.path, bytes, 0, bytes.length, start);
@@ -259,14 +264,14 @@ export class SegmentReader {
       return Block.of(buffer, count, buffers);
     }
     const gathered = new Gathered(this);
-    walkRecords(bytes, view, { start: 0, end: bytes.length }, this.salt, checksum, gathered);
+    this.walk(bytes, 0, gathered);
     const isDamaged = gathered.damagedBytes > 0;
     if (isDamaged && !segment.isDamaged) {
       this.#deps.log.error(
         `JetStream: skipping ${gathered.damagedBytes} damaged bytes in ${segment.path}`,
       );
     }
-    const whole = gathered.whole();
+    const whole = concatBytes(gathered.parts);
     if (isTaken) {
       buffers.give(buffer);
     }
@@ -277,12 +282,9 @@ export class SegmentReader {
   }
 
   /** Builds the block table of a segment without a footer by scanning it. Throws DiskError. */
-  walkedTable(segment: Segment): SegmentTable {
-    const bytes = this.#bytesOf(segment, headerBytes, segment.end);
+  #walkedTable(segment: Segment): SegmentTable {
     const builder = new TableBuilder(new SegmentTable(), segment.firstSequence, headerBytes);
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    const { checksum } = this.#deps;
-    walkRecords(bytes, view, { start: 0, end: bytes.length }, this.salt, checksum, builder);
+    this.walk(this.bytes(segment, headerBytes, segment.end), 0, builder);
     builder.table.end = segment.end;
     return builder.table;
   }
@@ -291,7 +293,7 @@ export class SegmentReader {
 /** Concatenates the valid records of a damaged or sealed block. */
 class Gathered implements RecordVisitor {
   readonly #reader: SegmentReader;
-  readonly #parts: Uint8Array[] = [];
+  readonly parts: Uint8Array[] = [];
   damagedBytes = 0;
 
   constructor(reader: SegmentReader) {
@@ -300,7 +302,7 @@ class Gathered implements RecordVisitor {
 
   record(bytes: Uint8Array, view: DataView, at: number): void {
     const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, place) => {
-      this.#parts.push(inner.subarray(place, place + innerView.getUint32(place, true)));
+      this.parts.push(inner.subarray(place, place + innerView.getUint32(place, true)));
     });
     if (!isOpen) {
       this.damagedBytes += view.getUint32(at, true);
@@ -309,18 +311,5 @@ class Gathered implements RecordVisitor {
 
   damaged(_bytes: Uint8Array, _view: DataView, from: number, to: number): void {
     this.damagedBytes += to - from;
-  }
-
-  whole(): Uint8Array<ArrayBuffer> {
-    if (this.#parts.length === 0) {
-      return noBytes;
-    }
-    const whole = new Uint8Array(this.#parts.reduce((sum, part) => sum + part.length, 0));
-    let at = 0;
-    for (const part of this.#parts) {
-      whole.set(part, at);
-      at += part.length;
-    }
-    return whole;
   }
 }

@@ -121,22 +121,15 @@ export class SegmentRewriter {
     const { salt } = this.#header;
     checksum.seal(this.#bytes, this.#view, 0, this.#used, salt);
     const records = this.#bytes.subarray(0, this.#used);
-    const part = this.#sealer === null ? records : this.#frameOf(this.#sealer.seal(records));
+    const last = Math.max(this.lastSequence, this.#first - 1);
+    const part =
+      this.#sealer === null
+        ? records
+        : checksum.frameOf(this.#sealer.seal(records), this.#first, last, salt);
     this.table.add(this.#first, this.end);
     this.#file.write(part, 0, part.length, this.end);
     this.end += part.length;
     this.#used = 0;
     this.#first = this.#next;
-  }
-
-  #frameOf(sealed: Uint8Array): Uint8Array {
-    const length = recordOverhead + sealed.length;
-    const frame = new Uint8Array(length);
-    const view = new DataView(frame.buffer);
-    const last = Math.max(this.lastSequence, this.#first - 1);
-    writeChange(frame, view, 0, length, recordKind.sealed, this.#first, last);
-    frame.set(sealed, fieldOffset.content);
-    this.#deps.checksum.seal(frame, view, 0, length, this.#header.salt);
-    return frame;
   }
 }

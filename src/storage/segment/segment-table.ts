@@ -15,16 +15,13 @@ export class SegmentTable implements Cached {
   wasUsed = true;
   cacheSlot = -1;
   readonly isPinned = false;
+  readonly isLarge = false;
   onEvict: (() => void) | null = null;
   readonly #firsts: number[] = [];
   readonly #places: number[] = [];
 
   get count(): number {
     return this.#firsts.length;
-  }
-
-  get isLarge(): boolean {
-    return false;
   }
 
   get cachedBytes(): number {

@@ -2,7 +2,8 @@
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { Block } from "../block/block.ts";
-import { headerBytes } from "./segment-header.ts";
+import type { RecordChecksum } from "../log/record-checksum.ts";
+import { encodeHeader, headerBytes, type SegmentHeader } from "./segment-header.ts";
 import type { SegmentTable } from "./segment-table.ts";
 
 export interface SegmentOrigin {
@@ -70,4 +71,20 @@ export function segmentName(number: number): string {
 export function segmentNumber(name: string): number | null {
   const match = /^(\d{10})\.log$/.exec(name);
   return match?.[1] === undefined ? null : Number(match[1]);
+}
+
+/** Encodes the header of a segment that is written by appending. `firstSequence` is the log's first live sequence. */
+export function headerOf(
+  segment: SegmentOrigin,
+  {
+    salt,
+    firstSequence,
+    previousEnd,
+  }: Pick<SegmentHeader, "salt" | "firstSequence" | "previousEnd">,
+  checksum: RecordChecksum,
+): Uint8Array {
+  const { number, lastNumber, isSealed, firstSequence: nextSequence } = segment;
+  const own = { number, lastNumber, isSealed, isCompacted: false, nextSequence };
+  const log = { salt, previousEnd, firstSequence: Math.min(firstSequence, nextSequence) };
+  return encodeHeader({ ...own, ...log }, checksum);
 }

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { readWhole } from "../../../src/storage/file/atomic-file.ts";
-import { ByDirectory, directoriesAbove, SmallFiles } from "../../../src/storage/small-files.ts";
+import { directoriesAbove } from "../../../src/storage/file/directories.ts";
+import { ByDirectory, SmallFiles } from "../../../src/storage/small-files.ts";
 import { type StorageRig, storageRig } from "./storage-rig.ts";
 
 const directory = "/data";

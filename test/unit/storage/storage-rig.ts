@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { SilentLog } from "../../../src/host/silent-log.ts";
 import type { LogDeps } from "../../../src/storage/log/log-deps.ts";
-import type { RecordContent } from "../../../src/storage/log/record.ts";
+import type { MessageContent } from "../../../src/storage/log/record.ts";
 import { makeStorage } from "../../../src/storage/make-storage.ts";
 import { SimulatedDisk } from "../../simulation/host/simulated-disk.ts";
 import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
@@ -51,7 +51,7 @@ export function storageRig(syncIntervalMillis = 0, options: RigOptions = {}): St
   return { time, disk, deps, wakes: () => wakes };
 }
 
-export function contentOf(fields: Partial<RecordContent>): RecordContent {
+export function contentOf(fields: Partial<MessageContent>): MessageContent {
   return {
     sequence: 1,
     timeMicros: 1_700_000_000_000_000,

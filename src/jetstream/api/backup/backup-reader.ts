@@ -170,10 +170,9 @@ class ArchiveBackup implements FormatReader {
     if (at <= store.state.lastSequence) {
       throw new BackupError(`message sequence ${at} out of order`);
     }
-    this.#messages.add({
+    this.#messages.add(byteTextAt(name, 0, name.length), {
       sequence: at,
       timeNanos: entry.timeNanos,
-      subject: byteTextAt(name, 0, name.length),
       bytes: content,
       headerStart: 0,
       headerLength,

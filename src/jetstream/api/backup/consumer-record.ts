@@ -1,7 +1,6 @@
 // Converts a consumer's configuration and state to and from their backup formats: JSON in version 2 archives, and nats-server's
 // own files in version 1 backups.
 
-import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import { bigNanosPerMilli, millisPerSecond } from "../../../base/time-units.ts";
@@ -17,7 +16,6 @@ import {
   shape,
   timeNanos,
 } from "../../../formats/json-kinds.ts";
-import { fromZigzag, readVarint } from "../../../formats/wide-varint.ts";
 import type { ConsumerConfig } from "../../consumer/config/consumer-config.ts";
 import {
   consumerConfigJson,
@@ -26,9 +24,9 @@ import {
 import type { BackedUpPending, ConsumerBackup } from "../../consumer/state/consumer-backup.ts";
 import { maxHeldBackBytes } from "../../consumer/state/order-state.ts";
 import { BackupError } from "./backup-error.ts";
+import type { FieldReader } from "./field-reader.ts";
 
 const stateMagic = 22;
-const stateHeadBytes = 2;
 /** The most held-back messages that a backup lists as pending for nats-server. */
 const maxHeldBackAsPending = 10_000;
 
@@ -189,99 +187,34 @@ export function readConsumerMeta(
   return { config: config.value, createdNanos: meta.value.created };
 }
 
-/** Decodes a consumer's `o.dat` file. Throws BackupError. */
-export function readConsumerState(name: string, bytes: Uint8Array): ConsumerBackup {
-  return new StateReader(name, bytes).read();
-}
-
-class StateReader {
-  readonly #name: string;
-  readonly #bytes: Uint8Array;
-  #at = stateHeadBytes;
-
-  constructor(name: string, bytes: Uint8Array) {
-    this.#name = name;
-    this.#bytes = bytes;
+/** Decodes a consumer's `o.dat` file. Throws the reader's error. */
+export function readConsumerState(reader: FieldReader): ConsumerBackup {
+  const [magic, version] = [reader.byte(), reader.byte()];
+  if (magic !== stateMagic || version < 1 || version > 2) {
+    throw reader.malformed();
   }
-
-  read(): ConsumerBackup {
-    const version = this.#bytes[1] ?? 0;
-    if (this.#bytes[0] !== stateMagic || version < 1 || version > 2) {
-      throw this.#corrupt();
-    }
-    const floorConsumer = this.#number();
-    const floorStream = this.#number();
-    const consumer = this.#number();
-    const stream = this.#number();
-    // Version 1 of the file stores the next sequences to deliver, relative to the ack floor.
-    const isOld = version === 1;
-    const pending = this.#pending(isOld, floorConsumer, floorStream);
-    const redelivered = new Map<number, number>();
-    for (let left = this.#number(); left > 0; left--) {
-      redelivered.set(this.#relativeTo(floorStream), this.#number());
-    }
-    return {
-      floorConsumer,
-      floorStream,
-      deliveredConsumer: this.#exact(
-        consumer + (isOld && floorConsumer > 1 ? floorConsumer - 1 : 0),
-      ),
-      deliveredStream: this.#exact(stream + (isOld && floorStream > 1 ? floorStream - 1 : 0)),
-      pending,
-      redelivered,
-    };
+  // Version 1 of the file stores the next sequences to deliver, relative to the ack floor.
+  const isOld = version === 1;
+  const delivered = (floor: number): number =>
+    reader.exact(reader.number() + (isOld && floor > 1 ? floor - 1 : 0));
+  // Differences are stored modulo 2^64, because a sequence may be below the floor.
+  const relativeTo = (floor: number): number =>
+    reader.exact(Number(BigInt.asUintN(64, reader.wide() + BigInt(floor))));
+  const [floorConsumer, floorStream] = [reader.number(), reader.number()];
+  const [deliveredConsumer, deliveredStream] = [delivered(floorConsumer), delivered(floorStream)];
+  const pending: BackedUpPending[] = [];
+  const count = reader.number();
+  const base = count > 0 ? Number(reader.signed()) : 0;
+  while (pending.length < count) {
+    const at = relativeTo(floorStream);
+    const consumerSequence = isOld ? 0 : relativeTo(floorConsumer);
+    const seconds = Number(reader.signed());
+    const timeMillis = Math.max(0, (isOld ? base + seconds : base - seconds) * millisPerSecond);
+    pending.push({ sequence: at, consumerSequence, timeMillis });
   }
-
-  #pending(isOld: boolean, floorConsumer: number, floorStream: number): BackedUpPending[] {
-    const pending: BackedUpPending[] = [];
-    const count = this.#number();
-    const base = count > 0 ? this.#signed() : 0;
-    for (let left = count; left > 0; left--) {
-      const at = this.#relativeTo(floorStream);
-      const consumerSequence = isOld ? 0 : this.#relativeTo(floorConsumer);
-      const seconds = this.#signed();
-      pending.push({
-        sequence: at,
-        consumerSequence,
-        timeMillis: Math.max(0, (isOld ? base + seconds : base - seconds) * millisPerSecond),
-      });
-    }
-    return pending;
+  const redelivered = new Map<number, number>();
+  for (let left = reader.number(); left > 0; left--) {
+    redelivered.set(relativeTo(floorStream), reader.number());
   }
-
-  #wide(): bigint {
-    const read = readVarint(this.#bytes, this.#at);
-    if (typeof read === "string") {
-      throw this.#corrupt();
-    }
-    this.#at = read.end;
-    return read.value;
-  }
-
-  #number(): number {
-    return this.#exact(Number(this.#wide()));
-  }
-
-  /** Differences are stored modulo 2^64, because a sequence may be below the floor. */
-  #relativeTo(floor: number): number {
-    return this.#exact(Number(BigInt.asUintN(64, this.#wide() + BigInt(floor))));
-  }
-
-  /** From 2^53 on, adding one to a sequence changes nothing, and a loop over sequences would never end. */
-  #exact(value: number): number {
-    if (!Number.isSafeInteger(value)) {
-      throw this.#corrupt();
-    }
-    return value;
-  }
-
-  #signed(): number {
-    return Number(fromZigzag(this.#wide()));
-  }
-
-  #corrupt(): BackupError {
-    return new BackupError(
-      `error restoring consumer ["${readableText(this.#name)}"]: corrupt state`,
-    );
-  }
+  return { floorConsumer, floorStream, deliveredConsumer, deliveredStream, pending, redelivered };
 }

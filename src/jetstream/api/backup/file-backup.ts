@@ -7,6 +7,7 @@ import { decodeText, shape, subjectText, timeNanos } from "../../../formats/json
 import type { BackupRequest, RestoredConsumer, StreamRestore } from "../api-context.ts";
 import { BackupError } from "./backup-error.ts";
 import { readConsumerMeta, readConsumerState } from "./consumer-record.ts";
+import { FieldReader } from "./field-reader.ts";
 import { type BlockRecord, readMessageBlock } from "./message-block.ts";
 import { RestoredMessages } from "./restored-messages.ts";
 import { TarReader } from "./tar-reader.ts";
@@ -99,7 +100,7 @@ export class FileBackup {
     const { store } = this.#restore;
     if (record.sequence > store.state.lastSequence) {
       const subject = byteTextAt(record.bytes, record.subjectStart, record.subjectLength);
-      this.#messages.add({ ...record, subject });
+      this.#messages.add(subject, record);
     }
   }
 
@@ -109,7 +110,9 @@ export class FileBackup {
       throw new BackupError(`error restoring consumer ["${name}"]: its configuration is missing`);
     }
     this.#consumers.delete(name);
-    const state = readConsumerState(name, content);
+    const corrupt = (): Error =>
+      new BackupError(`error restoring consumer ["${readableText(name)}"]: corrupt state`);
+    const state = readConsumerState(new FieldReader(content, corrupt));
     this.#restore.addConsumer({ name: byteTextOf(name), ...description, state });
   }
 }

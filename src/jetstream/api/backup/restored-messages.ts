@@ -15,19 +15,10 @@ import { NatsHeaders, natsHeader } from "../../stream/publish/nats-headers.ts";
 import { maxHeaderBytes } from "../../stream/publish/rules/headers.ts";
 import type { StreamRestore } from "../api-context.ts";
 import { BackupError } from "./backup-error.ts";
+import type { BlockRecord } from "./message-block.ts";
 
-/** A message, with the positions of its headers and body in `bytes`. */
-export interface MessageParts {
-  readonly sequence: number;
-  readonly timeNanos: bigint;
-  /** One character per byte. */
-  readonly subject: string;
-  readonly bytes: Uint8Array;
-  readonly headerStart: number;
-  readonly headerLength: number;
-  readonly bodyStart: number;
-  readonly bodyLength: number;
-}
+/** A message without its subject, with the positions of its headers and body in `bytes`. */
+type RestoredRecord = Omit<BlockRecord, "subjectStart" | "subjectLength">;
 
 export class RestoredMessages {
   readonly #store: MessageStore;
@@ -42,41 +33,44 @@ export class RestoredMessages {
     this.#nowMicros = nowMicros;
   }
 
-  /** Sequences must ascend. A message that has expired leaves only its sequence. Throws BackupError if it cannot be stored. */
-  add(parts: MessageParts): void {
-    if (parts.subject.length > maxSubjectLength || parts.headerLength > maxHeaderBytes) {
+  /**
+   * `subject` has one character per byte. Sequences must ascend, and a message that has expired leaves only its sequence. Throws
+   * BackupError if it cannot be stored.
+   */
+  add(subject: string, record: RestoredRecord): void {
+    if (subject.length > maxSubjectLength || record.headerLength > maxHeaderBytes) {
       throw new BackupError(
-        `the subject or header of message sequence ${parts.sequence} is too long`,
+        `the subject or header of message sequence ${record.sequence} is too long`,
       );
     }
     const message = this.#message;
-    const micros = parts.timeNanos / bigNanosPerMicro;
-    message.sequence = parts.sequence;
+    const micros = record.timeNanos / bigNanosPerMicro;
+    message.sequence = record.sequence;
     message.timeMicros = Number(micros);
-    message.restNanos = Number(parts.timeNanos - micros * bigNanosPerMicro);
-    message.subject = parts.subject;
-    message.headerBytes = parts.bytes;
-    message.headerStart = parts.headerStart;
-    message.headerLength = parts.headerLength;
-    message.bodyBytes = parts.bytes;
-    message.bodyStart = parts.bodyStart;
-    message.bodyLength = parts.bodyLength;
+    message.restNanos = Number(record.timeNanos - micros * bigNanosPerMicro);
+    message.subject = subject;
+    message.headerBytes = record.bytes;
+    message.headerStart = record.headerStart;
+    message.headerLength = record.headerLength;
+    message.bodyBytes = record.bytes;
+    message.bodyStart = record.bodyStart;
+    message.bodyLength = record.bodyLength;
     message.expiresMicros = 0;
     message.tags = 0;
-    if (parts.headerLength > 0) {
-      this.#readHeaders(parts);
+    if (record.headerLength > 0) {
+      this.#readHeaders(record);
     }
     if (message.expiresMicros > 0 && message.expiresMicros <= this.#nowMicros) {
-      this.#store.skipTo(parts.sequence + 1);
+      this.#store.skipTo(record.sequence + 1);
     } else {
       this.#store.append(runOfOne(message));
     }
   }
 
-  #readHeaders(parts: MessageParts): void {
+  #readHeaders(record: RestoredRecord): void {
     const headers = this.#headers;
     const message = this.#message;
-    headers.read(parts.bytes, parts.headerStart, parts.headerLength);
+    headers.read(record.bytes, record.headerStart, record.headerLength);
     if (headers.hasValue(natsHeader.messageId)) {
       message.tags |= messageTag.messageId;
     }

@@ -3,13 +3,9 @@
 // copy, string or object. Each stream reuses one draft for its publishes; code that stages messages creates its own.
 
 import { TextBytes } from "../../../base/text-bytes.ts";
+import type { MessageContent } from "../../../storage/log/record.ts";
 import { type CostKind, messageCost, runCost } from "../../store/message-cost.ts";
-import {
-  emptyMessage,
-  type MessageContent,
-  type MessageRun,
-  messageTag,
-} from "../../store/message-store.ts";
+import { emptyMessage, type MessageRun, messageTag } from "../../store/message-store.ts";
 import { isFastBatchReplyAt } from "../batch/fast-batch-reply.ts";
 import type { IdHash, RunIds } from "./id-hash.ts";
 import { NatsHeaders, natsHeader } from "./nats-headers.ts";

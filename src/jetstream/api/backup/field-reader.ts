@@ -1,19 +1,18 @@
 // Reads consecutive fields of a nats-server file: varints in Go's format, little-endian integers and byte ranges. Every method
-// throws UnreadableFileError if the bytes end too early or a number is out of range.
+// throws the error that `malformed` creates if the bytes end too early or a number is out of range.
 
-import { fromZigzag, readVarint } from "../../formats/wide-varint.ts";
-import { UnreadableFileError } from "./import-problem.ts";
+import { fromZigzag, readVarint } from "../../../formats/wide-varint.ts";
 
 const maxVarintBytes = 10;
 
 export class FieldReader {
+  readonly malformed: () => Error;
   readonly #bytes: Uint8Array;
-  readonly #name: string;
   #at = 0;
 
-  constructor(bytes: Uint8Array, name: string) {
+  constructor(bytes: Uint8Array, malformed: () => Error) {
     this.#bytes = bytes;
-    this.#name = name;
+    this.malformed = malformed;
   }
 
   /** An unsigned varint below 2^53. */
@@ -23,19 +22,24 @@ export class FieldReader {
       const byte = this.byte();
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) {
-        return this.#exact(value);
+        return this.exact(value);
       }
     }
     throw this.malformed();
   }
 
-  signed(): bigint {
+  /** An unsigned varint of 64 bits. */
+  wide(): bigint {
     const read = readVarint(this.#bytes, this.#at);
     if (typeof read === "string") {
       throw this.malformed();
     }
     this.#at = read.end;
-    return fromZigzag(read.value);
+    return read.value;
+  }
+
+  signed(): bigint {
+    return fromZigzag(this.wide());
   }
 
   byte(): number {
@@ -45,7 +49,7 @@ export class FieldReader {
 
   /** An unsigned integer of `length` bytes, below 2^53. */
   fixed(length: number): number {
-    return this.#exact(this.take(length).reduceRight((value, byte) => value * 256 + byte, 0));
+    return this.exact(this.take(length).reduceRight((value, byte) => value * 256 + byte, 0));
   }
 
   int64(): bigint {
@@ -69,11 +73,8 @@ export class FieldReader {
     this.#at += length;
   }
 
-  malformed(): UnreadableFileError {
-    return new UnreadableFileError(`${this.#name} is malformed`);
-  }
-
-  #exact(value: number): number {
+  /** From 2^53 on, adding one to a sequence changes nothing, and a loop over sequences would never end. */
+  exact(value: number): number {
     if (!Number.isSafeInteger(value)) {
       throw this.malformed();
     }
