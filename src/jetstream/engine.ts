@@ -12,7 +12,7 @@ import type { Log } from "../ports/log.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
 import { AccountAssets } from "./account/account-assets.ts";
-import type { AccountDeps, AssetFailure } from "./account/account-deps.ts";
+import type { AccountDeps, AssetFailure, Tenant } from "./account/account-deps.ts";
 import { recoverStream } from "./account/account-recovery.ts";
 import type { AccountStream } from "./account/account-stream.ts";
 import { type ApiConsumer, type ApiContext, ApiCounts, type ApiStream } from "./api/api-context.ts";
@@ -32,7 +32,6 @@ import { reservationError, ServerResources } from "./resources.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
 import type { RecorderOf } from "./stream/stream-deps.ts";
-import type { Tenant } from "./tenant.ts";
 
 /** Recovery yields to other work after this long, so that monitoring requests are still served. */
 const recoverySliceMillis = 20;

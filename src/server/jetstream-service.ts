@@ -13,6 +13,7 @@ import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import { formatDuration, friendlyBytes } from "../config/syntax/quantity.ts";
 import { goDuration } from "../formats/go-time.ts";
+import type { Tenant } from "../jetstream/account/account-deps.ts";
 import { type AccountClient, nullAccountClient } from "../jetstream/client/account-client.ts";
 import type { ClusteredEngineDeps } from "../jetstream/cluster/cluster-deps.ts";
 import { Engine } from "../jetstream/engine.ts";
@@ -26,7 +27,6 @@ import {
 import { noAccountLimits } from "../jetstream/resources.ts";
 import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
-import type { Tenant } from "../jetstream/tenant.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
 import { serverVersion } from "../protocol/version.ts";

@@ -19,7 +19,6 @@ import type { AccountClient } from "../client/account-client.ts";
 import { Advisories } from "../client/advisories.ts";
 import { AccountResources, noAccountLimits } from "../resources.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
-import type { Tenant } from "../tenant.ts";
 import {
   changesConsumerLimits,
   consumerLimitError,
@@ -28,7 +27,7 @@ import {
   validateCreate,
   validateUpdate,
 } from "./account-checks.ts";
-import type { AccountDeps } from "./account-deps.ts";
+import type { AccountDeps, Tenant } from "./account-deps.ts";
 import { AccountRestore, type RestoreOptions } from "./account-restore.ts";
 import type { AccountStream } from "./account-stream.ts";
 import { KeyedQueue } from "./keyed-queue.ts";

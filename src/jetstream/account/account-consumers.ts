@@ -51,7 +51,7 @@ import { KeyedQueue } from "./keyed-queue.ts";
 
 export interface ConsumersDeps {
   readonly accountDeps: AccountDeps;
-  readonly place: StreamLocation;
+  readonly location: StreamLocation;
   readonly stream: StreamAccess;
   readonly advisories: Advisories;
   readonly resources: AccountResources;
@@ -155,12 +155,14 @@ export class AccountConsumers implements ConsumerChanges {
    * down to one replica, which passes all consumers on through the disk.
    */
   #takeFromDisk(name: string): Uint8Array | null {
-    const { accountDeps, place } = this.#deps;
-    const journal = accountDeps.stores.openConsumer(place, name, "file");
+    const { accountDeps, location } = this.#deps;
+    const journal = accountDeps.stores.openConsumer(location, name, "file");
     const snapshot = journal.takeRecovered()?.snapshot ?? null;
     this.#changes.run(name, (done) => {
       const remove = (): void =>
-        this.closedError === null ? accountDeps.stores.removeConsumer(place, name, done) : done();
+        this.closedError === null
+          ? accountDeps.stores.removeConsumer(location, name, done)
+          : done();
       journal.close().then(remove, remove);
     });
     return snapshot;
@@ -370,7 +372,7 @@ export class AccountConsumers implements ConsumerChanges {
     snapshot: Uint8Array | null,
     isAdopted = false,
   ): Consumer {
-    const { accountDeps, place, stream } = this.#deps;
+    const { accountDeps, location, stream } = this.#deps;
     const consumer = new Consumer({
       ...accountDeps,
       stream,
@@ -383,7 +385,7 @@ export class AccountConsumers implements ConsumerChanges {
       events: {
         advise: (subject, type, event) => this.#deps.advisories.send(subject, type, event),
         onInactive: () => this.remove(name, "inactive", () => undefined),
-        onFailed: (reason) => accountDeps.onFailed({ ...place, consumer: name, reason }),
+        onFailed: (reason) => accountDeps.onFailed({ ...location, consumer: name, reason }),
       },
     });
     this.#byName.set(name, consumer);
@@ -397,10 +399,10 @@ export class AccountConsumers implements ConsumerChanges {
   #consumerSettings(server: EngineSettings): ConsumerSettings {
     let shared = this.#settings;
     if (shared === null || this.#settingsOf !== server) {
-      const { accountDeps, place } = this.#deps;
+      const { accountDeps, location } = this.#deps;
       shared = {
         domain: server.domain,
-        accountHash: accountDeps.hashOf(place.account),
+        accountHash: accountDeps.hashOf(location.account),
         namesDomainInAcks: server.namesDomainInAcks,
         maxPayload: server.stream.maxPayload,
         apiLevel,
@@ -412,7 +414,7 @@ export class AccountConsumers implements ConsumerChanges {
   }
 
   #storeOf(name: string, config: ConsumerConfig, snapshot: Uint8Array | null): OpenConsumerStore {
-    const { accountDeps, place, log } = this.#deps;
+    const { accountDeps, location, log } = this.#deps;
     if (log !== undefined) {
       return (consumer) => new LogConsumerStore(log, snapshot, consumer);
     }
@@ -420,7 +422,7 @@ export class AccountConsumers implements ConsumerChanges {
       return () => noConsumerStore;
     }
     const storage = this.#isOnDisk(config) ? "file" : "memory";
-    const journal = accountDeps.stores.openConsumer(place, name, storage);
+    const journal = accountDeps.stores.openConsumer(location, name, storage);
     if (snapshot !== null) {
       journal.replace(snapshot);
     }
@@ -451,8 +453,8 @@ export class AccountConsumers implements ConsumerChanges {
     if (reason === null) {
       return null;
     }
-    const { accountDeps, place } = this.#deps;
-    const where = `'${place.account} > ${place.stream} > ${name}'`;
+    const { accountDeps, location } = this.#deps;
+    const where = `'${location.account} > ${location.stream} > ${name}'`;
     accountDeps.log.warn(`Consumer create failed for ${where}: ${reason}`);
     return apiErrors.consumerCreate("error creating store for consumer");
   }
@@ -462,16 +464,16 @@ export class AccountConsumers implements ConsumerChanges {
       onDone(null);
       return;
     }
-    const { accountDeps, place } = this.#deps;
+    const { accountDeps, location } = this.#deps;
     const description = encodeConsumerDescription({ name, config, createdNanos });
-    accountDeps.stores.describeConsumer(place, name, description, (failure) =>
+    accountDeps.stores.describeConsumer(location, name, description, (failure) =>
       onDone(this.#storeError(name, failure)),
     );
   }
 
   #remove(consumer: ApiConsumer, reason: DeleteReason, onDone: OnApiDone): void {
     const { name, config } = consumer;
-    const { accountDeps, place, log } = this.#deps;
+    const { accountDeps, location, log } = this.#deps;
     this.#byName.delete(name);
     this.#directCount -= config.direct ? 1 : 0;
     const running = this.#running.get(name);
@@ -482,7 +484,7 @@ export class AccountConsumers implements ConsumerChanges {
       } else if (config.direct) {
         onDone(null);
       } else {
-        accountDeps.stores.removeConsumer(place, name, (failure) =>
+        accountDeps.stores.removeConsumer(location, name, (failure) =>
           onDone(failure === null ? null : apiErrors.consumerStoreFailed(failure)),
         );
       }

@@ -5,7 +5,9 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
+import type { AccountUsageLimits } from "../api/api-context.ts";
 import type { NatsHashOf } from "../api/backup/message-block.ts";
+import type { AccountClient } from "../client/account-client.ts";
 import type { InterestWatch } from "../consumer/receive/interest-watch.ts";
 import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
@@ -51,4 +53,15 @@ export interface AccountDeps {
   readonly natsHashOf: NatsHashOf;
   /** Called when a stream or consumer can no longer write, sync or read its files. */
   onFailed(failure: AssetFailure): void;
+}
+
+/** Describes an account to the JetStream engine: its name, its internal client and its limits. */
+export interface Tenant {
+  readonly name: string;
+  readonly isSystem: boolean;
+  readonly accountClient: AccountClient;
+  /** Null if JetStream is disabled for the account. */
+  readonly limits: AccountUsageLimits | null;
+  /** The account imports another account's JetStream API instead of having its own. */
+  readonly isServedElsewhere: boolean;
 }

@@ -1,16 +1,17 @@
 // Runs the consumers of a replicated stream while this server is its leader. Each period of leadership starts new consumers from
 // the replicated state, and stops them when it ends.
 
+import { assert } from "../../base/assert.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { Lease } from "../../replication/lease.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { type ConsumerStatus, storedStatus } from "../consumer/consumer-status.ts";
 import { backupOf, type ConsumerBackup } from "../consumer/state/consumer-backup.ts";
+import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
-import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
+import type { ConsumerLog, LoggedConsumer } from "../consumer/state/consumer-store.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
-import { LeadershipLog } from "../replica/leadership-log.ts";
 import type { ConsumerHost } from "../replica/replicated-stream.ts";
 import type { StreamReplica } from "../replica/stream-replica.ts";
 import type { AccountConsumers } from "./account-consumers.ts";
@@ -123,5 +124,60 @@ export class FollowerConsumer implements ApiConsumer {
 
   reset(_sequence: bigint, onDone: (failure: string | null, startsFrom: number) => void): void {
     onDone("this server is not the stream leader", 0);
+  }
+}
+
+/**
+ * Wraps the log of a stream's consumers for one period of leadership. After that period ends, their changes are discarded and
+ * their commit callbacks never run, even if this server becomes the leader again. A callback also waits until the lease confirms
+ * the leadership, because a replaced leader with nothing to commit would otherwise vouch for an outdated state.
+ */
+class LeadershipLog implements ConsumerLog {
+  readonly lease: Lease;
+  /** Null once the leadership has ended. */
+  #log: ConsumerLog | null;
+  readonly #onTurnEnded: () => void;
+
+  constructor(log: ConsumerLog, lease: Lease, onTurnEnded: () => void) {
+    this.lease = lease;
+    this.#log = log;
+    this.#onTurnEnded = onTurnEnded;
+  }
+
+  end(): void {
+    this.#log = null;
+  }
+
+  began(consumer: LoggedConsumer): LedgerRecorder {
+    assert(this.#log !== null, "a consumer cannot start after leadership has ended");
+    return this.#log.began(consumer);
+  }
+
+  moved(consumer: LoggedConsumer): void {
+    this.#log?.moved(consumer);
+  }
+
+  configured(consumer: LoggedConsumer): void {
+    this.#log?.configured(consumer);
+  }
+
+  ended(name: string): void {
+    this.#log?.ended(name);
+  }
+
+  turnEnded(): void {
+    if (this.#log !== null) {
+      this.#onTurnEnded();
+    }
+  }
+
+  whenCommitted(onDone: () => void, name?: string): void {
+    const { lease } = this;
+    const sinceMillis = lease.nowMillis;
+    this.#log?.whenCommitted(() => {
+      if (this.#log !== null) {
+        lease.whenConfirmed(sinceMillis, onDone);
+      }
+    }, name);
   }
 }

@@ -96,14 +96,14 @@ export class StreamHost {
     const deps = this.#deps;
     const { clock, timers, longWork, random, log, settings, stores } = deps;
     const { accountClient, advisories, resources } = this.#account;
-    const place = this.#locationOf(config.name);
+    const location = this.#locationOf(config.name);
     const budget = resources.budgetFor(config.storage);
     // The stream reports changes relative to this.
     budget.changed(store.state.messages, store.state.bytes);
-    const files = replica?.files ?? place;
+    const files = replica?.files ?? location;
     const journalStorage = replica === null ? config.storage : "file";
     const stream = new Stream({
-      place,
+      place: location,
       config,
       createdNanos,
       store,
@@ -116,14 +116,14 @@ export class StreamHost {
       log,
       events: {
         onConfigured: (current) => this.#claim(local, current),
-        onFailed: (reason) => deps.onFailed({ ...place, consumer: "", reason }),
+        onFailed: (reason) => deps.onFailed({ ...location, consumer: "", reason }),
         onBatchAbandoned: (batch, reason) => advisories.batchAbandoned(config.name, batch, reason),
       },
       settings: settings.stream,
-      entries: deps.recorderOf({ ...place, name: config.name, config, createdNanos, store }),
+      entries: deps.recorderOf({ ...location, name: config.name, config, createdNanos, store }),
       openIds: (isWanted) => stores.openIds(files, journalStorage, isWanted),
       openOrigins: () => stores.openOrigins(files, journalStorage),
-      configOf: (name) => deps.configOf(place.account, name),
+      configOf: (name) => deps.configOf(location.account, name),
       assignments: deps.assignments,
       hashOf: deps.hashOf,
       batchTotals: deps.batchTotals,
@@ -163,8 +163,8 @@ export class StreamHost {
     consumers?: LeaderConsumers,
   ): AccountStream {
     const { advisories, resources } = this.#account;
-    const place = this.#locationOf(access.name);
-    const deps = { accountDeps: this.#deps, place, advisories, resources, stream: access };
+    const location = this.#locationOf(access.name);
+    const deps = { accountDeps: this.#deps, location, advisories, resources, stream: access };
     const local = new AccountStream(deps, stream, budget, consumers);
     this.#streams.set(access.name, local);
     return local;

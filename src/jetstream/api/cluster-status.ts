@@ -1,13 +1,8 @@
 // Declares the JetStream cluster status that monitoring endpoints and info replies report.
 
 import type { Gradual } from "../../base/gradual.ts";
+import type { UnreadyStream } from "../meta/cluster-health.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
-
-export interface LaggingReplica {
-  readonly account: string;
-  readonly stream: string;
-  readonly reason: string;
-}
 
 /** The identity that servers exchange before they establish a link. */
 export interface ClusterIdentity {
@@ -83,5 +78,5 @@ export interface ClusterStatus {
   /** The names of the JetStream servers that last reported a lower protocol level. */
   serversKnownBelow(level: number): readonly string[];
   /** The replicas on this server that are not up to date. */
-  lagging(): Gradual<readonly LaggingReplica[]>;
+  lagging(): Gradual<readonly UnreadyStream[]>;
 }

@@ -12,7 +12,7 @@ import { checkDeadLetters, deadLetterSubjectOf } from "../consumer/config/dead-l
 import { keyOrderOf, orderKey } from "../consumer/config/key-order-config.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
-import { identityHeader, lastSequenceHeader } from "../stream/source/stream-identity.ts";
+import { identityHeader, lastSequenceHeader } from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiContext, ApiStream } from "./api-context.ts";
 import { consumerInfoJson } from "./consumer-info.ts";

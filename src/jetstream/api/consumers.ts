@@ -17,7 +17,8 @@ import {
 } from "../../formats/json-kinds.ts";
 import { apiErrors } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
-import { identityHeader } from "../stream/source/stream-identity.ts";
+import { groupName } from "../consumer/config/consumer-config-check.ts";
+import { identityHeader } from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
 import { originHeaders } from "./consumer-create.ts";
@@ -28,8 +29,6 @@ const pageKind = shape("server.JSApiConsumersRequest", { offset: integer });
 const pauseKind = shape("server.JSApiConsumerPauseRequest", { pause_until: timeNanos });
 const unpinKind = shape("server.JSApiConsumerUnpinRequest", { group: plainText });
 const resetKind = shape("server.JSApiConsumerResetRequest", { seq: bits64 });
-
-const groupName = /^[a-zA-Z0-9/_=-]{1,16}$/;
 
 /** `CONSUMER.INFO.<stream>.<consumer>` */
 export function consumerInfo(call: ApiCall): void {

@@ -15,8 +15,8 @@ import {
   streamConfigJson,
   transformsJson,
 } from "../stream/config/stream-config-json.ts";
+import { streamIdentity } from "../stream/source/source-header.ts";
 import type { SourceStatus } from "../stream/source/source-reader.ts";
-import { streamIdentity } from "../stream/source/stream-identity.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
 import type { ApiContext, ApiStream } from "./api-context.ts";
 

@@ -12,10 +12,14 @@ import type {
   ClusterIdentity,
   ClusterMember,
   ClusterStatus,
-  LaggingReplica,
   ReplicationProgress,
 } from "../api/cluster-status.ts";
-import { type ClusterHealthDeps, metaProblem, unreadyStreams } from "../meta/cluster-health.ts";
+import {
+  type ClusterHealthDeps,
+  metaProblem,
+  type UnreadyStream,
+  unreadyStreams,
+} from "../meta/cluster-health.ts";
 import type { PlacedStream } from "../meta/meta-state.ts";
 import { decodeStreamDescription, placementJson } from "../stream/config/stream-config-json.ts";
 import type { DecodedStream } from "./cluster-streams.ts";
@@ -350,7 +354,7 @@ export class ClusterView implements ClusterStatus {
     return metaProblem(this.#deps);
   }
 
-  lagging(): Gradual<readonly LaggingReplica[]> {
+  lagging(): Gradual<readonly UnreadyStream[]> {
     return unreadyStreams(this.#deps);
   }
 }

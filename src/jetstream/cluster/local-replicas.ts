@@ -81,10 +81,12 @@ export class LocalReplicas implements ReplicaHost {
 
   /** No stream has this name here, and no files of one are left. */
   isFree(account: string, stream: string): boolean {
-    const place = { account, stream };
+    const location = { account, stream };
     const isListed = (this.#deps.account(account)?.stream(stream) ?? null) !== null;
     return (
-      !isListed && this.#registry.named(place) === null && this.#deps.markers.at(place) === null
+      !isListed &&
+      this.#registry.named(location) === null &&
+      this.#deps.markers.at(location) === null
     );
   }
 
@@ -102,13 +104,13 @@ export class LocalReplicas implements ReplicaHost {
       return "local" in state ? !("replicated" in state) : !hasGroup;
     }
     const account = this.#deps.account(stream.account);
-    const place = { account: stream.account, stream: stream.name };
-    const marker = markers.at(place);
+    const location = { account: stream.account, stream: stream.name };
+    const marker = markers.at(location);
     const hadGroup = marker?.id === id && marker.isShared;
     if (hasGroup || (hadGroup && stream.isInMemory)) {
       return false;
     }
-    if (account?.isEnabled && this.#registry.named(place) === null && service().meta.isCurrent) {
+    if (account?.isEnabled && this.#registry.named(location) === null && service().meta.isCurrent) {
       if (hadGroup) {
         void openDemoted(
           this.#registry,
@@ -146,7 +148,7 @@ export class LocalReplicas implements ReplicaHost {
       }
       replica.account.host.reconfigure(local, config, (error) => {
         if (error !== null) {
-          this.#registry.logError(replica.place, error.description);
+          this.#registry.logError(replica.location, error.description);
         }
         done();
       });
@@ -272,11 +274,11 @@ export class LocalReplicas implements ReplicaHost {
     this.unassigned.recheck();
     this.#registry.expireHolds();
     for (const replica of this.#registry.all.values()) {
-      const { state, place } = replica;
+      const { state, location } = replica;
       if (state.kind === "replicated") {
         isClosed(replica) ? this.#halt(replica, state) : state.replicated.maintain();
       } else if (state.kind === "halted" && state.group !== null) {
-        if (this.#deps.account(place.account)?.isEnabled && replicator.putBack(state.group)) {
+        if (this.#deps.account(location.account)?.isEnabled && replicator.putBack(state.group)) {
           this.#registry.remove(replica);
         }
       }
@@ -338,7 +340,7 @@ function eraseReplica(registry: ReplicaRegistry, id: ReplicaId, onDone: () => vo
   }
   const isUnreplicated =
     replica !== null && "local" in replica.state && !("replicated" in replica.state);
-  const files = isUnreplicated ? replica.place : (markers.locationOf(id) ?? filesOf(id));
+  const files = isUnreplicated ? replica.location : (markers.locationOf(id) ?? filesOf(id));
   const onRemoved: OnDone = (kept) => {
     const path = `${directory}/${replicasDirectory}/${id}`;
     const reason =

@@ -28,57 +28,57 @@ export class ReplicaMarkers {
 
   /** Records the markers of the streams found on disk. Returns the streams that can be opened without a Raft log. */
   found(found: readonly FoundStream[]): readonly FoundStream[] {
-    return found.filter(({ place, replica, description }) => {
-      const isElsewhere = place.account === replicaFiles;
-      const marker = isElsewhere ? { id: place.stream, isShared: true } : replica;
+    return found.filter(({ place: location, replica, description }) => {
+      const isElsewhere = location.account === replicaFiles;
+      const marker = isElsewhere ? { id: location.stream, isShared: true } : replica;
       if (marker !== null) {
-        this.#set(place, marker);
+        this.#set(location, marker);
       }
       if (marker?.isShared === true && description !== null) {
-        this.#described.set(keyOf(place), description);
+        this.#described.set(keyOf(location), description);
       }
       return marker?.isShared !== true;
     });
   }
 
-  at(place: StreamLocation): ReplicaMarker | null {
-    return this.#all.get(keyOf(place)) ?? null;
+  at(location: StreamLocation): ReplicaMarker | null {
+    return this.#all.get(keyOf(location)) ?? null;
   }
 
   /** Writes a marker. It takes effect when `onDone` is called with null. */
-  write(place: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void {
-    this.#stores.markReplica(place, marker, (failure) => {
+  write(location: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void {
+    this.#stores.markReplica(location, marker, (failure) => {
       if (failure === null) {
-        this.#set(place, marker);
+        this.#set(location, marker);
       }
       onDone(failure);
     });
   }
 
   /** Writes the marker of a new replica, whose configuration is written next. It takes effect at once. */
-  begin(place: StreamLocation, marker: ReplicaMarker): void {
-    this.#set(place, marker);
-    this.#stores.markReplica(place, marker, () => undefined);
+  begin(location: StreamLocation, marker: ReplicaMarker): void {
+    this.#set(location, marker);
+    this.#stores.markReplica(location, marker, () => undefined);
   }
 
   /** Forgets a directory whose files have been removed. */
-  forget(place: StreamLocation): void {
-    const key = keyOf(place);
+  forget(location: StreamLocation): void {
+    const key = keyOf(location);
     this.#locations.delete(this.#all.get(key)?.id ?? "");
     this.#all.delete(key);
     this.#described.delete(key);
   }
 
-  #set(place: StreamLocation, marker: ReplicaMarker): void {
-    const key = keyOf(place);
+  #set(location: StreamLocation, marker: ReplicaMarker): void {
+    const key = keyOf(location);
     this.#locations.delete(this.#all.get(key)?.id ?? "");
     this.#all.set(key, marker);
-    this.#locations.set(marker.id, place);
+    this.#locations.set(marker.id, location);
   }
 
   /** Whether this configuration was found in the directory at startup. Only the first call for a directory can return true. */
-  isDescribed(place: StreamLocation, description: Uint8Array): boolean {
-    const key = keyOf(place);
+  isDescribed(location: StreamLocation, description: Uint8Array): boolean {
+    const key = keyOf(location);
     const known = this.#described.get(key);
     this.#described.delete(key);
     return known !== undefined && equalBytes(known, description);
@@ -94,19 +94,19 @@ export class ReplicaMarkers {
    * that one.
    */
   claim(id: ReplicaId, { account, name }: MetaStream): StreamLocation | null {
-    const place = { account, stream: name };
+    const location = { account, stream: name };
     const known = this.locationOf(id);
-    if (known !== null || this.at(place) !== null) {
+    if (known !== null || this.at(location) !== null) {
       return known;
     }
-    this.begin(place, { id, isShared: true });
-    return place;
+    this.begin(location, { id, isShared: true });
+    return location;
   }
 
   /** Whether the replica could run without its log, which requires its files to be where a standalone server looks for them. */
   canBeUnreplicated(id: ReplicaId): boolean {
-    const place = this.locationOf(id);
-    return place !== null && place.account !== replicaFiles;
+    const location = this.locationOf(id);
+    return location !== null && location.account !== replicaFiles;
   }
 }
 

@@ -33,12 +33,12 @@ export function createStandalone(
   }
   const replica = registry.add(id, account, stream.name, { kind: "opening" });
   if (!stream.isInMemory) {
-    markers.begin(replica.place, { id, isShared: false });
+    markers.begin(replica.location, { id, isShared: false });
   }
   account.host.create(wanted, (local) => {
     if (local === null) {
       // The next periodic pass tries again.
-      markers.forget(replica.place);
+      markers.forget(replica.location);
       registry.remove(replica);
       replica.onSettled?.();
     } else {
@@ -49,11 +49,11 @@ export function createStandalone(
 }
 
 export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): void {
-  const { account, place } = replica;
+  const { account, location } = replica;
   const { accountDeps } = registry.deps;
   const found = accountDeps.stores
     .find(account.name)
-    .find((one) => one.place.stream === place.stream);
+    .find((one) => one.place.stream === location.stream);
   const local = found && account.isEnabled ? recoverStream(account, found, accountDeps) : null;
   local?.start();
   registry.endHold(replica.id, local?.offlineReason === "" ? local.stream : null);
@@ -75,7 +75,7 @@ export function openReplicated(
   if (assigned === null) {
     return null;
   }
-  const place = { account: stream.account, stream: stream.name };
+  const location = { account: stream.account, stream: stream.name };
   let opened: Replicated | null = null;
   const open = (): void => {
     const saved = savedProgress(registry, id);
@@ -111,7 +111,7 @@ export function openReplicated(
         registry.deps.onLead();
       },
       onTurnEnded: () => registry.active.add(id),
-      onHalted: (reason) => registry.logError(place, reason),
+      onHalted: (reason) => registry.logError(location, reason),
     });
     local.replicated.onStarted = (): void => registry.endHold(id, local.replicated.stream);
     opened = { kind: "replicated", followed: null, ...local };
@@ -122,7 +122,7 @@ export function openReplicated(
   try {
     open();
   } catch (error) {
-    reportOpenFailure(registry, id, account, place, error);
+    reportOpenFailure(registry, id, account, location, error);
   }
   return opened;
 }
@@ -137,14 +137,14 @@ function reportOpenFailure(
   registry: ReplicaRegistry,
   id: ReplicaId,
   account: AccountAssets,
-  place: StreamLocation,
+  location: StreamLocation,
   error: unknown,
 ): void {
   if (error instanceof ServerError) {
-    registry.logError(place, `its replica cannot be opened: ${error.message}`);
+    registry.logError(location, `its replica cannot be opened: ${error.message}`);
   } else {
     const reason = `halted by an internal error: ${traceUnlessFatal(error)}`;
-    registry.fail(registry.add(id, account, place.stream, { kind: "opening" }), reason);
+    registry.fail(registry.add(id, account, location.stream, { kind: "opening" }), reason);
   }
 }
 

@@ -63,8 +63,8 @@ export class ReplicaRegistry {
     return this.#ifOpen(this.#byId.get(id));
   }
 
-  named(place: StreamLocation): Replica | null {
-    return this.#ifOpen(this.#byName.get(keyOf(place)));
+  named(location: StreamLocation): Replica | null {
+    return this.#ifOpen(this.#byName.get(keyOf(location)));
   }
 
   /** Disabling or removing an account closes its unreplicated streams without notice. */
@@ -79,21 +79,21 @@ export class ReplicaRegistry {
   // --- transitions
 
   add(id: ReplicaId, account: AccountAssets, stream: string, state: ReplicaState): Replica {
-    const place = { account: account.name, stream };
-    const former = this.#byName.get(keyOf(place));
+    const location = { account: account.name, stream };
+    const former = this.#byName.get(keyOf(location));
     if (former !== undefined) {
       this.remove(former);
     }
-    const replica = { id, account, place, state, nameClashes: 0, onSettled: null };
+    const replica = { id, account, location, state, nameClashes: 0, onSettled: null };
     this.#byId.set(id, replica);
-    this.#byName.set(keyOf(place), replica);
+    this.#byName.set(keyOf(location), replica);
     return replica;
   }
 
   remove(replica: Replica): void {
     if (this.#byId.get(replica.id) === replica) {
       this.#byId.delete(replica.id);
-      this.#byName.delete(keyOf(replica.place));
+      this.#byName.delete(keyOf(replica.location));
     }
   }
 
@@ -155,7 +155,7 @@ export class ReplicaRegistry {
 
   fail(replica: Replica, reason: string): void {
     this.endHold(replica.id, null);
-    this.logError(replica.place, `${reason}; it is not served until this server restarts`);
+    this.logError(replica.location, `${reason}; it is not served until this server restarts`);
     this.settle(replica, { kind: "halted", group: null });
   }
 

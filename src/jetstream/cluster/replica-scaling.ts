@@ -29,7 +29,7 @@ export async function promote(
   local: AccountStream,
   stream: MetaStream,
 ): Promise<void> {
-  const { id, account, place } = replica;
+  const { id, account, location } = replica;
   replica.state = { kind: "promoting" };
   registry.stopAndHold(id, local.stream);
   await local.consumerSet.stop("leadership");
@@ -59,12 +59,12 @@ export async function promote(
   await account.host.close(local, "leadership");
   // From here on the files are only valid together with the log.
   failure ??= await completion((done) =>
-    registry.deps.markers.write(place, { id, isShared: true }, done),
+    registry.deps.markers.write(location, { id, isShared: true }, done),
   );
   if (failure === null) {
     registry.settle(replica, null);
   } else {
-    registry.logError(place, failure);
+    registry.logError(location, failure);
     reopenStandalone(registry, replica);
   }
 }
@@ -111,17 +111,17 @@ export async function openDemoted(
   replica: Replica,
   { description }: MetaStream,
 ): Promise<void> {
-  const { id, place } = replica;
+  const { id, location } = replica;
   const { accountDeps, markers } = registry.deps;
   const { stores } = accountDeps;
   const progress = savedProgress(registry, id);
   const failure =
     progress === null
       ? "the state of its consumers cannot be read"
-      : ((await writeConsumers(stores, place, progress.entries)) ??
+      : ((await writeConsumers(stores, location, progress.entries)) ??
         // The directory may lack the last update, and older limits would remove messages.
-        (await completion((done) => stores.describeStream(place, description, done))) ??
-        (await completion((done) => markers.write(place, { id, isShared: false }, done))));
+        (await completion((done) => stores.describeStream(location, description, done))) ??
+        (await completion((done) => markers.write(location, { id, isShared: false }, done))));
   failure === null ? reopenStandalone(registry, replica) : registry.fail(replica, failure);
 }
 

@@ -46,7 +46,7 @@ export interface Replica {
   id: ReplicaId;
   readonly account: AccountAssets;
   /** The stream's own directory. A replicated stream's files may be elsewhere, see ReplicaMarkers. */
-  readonly place: StreamLocation;
+  readonly location: StreamLocation;
   state: ReplicaState;
   nameClashes: number;
   /** Erases it, when the transition in progress has ended. */

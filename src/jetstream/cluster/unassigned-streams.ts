@@ -75,7 +75,7 @@ export class UnassignedStreams {
     let reports = 0;
     this.#hasUnassigned = false;
     for (const replica of [...this.#registry.all.values()]) {
-      const { id, place } = replica;
+      const { id, location } = replica;
       if (
         this.#registry.get(id) === null ||
         !isIdle(replica.state) ||
@@ -83,7 +83,7 @@ export class UnassignedStreams {
       ) {
         continue;
       }
-      const placed = meta.state?.find(place.account, place.stream);
+      const placed = meta.state?.find(location.account, location.stream);
       const isAssigned =
         placed !== undefined && [...placed.replicas, ...placed.leaving].includes(id);
       // A stream enforces its limits when it starts, so it gets the assigned configuration first.
@@ -161,7 +161,7 @@ export class UnassignedStreams {
   /** Records in the stream's directory that it is this replica. */
   #writeMarker(replica: Replica, state: Standalone | Recovered, id: ReplicaId): void {
     this.#registry.update(replica, state, (done) =>
-      this.#deps.markers.write(replica.place, { id, isShared: false }, (failure) => {
+      this.#deps.markers.write(replica.location, { id, isShared: false }, (failure) => {
         if (failure !== null) {
           // The next periodic pass tries again.
           replica.state = replica.state.kind === "updating" ? state : replica.state;
@@ -197,7 +197,7 @@ export class UnassignedStreams {
   async #setAside(replica: Replica, local: AccountStream): Promise<void> {
     const { accountDeps, markers } = this.#deps;
     const { log, stores } = accountDeps;
-    const { id, account, place } = replica;
+    const { id, account, location } = replica;
     const directory = `${this.#deps.directory}/aside/${id}`;
     replica.state = { kind: "erasing" };
     await account.host.close(local, "shutdown");
@@ -206,18 +206,20 @@ export class UnassignedStreams {
       reason += ", and the local stream was in memory";
     } else {
       const failure = await new Promise<string | null>((done) =>
-        stores.setAside(place, `${directory}/jetstream`, done),
+        stores.setAside(location, `${directory}/jetstream`, done),
       );
       if (failure === null) {
-        markers.forget(place);
+        markers.forget(location);
       }
       reason +=
         failure === null
           ? `; the local data was moved to ${directory}, which a standalone server can open with --store_dir`
           : `; its files could not be moved: ${failure}`;
     }
-    log.error(`JetStream stream '${place.account} > ${place.stream}' is not served: ${reason}`);
-    this.failures.push({ ...place, consumer: "", reason, isOfName: true });
+    log.error(
+      `JetStream stream '${location.account} > ${location.stream}' is not served: ${reason}`,
+    );
+    this.failures.push({ ...location, consumer: "", reason, isOfName: true });
     this.#registry.settle(replica, null);
   }
 }

@@ -8,7 +8,6 @@ import { attemptRead } from "../store/unreadable.ts";
 import type { StreamListener } from "../stream/stream-access.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
 import { ackPattern, ackPrefix } from "./ack/ack-subject.ts";
-import { RedeliveryTimer } from "./ack/redelivery-timer.ts";
 import { type ConsumerConfig, filtersOf } from "./config/consumer-config.ts";
 import { checkConsumerUpdate } from "./config/consumer-config-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
@@ -37,6 +36,9 @@ const beginAtLatestMillis = 1000;
 /** Pull consumers get a random grace period, for clients whose requests arrive at intervals equal to the inactive threshold. */
 const graceMillis = 100;
 const graceRangeMillis = 900;
+
+/** The most due messages handled when the timer fires. The rest are left for a later turn. */
+const dueBatchSize = 65_536;
 
 export class Consumer implements StreamListener, CoreOwner {
   readonly name: string;
@@ -128,9 +130,9 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#order?.onConfigured();
     const { accountClient } = stream;
     if (core.awaitsAcks) {
-      for (const parts of core.acceptedAckSubjects) {
-        const subscriber = this.#acks.subscriberFor(ackPrefix(parts).length);
-        this.#owned.push(accountClient.subscribe(ackPattern(parts), subscriber));
+      for (const names of core.acceptedAckSubjects) {
+        const subscriber = this.#acks.subscriberFor(ackPrefix(names).length);
+        this.#owned.push(accountClient.subscribe(ackPattern(names), subscriber));
       }
     }
     this.#owned.push(accountClient.subscribe(nextSubject(stream.name, name), this.#requests));
@@ -593,5 +595,50 @@ function startOfReset(core: ConsumerCore, sequence: bigint): number | string {
     }
     default:
       return "not allowed";
+  }
+}
+
+/**
+ * Runs the single ack wait timer of a consumer. It fires at the earliest deadline and queues the messages that are due for
+ * redelivery.
+ */
+class RedeliveryTimer {
+  readonly #core: ConsumerCore;
+  readonly #timer: OneShotTimer;
+
+  constructor(core: ConsumerCore) {
+    this.#core = core;
+    this.#timer = new OneShotTimer(core.deps);
+  }
+
+  /** Must be called after deliveries, acknowledgements and changes to the ack wait. */
+  arm(): void {
+    const { redelivery, pending } = this.#core.ledger;
+    const due = pending.size === 0 ? Number.POSITIVE_INFINITY : redelivery.nextDue;
+    // An earlier timer is kept. It re-arms itself when it fires.
+    if (due < this.#timer.due) {
+      this.#timer.at(due, () => this.#fire());
+    }
+  }
+
+  stop(): void {
+    this.#timer.stop();
+  }
+
+  #fire(): void {
+    const core = this.#core;
+    const { redelivery, pending } = core.ledger;
+    const wasFull = core.isFull;
+    const due = redelivery.takeDue(core.now, dueBatchSize);
+    for (const sequence of due) {
+      const index = pending.find(sequence);
+      if (index !== -1) {
+        core.redeliver(index);
+      }
+    }
+    if (due.length > 0 && (redelivery.queued > 0 || wasFull)) {
+      core.owner.wantPump();
+    }
+    this.arm();
   }
 }

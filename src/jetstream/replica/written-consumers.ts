@@ -12,20 +12,20 @@ type Decoded = ReturnType<typeof readEntry>;
 /** Replaces the stream's stored consumers with those in `entries`. Returns null once all are durable, otherwise the failure. */
 export async function writeConsumers(
   stores: Stores,
-  place: StreamLocation,
+  location: StreamLocation,
   entries: readonly Uint8Array[],
 ): Promise<string | null> {
-  const found = stores.find(place.account).find((one) => one.place.stream === place.stream);
+  const found = stores.find(location.account).find((one) => one.place.stream === location.stream);
   const work = (found?.consumers ?? []).map(
     ({ name }) =>
-      new Promise<string | null>((resolve) => stores.removeConsumer(place, name, resolve)),
+      new Promise<string | null>((resolve) => stores.removeConsumer(location, name, resolve)),
   );
   const failure = firstOf(await Promise.all(work));
   // Direct consumers feed mirrors and sources, which recreate them.
   const decoded = entries.map(readEntry);
   const direct = new Set(decoded.flatMap(directName));
   const kept = decoded.filter((entry) => entry?.kind !== "consumer" || !direct.has(entry.name));
-  return failure ?? firstOf(await Promise.all(kept.map((entry) => write(stores, place, entry))));
+  return failure ?? firstOf(await Promise.all(kept.map((entry) => write(stores, location, entry))));
 }
 
 function directName(entry: Decoded): readonly string[] {
@@ -37,18 +37,25 @@ function directName(entry: Decoded): readonly string[] {
 }
 
 /** Entries hold configurations and states in their on-disk format, so the bytes are written unchanged. */
-async function write(stores: Stores, place: StreamLocation, read: Decoded): Promise<string | null> {
+async function write(
+  stores: Stores,
+  location: StreamLocation,
+  read: Decoded,
+): Promise<string | null> {
   if (read?.kind === "origins") {
-    return replaceJournal(stores.openOrigins(place, "file"), utf8Bytes(JSON.stringify(read.state)));
+    return replaceJournal(
+      stores.openOrigins(location, "file"),
+      utf8Bytes(JSON.stringify(read.state)),
+    );
   }
   if (read?.kind !== "consumer") {
     return "the stored state of its consumers is invalid";
   }
   const { name, change, bytes } = read;
   if (change === consumerChange.configured) {
-    return new Promise((resolve) => stores.describeConsumer(place, name, bytes, resolve));
+    return new Promise((resolve) => stores.describeConsumer(location, name, bytes, resolve));
   }
-  return replaceJournal(stores.openConsumer(place, name, "file"), bytes.slice());
+  return replaceJournal(stores.openConsumer(location, name, "file"), bytes.slice());
 }
 
 /** Closes the journal. Returns null once the state is durable, otherwise the failure. */

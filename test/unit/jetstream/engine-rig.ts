@@ -6,6 +6,7 @@ import { InternalClient } from "../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../src/broker/message.ts";
 import { Router } from "../../../src/broker/router.ts";
 import type { AccountAssets } from "../../../src/jetstream/account/account-assets.ts";
+import type { Tenant } from "../../../src/jetstream/account/account-deps.ts";
 import type { AccountStream } from "../../../src/jetstream/account/account-stream.ts";
 import type {
   AccountUsageLimits,
@@ -21,7 +22,6 @@ import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
 import type { OnDone, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
 import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-deps.ts";
-import type { Tenant } from "../../../src/jetstream/tenant.ts";
 import { PlainFabric } from "../../reference/plain-fabric.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
 import { EngineFollower } from "../../support/jetstream/replica-gate.ts";

@@ -10,6 +10,13 @@ import { isSubset } from "../../../subjects/overlap.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
+import {
+  isValidAssetName,
+  maxDescriptionBytes,
+  maxMetadataBytes,
+  maxNameBytes,
+  metadataBytes,
+} from "../../stream/config/stream-check.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import { type ConsumerConfig, filtersOf } from "./consumer-config.ts";
 import { consumerConfigJson } from "./consumer-config-json.ts";
@@ -17,11 +24,7 @@ import { type ConsumerLimits, flowControlHeartbeatNanos } from "./consumer-defau
 import { checkKeyOrder, checkKeyOrderUpdate } from "./key-order-config.ts";
 
 const minHeartbeatNanos = 100n * bigNanosPerMilli;
-const maxNameBytes = 255;
-const maxDescriptionBytes = 4 * 1024;
-const maxMetadataBytes = 128 * 1024;
-const assetName = /^[^ \t\r\n\f.*>\\/]+$/;
-const groupName = /^[a-zA-Z0-9/_=-]{1,16}$/;
+export const groupName: RegExp = /^[a-zA-Z0-9/_=-]{1,16}$/;
 const wholeNumber = /^[+-]?\d+$/;
 
 /** The fields that cannot be updated, in the order in which they are checked. */
@@ -77,10 +80,10 @@ export function checkConsumerConfig(
 }
 
 function checkNames(config: ConsumerConfig): ApiError | null {
-  if (config.name !== "" && !assetName.test(config.name)) {
+  if (config.name !== "" && !isValidAssetName(config.name)) {
     return apiErrors.streamInvalidConfig("consumer name can not contain '.', '*', '>', '\\', '/'");
   }
-  if (config.durable !== "" && !assetName.test(config.durable)) {
+  if (config.durable !== "" && !isValidAssetName(config.durable)) {
     return apiErrors.streamInvalidConfig(
       "consumer durable name can not contain '.', '*', '>', '\\', '/'",
     );
@@ -305,11 +308,7 @@ function checkNamesMatch(config: ConsumerConfig): ApiError | null {
 }
 
 function checkMetadata(config: ConsumerConfig): ApiError | null {
-  let bytes = 0;
-  for (const [key, value] of Object.entries(config.metadata ?? {})) {
-    bytes += utf8Bytes(key).length + utf8Bytes(value).length;
-  }
-  return bytes > maxMetadataBytes
+  return metadataBytes(config.metadata) > maxMetadataBytes
     ? apiErrors.consumerMetadataLength(`${maxMetadataBytes / 1024}KB`)
     : null;
 }

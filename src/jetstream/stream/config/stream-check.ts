@@ -1,6 +1,7 @@
 // Defines the context and the helpers that the checks of a stream configuration share.
 
 import { readableText } from "../../../base/byte-text.ts";
+import { utf8Bytes } from "../../../base/bytes.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "./stream-config.ts";
@@ -23,6 +24,11 @@ export interface StreamCheckContext {
 export type OpenConfig = { -readonly [Key in keyof StreamConfig]: StreamConfig[Key] };
 
 export type StreamCheck = (config: OpenConfig, context: StreamCheckContext) => ApiError | null;
+
+// These limits apply to consumers too.
+export const maxNameBytes = 255;
+export const maxDescriptionBytes = 4096;
+export const maxMetadataBytes: number = 128 * 1024;
 
 const notInNames = /[ \t\r\n\f.*>\\/]/;
 
@@ -54,6 +60,12 @@ export function invalid(text: string): ApiError {
 /** Whether the name is valid for a stream or a consumer. */
 export function isValidAssetName(name: string): boolean {
   return name !== "" && !notInNames.test(name);
+}
+
+export function metadataBytes(metadata: StreamConfig["metadata"]): number {
+  return Object.entries(metadata ?? {})
+    .flat()
+    .reduce((sum, text) => sum + utf8Bytes(text).length, 0);
 }
 
 export function badSubject(subject: string): string {

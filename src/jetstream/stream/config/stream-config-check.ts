@@ -15,6 +15,10 @@ import {
   firstRefusal,
   invalid,
   isValidAssetName,
+  maxDescriptionBytes,
+  maxMetadataBytes,
+  maxNameBytes,
+  metadataBytes,
   type OpenConfig,
   type StreamCheck,
   type StreamCheckContext,
@@ -23,9 +27,6 @@ import type { StreamConfig, StreamSourceConfig } from "./stream-config.ts";
 import { sourceKind } from "./stream-config-json.ts";
 import { republishRefusal, subjectRefusal, transformRefusal } from "./stream-subject-check.ts";
 
-const maxNameBytes = 255;
-const maxDescriptionBytes = 4096;
-const maxMetadataBytes = 128 * 1024;
 const maxReplicas = 5;
 const minNanos = 100_000_000n;
 const defaultWindowNanos: bigint = 120n * bigNanosPerSecond;
@@ -93,12 +94,7 @@ function textRefusal({ description, metadata }: OpenConfig): ApiError | null {
   if (utf8Bytes(description).length > maxDescriptionBytes) {
     return invalid(`stream description is too long, maximum allowed is ${maxDescriptionBytes}`);
   }
-  const entries = Object.entries(metadata ?? {});
-  const size = entries.reduce(
-    (sum, [key, value]) => sum + utf8Bytes(key).length + utf8Bytes(value).length,
-    0,
-  );
-  return size > maxMetadataBytes
+  return metadataBytes(metadata) > maxMetadataBytes
     ? invalid(`stream metadata exceeds maximum size of ${maxMetadataBytes} bytes`)
     : null;
 }

@@ -1,6 +1,8 @@
-// Writes and parses the Nats-Stream-Source header, including its older forms, which records where a sourced message came from. It
-// also builds the index name, which distinguishes sources of the same stream by their filters and destinations.
+// Defines the headers by which mirrors and sources track their origins: Nats-Stream-Source, including its older forms, which
+// records where a sourced message came from, and the identity of the origin stream. It also builds the index name, which
+// distinguishes sources of the same stream by their filters and destinations.
 
+import { goTime } from "../../../formats/go-time.ts";
 import type { StreamSourceConfig } from "../config/stream-config.ts";
 
 const everything = ">";
@@ -23,6 +25,11 @@ export interface SourcePosition {
   /** The identity of the origin stream, or "" if the header has none. */
   readonly identity: string;
 }
+
+/** In a request, the expected identity, or "" for any. In a response, the actual identity. */
+export const identityHeader = "Nats-Stream-Identity";
+/** In a request, the last sequence that the requester has taken. In an error response, the stream's last sequence. */
+export const lastSequenceHeader = "Nats-Last-Stream";
 
 /** `<stream>[:<hash>][:C=<hash>] <filters> <destinations>` */
 export function sourceIndexName(source: StreamSourceConfig, hashOf: HashOf): string {
@@ -86,4 +93,12 @@ function positionInAck(reply: string): SourcePosition | null {
     sequence: Number.isSafeInteger(sequence) ? sequence : 0,
     identity: "",
   };
+}
+
+/**
+ * Derives a stream's identity from its creation time, to distinguish it from a later stream with the same name. Mirrors and
+ * sources store it with their position, because a sequence is only meaningful for one identity.
+ */
+export function streamIdentity(createdNanos: bigint, hashOf: HashOf): string {
+  return hashOf(goTime(createdNanos));
 }

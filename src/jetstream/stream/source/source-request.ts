@@ -13,7 +13,7 @@ import type { ApiError } from "../../api-error.ts";
 import { isReservedExceptApi } from "../../reserved-destination.ts";
 import { readsHeader } from "../config/read-config.ts";
 import type { StreamSourceConfig } from "../config/stream-config.ts";
-import { identityHeader, lastSequenceHeader } from "./stream-identity.ts";
+import { identityHeader, lastSequenceHeader } from "./source-header.ts";
 
 const apiPrefix = "$JS.API";
 /** The idle heartbeat interval of the origin's consumer. */
