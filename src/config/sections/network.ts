@@ -1,14 +1,17 @@
-// Decodes the top-level keys for the client listener, its TLS, the monitoring port, and the PID and ports files.
+// Decodes the top-level keys for the client listener, its TLS and trusted proxies, the monitoring port, and the PID and ports
+// files.
 
+import { decodePublicNkey } from "../../formats/nkey.ts";
 import { clientPort } from "../flags.ts";
 import { defaultOptions, type HttpLogin } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import { aliases, type BlockKey, type BlockKeys, readBlock } from "./block-keys.ts";
-import type { Diagnostics } from "./diagnostics.ts";
-import { type KeyReader, type KeyTable, named } from "./draft.ts";
-import { booleanOf, portOf, stringOf, stringOrNull } from "./expect.ts";
+import { aliases, type BlockKey, type BlockKeys, readBlock, readEntries } from "./block-keys.ts";
+import { type Diagnostics, WrongType } from "./diagnostics.ts";
+import { type Draft, type KeyReader, type KeyTable, named } from "./draft.ts";
+import { booleanOf, entriesOf, itemsOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeTls, refuseOcsp } from "./tls.ts";
+import { wrongKind } from "./wrong-value.ts";
 
 const host: KeyReader = (node, draft) => {
   draft.client = { ...draft.client, host: stringOf(node) || defaultOptions.client.host };
@@ -27,6 +30,31 @@ const keys: BlockKeys<HttpLogin> = {
   ...aliases<Key>("pass password", (reading, node) => {
     reading.password = stringOrNull(node) ?? "";
   }),
+};
+
+interface Reading {
+  readonly trusted: readonly string[];
+}
+
+interface Proxy {
+  readonly key: string;
+}
+
+const proxyKeys: BlockKeys<Proxy> = aliases<BlockKey<Proxy>>("key public_key", (reading, node) => {
+  const key = stringOf(node);
+  const role = decodePublicNkey(key)?.role;
+  if (role === undefined || role === "curve") {
+    throw new WrongType(node, wrongKind(node, "a public nkey (U...)"));
+  }
+  reading.key = key;
+});
+
+const proxiesKeys: BlockKeys<Reading> = {
+  trusted: (reading, node, diagnostics) => {
+    const items = itemsOf(node, "a list of blocks with key");
+    const found = items.map((item) => diagnostics.guard(() => proxyOf(item, diagnostics)));
+    reading.trusted = found.filter((key) => key !== null);
+  },
 };
 
 export const networkKeys: KeyTable = {
@@ -99,4 +127,17 @@ function decodeHttpAuth(node: ConfigNode, diagnostics: Diagnostics): HttpLogin |
     diagnostics.error(node, "http_auth needs a user and a password");
   }
   return login;
+}
+
+/** Decodes the proxies block, which lists the public keys whose signature proves that a client came through a trusted proxy. */
+export function readProxies(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
+  const reading: Reading = { trusted: [] };
+  readBlock(node, proxiesKeys, reading, diagnostics);
+  draft.trustedProxies = reading.trusted;
+}
+
+function proxyOf(node: ConfigNode, diagnostics: Diagnostics): string | null {
+  const reading = { key: "" };
+  readEntries(entriesOf(node, "a block with key"), proxyKeys, reading, diagnostics);
+  return reading.key === "" ? null : reading.key;
 }

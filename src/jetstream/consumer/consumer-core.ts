@@ -3,7 +3,7 @@
 
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
-import type { StreamListener } from "../stream/stream-access.ts";
+import type { StreamListener } from "../stream/stream-listener.ts";
 import type { AckSubjectNames } from "./ack/ack-subject.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { keyOrderOf } from "./config/key-order-config.ts";

@@ -5,7 +5,7 @@ import { type ApiError, unreadableNow } from "../api-error.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
-import type { StreamListener } from "../stream/stream-access.ts";
+import type { StreamListener } from "../stream/stream-listener.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
 import { ackPattern, ackPrefix } from "./ack/ack-subject.ts";
 import { type ConsumerConfig, filtersOf } from "./config/consumer-config.ts";

@@ -12,7 +12,8 @@ import {
 } from "../store/message-reads.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
-import type { StreamAccess, StreamListener } from "../stream/stream-access.ts";
+import type { StreamAccess } from "../stream/stream-access.ts";
+import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 
 /** Clamps a requested start sequence to a safe integer that no stream reaches. */

@@ -4,10 +4,6 @@
 // clock, disk or network.
 
 import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
-import type { Replicator } from "../../replication/replicator.ts";
-import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
-import type { LogDeps } from "../../storage/log/log-deps.ts";
-import { readSavedBootstrap } from "./meta-message.ts";
 
 /**
  * After this many ticks without progress, a server that promised asks the others to void the group unless they have started it.
@@ -85,16 +81,6 @@ export interface BootstrapDeps {
 }
 
 type Announced = Omit<Extract<BootstrapMessage, { kind: "tell" }>, "kind">;
-
-/** The prefix of meta group names. No other group has it. */
-export const groupMark = "M-";
-export const fileName = "founding";
-
-interface BootstrapFile {
-  readonly storage: LogDeps;
-  readonly directory: string;
-  readonly replicator: Replicator;
-}
 
 export class MetaBootstrap {
   readonly #self: PeerId;
@@ -373,36 +359,4 @@ export class MetaBootstrap {
   #send(to: PeerId, message: BootstrapMessage): void {
     this.#actions.push({ kind: "send", to, message });
   }
-}
-
-export function isMetaGroup(name: string): boolean {
-  return name.startsWith(groupMark);
-}
-
-/**
- * Reads which meta group this server belongs to. The journal is a second source, used when the bootstrap file (`founding`) is
- * damaged or missing.
- */
-export function savedBootstrap(
-  { storage, directory, replicator }: BootstrapFile,
-  file: ReplacedFile,
-): SavedBootstrap {
-  const path = `${directory}/${fileName}`;
-  const groups = replicator.names.filter(isMetaGroup);
-  const read = readSavedBootstrap(file.read() ?? new Uint8Array(0));
-  if (read !== null) {
-    // A server that lost its replica of the meta group looks for a group as a new server does.
-    const isLost = read.saved.group !== "" && groups.length === 0;
-    return read.owner === replicator.peer && !isLost ? read.saved : notBootstrapped;
-  }
-  if (storage.disk.exists(path)) {
-    storage.log.warn(
-      `JetStream cluster: ${path} is damaged; it is restored from the journal and from the other servers`,
-    );
-  }
-  // A group with entries has had a leader, so its bootstrap is complete.
-  const group = groups.find(
-    (name) => replicator.markedIndex(name) > 0 || replicator.entriesOf(name).length > 0,
-  );
-  return { ...notBootstrapped, group: group ?? "" };
 }

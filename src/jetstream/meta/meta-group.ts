@@ -14,13 +14,9 @@ import {
   type BootstrapAction,
   type BootstrapMessage,
   type FoundGroup,
-  fileName,
-  groupMark,
-  isMetaGroup,
   MetaBootstrap,
   notBootstrapped,
   type SavedBootstrap,
-  savedBootstrap,
 } from "./bootstrap.ts";
 import { Announcements, formerIdentities, retire } from "./former-identities.ts";
 import { isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
@@ -44,6 +40,7 @@ import {
 import { type MetaHistory, type MetaListener, MetaReplica, metaHistory } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
+import { fileName, groupMark, isMetaGroup, savedBootstrap } from "./saved-bootstrap.ts";
 
 const groupNameLength = 12;
 /** Requests and reports that had no effect are repeated at this interval. */

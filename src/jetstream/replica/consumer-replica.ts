@@ -13,7 +13,8 @@ import {
 } from "../consumer/state/consumer-state.ts";
 import { applyPurge, applyRemoval, dropMissingHeldBack } from "../consumer/state/removals.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import type { StreamAccess, StreamListener } from "../stream/stream-access.ts";
+import type { StreamAccess } from "../stream/stream-access.ts";
+import type { StreamListener } from "../stream/stream-listener.ts";
 import { consumerChange } from "./entry-layout.ts";
 
 export class ConsumerReplica implements StreamListener {

@@ -8,7 +8,7 @@ import { collide } from "../../subjects/overlap.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { SubjectFilter } from "../store/subject-filter.ts";
-import type { StreamListener } from "./stream-access.ts";
+import type { StreamListener } from "./stream-listener.ts";
 
 /** The number of subjects in each of the two generations of the subject-to-groups cache. */
 export const rememberedSubjects = 4096;

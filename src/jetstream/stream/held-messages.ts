@@ -2,7 +2,7 @@
 // know where dead letters go or why a message is being removed.
 
 import type { FilterGroups } from "./filter-groups.ts";
-import type { StreamListener } from "./stream-access.ts";
+import type { StreamListener } from "./stream-listener.ts";
 
 /** While this many messages are held, expiry pauses and the stream keeps its other expired messages. */
 const maxHeld = 1000;

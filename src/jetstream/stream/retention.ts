@@ -9,8 +9,8 @@ import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
-import type { StreamListener } from "./stream-access.ts";
 import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
+import type { StreamListener } from "./stream-listener.ts";
 
 /** The most messages checked in one turn. That takes a millisecond or two. */
 const maxScanned = 1000;

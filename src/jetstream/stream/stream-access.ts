@@ -3,10 +3,10 @@
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import type { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { HeldMessages } from "./held-messages.ts";
 import type { ReadGate } from "./read/read-gate.ts";
+import type { StreamListener } from "./stream-listener.ts";
 
 export interface PurgeRequest {
   /** An empty filter means all subjects. */
@@ -65,19 +65,3 @@ export interface StreamAccess {
 /** `failure` is null on success. */
 export type OnStreamDone = (failure: ApiError | null) => void;
 export type OnPurged = (failure: ApiError | null, removed: number) => void;
-
-/** Receives notice of stored and removed messages. It is all that a stream knows of its consumers. */
-export interface StreamListener {
-  readonly filter: SubjectFilter;
-  /**
-   * Messages up to this sequence are durable and may be delivered, and at least one new message matches the filter. Called at
-   * most once per turn and listener, however many messages were stored.
-   */
-  onStored(lastSequence: number): void;
-  /** A message was removed by something other than this listener's acknowledgement. `isPurged` is true if a purge removed it. */
-  onRemoved(sequence: number, isPurged?: boolean): void;
-  /** Many messages were removed, so the listener must recount its pending messages. `isPrefix` means that all were before the first remaining one. */
-  onPurged(isPrefix?: boolean): void;
-  /** Whether the listener still needs this message, which matches its filter. Used by interest and work-queue retention. */
-  needs(sequence: number): boolean;
-}

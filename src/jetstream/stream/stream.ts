@@ -41,10 +41,11 @@ import { Retention } from "./retention.ts";
 import { ScheduleTable } from "./schedule/schedule-table.ts";
 import { Origins } from "./source/source-origins.ts";
 import { StoredView } from "./stored-view.ts";
-import type { OnPurged, OnStreamDone, PurgeRequest, StreamListener } from "./stream-access.ts";
+import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
 import type { StreamCore } from "./stream-core.ts";
 import type { StorageBudget, StreamDeps, StreamEvents, StreamSettings } from "./stream-deps.ts";
 import type { Removed, RemoveEntry, StreamEntry } from "./stream-entry.ts";
+import type { StreamListener } from "./stream-listener.ts";
 import type { StreamView } from "./stream-view.ts";
 import { Visibility } from "./visibility.ts";
 

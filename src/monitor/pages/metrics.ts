@@ -4,12 +4,11 @@ import type { HistogramView } from "../../base/histogram.ts";
 import type { HttpResponse } from "../../ports/http.ts";
 import type { LocalDiagnosis } from "../diagnosis/local-diagnosis.ts";
 import { connectionMetrics } from "../metrics/connection-metrics.ts";
-import { diagnosisMetrics } from "../metrics/diagnosis-metrics.ts";
 import { Exposition, inSeconds, labelled } from "../metrics/exposition.ts";
 import { jetStreamMetrics } from "../metrics/jetstream-metrics.ts";
 import { mqttMetrics } from "../metrics/mqtt-metrics.ts";
 import { type MetricsOptions, Scrape } from "../metrics/scrape.ts";
-import { serverMetrics } from "../metrics/server-metrics.ts";
+import { diagnosisMetrics, serverMetrics } from "../metrics/server-metrics.ts";
 import type { ServerView } from "../server-view.ts";
 import type { RequestCounts } from "./varz.ts";
 

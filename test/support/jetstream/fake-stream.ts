@@ -7,11 +7,8 @@ import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
-import type {
-  OnStreamDone,
-  StreamAccess,
-  StreamListener,
-} from "../../../src/jetstream/stream/stream-access.ts";
+import type { OnStreamDone, StreamAccess } from "../../../src/jetstream/stream/stream-access.ts";
+import type { StreamListener } from "../../../src/jetstream/stream/stream-listener.ts";
 
 const encoder = new TextEncoder();
 const none = new Uint8Array(0);

@@ -21,12 +21,12 @@ import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts
 import { UnreadableError } from "../../../../src/jetstream/store/unreadable.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../src/jetstream/stream/stream.ts";
-import type { StreamListener } from "../../../../src/jetstream/stream/stream-access.ts";
 import {
   defaultStreamSettings,
   type StreamDeps,
   type StreamSettings,
 } from "../../../../src/jetstream/stream/stream-deps.ts";
+import type { StreamListener } from "../../../../src/jetstream/stream/stream-listener.ts";
 import { headerBlock, headerEntries, statusOf } from "../../../../src/protocol/headers.ts";
 import { noSlot } from "../../../../src/wasm/fabric.ts";
 import { PlainFabric } from "../../../reference/plain-fabric.ts";
