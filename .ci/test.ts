@@ -17,7 +17,7 @@ const inParallel: readonly string[] = [
   "--no-isolate",
 ];
 const env: Record<string, string | undefined> = {
-  BUN_JSC_maxNumWasmFastMemories: "64",
+  BUN_JSC_maxNumWasmFastMemories: "256",
   ...process.env,
 };
 

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { fastProcessFiles, filesOfTier, matchesAny, slowFiles } from "../support/tiers.ts";
+import { filesOfTier, matchesAny, sampleFiles, slowFiles } from "../support/tiers.ts";
 import { filesBelow, root } from "./source-files.ts";
 
 const full: readonly string[] = filesOfTier("full");
@@ -11,7 +11,7 @@ const fast: readonly string[] = filesOfTier("fast");
 
 test("the lists of the tiers name only files that exist", () => {
   const isStale = (pattern: string): boolean => !full.some((path) => matchesAny([pattern], path));
-  expect([...slowFiles, ...fastProcessFiles].filter(isStale)).toEqual([]);
+  expect([...slowFiles, ...sampleFiles].filter(isStale)).toEqual([]);
 });
 
 test("the fast tier and the rest add up to the full tier, and only scaled files run in both", () => {

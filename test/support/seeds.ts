@@ -17,6 +17,10 @@ const scale: number = setting("MIDGE_SCALE") ?? 1;
 const onlySeed: number | null = setting("MIDGE_SEED");
 const chosenSeed: number | null = onlySeed ?? setting("MIDGE_FIRST_SEED");
 
+function consecutive(first: number, length: number): number[] {
+  return Array.from({ length }, (_, at) => first + at);
+}
+
 /** Scales a number of rounds, bytes or seconds. The result is a whole number and at least `min`. */
 export function scaled(count: number, min = 1): number {
   return Math.max(min, Math.round(count * scale));
@@ -29,8 +33,12 @@ export function seedOr(usual: number): number {
 
 /** The seeds of a test that runs once per seed: `count` consecutive ones in the full suite, and always at least one. */
 export function seeds(count: number, first = 1): number[] {
-  const length = onlySeed === null ? scaled(count) : 1;
-  return Array.from({ length }, (_, at) => seedOr(first) + at);
+  return consecutive(seedOr(first), onlySeed === null ? scaled(count) : 1);
+}
+
+/** Like `seeds`, but not reduced in the fast tier. Use it if the test asserts that its seeds reached some case. */
+export function allSeeds(count: number): number[] {
+  return scale >= 1 || onlySeed !== null ? seeds(count) : consecutive(seedOr(1), count);
 }
 
 /** Like `seeds`, for a list that was picked by hand. A longer run continues after the last seed of the list. */

@@ -1,5 +1,5 @@
-// Assigns the test files to tiers. The full tier has every file. The fast tier has a few tests of real processes, and every
-// other file that is not listed here as slow.
+// Assigns the test files to tiers. The full tier has every file. The fast tier has a sample of the directories that run real
+// processes or whole simulated clusters, and every other file that is not listed here as slow.
 
 import { readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
@@ -21,37 +21,30 @@ export const slowFiles: readonly string[] = [
   "test/unit/**/consumer/bounds.test.ts",
   "test/unit/**/program-probes.test.ts",
   "test/unit/cli/main.test.ts",
+  "test/unit/**/simulated-probes.test.ts",
+  "test/unit/**/slow-consumer.test.ts",
+  "test/simulation/api/across-links.test.ts",
+  "test/simulation/api/restart-oracle.test.ts",
+  "test/simulation/cluster/mesh-healing.test.ts",
+  "test/simulation/leafnodes/extension.test.ts",
   "test/simulation/leafnodes/flapping-mirror.test.ts",
   "test/simulation/mqtt/storage.test.ts",
   "test/simulation/storage/damage.test.ts",
-  ...[
-    "cluster-administration",
-    "control-plane",
-    "damage-repair",
-    "damaged-files",
-    "deferred-follower",
-    "direct-gets",
-    "journal-secrets",
-    "latent-damage",
-    "linearizable-reads",
-    "named-subjects",
-    "one-answer",
-    "read-errors",
-    "scaling-under-load",
-    "steady-state",
-    "truncated-journal",
-    "unreplicated-streams",
-    "wiped-servers",
-    "work-queue-recovery",
-  ].map((name) => `test/simulation/streams/${name}.test.ts`),
+  "test/simulation/storage/segment-damage.test.ts",
 ];
 
-/** The tests of real processes that the fast tier includes. They share few servers, and reserve no ports. */
-export const fastProcessFiles: readonly string[] = [
+/** The fast tier's sample of the directories in which nearly every file is slow. Its real servers reserve no ports. */
+export const sampleFiles: readonly string[] = [
   "test/acceptance/core.test.ts",
   "test/acceptance/jetstream-kv.test.ts",
   "test/acceptance/jetstream-streams.test.ts",
   "test/faults/malformed-input.test.ts",
+  "test/simulation/streams/as-with-one-replica.test.ts",
+  "test/simulation/streams/features.test.ts",
+  "test/simulation/streams/key-order.test.ts",
+  "test/simulation/streams/release-stores.test.ts",
+  "test/simulation/streams/stream-cluster.test.ts",
+  "test/simulation/streams/stream-cluster-runs.test.ts",
 ];
 
 const root: string = resolve(import.meta.dir, "..", "..");
@@ -71,9 +64,8 @@ export function matchesAny(patterns: readonly string[], path: string): boolean {
 }
 
 function isFast(path: string): boolean {
-  return usesRealProcesses(path)
-    ? matchesAny(fastProcessFiles, path)
-    : !matchesAny(slowFiles, path);
+  const isSampled = usesRealProcesses(path) || path.startsWith("test/simulation/streams/");
+  return isSampled ? matchesAny(sampleFiles, path) : !matchesAny(slowFiles, path);
 }
 
 const knownImports = new Map<string, readonly string[]>();

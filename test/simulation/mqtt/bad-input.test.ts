@@ -186,7 +186,7 @@ test("damaged conversations cause no internal error", async () => {
   const world = await MqttWorld.start("one server");
   const isUndisturbed = await bystander(world);
   const dice = new Dice(seedOr(1));
-  for (let round = scaled(300); round > 0; round--) {
+  for (let round = scaled(300, 300); round > 0; round--) {
     const level = dice.pick<Level>([4, 5]);
     const packets = [
       sampleConnect(level),

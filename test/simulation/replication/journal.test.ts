@@ -5,7 +5,7 @@ import { expect, test } from "bun:test";
 import { entryKind } from "../../../src/raft/entry.ts";
 import { batchKind } from "../../../src/replication/journal/batch-layout.ts";
 import { segmentHeadBytes } from "../../../src/replication/journal/journal-segment.ts";
-import { seeds } from "../../support/seeds.ts";
+import { allSeeds, seeds } from "../../support/seeds.ts";
 import { JournalStage, journalDirectory, pictureOf, pictureOfEntry } from "./journal-stage.ts";
 
 function live(stage: JournalStage): void {
@@ -58,8 +58,8 @@ function checkDamaged(stage: JournalStage): number {
   return hurt;
 }
 
-function runAll(play: (stage: JournalStage) => void): void {
-  for (const seed of seeds(40)) {
+function runAll(play: (stage: JournalStage) => void, chosen = seeds(40)): void {
+  for (const seed of chosen) {
     const stage = new JournalStage(seed);
     try {
       play(stage);
@@ -139,7 +139,7 @@ test("damage across several sectors is detected, and no vote is cast twice", () 
     file.write(stage.random.bytes(length), 0, length, place);
     stage.restart(true);
     hurt += checkDamaged(stage);
-  });
+  }, allSeeds(40));
   expect(hurt).toBeGreaterThan(0);
 }, 600_000);
 
@@ -157,7 +157,7 @@ test("a flipped bit is never mistaken for valid data or for unwritten space", ()
     file.write(Uint8Array.of((bytes[place] ?? 0) ^ (1 << stage.random.below(8))), 0, 1, place);
     stage.restart(true);
     hurt += checkDamaged(stage);
-  });
+  }, allSeeds(40));
   expect(hurt).toBeGreaterThan(0);
 }, 600_000);
 

@@ -104,7 +104,7 @@ test.each([
     }
     checked++;
   }
-  expect(checked).toBeGreaterThan(10);
+  expect(checked).toBeGreaterThan(0.4 * seeds(25).length);
 });
 
 test.each([false, true])(

@@ -3,7 +3,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { ChangesWriter } from "../../../src/jetstream/replica/changes-writer.ts";
 import { Linger } from "../../../src/replication/linger.ts";
-import { seeds } from "../../support/seeds.ts";
+import { allSeeds, seeds } from "../../support/seeds.ts";
 import { runWithHistory } from "./stories.ts";
 import { ClusterRun } from "./stream-cluster-run.ts";
 
@@ -31,7 +31,7 @@ test.each([
 test("acknowledged messages survive faults of a busy leader that batches and delays changes", async () => {
   using taken = spyOn(ChangesWriter.prototype, "take");
   using expired = spyOn(Linger.prototype, "expire");
-  for (const seed of seeds(2)) {
+  for (const seed of allSeeds(2)) {
     await new ClusterRun(seed, "busy").run();
   }
   expect(taken.mock.calls.length).toBeGreaterThan(100);
