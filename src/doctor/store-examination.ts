@@ -70,7 +70,7 @@ export async function* examineStore(
     yield* own;
     // If the stream already has an error, the lines logged while opening it are only details of that error.
     const isReported = own.some(({ severity }) => severity === "error");
-    const { account, stream } = found.place;
+    const { account, stream } = found.location;
     for (const line of logged.splice(0)) {
       const severity = isReported ? "note" : line.severity;
       yield { ...line, severity, subject: `stream '${account} > ${stream}'` };
@@ -108,8 +108,8 @@ async function* examineStream(
   found: FoundStream,
   isThorough: boolean,
 ): AsyncGenerator<Diagnostic> {
-  const { place, description } = found;
-  const subject = `stream '${place.account} > ${place.stream}'`;
+  const { location, description } = found;
+  const subject = `stream '${location.account} > ${location.stream}'`;
   const read = description === null ? null : decodeStreamDescription(description);
   if (!read?.ok) {
     yield {
@@ -125,21 +125,21 @@ async function* examineStream(
     yield* examineMessages(stores, found, read.value.config, subject, isThorough);
   }
   for (const consumer of found.consumers) {
-    const about = `consumer '${place.account} > ${place.stream} > ${consumer.name}'`;
+    const about = `consumer '${location.account} > ${location.stream} > ${consumer.name}'`;
     yield* examineConsumer(stores, found, consumer, about);
   }
 }
 
 async function* examineMessages(
   stores: Stores,
-  { place }: FoundStream,
+  { location }: FoundStream,
   config: StreamConfig,
   subject: string,
   isThorough: boolean,
 ): AsyncGenerator<Diagnostic> {
   const opened: { store: MessageStore | null } = { store: null };
   const failure = failureOf(() => {
-    opened.store = openStore(stores, place.account, config);
+    opened.store = openStore(stores, location.account, config);
   });
   const { store } = opened;
   if (store === null) {
@@ -195,7 +195,7 @@ function readAll(store: MessageStore): readonly number[] {
 
 async function* examineConsumer(
   stores: Stores,
-  { place }: FoundStream,
+  { location }: FoundStream,
   { name, description }: FoundStream["consumers"][number],
   subject: string,
 ): AsyncGenerator<Diagnostic> {
@@ -209,7 +209,7 @@ async function* examineConsumer(
     };
     return;
   }
-  const journal = stores.openConsumer(place, name, "file");
+  const journal = stores.openConsumer(location, name, "file");
   if (journal.isDamaged || journal.failure !== null) {
     yield {
       severity: "warning",

@@ -214,7 +214,7 @@ export class EngineCluster {
     this.#replicas.haltAll(account);
   }
 
-  handOverOf(account: string): void {
+  transferLeadershipsOf(account: string): void {
     for (const replica of this.#replicas.replicated()) {
       if (replica.local.access.account === account) {
         this.#transfer.beginUnlessRecent(replica);

@@ -229,8 +229,8 @@ export class Engine {
 
   /** Leaves out replicated streams, whose files are valid only together with their Raft log. */
   #unreplicated(found: readonly FoundStream[]): readonly FoundStream[] {
-    const isOwn = ({ place, replica }: FoundStream): boolean =>
-      place.account !== replicaFiles && replica?.isShared !== true;
+    const isOwn = ({ location, replica }: FoundStream): boolean =>
+      location.account !== replicaFiles && replica?.isShared !== true;
     return this.#cluster?.found(found) ?? found.filter(isOwn);
   }
 
@@ -343,9 +343,9 @@ export class Engine {
 
   #reportUnknown(found: readonly FoundStream[]): void {
     const counts = new Map<string, number>();
-    for (const { place } of found) {
-      if (!this.#accounts.get(place.account)?.isEnabled) {
-        counts.set(place.account, (counts.get(place.account) ?? 0) + 1);
+    for (const { location } of found) {
+      if (!this.#accounts.get(location.account)?.isEnabled) {
+        counts.set(location.account, (counts.get(location.account) ?? 0) + 1);
       }
     }
     for (const [account, count] of counts) {
@@ -360,7 +360,7 @@ export class Engine {
     let next = from;
     for (; next < found.length && clock.monotonicMillis() < until; next++) {
       const stream = found[next];
-      const account = stream && this.#accounts.get(stream.place.account);
+      const account = stream && this.#accounts.get(stream.location.account);
       if (stream !== undefined && account?.isEnabled) {
         recoverStream(account, stream, this.#accountDeps);
       }
@@ -415,7 +415,7 @@ export class Engine {
 
   /** Called repeatedly while the account's hub is unreachable. Transfers the leadership of its streams to other servers. */
   unlinked(account: string): void {
-    this.#cluster?.handOverOf(account);
+    this.#cluster?.transferLeadershipsOf(account);
   }
 
   // --- dependencies of the engine's components

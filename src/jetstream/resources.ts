@@ -116,7 +116,7 @@ export class AccountResources {
   }
 
   /** The bytes that streams with this replica count may still store, summed over all replicas. */
-  roomFor(storage: Storage, replicas: number): number {
+  availableBytes(storage: Storage, replicas: number): number {
     const max = this.maxOf(storage, replicas);
     if (max < 0) {
       return Infinity;
@@ -198,7 +198,7 @@ export class StreamBudget implements StorageBudget, Disposable {
       server.alert(storage);
       return apiErrors.insufficientResources;
     }
-    if ((growth + bytes) * this.#replicas <= account.roomFor(storage, this.#replicas)) {
+    if ((growth + bytes) * this.#replicas <= account.availableBytes(storage, this.#replicas)) {
       return null;
     }
     const isLimited = account.limitsFor(this.#replicas) !== null;
@@ -209,7 +209,10 @@ export class StreamBudget implements StorageBudget, Disposable {
     const storage = this.#storage;
     const { server } = this.#account;
     const ofServer = server.max[storage] - server.used[storage];
-    return Math.min(ofServer, this.#account.roomFor(storage, this.#replicas) / this.#replicas);
+    return Math.min(
+      ofServer,
+      this.#account.availableBytes(storage, this.#replicas) / this.#replicas,
+    );
   }
 
   changed(_messages: number, bytes: number): void {

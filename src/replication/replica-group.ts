@@ -322,14 +322,14 @@ export class ReplicaGroup {
    * Delivers a message to the state. Requests are dropped while it is halted or waits for a snapshot, because the response could
    * be wrong.
    */
-  receive(talk: ReplicaMessage): void {
-    if (talk.kind === "answer" || (this.error === null && !this.#node.lacksState)) {
-      this.guard(() => this.state.receive?.(talk));
+  receive(message: ReplicaMessage): void {
+    if (message.kind === "answer" || (this.error === null && !this.#node.lacksState)) {
+      this.guard(() => this.state.receive?.(message));
     }
   }
 
   /** Sends bytes to the state of another replica, outside the log. They may never arrive. */
-  talk(kind: ReplicaMessage["kind"], to: MemberId, bytes: Uint8Array): void {
+  sendToReplica(kind: ReplicaMessage["kind"], to: MemberId, bytes: Uint8Array): void {
     this.#owner.post(to, { kind, group: this.name, from: this.id, to, bytes });
   }
 

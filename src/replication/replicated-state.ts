@@ -68,8 +68,8 @@ export interface ReplicatedState {
   openSnapshot(): SnapshotSource | null;
   /** Starts receiving a snapshot of another replica's state at `index`. */
   receiveSnapshot(index: number): SnapshotTarget;
-  /** The state of another replica sent this with `ReplicaGroup.talk`. The bytes are valid only during the call. */
-  receive?(talk: ReplicaMessage): void;
+  /** The state of another replica sent this with `ReplicaGroup.sendToReplica`. The bytes are valid only during the call. */
+  receive?(message: ReplicaMessage): void;
   /** Called when the replica halts. It stays halted until the server restarts or its disk recovers. */
   halted(reason: string): void;
 }

@@ -41,7 +41,7 @@ export function recoverStream(
   found: FoundStream,
   { log, clock }: AccountDeps,
 ): AccountStream {
-  const where = `'${assets.name} > ${found.place.stream}'`;
+  const where = `'${assets.name} > ${found.location.stream}'`;
   const { description, offlineReason } = readStream(found);
   const openOffline = (reason: string): AccountStream => {
     const offline = assets.host.openOffline(description, reason);
@@ -118,12 +118,12 @@ function recoverConsumer(
   }
 }
 
-function readStream({ place, description }: FoundStream): Found<StreamDescription> {
+function readStream({ location, description }: FoundStream): Found<StreamDescription> {
   const offline = (
     offlineReason: string,
     { config, created } = lenientStream.zero,
   ): Found<StreamDescription> => ({
-    description: { config: { ...config, name: place.stream }, createdNanos: created ?? 0n },
+    description: { config: { ...config, name: location.stream }, createdNanos: created ?? 0n },
     offlineReason,
   });
   if (description === null) {

@@ -143,7 +143,7 @@ export class MetaCatalog implements StreamCatalog {
     const checked = this.#validate(change, null, null);
     if (!this.#mayPropose) {
       onDone({ kind: "retry" });
-    } else if (!checked.ok || restores.isUnderWay(account, change.config.name)) {
+    } else if (!checked.ok || restores.isRestoring(account, change.config.name)) {
       onDone(resultOf(checked.ok ? apiErrors.streamNameExist : checked.refusal, ""));
     } else if (this.#find(account, change.config.name) !== null) {
       this.#confirm(account, change.config.name, "create", onDone);
@@ -232,7 +232,7 @@ export class MetaCatalog implements StreamCatalog {
     this.#inOrder(account, stream, onReady, (done) => {
       const exists = (this.#find(account, stream) ?? local.unreplicated(account, stream)) !== null;
       const checked =
-        exists || restores.isUnderWay(account, stream)
+        exists || restores.isRestoring(account, stream)
           ? refused(apiErrors.streamNameExistRestoreFailed)
           : this.#validate(change, null, null);
       if (checked.ok) {

@@ -41,7 +41,7 @@ export class ClusterRestores {
     this.#deps = deps;
   }
 
-  isUnderWay(account: string, stream: string): boolean {
+  isRestoring(account: string, stream: string): boolean {
     return this.#names.has(`${account} ${stream}`);
   }
 

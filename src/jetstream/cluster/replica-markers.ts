@@ -28,7 +28,7 @@ export class ReplicaMarkers {
 
   /** Records the markers of the streams found on disk. Returns the streams that can be opened without a Raft log. */
   found(found: readonly FoundStream[]): readonly FoundStream[] {
-    return found.filter(({ place: location, replica, description }) => {
+    return found.filter(({ location, replica, description }) => {
       const isElsewhere = location.account === replicaFiles;
       const marker = isElsewhere ? { id: location.stream, isShared: true } : replica;
       if (marker !== null) {

@@ -53,7 +53,7 @@ export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): v
   const { accountDeps } = registry.deps;
   const found = accountDeps.stores
     .find(account.name)
-    .find((one) => one.place.stream === location.stream);
+    .find((one) => one.location.stream === location.stream);
   const local = found && account.isEnabled ? recoverStream(account, found, accountDeps) : null;
   local?.start();
   registry.endHold(replica.id, local?.offlineReason === "" ? local.stream : null);

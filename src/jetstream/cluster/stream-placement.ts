@@ -138,7 +138,7 @@ export class StreamPlacement {
   /** Like `place`, for updating an existing stream. A new replica count or placement adds or removes replicas. */
   change(known: DecodedStream, config: StreamConfig): ApiError | null {
     const staying = this.#fitting(known, config);
-    if (!this.#hasRoom(known, config, staying.slice(0, config.replicas))) {
+    if (!this.#hasCapacity(known, config, staying.slice(0, config.replicas))) {
       return resourcesExceeded(config.storage);
     }
     if (staying.length !== config.replicas || config.replicas !== known.config.replicas) {
@@ -151,7 +151,7 @@ export class StreamPlacement {
   }
 
   /** Whether these servers can reserve the bytes by which `max_bytes` grows. */
-  #hasRoom({ placed }: DecodedStream, config: StreamConfig, peers: readonly PeerId[]): boolean {
+  #hasCapacity({ placed }: DecodedStream, config: StreamConfig, peers: readonly PeerId[]): boolean {
     const { state } = this.#deps.meta;
     const { isInMemory, maxBytes } = placed.stream;
     const growth = config.maxBytes - maxBytes;

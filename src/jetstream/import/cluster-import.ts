@@ -153,20 +153,20 @@ export class ClusterImport {
       own.streams,
       maxConcurrentStreams,
       async ({ account, name, consumers }) => {
-        const place = { account, stream: name };
+        const location = { account, stream: name };
         const planned = chosen.get(`${account} ${name}`);
         if (planned === undefined) {
-          await written((done) => stores.removeStream(place, done));
+          await written((done) => stores.removeStream(location, done));
           return;
         }
         const kept = new Set(
           planned.consumers.flatMap((one) => (one.snapshot === null ? [] : one.name)),
         );
         for (const consumer of consumers.filter((one) => !kept.has(one.name))) {
-          await written((done) => stores.removeConsumer(place, consumer.name, done));
+          await written((done) => stores.removeConsumer(location, consumer.name, done));
         }
-        await written((done) => stores.describeStream(place, planned.description, done));
-        await writeConsumers(stores, place, planned.consumers);
+        await written((done) => stores.describeStream(location, planned.description, done));
+        await writeConsumers(stores, location, planned.consumers);
       },
     );
     const isFirst = inventories.every((one) => one.peers.length === 0 || one.peer >= peer);

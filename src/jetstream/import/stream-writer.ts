@@ -39,7 +39,7 @@ export interface EncodedConsumer {
 
 export class StreamWriter {
   readonly #deps: StreamWriterDeps;
-  readonly #place: StreamLocation;
+  readonly #location: StreamLocation;
   readonly #description: StreamDescription;
   readonly #store: MessageStore;
   readonly #messages: RestoredMessages;
@@ -52,23 +52,23 @@ export class StreamWriter {
     account: string,
     description: StreamDescription,
   ): Promise<StreamWriter> {
-    const place = { account, stream: description.config.name };
+    const location = { account, stream: description.config.name };
     await written((done) =>
-      deps.stores.describeStream(place, encodeStreamDescription(description), done),
+      deps.stores.describeStream(location, encodeStreamDescription(description), done),
     );
-    return new StreamWriter(deps, place, description);
+    return new StreamWriter(deps, location, description);
   }
 
   private constructor(
     deps: StreamWriterDeps,
-    place: StreamLocation,
+    location: StreamLocation,
     description: StreamDescription,
   ) {
     const { config } = description;
     this.#deps = deps;
-    this.#place = place;
+    this.#location = location;
     this.#description = description;
-    this.#store = openStore(deps.stores, place.account, { ...config, persistMode: "default" });
+    this.#store = openStore(deps.stores, location.account, { ...config, persistMode: "default" });
     // Expired messages are kept, so that the stream removes them itself and places its delete markers.
     this.#messages = new RestoredMessages({ store: this.#store, config }, 0);
   }
@@ -120,12 +120,12 @@ export class StreamWriter {
   }
 
   async writeSourcePositions(positions: readonly unknown[]): Promise<void> {
-    const journal = this.#deps.stores.openOrigins(this.#place, "file");
+    const journal = this.#deps.stores.openOrigins(this.#location, "file");
     requireSuccess(await replaceJournal(journal, utf8Bytes(JSON.stringify(positions))));
   }
 
   async writeConsumers(consumers: readonly EncodedConsumer[]): Promise<void> {
-    await writeConsumers(this.#deps.stores, this.#place, consumers);
+    await writeConsumers(this.#deps.stores, this.#location, consumers);
   }
 
   /** Must be called even after a failure. */
@@ -137,7 +137,7 @@ export class StreamWriter {
   async verify(): Promise<void> {
     const { stores, nextTurn } = this.#deps;
     requireSuccess(this.#store.failure);
-    const store = openStore(stores, this.#place.account, this.#description.config);
+    const store = openStore(stores, this.#location.account, this.#description.config);
     const digest = new MessageDigest();
     const view = new MessageView();
     let next = store.nextPresent(1);
@@ -172,14 +172,14 @@ export class StreamWriter {
 /** Each consumer's state is read back from its files. */
 export async function writeConsumers(
   stores: Stores,
-  place: StreamLocation,
+  location: StreamLocation,
   consumers: readonly EncodedConsumer[],
 ): Promise<void> {
   const write = async ({ name, description, snapshot }: EncodedConsumer): Promise<void> => {
-    await written((done) => stores.describeConsumer(place, name, description, done));
+    await written((done) => stores.describeConsumer(location, name, description, done));
     if (snapshot !== null) {
-      requireSuccess(await replaceJournal(stores.openConsumer(place, name, "file"), snapshot));
-      const journal = stores.openConsumer(place, name, "file");
+      requireSuccess(await replaceJournal(stores.openConsumer(location, name, "file"), snapshot));
+      const journal = stores.openConsumer(location, name, "file");
       const isSame = equalBytes(journal.takeRecovered()?.snapshot ?? new Uint8Array(0), snapshot);
       await journal.close();
       requireSuccess(isSame ? null : `verification of the consumer ${JSON.stringify(name)} failed`);

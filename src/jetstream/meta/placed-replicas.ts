@@ -165,7 +165,7 @@ export class PlacedReplicas {
       return false;
     }
     const isDone = this.#lead(group, placed);
-    if (isOnly(placed) && isLeftAlone(group, state) && meta.isCurrentFor(group)) {
+    if (isOnly(placed) && isSoleMember(group, state) && meta.isCurrentFor(group)) {
       host.separate(assignment.replica, () => {
         this.#leave(assignment.group, () => undefined);
         this.#deps.scheduleReconcile();
@@ -339,7 +339,7 @@ function isInherited({ replicas, leaving }: PlacedStream, { servers }: MetaState
 }
 
 /** Whether this replica is the only member, and no former member is left that could still take part in the group. */
-function isLeftAlone(
+function isSoleMember(
   { name, id, members, committed, log }: ReplicaGroup,
   state: MetaState,
 ): boolean {

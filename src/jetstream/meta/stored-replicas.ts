@@ -27,14 +27,14 @@ export interface StoredReplicasDeps {
 }
 
 interface MarkerRegistry {
-  at(place: StreamLocation): ReplicaMarker | null;
+  at(location: StreamLocation): ReplicaMarker | null;
   /** The directory no longer exists, so the stream's name is free. */
-  forget(place: StreamLocation): void;
+  forget(location: StreamLocation): void;
 }
 
 /** A replica with a Raft log whose assignment has not been seen yet. */
 interface Unconfirmed {
-  readonly place: StreamLocation;
+  readonly location: StreamLocation;
   readonly id: string;
   readonly createdNanos: bigint | null;
 }
@@ -49,10 +49,10 @@ export class StoredReplicas {
 
   /** Returns the same streams with their markers and stored configurations restored where possible. */
   repair(found: readonly FoundStream[]): readonly FoundStream[] {
-    const elsewhere = new Set(found.filter(isStoredById).map(({ place }) => place.stream));
+    const elsewhere = new Set(found.filter(isStoredById).map(({ location }) => location.stream));
     let known: ReadonlyMap<string, readonly PlacedStream[]> | null = null;
     return found.map((stream) => {
-      const { place } = stream;
+      const { location } = stream;
       let { replica, description } = stream;
       if (
         !isStoredById(stream) &&
@@ -62,20 +62,20 @@ export class StoredReplicas {
           this.#deps.meta.history()?.streams ?? [],
           (one) => `${one.stream.account} ${one.stream.name}`,
         );
-        const candidates = known.get(`${place.account} ${place.stream}`) ?? [];
-        replica = this.#restoreMarker(place, replica, description, candidates, elsewhere);
-        description ??= this.#restoreDescription(place, replica, candidates);
+        const candidates = known.get(`${location.account} ${location.stream}`) ?? [];
+        replica = this.#restoreMarker(location, replica, description, candidates, elsewhere);
+        description ??= this.#restoreDescription(location, replica, candidates);
       }
-      const id = isStoredById(stream) ? place.stream : replica?.isShared && replica.id;
+      const id = isStoredById(stream) ? location.stream : replica?.isShared && replica.id;
       if (typeof id === "string") {
-        this.#unconfirmed.set(`${place.account} ${place.stream}`, {
-          place,
+        this.#unconfirmed.set(`${location.account} ${location.stream}`, {
+          location,
           id,
           createdNanos: createdOf(description),
         });
       }
       return {
-        place,
+        location,
         replica,
         description,
         get consumers() {
@@ -86,7 +86,7 @@ export class StoredReplicas {
   }
 
   #restoreMarker(
-    place: StreamLocation,
+    location: StreamLocation,
     stored: ReplicaMarker | null,
     description: Uint8Array | null,
     candidates: readonly PlacedStream[],
@@ -113,15 +113,15 @@ export class StoredReplicas {
       isShared: isReplicated || replicator.replicaOf(placed.stream.group) === id,
     };
     storage.log.warn(
-      `JetStream stream ${nameOf(place)}: its replica marker is restored from the meta group`,
+      `JetStream stream ${nameOf(location)}: its replica marker is restored from the meta group`,
     );
-    stores.markReplica(place, marker, () => undefined);
+    stores.markReplica(location, marker, () => undefined);
     return marker;
   }
 
   /** A replica with a log gets its stored configuration when it is opened. */
   #restoreDescription(
-    place: StreamLocation,
+    location: StreamLocation,
     marker: ReplicaMarker | null,
     candidates: readonly PlacedStream[],
   ): Uint8Array | null {
@@ -131,11 +131,11 @@ export class StoredReplicas {
       return null;
     }
     const { description } = placed.stream;
-    if (failureOf(() => stores.describeStream(place, description, () => undefined)) !== null) {
+    if (failureOf(() => stores.describeStream(location, description, () => undefined)) !== null) {
       return null;
     }
     storage.log.warn(
-      `JetStream stream ${nameOf(place)}: its stored configuration is restored from the meta group`,
+      `JetStream stream ${nameOf(location)}: its stored configuration is restored from the meta group`,
     );
     return description;
   }
@@ -149,7 +149,7 @@ export class StoredReplicas {
     const assigned = new Set<string>([...state.streams.values()].flatMap(replicasOf));
     for (const [key, replica] of this.#unconfirmed) {
       // The replica may have been erased meanwhile, and its directory reused.
-      const isGone = this.#deps.markers.at(replica.place)?.id !== replica.id;
+      const isGone = this.#deps.markers.at(replica.location)?.id !== replica.id;
       if (isGone || this.#isSettled(replica, state, assigned)) {
         this.#unconfirmed.delete(key);
       }
@@ -158,7 +158,7 @@ export class StoredReplicas {
 
   /** Returns false if the decision has to wait. */
   #isSettled(replica: Unconfirmed, state: MetaState, assigned: ReadonlySet<string>): boolean {
-    const { place, id, createdNanos } = replica;
+    const { location, id, createdNanos } = replica;
     const { replicator } = this.#deps;
     if (
       id.startsWith(replicator.peer) &&
@@ -168,7 +168,7 @@ export class StoredReplicas {
     }
     const candidates = isStoredById(replica)
       ? [...state.streams.values()]
-      : [state.find(place.account, place.stream)];
+      : [state.find(location.account, location.stream)];
     const same = candidates.find(
       (one) => one && createdOf(one.stream.description) === createdNanos,
     );
@@ -183,13 +183,13 @@ export class StoredReplicas {
     return true;
   }
 
-  #dispose({ place, id }: Unconfirmed, isRedundant: boolean): void {
+  #dispose({ location, id }: Unconfirmed, isRedundant: boolean): void {
     const { stores, storage, directory, replicator, markers } = this.#deps;
     const aside = `${directory}/aside/${id || replicator.newReplica()}`;
     const onDone = (failure: string | null): void => {
       if (failure !== null) {
         storage.log.error(
-          `JetStream stream ${nameOf(place)}: cannot remove an obsolete replica: ${failure}`,
+          `JetStream stream ${nameOf(location)}: cannot remove an obsolete replica: ${failure}`,
         );
         return;
       }
@@ -197,21 +197,21 @@ export class StoredReplicas {
         ? "was deleted, because other replicas replace it"
         : `was moved to ${aside}`;
       storage.log.warn(
-        `JetStream stream ${nameOf(place)}: a replica that the meta group does not list ${outcome}`,
+        `JetStream stream ${nameOf(location)}: a replica that the meta group does not list ${outcome}`,
       );
-      markers.forget(place);
+      markers.forget(location);
     };
     if (isRedundant) {
-      stores.removeStream(place, onDone);
+      stores.removeStream(location, onDone);
     } else {
-      stores.setAside(place, `${aside}/jetstream`, onDone);
+      stores.setAside(location, `${aside}/jetstream`, onDone);
     }
   }
 }
 
 /** A replica is stored under its id when another directory had the stream's name. */
-function isStoredById({ place }: { readonly place: StreamLocation }): boolean {
-  return place.account === replicaFiles;
+function isStoredById({ location }: { readonly location: StreamLocation }): boolean {
+  return location.account === replicaFiles;
 }
 
 function replicasOf({ replicas, leaving }: PlacedStream): PlacedStream["replicas"] {

@@ -177,7 +177,7 @@ export class ReplicaReads implements ReadGate {
   #subscribe(isServing: boolean): void {
     const { direct, config, origins } = this.#stream;
     direct.serveOwnName(isServing && config.allowDirect);
-    direct.serveOrigin(isServing ? origins.answersFor() : "");
+    direct.serveOrigin(isServing ? origins.servedOrigin() : "");
   }
 
   #onLate(): boolean {

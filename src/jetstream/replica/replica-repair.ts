@@ -39,7 +39,7 @@ export class ReplicaRepair {
       peers: () => replica.group?.peers ?? [],
       send: (to, message) => {
         const isReply = message.kind === "fetched" || message.kind === "compared";
-        replica.group?.talk(isReply ? "answer" : "question", to, encodeRepair(message));
+        replica.group?.sendToReplica(isReply ? "answer" : "question", to, encodeRepair(message));
       },
       drop: (sequence) => {
         const entry = { kind: "remove", sequence, erases: false, isAcknowledged: false } as const;
@@ -117,7 +117,7 @@ export class ReplicaRepair {
 
   #sendLegacy(kind: ReplicaMessage["kind"], to: ReplicaId, bytes: Uint8Array | null): void {
     if (bytes !== null) {
-      this.#replica.group?.talk(kind, to, bytes);
+      this.#replica.group?.sendToReplica(kind, to, bytes);
     }
   }
 

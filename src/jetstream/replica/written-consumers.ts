@@ -15,7 +15,9 @@ export async function writeConsumers(
   location: StreamLocation,
   entries: readonly Uint8Array[],
 ): Promise<string | null> {
-  const found = stores.find(location.account).find((one) => one.place.stream === location.stream);
+  const found = stores
+    .find(location.account)
+    .find((one) => one.location.stream === location.stream);
   const work = (found?.consumers ?? []).map(
     ({ name }) =>
       new Promise<string | null>((resolve) => stores.removeConsumer(location, name, resolve)),

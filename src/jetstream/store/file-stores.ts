@@ -142,40 +142,46 @@ class FileStores implements Stores {
     return found.sort(byLocation);
   }
 
-  describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void {
-    const directory = this.#streamDirectory(place);
-    this.#replace(directory, descriptionName, contextOf(place), description, (failure) => {
+  describeStream(location: StreamLocation, description: Uint8Array, onDone: OnDone): void {
+    const directory = this.#streamDirectory(location);
+    this.#replace(directory, descriptionName, contextOf(location), description, (failure) => {
       this.#undescribed.get(directory)?.described(failure);
       this.#undescribed.delete(directory);
       onDone(failure);
     });
   }
 
-  markReplica(place: StreamLocation, { id, isShared }: ReplicaMarker, onDone: OnDone): void {
+  markReplica(location: StreamLocation, { id, isShared }: ReplicaMarker, onDone: OnDone): void {
     const content = utf8Bytes(`${isShared ? replicatedMarker : unreplicatedMarker} ${id}`);
-    this.#replace(this.#streamDirectory(place), replicaName, contextOf(place), content, onDone);
+    this.#replace(
+      this.#streamDirectory(location),
+      replicaName,
+      contextOf(location),
+      content,
+      onDone,
+    );
   }
 
   describeConsumer(
-    place: StreamLocation,
+    location: StreamLocation,
     name: string,
     description: Uint8Array,
     onDone: OnDone,
   ): void {
-    const directory = this.#consumerDirectory(place, name);
-    this.#replace(directory, descriptionName, contextOf(place, name), description, onDone);
+    const directory = this.#consumerDirectory(location, name);
+    this.#replace(directory, descriptionName, contextOf(location, name), description, onDone);
   }
 
-  openMessages(place: StreamLocation, options: StreamStoreOptions): MessageStore {
+  openMessages(location: StreamLocation, options: StreamStoreOptions): MessageStore {
     if (options.storage === "memory") {
-      return this.#options.memory.openMessages(place, options);
+      return this.#options.memory.openMessages(location, options);
     }
-    const stream = this.#streamDirectory(place);
+    const stream = this.#streamDirectory(location);
     const store = new FileStore({
       deps: this.#deps,
       directory: `${stream}/${messagesDirectory}`,
-      name: contextOf(place),
-      sealer: this.#sealerOf(stream, contextOf(place), options.compression),
+      name: contextOf(location),
+      sealer: this.#sealerOf(stream, contextOf(location), options.compression),
       isRelaxed: options.isAsync || this.#options.syncIntervalMillis > 0,
       isReplayable: options.isReplayable ?? false,
       firstSequence: options.firstSequence,
@@ -189,50 +195,50 @@ class FileStores implements Stores {
     return store;
   }
 
-  openConsumer(place: StreamLocation, name: string, storage: "file" | "memory"): StateJournal {
+  openConsumer(location: StreamLocation, name: string, storage: "file" | "memory"): StateJournal {
     return storage === "memory"
-      ? this.#options.memory.openConsumer(place, name, storage)
-      : this.#youngJournal(this.#consumerDirectory(place, name), contextOf(place, name));
+      ? this.#options.memory.openConsumer(location, name, storage)
+      : this.#youngJournal(this.#consumerDirectory(location, name), contextOf(location, name));
   }
 
-  openOrigins(place: StreamLocation, storage: "file" | "memory"): StateJournal {
+  openOrigins(location: StreamLocation, storage: "file" | "memory"): StateJournal {
     return storage === "memory"
-      ? this.#options.memory.openOrigins(place, storage)
-      : this.#journal(this.#streamDirectory(place), originsName, contextOf(place));
+      ? this.#options.memory.openOrigins(location, storage)
+      : this.#journal(this.#streamDirectory(location), originsName, contextOf(location));
   }
 
   openIds(
-    place: StreamLocation,
+    location: StreamLocation,
     storage: "file" | "memory",
     isWanted: boolean,
   ): StateJournal | null {
-    const directory = this.#streamDirectory(place);
+    const directory = this.#streamDirectory(location);
     const isThere = (): boolean =>
       [0, 1].some((turn) => this.#options.disk.exists(journalPath(directory, idsName, turn)));
     // Replicas rely on this journal being synced regardless of the sync interval. Only a replica's checkpoint waits for it.
     return storage === "file" && (isWanted || isThere())
-      ? this.#journal(directory, idsName, contextOf(place), true)
+      ? this.#journal(directory, idsName, contextOf(location), true)
       : null;
   }
 
-  removeStream(place: StreamLocation, onDone: OnDone): void {
-    const streams = `${this.#accountDirectory(place)}/${streamsDirectory}`;
-    this.#options.memory.removeStream(place, () => undefined);
-    this.#remove(streams, directoryName(place.stream), onDone);
+  removeStream(location: StreamLocation, onDone: OnDone): void {
+    const streams = `${this.#accountDirectory(location)}/${streamsDirectory}`;
+    this.#options.memory.removeStream(location, () => undefined);
+    this.#remove(streams, directoryName(location.stream), onDone);
   }
 
-  removeConsumer(place: StreamLocation, name: string, onDone: OnDone): void {
-    const consumers = `${this.#streamDirectory(place)}/${consumersDirectory}`;
-    this.#options.memory.removeConsumer(place, name, () => undefined);
+  removeConsumer(location: StreamLocation, name: string, onDone: OnDone): void {
+    const consumers = `${this.#streamDirectory(location)}/${consumersDirectory}`;
+    this.#options.memory.removeConsumer(location, name, () => undefined);
     this.#remove(consumers, directoryName(name), onDone);
   }
 
-  setAside(place: StreamLocation, directory: string, onDone: OnDone): void {
+  setAside(location: StreamLocation, directory: string, onDone: OnDone): void {
     const { disk, directory: own } = this.#options;
-    const from = this.#streamDirectory(place);
-    const parent = `${directory}/${directoryName(place.account)}/${streamsDirectory}`;
+    const from = this.#streamDirectory(location);
+    const parent = `${directory}/${directoryName(location.account)}/${streamsDirectory}`;
     const move = (): void => {
-      disk.rename(from, `${parent}/${directoryName(place.stream)}`);
+      disk.rename(from, `${parent}/${directoryName(location.stream)}`);
       disk.syncVolumeNow(own);
     };
     const failure = failureOf(() => {
@@ -324,16 +330,16 @@ class FileStores implements Stores {
     });
   }
 
-  #accountDirectory(place: StreamLocation): string {
-    return `${this.#options.directory}/${directoryName(place.account)}`;
+  #accountDirectory(location: StreamLocation): string {
+    return `${this.#options.directory}/${directoryName(location.account)}`;
   }
 
-  #streamDirectory(place: StreamLocation): string {
-    return `${this.#accountDirectory(place)}/${streamsDirectory}/${directoryName(place.stream)}`;
+  #streamDirectory(location: StreamLocation): string {
+    return `${this.#accountDirectory(location)}/${streamsDirectory}/${directoryName(location.stream)}`;
   }
 
-  #consumerDirectory(place: StreamLocation, name: string): string {
-    return `${this.#streamDirectory(place)}/${consumersDirectory}/${directoryName(name)}`;
+  #consumerDirectory(location: StreamLocation, name: string): string {
+    return `${this.#streamDirectory(location)}/${consumersDirectory}/${directoryName(name)}`;
   }
 
   #youngJournal(directory: string, context: string): StateJournal {
@@ -373,13 +379,13 @@ class FileStores implements Stores {
   }
 
   /** Reads the stream's files lazily, because reading those of many streams at once would cause a long pause. */
-  #findStream(place: StreamLocation): FoundStream {
+  #findStream(location: StreamLocation): FoundStream {
     const description = (): Uint8Array | null =>
-      this.#contentIn(this.#streamDirectory(place), descriptionName, contextOf(place));
-    const consumers = (): readonly FoundConsumer[] => this.#consumersOf(place);
-    const replica = (): ReplicaMarker | null => this.#replicaMarker(place);
+      this.#contentIn(this.#streamDirectory(location), descriptionName, contextOf(location));
+    const consumers = (): readonly FoundConsumer[] => this.#consumersOf(location);
+    const replica = (): ReplicaMarker | null => this.#replicaMarker(location);
     return {
-      place,
+      location,
       get description() {
         return description();
       },
@@ -393,22 +399,25 @@ class FileStores implements Stores {
   }
 
   /** An unreadable marker counts as replicated: other replicas may exist, so the stream must not be served standalone. */
-  #replicaMarker(place: StreamLocation): ReplicaMarker | null {
-    const directory = this.#streamDirectory(place);
+  #replicaMarker(location: StreamLocation): ReplicaMarker | null {
+    const directory = this.#streamDirectory(location);
     if (!this.#options.disk.exists(`${directory}/${replicaName}`)) {
       return null;
     }
-    const content = this.#contentIn(directory, replicaName, contextOf(place));
+    const content = this.#contentIn(directory, replicaName, contextOf(location));
     const [kind = "", id = ""] = content === null ? [] : utf8Text(content).split(" ");
     return { id, isShared: kind !== unreplicatedMarker };
   }
 
-  #consumersOf(place: StreamLocation): readonly FoundConsumer[] {
-    const directory = `${this.#streamDirectory(place)}/${consumersDirectory}`;
+  #consumersOf(location: StreamLocation): readonly FoundConsumer[] {
+    const directory = `${this.#streamDirectory(location)}/${consumersDirectory}`;
     this.#sweep(directory);
     return this.#finishedIn(directory).map((name) => {
-      const own = this.#consumerDirectory(place, name);
-      return { name, description: this.#contentIn(own, descriptionName, contextOf(place, name)) };
+      const own = this.#consumerDirectory(location, name);
+      return {
+        name,
+        description: this.#contentIn(own, descriptionName, contextOf(location, name)),
+      };
     });
   }
 
@@ -482,9 +491,9 @@ class FileStores implements Stores {
     }
     const names = disk.list(directory);
     const isEmpty = names.every((entry) => entry.startsWith(keyName) || entry === replicaName);
-    const isUnderWay = names.includes(`${descriptionName}${asideEnding}`);
+    const isRestoring = names.includes(`${descriptionName}${asideEnding}`);
     const hasMore = names.includes(consumersDirectory) || names.includes(messagesDirectory);
-    return (isUnderWay || isEmpty) && !hasMore;
+    return (isRestoring || isEmpty) && !hasMore;
   }
 
   #sweep(directory: string): void {
@@ -494,7 +503,7 @@ class FileStores implements Stores {
   }
 }
 
-function contextOf(place: StreamLocation, consumer?: string): string {
-  const stream = `${place.account}/${place.stream}`;
+function contextOf(location: StreamLocation, consumer?: string): string {
+  const stream = `${location.account}/${location.stream}`;
   return consumer === undefined ? stream : `${stream}/${consumer}`;
 }

@@ -36,7 +36,7 @@ interface KeptConsumer {
 }
 
 interface KeptStream {
-  readonly place: StreamLocation;
+  readonly location: StreamLocation;
   description: Uint8Array | null;
   replica: ReplicaMarker | null;
   messages: MemoryStore | null;
@@ -69,11 +69,11 @@ export class MemoryStores implements Stores {
 
   find(account?: string): readonly FoundStream[] {
     const described = [...this.#streams.values()].filter(
-      ({ description, place }) =>
-        description !== null && (account === undefined || place.account === account),
+      ({ description, location }) =>
+        description !== null && (account === undefined || location.account === account),
     );
-    const found = described.map(({ place, description, replica, consumers }) => ({
-      place,
+    const found = described.map(({ location, description, replica, consumers }) => ({
+      location,
       description,
       replica,
       consumers: [...consumers]
@@ -84,28 +84,28 @@ export class MemoryStores implements Stores {
     return found.sort(byLocation);
   }
 
-  describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void {
-    this.#streamAt(place).description = description.slice();
+  describeStream(location: StreamLocation, description: Uint8Array, onDone: OnDone): void {
+    this.#streamAt(location).description = description.slice();
     this.#whenCommitted(onDone);
   }
 
-  markReplica(place: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void {
-    this.#streamAt(place).replica = marker;
+  markReplica(location: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void {
+    this.#streamAt(location).replica = marker;
     this.#whenCommitted(onDone);
   }
 
   describeConsumer(
-    place: StreamLocation,
+    location: StreamLocation,
     name: string,
     description: Uint8Array,
     onDone: OnDone,
   ): void {
-    this.#consumerAt(place, name).description = description.slice();
+    this.#consumerAt(location, name).description = description.slice();
     this.#whenCommitted(onDone);
   }
 
-  openMessages(place: StreamLocation, options: StreamStoreOptions): MessageStore {
-    const stream = this.#streamAt(place);
+  openMessages(location: StreamLocation, options: StreamStoreOptions): MessageStore {
+    const stream = this.#streamAt(location);
     const known = stream.messages;
     if (known !== null && options.storage === "file") {
       return known;
@@ -121,35 +121,35 @@ export class MemoryStores implements Stores {
     return made;
   }
 
-  openConsumer(place: StreamLocation, name: string, storage: "file" | "memory"): StateJournal {
-    return this.#openJournal(this.#consumerAt(place, name), storage);
+  openConsumer(location: StreamLocation, name: string, storage: "file" | "memory"): StateJournal {
+    return this.#openJournal(this.#consumerAt(location, name), storage);
   }
 
-  openOrigins(place: StreamLocation, storage: "file" | "memory"): StateJournal {
-    return this.#openJournal(this.#streamAt(place).origins, storage);
+  openOrigins(location: StreamLocation, storage: "file" | "memory"): StateJournal {
+    return this.#openJournal(this.#streamAt(location).origins, storage);
   }
 
   openIds(
-    place: StreamLocation,
+    location: StreamLocation,
     storage: "file" | "memory",
     isWanted: boolean,
   ): StateJournal | null {
-    const { ids } = this.#streamAt(place);
+    const { ids } = this.#streamAt(location);
     const isThere = (ids.journal?.contents ?? null) !== null;
     return storage === "file" && (isWanted || isThere) ? this.#openJournal(ids, storage) : null;
   }
 
-  removeStream(place: StreamLocation, onDone: OnDone): void {
-    this.#streams.delete(keyOf(place));
+  removeStream(location: StreamLocation, onDone: OnDone): void {
+    this.#streams.delete(keyOf(location));
     this.#whenCommitted(onDone);
   }
 
-  setAside(place: StreamLocation, _directory: string, onDone: OnDone): void {
-    this.removeStream(place, onDone);
+  setAside(location: StreamLocation, _directory: string, onDone: OnDone): void {
+    this.removeStream(location, onDone);
   }
 
-  removeConsumer(place: StreamLocation, name: string, onDone: OnDone): void {
-    this.#streams.get(keyOf(place))?.consumers.delete(name);
+  removeConsumer(location: StreamLocation, name: string, onDone: OnDone): void {
+    this.#streams.get(keyOf(location))?.consumers.delete(name);
     this.#whenCommitted(onDone);
   }
 
@@ -203,14 +203,14 @@ export class MemoryStores implements Stores {
     return journal;
   }
 
-  #streamAt(place: StreamLocation): KeptStream {
-    const key = keyOf(place);
+  #streamAt(location: StreamLocation): KeptStream {
+    const key = keyOf(location);
     const known = this.#streams.get(key);
     if (known !== undefined) {
       return known;
     }
     const made: KeptStream = {
-      place,
+      location,
       description: null,
       replica: null,
       messages: null,
@@ -222,8 +222,8 @@ export class MemoryStores implements Stores {
     return made;
   }
 
-  #consumerAt(place: StreamLocation, name: string): KeptConsumer {
-    const { consumers } = this.#streamAt(place);
+  #consumerAt(location: StreamLocation, name: string): KeptConsumer {
+    const { consumers } = this.#streamAt(location);
     const known = consumers.get(name);
     if (known !== undefined) {
       return known;
@@ -238,8 +238,8 @@ function emptyConsumer(): KeptConsumer {
   return { description: null, journal: null };
 }
 
-function keyOf(place: StreamLocation): string {
-  return `${place.account.length}:${place.account}/${place.stream}`;
+function keyOf(location: StreamLocation): string {
+  return `${location.account.length}:${location.account}/${location.stream}`;
 }
 
 interface MemoryJournalOptions {

@@ -18,7 +18,10 @@ export interface StreamLocation {
 }
 
 /** Orders streams by account and then by name. */
-export function byLocation({ place: one }: FoundStream, { place: other }: FoundStream): number {
+export function byLocation(
+  { location: one }: FoundStream,
+  { location: other }: FoundStream,
+): number {
   const [first, second] =
     one.account === other.account ? [one.stream, other.stream] : [one.account, other.account];
   return first < second ? -1 : 1;
@@ -57,7 +60,7 @@ export interface FoundConsumer {
 
 /** A stream found in storage. Its properties may be read from disk on every access. */
 export interface FoundStream {
-  readonly place: StreamLocation;
+  readonly location: StreamLocation;
   /** The stored configuration. Null means that it is unreadable: the stream is damaged, stays on disk and is reported. */
   readonly description: Uint8Array | null;
   readonly consumers: readonly FoundConsumer[];
@@ -72,35 +75,35 @@ export interface Stores {
    */
   find(account?: string): readonly FoundStream[];
   /** Stores or replaces a stream's configuration. `onDone` gets null once it is durable, or the reason for a failure. */
-  describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void;
+  describeStream(location: StreamLocation, description: Uint8Array, onDone: OnDone): void;
   /**
    * Stores the replica marker. It is durable when `onDone` gets null, and no later than a configuration that is stored after it.
    */
-  markReplica(place: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void;
+  markReplica(location: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void;
   describeConsumer(
-    place: StreamLocation,
+    location: StreamLocation,
     name: string,
     description: Uint8Array,
     onDone: OnDone,
   ): void;
-  openMessages(place: StreamLocation, options: StreamStoreOptions): MessageStore;
-  openConsumer(place: StreamLocation, name: string, storage: "file" | "memory"): StateJournal;
+  openMessages(location: StreamLocation, options: StreamStoreOptions): MessageStore;
+  openConsumer(location: StreamLocation, name: string, storage: "file" | "memory"): StateJournal;
   /** Opens the journal of a stream's mirror or source positions. It is deleted with the stream. */
-  openOrigins(place: StreamLocation, storage: "file" | "memory"): StateJournal;
+  openOrigins(location: StreamLocation, storage: "file" | "memory"): StateJournal;
   /**
    * Opens the journal of removed messages' IDs, which is deleted with the stream. Returns null if there is none and `isWanted` is
    * false.
    */
   openIds(
-    place: StreamLocation,
+    location: StreamLocation,
     storage: "file" | "memory",
     isWanted: boolean,
   ): StateJournal | null;
   /** Deletes a stream, whose stores must be closed. The deletion is durable when `onDone` gets null. */
-  removeStream(place: StreamLocation, onDone: OnDone): void;
-  removeConsumer(place: StreamLocation, name: string, onDone: OnDone): void;
+  removeStream(location: StreamLocation, onDone: OnDone): void;
+  removeConsumer(location: StreamLocation, name: string, onDone: OnDone): void;
   /** Moves a stream's files to `directory`, in the layout that a standalone server expects. Its stores must be closed. */
-  setAside(place: StreamLocation, directory: string, onDone: OnDone): void;
+  setAside(location: StreamLocation, directory: string, onDone: OnDone): void;
   /**
    * Syncs recovered data that may not be on disk. Must be called after the stores are opened and before their contents are used.
    * `onDone` may be called immediately; by then, any store whose files could not be synced has failed.

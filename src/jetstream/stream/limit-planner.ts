@@ -59,9 +59,10 @@ export class LimitPlanner {
 
   configure(config: StreamConfig): void {
     this.#config = config;
-    const makesRoom = config.discard === "old" && (config.maxMessages > 0 || config.maxBytes > 0);
-    this.#hasLimits = makesRoom || config.maxMessagesPerSubject > 0;
-    this.#keepsOnlyLast = !makesRoom && config.maxMessagesPerSubject === 1;
+    const evictsOldest =
+      config.discard === "old" && (config.maxMessages > 0 || config.maxBytes > 0);
+    this.#hasLimits = evictsOldest || config.maxMessagesPerSubject > 0;
+    this.#keepsOnlyLast = !evictsOldest && config.maxMessagesPerSubject === 1;
   }
 
   /** Proposes an entry together with the evictions that its messages cause. */

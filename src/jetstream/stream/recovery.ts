@@ -54,7 +54,7 @@ function recoverIds(
   gone.sort((one, other) => one.sequence - other.sequence);
   let next = 0;
   /** Adds the journaled IDs of removed messages below `sequence`, so that the window stays in sequence order. */
-  const addGoneBelow = (sequence: number): void => {
+  const addRemovedBelow = (sequence: number): void => {
     for (let id = gone[next]; id !== undefined && id.sequence < sequence; id = gone[next]) {
       hash.set(id.one, id.two, id.three);
       view.duplicates.addHashed(hash, id.sequence, id.timeMicros);
@@ -66,7 +66,7 @@ function recoverIds(
     if (!store.read(sequence, message)) {
       return true;
     }
-    addGoneBelow(message.sequence);
+    addRemovedBelow(message.sequence);
     if (gone[next]?.sequence === message.sequence) {
       next++;
     }
@@ -83,7 +83,7 @@ function recoverIds(
   // The last message is read regardless of its age, because publishers may name its ID in Nats-Expected-Last-Msg-Id.
   const from = start === "unavailable" ? 1 : Math.min(start, lastSequence);
   const result = attemptRead(() => store.eachTagged(messageTag.messageId, from, addStored));
-  addGoneBelow(lastSequence + 1);
+  addRemovedBelow(lastSequence + 1);
   if (next < gone.length || unjournaled.length > 0) {
     // The journal lacks IDs, or has those of messages lost in a crash, whose sequences will be reused.
     view.gone?.removedMany();

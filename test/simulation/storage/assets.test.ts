@@ -52,13 +52,13 @@ class AssetStage {
 
   async live(): Promise<void> {
     const { random } = this;
-    const place = { account: random.pick(["A", "b/c"]), stream: `S${random.below(3)}` };
+    const location = { account: random.pick(["A", "b/c"]), stream: `S${random.below(3)}` };
     const consumer = random.isOne(2) ? null : `C${random.below(2)}`;
     const kind = random.below(10);
     if (kind < 5) {
-      this.#describe(place, consumer);
+      this.#describe(location, consumer);
     } else if (kind < 7) {
-      this.#remove(place, consumer);
+      this.#remove(location, consumer);
     } else {
       await this.#time.run(random.below(40));
     }
@@ -102,25 +102,28 @@ class AssetStage {
     this.#busy.clear();
   }
 
-  #describe(place: StreamLocation, consumer: string | null): void {
-    const key = keyOf(place, consumer);
+  #describe(location: StreamLocation, consumer: string | null): void {
+    const key = keyOf(location, consumer);
     // A consumer can only be created in an existing stream.
-    if (this.#isBusy(place, key) || (consumer !== null && !this.#isThere(keyOf(place, null)))) {
+    if (
+      this.#isBusy(location, key) ||
+      (consumer !== null && !this.#isThere(keyOf(location, null)))
+    ) {
       return;
     }
     this.#count++;
     const text = `description ${this.#count}`;
     const done = this.#ask(key, text);
     if (consumer === null) {
-      this.#stores.describeStream(place, encoder.encode(text), done);
+      this.#stores.describeStream(location, encoder.encode(text), done);
     } else {
-      this.#stores.describeConsumer(place, consumer, encoder.encode(text), done);
+      this.#stores.describeConsumer(location, consumer, encoder.encode(text), done);
     }
   }
 
-  #remove(place: StreamLocation, consumer: string | null): void {
-    const key = keyOf(place, consumer);
-    const isBusy = [...this.#busy].some((other) => other.startsWith(keyOf(place, null)));
+  #remove(location: StreamLocation, consumer: string | null): void {
+    const key = keyOf(location, consumer);
+    const isBusy = [...this.#busy].some((other) => other.startsWith(keyOf(location, null)));
     if (isBusy || !this.#isThere(key)) {
       return;
     }
@@ -128,18 +131,18 @@ class AssetStage {
     if (consumer === null) {
       const own = [...this.#assets.keys()].filter((other) => other.startsWith(`${key}/`));
       const others = own.map((other) => this.#ask(other, null));
-      this.#stores.removeStream(place, (failure) => {
+      this.#stores.removeStream(location, (failure) => {
         for (const other of [done, ...others]) {
           other(failure);
         }
       });
     } else {
-      this.#stores.removeConsumer(place, consumer, done);
+      this.#stores.removeConsumer(location, consumer, done);
     }
   }
 
-  #isBusy(place: StreamLocation, key: string): boolean {
-    return this.#busy.has(key) || this.#busy.has(keyOf(place, null));
+  #isBusy(location: StreamLocation, key: string): boolean {
+    return this.#busy.has(key) || this.#busy.has(keyOf(location, null));
   }
 
   #isThere(key: string): boolean {
@@ -170,10 +173,10 @@ class AssetStage {
   /** Returns the stored configuration of every asset that ever existed, or null for those that are absent. */
   #found(): ReadonlyMap<string, string | null> {
     const found = new Map<string, string>();
-    for (const { place, description, consumers } of this.#stores.find()) {
-      note(found, keyOf(place, null), description);
+    for (const { location, description, consumers } of this.#stores.find()) {
+      note(found, keyOf(location, null), description);
       for (const consumer of consumers) {
-        note(found, keyOf(place, consumer.name), consumer.description);
+        note(found, keyOf(location, consumer.name), consumer.description);
       }
     }
     const all = new Set([...this.#assets.keys(), ...found.keys()]);
@@ -181,8 +184,8 @@ class AssetStage {
   }
 }
 
-function keyOf(place: StreamLocation, consumer: string | null): string {
-  return `${place.account}:${place.stream}${consumer === null ? "" : `/${consumer}`}`;
+function keyOf(location: StreamLocation, consumer: string | null): string {
+  return `${location.account}:${location.stream}${consumer === null ? "" : `/${consumer}`}`;
 }
 
 function note(found: Map<string, string>, key: string, description: Uint8Array | null): void {

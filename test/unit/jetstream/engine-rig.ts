@@ -53,16 +53,16 @@ class HeldStores extends MemoryStores {
   refusal: string | null = null;
   readonly #held: (() => void)[] = [];
 
-  override describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void {
+  override describeStream(location: StreamLocation, description: Uint8Array, onDone: OnDone): void {
     if (this.refusal === null) {
-      super.describeStream(place, description, (failure) => this.#later(() => onDone(failure)));
+      super.describeStream(location, description, (failure) => this.#later(() => onDone(failure)));
     } else {
       onDone(this.refusal);
     }
   }
 
-  override removeStream(place: StreamLocation, onDone: OnDone): void {
-    super.removeStream(place, (failure) => this.#later(() => onDone(failure)));
+  override removeStream(location: StreamLocation, onDone: OnDone): void {
+    super.removeStream(location, (failure) => this.#later(() => onDone(failure)));
   }
 
   release(): void {

@@ -15,12 +15,12 @@ const dot = 0x2e;
 const zero = 0x30;
 const nine = 0x39;
 /** Five numbers of at most 20 digits, and their dots. */
-const numbersRoom = 5 * 21;
+const maxNumbersBytes = 5 * 21;
 /** The number of digits after the seconds in a timestamp. */
 const nanoDigits = 9;
 
 /** The space reserved for the destination subject in front of the acknowledgement subject. */
-const receiverRoom = 128;
+const reservedReceiverBytes = 128;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 export interface AckSubjectNames {
@@ -34,7 +34,7 @@ export interface AckSubjectNames {
 export class AckSubject {
   /** The subject last written is at offset `start` and is `length` bytes long. */
   readonly bytes: Uint8Array;
-  readonly start: number = receiverRoom;
+  readonly start: number = reservedReceiverBytes;
   readonly #numbersStart: number;
   readonly #deliveries: NumberText = new NumberText();
   readonly #sequence: NumberText = new NumberText();
@@ -46,13 +46,13 @@ export class AckSubject {
   #timeEnd = 0;
   #length = 0;
   #receiver: Uint8Array = noBytes;
-  #receiverStart = receiverRoom;
+  #receiverStart = reservedReceiverBytes;
 
   constructor(names: AckSubjectNames) {
     const prefix = byteTextBytes(ackPrefix(names));
-    this.bytes = new Uint8Array(receiverRoom + prefix.length + numbersRoom);
-    this.bytes.set(prefix, receiverRoom);
-    this.#numbersStart = receiverRoom + prefix.length;
+    this.bytes = new Uint8Array(reservedReceiverBytes + prefix.length + maxNumbersBytes);
+    this.bytes.set(prefix, reservedReceiverBytes);
+    this.#numbersStart = reservedReceiverBytes + prefix.length;
   }
 
   get length(): number {

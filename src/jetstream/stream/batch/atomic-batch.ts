@@ -117,7 +117,7 @@ export class AtomicBatches {
 
   /** Opens a batch. Returns null if this is not its first message or too many batches are open. */
   #begin(id: string, sequence: number): AtomicBatch | null {
-    return sequence === 1 && this.#batches.hasRoom
+    return sequence === 1 && this.#batches.hasCapacity
       ? this.#batches.add(id, { id, staged: [], stagedBytes: 0, last: 0 })
       : null;
   }

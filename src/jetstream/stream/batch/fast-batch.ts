@@ -115,7 +115,7 @@ export class FastBatches {
     if (known === undefined && sequence !== 1) {
       return apiErrors.batchPublishUnknownBatchId;
     }
-    if (known === undefined && !this.#batches.hasRoom) {
+    if (known === undefined && !this.#batches.hasCapacity) {
       return apiErrors.batchPublishTooManyInflight;
     }
     if (needsLaterApi(draft.headers)) {

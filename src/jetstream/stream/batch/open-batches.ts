@@ -39,7 +39,7 @@ export class OpenBatches<Batch> {
   }
 
   /** Whether the limits of the stream and of the server allow another batch. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     const { batches, fastBatches } = this.#core.settings;
     const limits = this.#kind === "atomic" ? batches : fastBatches;
     return (

@@ -57,13 +57,13 @@ export function readRequest(body: Uint8Array, log: Log): DirectGetRequest | stri
     return undecodable(decoded.refusal, log);
   }
   const request = decoded.value;
-  const asksNothing =
+  const selectsNothing =
     request.seq === 0 &&
     request.last_by_subj === "" &&
     request.next_by_subj === "" &&
     request.multi_last.length === 0 &&
     request.start_time === null;
-  if (asksNothing) {
+  if (selectsNothing) {
     return emptyRequest;
   }
   return isContradictory(request) ? badRequest : request;
@@ -80,7 +80,7 @@ export function readLastRequest(
     return undecodable(decoded.refusal, log);
   }
   const request = decoded.value;
-  const asksOther =
+  const selectsOther =
     request.seq !== 0 ||
     request.last_by_subj !== "" ||
     request.next_by_subj !== "" ||
@@ -89,7 +89,7 @@ export function readLastRequest(
     request.start_time !== null ||
     request.up_to_seq !== 0 ||
     request.up_to_time !== null;
-  return asksOther ? badRequest : { ...request, last_by_subj: subject };
+  return selectsOther ? badRequest : { ...request, last_by_subj: subject };
 }
 
 function undecodable(reason: string, log: Log): string {

@@ -101,15 +101,15 @@ export class ScheduleTable {
   purged(): void {
     if (this.#sought === null) {
       this.#sought = this.#sequences.entries();
-      this.#seekGone(this.#sought);
+      this.#findRemoved(this.#sought);
     }
   }
 
-  #seekGone(sought: MapIterator<[string, number]>): void {
+  #findRemoved(sought: MapIterator<[string, number]>): void {
     const { store, timers } = this.#core;
     for (let left = seekBatchSize; this.#waiting.size > store.state.messages; left--) {
       if (left === 0) {
-        timers.endOfTurn(() => this.#seekGone(sought));
+        timers.endOfTurn(() => this.#findRemoved(sought));
         return;
       }
       const next = sought.next();

@@ -45,7 +45,7 @@ export class Origins {
   }
 
   /** On a follower, returns the name of the origin whose direct gets this replica may also serve, or "" if there is none. */
-  answersFor(): string {
+  servedOrigin(): string {
     const { mirror, mirrorDirect } = this.#core.config;
     const isCopy = mirror !== null && mirrorDirect && isCopyIn(this.#openJournal().state);
     return isCopy ? mirror.name : "";

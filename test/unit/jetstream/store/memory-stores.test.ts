@@ -4,7 +4,7 @@ import { runOfOne } from "../../../../src/jetstream/store/message-store.ts";
 import type { StreamStoreOptions } from "../../../../src/jetstream/store/stores.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
 
-const place = { account: "A", stream: "S" };
+const location = { account: "A", stream: "S" };
 const file: StreamStoreOptions = {
   storage: "file",
   compression: "none",
@@ -17,13 +17,13 @@ describe("stores in memory", () => {
   test("request one end-of-turn callback, however much is written", () => {
     let woken = 0;
     const stores = new MemoryStores({ wake: () => woken++ });
-    const store = stores.openMessages(place, file);
-    const journal = stores.openConsumer(place, "C", "memory");
+    const store = stores.openMessages(location, file);
+    const journal = stores.openConsumer(location, "C", "memory");
     const done: (string | null)[] = [];
     store.append(runOfOne(newMessage({ sequence: 1 })));
     store.append(runOfOne(newMessage({ sequence: 2 })));
     journal.append(text("change"));
-    stores.describeStream(place, text("S"), (failure) => done.push(failure));
+    stores.describeStream(location, text("S"), (failure) => done.push(failure));
     expect([woken, store.durable, journal.durable, done]).toEqual([1, 0, 0, []]);
     stores.commitTurn();
     expect([store.durable, journal.durable, done]).toEqual([2, 1, [null]]);
@@ -34,7 +34,7 @@ describe("stores in memory", () => {
   test("defer a listener's writes to the next turn", () => {
     let woken = 0;
     const stores = new MemoryStores({ wake: () => woken++ });
-    const store = stores.openMessages(place, file);
+    const store = stores.openMessages(location, file);
     store.append(runOfOne(newMessage({ sequence: 1 })));
     store.onDurable = () => {
       if (store.state.messages < 3) {
@@ -53,39 +53,39 @@ describe("stores in memory", () => {
     const none = (): void => undefined;
     stores.describeStream({ account: "B", stream: "A" }, text("BA"), none);
     stores.describeStream({ account: "A", stream: "Z" }, text("AZ"), none);
-    stores.describeStream(place, text("AS"), none);
-    stores.describeConsumer(place, "two", text("2"), none);
-    stores.describeConsumer(place, "one", text("1"), none);
-    stores.openMessages(place, file).append(runOfOne(newMessage({ sequence: 1 })));
-    const journal = stores.openConsumer(place, "one", "file");
+    stores.describeStream(location, text("AS"), none);
+    stores.describeConsumer(location, "two", text("2"), none);
+    stores.describeConsumer(location, "one", text("1"), none);
+    stores.openMessages(location, file).append(runOfOne(newMessage({ sequence: 1 })));
+    const journal = stores.openConsumer(location, "one", "file");
     expect(journal.takeRecovered()).toBeNull();
     journal.replace(text("state"));
     journal.append(text("more"));
     const found = stores.find();
-    expect(found.map((stream) => [stream.place.account, stream.place.stream])).toEqual([
+    expect(found.map((stream) => [stream.location.account, stream.location.stream])).toEqual([
       ["A", "S"],
       ["A", "Z"],
       ["B", "A"],
     ]);
     expect(found[0]?.consumers.map(({ name }) => name)).toEqual(["one", "two"]);
-    expect(stores.openMessages(place, file).state.messages).toBe(1);
-    const again = stores.openConsumer(place, "one", "file");
+    expect(stores.openMessages(location, file).state.messages).toBe(1);
+    const again = stores.openConsumer(location, "one", "file");
     const recovered = again.takeRecovered();
     expect(recovered?.snapshot).toEqual(text("state"));
     expect(recovered?.changes).toEqual([text("more")]);
-    stores.removeStream(place, none);
+    stores.removeStream(location, none);
     expect(stores.find().length).toBe(2);
-    expect(stores.openMessages(place, file).state.messages).toBe(0);
+    expect(stores.openMessages(location, file).state.messages).toBe(0);
   });
 
   test("forget assets with memory storage", () => {
     const stores = new MemoryStores({ wake: () => undefined });
     const memory = { ...file, storage: "memory" as const };
-    stores.openMessages(place, memory).append(runOfOne(newMessage({ sequence: 1 })));
-    const journal = stores.openConsumer(place, "C", "memory");
+    stores.openMessages(location, memory).append(runOfOne(newMessage({ sequence: 1 })));
+    const journal = stores.openConsumer(location, "C", "memory");
     journal.append(text("change"));
     expect(journal.changeBytes).toBe(0);
-    expect(stores.openMessages(place, memory).state.messages).toBe(0);
-    expect(stores.openConsumer(place, "C", "memory").takeRecovered()).toBeNull();
+    expect(stores.openMessages(location, memory).state.messages).toBe(0);
+    expect(stores.openConsumer(location, "C", "memory").takeRecovered()).toBeNull();
   });
 });

@@ -29,7 +29,7 @@ test("a store without a configuration journal opens with all its data, even afte
     const log = new KeepingLog();
     const stores = openStores(disk, time, new SimulatedRandom(1), { log });
     const [stream, ...others] = stores.find();
-    expect([stream?.place, others]).toEqual([place, []]);
+    expect([stream?.location, others]).toEqual([place, []]);
     expect(decoder.decode(stream?.description ?? undefined)).toContain('"subjects":["old.');
     expect(stream?.consumers.map(({ name }) => name)).toEqual(["C"]);
     const store = stores.openMessages(place, {
