@@ -18,6 +18,8 @@ function freePorts(count: number): number[] {
 
 export class BenchBroker implements AsyncDisposable {
   readonly port: number;
+  /** The port for NATS clients; 0 for Mosquitto. */
+  natsPort = 0;
   readonly #directory: string = mkdtempSync(join(tmpdir(), "midge-mqtt-"));
   readonly #process: Subprocess;
 
@@ -34,19 +36,21 @@ export class BenchBroker implements AsyncDisposable {
 
   /** Starts one server, or a cluster of several. Every acknowledgement waits for a sync, as it does by default. */
   static midge(command: readonly string[], count: number): BenchBroker[] {
-    const ports = freePorts(2 * count);
-    const routes = ports.slice(count).map((port) => `"nats://127.0.0.1:${port}"`);
+    const ports = freePorts(3 * count);
+    const routes = ports.slice(count, 2 * count).map((port) => `"nats://127.0.0.1:${port}"`);
     return ports.slice(0, count).map((port, at) => {
       const cluster = `cluster { name: C, listen: "127.0.0.1:${ports[count + at]}", routes: [${routes}] }`;
-      return new BenchBroker(
+      const natsPort = ports[2 * count + at] ?? 0;
+      const broker = new BenchBroker(
         command,
         port,
         (directory) => `
-          server_name: n${at}, host: 127.0.0.1, port: -1
+          server_name: n${at}, host: 127.0.0.1, port: ${natsPort}
           jetstream { store_dir: "${directory}" }
           mqtt { listen: "127.0.0.1:${port}" }
           ${count > 1 ? cluster : ""}`,
       );
+      return Object.assign(broker, { natsPort });
     });
   }
 

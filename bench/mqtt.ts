@@ -1,6 +1,8 @@
 // Measures MQTT beside Mosquitto: message rates with QoS 0 and 1, the memory of idle devices, and the time in which persistent
 // sessions reconnect to a cluster. Usage: bun bench/mqtt.ts [--server PATH] [--only TEXT] [--runs N] [--millis N] [--quick]
 
+import { jetstreamManager } from "@nats-io/jetstream";
+import { connect } from "@nats-io/transport-node";
 import { type BenchArguments, readArguments } from "./arguments.ts";
 import { BenchBroker, mosquittoPath } from "./mqtt-brokers.ts";
 import { Device, type Load, openMany, qos0Load, qos1Load } from "./mqtt-load.ts";
@@ -48,6 +50,17 @@ async function rates(broker: BenchBroker, load: Load): Promise<Figures> {
     "broker CPU µs/message": median(samples.map(({ cpu }) => cpu)),
     "generator CPU µs/message": median(samples.map(({ generator }) => generator)),
   };
+}
+
+/** Mosquitto has no streams, so it has no figures for this. */
+async function captured(broker: BenchBroker): Promise<Figures> {
+  if (broker.natsPort === 0) {
+    return {};
+  }
+  const nats = await connect({ servers: `127.0.0.1:${broker.natsPort}` });
+  await (await jetstreamManager(nats)).streams.add({ name: "PLANT", subjects: ["plant.>"] });
+  await nats.close();
+  return rates(broker, await qos1Load(broker.port, 20));
 }
 
 /** The second half shows the cost of a further device, without what the first ones cost once, such as compiled code. */
@@ -120,6 +133,11 @@ const workloads: readonly Workload[] = [
     isPersistent: true,
     measure: async (broker: BenchBroker) => rates(broker, await qos1Load(broker.port, window)),
   })),
+  {
+    name: "QoS 1, 100 publishers with 20 in flight, 10 persistent sessions and a stream",
+    isPersistent: true,
+    measure: captured,
+  },
   { name: `${deviceCount} idle devices`, isPersistent: false, measure: idleMemory },
 ];
 

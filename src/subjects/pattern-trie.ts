@@ -90,6 +90,16 @@ export class PatternTrie<Value> {
 
   /** Returns the values whose pattern matches a published subject. `*` and `>` in the subject are treated as literal tokens. */
   match(subject: string): Value[] {
+    // Most subjects that match nothing differ in their first token, and need not be split.
+    const { any, tails, literals } = this.#root;
+    const end = subject.indexOf(".");
+    if (
+      any === null &&
+      tails === null &&
+      !literals?.has(end < 0 ? subject : subject.slice(0, end))
+    ) {
+      return [];
+    }
     const tokens = tokensOf(subject);
     return tokens.includes("") ? [] : search(this.#root, tokens, "subject");
   }

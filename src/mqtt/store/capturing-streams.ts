@@ -54,8 +54,8 @@ export class CapturingStreams {
 
   /** Whether a stream may store a message on this subject, whichever destination the account's mappings select. */
   mayCapture(account: Account, subject: string): boolean {
-    return account.mappings.isEmpty
-      ? this.find(account, subject).length > 0
+    return account.mappings.isEmpty && !this.isExporting(account)
+      ? this.#deps.streamOn(account, subject) !== null
       : account.mappings.destinationsOf(subject).some((to) => this.find(account, to).length > 0);
   }
 
