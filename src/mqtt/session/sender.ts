@@ -153,7 +153,8 @@ export class Sender implements Collector {
   }
 
   #sendDelayed(next: number): void {
-    const first = this.#delayed[0];
+    // Reading past the end of an array is slow, and this runs for every acknowledgement.
+    const first = this.#delayed.length === 0 ? undefined : this.#delayed[0];
     if (first !== undefined && first.due <= next) {
       const end = this.#delayed.findIndex(({ due }) => due > next);
       for (const { message, terms } of this.#delayed.splice(0, end < 0 ? Infinity : end)) {

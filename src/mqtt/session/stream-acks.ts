@@ -14,6 +14,7 @@ import {
   CapturingStreams,
   RemoteStreams,
 } from "../store/capturing-streams.ts";
+import { isPublishableSubject } from "../store/operations.ts";
 import { type Reply, replyOf, StreamClient } from "../store/stream-client.ts";
 import { apiPrefixOf, apiTimeoutMillis, type MqttServerDeps, uniqueId } from "./mqtt-deps.ts";
 
@@ -168,13 +169,18 @@ export class StreamAcks implements Disposable {
       repeatAtMillis: sentMillis + repeatMillis,
       isStalled: false,
     };
+    this.open(account);
     // A stream in an importing account replies in that account.
-    for (const mapped of account.mappings.destinationsOf(subject)) {
+    const isExporting = this.capturing.isExporting(account);
+    for (const mapped of isExporting ? account.mappings.destinationsOf(subject) : []) {
       for (const stream of this.capturing.find(account, mapped)) {
         this.open(stream.account);
       }
     }
-    if (to !== "" && this.#requests.set(reply, { account, to }).size > maxForwardedRequests) {
+    if (
+      isPublishableSubject(to) &&
+      this.#requests.set(reply, { account, to }).size > maxForwardedRequests
+    ) {
       this.#requests.delete(this.#requests.keys().next().value ?? "");
     }
     this.#pending.set(reply, pending);

@@ -25,13 +25,17 @@ export interface Will {
   readonly expirySeconds: number | null;
 }
 
-/** A will is published by the server and not by a connection, so it may not reach the server's own services. */
+/** What the server publishes on behalf of a client, and not through its connection, may not reach the server's own services. */
+export function isPublishableSubject(subject: string): boolean {
+  return (
+    /^[!-~\x80-\xff]+$/.test(subject) &&
+    subject.length <= maxWillSubjectBytes &&
+    !/^(?:\$(?:JS|MQTT|MIDGE|NRG|GR|SYS\.REQ)|_G?R_)\./.test(subject)
+  );
+}
+
 export function isPublishableWill({ subject, reply }: Message): boolean {
-  const isPlain = (name: string): boolean =>
-    /^[!-~\x80-\xff]+$/.test(name) &&
-    name.length <= maxWillSubjectBytes &&
-    !/^(?:\$(?:JS|MQTT|MIDGE|NRG|GR|SYS\.REQ)|_G?R_)\./.test(name);
-  return isPlain(subject) && (reply === "" || isPlain(reply));
+  return isPublishableSubject(subject) && (reply === "" || isPublishableSubject(reply));
 }
 
 /** The session expiry interval that means "never". */

@@ -143,6 +143,19 @@ test("a captured request keeps its response topic, and a stream without acknowle
   ]);
 });
 
+test("the reply of a stream is not passed on to a response topic in the JetStream API", async () => {
+  const world = await MqttWorld.start("one server");
+  const nats = await createStream(world, {});
+  const requests: string[] = [];
+  nats.subscribe("$JS.API.STREAM.PURGE.*", ({ subject }) => requests.push(subject));
+  const properties = `\x08${field("$JS/API/STREAM/PURGE/S")}`;
+  const sent = publish("s/a", "m", { level: 5, qos: 1, properties });
+  expect(await world.say(await world.connect("device", { level: 5 }), sent)).toEqual([
+    ack(puback, 1),
+  ]);
+  expect(requests).toEqual([]);
+});
+
 describe.each(["one server", "a cluster"] as const)("with accounts on %s", (shape) => {
   const accounts = `accounts {
     A { jetstream: true, users: [{ user: a, password: a }], mappings { "old.*": "out.$1" }, exports: [{ stream: "out.>" }],
