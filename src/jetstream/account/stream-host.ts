@@ -103,7 +103,7 @@ export class StreamHost {
     const files = replica?.files ?? location;
     const journalStorage = replica === null ? config.storage : "file";
     const stream = new Stream({
-      place: location,
+      location,
       config,
       createdNanos,
       store,

@@ -90,7 +90,7 @@ export type RecorderOf = (
 ) => EntryLog | null;
 
 export interface StreamDeps {
-  readonly place: StreamLocation;
+  readonly location: StreamLocation;
   /** Already validated, with defaults filled in. */
   readonly config: StreamConfig;
   readonly createdNanos: bigint;

@@ -102,8 +102,8 @@ export class Stream implements StreamCore {
   /** Recovers the stored state. The stream accepts no messages until `start` is called. */
   constructor(deps: StreamDeps) {
     const { config, store, timers, longWork } = deps;
-    this.account = deps.place.account;
-    this.name = deps.place.stream;
+    this.account = deps.location.account;
+    this.name = deps.location.stream;
     this.createdNanos = deps.createdNanos;
     this.store = store;
     this.accountClient = deps.accountClient;

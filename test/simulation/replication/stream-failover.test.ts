@@ -48,7 +48,7 @@ class StreamCluster {
       makeStream: (makeCommitter) =>
         new Stream({
           ...unsharedDeps(),
-          place: { account: "A", stream: "S" },
+          location: { account: "A", stream: "S" },
           config: { ...plainConfig, name: "S", subjects: ["s.*"], storage: "memory" },
           createdNanos: 1n,
           accountClient: nullAccountClient,

@@ -305,7 +305,7 @@ export class EngineFollower {
       ...this.#deps,
       ...unsharedDeps(),
       longWork: new TurnWork(clock, (run) => timers.endOfTurn(run)),
-      place: { account, stream: name },
+      location: { account, stream: name },
       config,
       createdNanos,
       store,

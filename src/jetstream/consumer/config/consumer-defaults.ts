@@ -14,12 +14,6 @@ export interface ConsumerLimits {
   readonly accountMaxAckPending: number;
 }
 
-export const noConsumerLimits: ConsumerLimits = {
-  serverMaxAckPending: 0,
-  serverMaxRequestBatch: 0,
-  accountMaxAckPending: 0,
-};
-
 const defaultAckWaitNanos = 30n * bigNanosPerSecond;
 const defaultPinnedNanos = 120n * bigNanosPerSecond;
 const defaultMaxAckPending = 1000;

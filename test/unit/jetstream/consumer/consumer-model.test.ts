@@ -4,10 +4,7 @@
 import { expect, test } from "bun:test";
 import { nanosPerMilli } from "../../../../src/base/time-units.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
-import {
-  noConsumerLimits,
-  withConsumerDefaults,
-} from "../../../../src/jetstream/consumer/config/consumer-defaults.ts";
+import { withConsumerDefaults } from "../../../../src/jetstream/consumer/config/consumer-defaults.ts";
 import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
 import type { StateClock } from "../../../../src/jetstream/consumer/state/consumer-state.ts";
@@ -25,7 +22,7 @@ import { seeds } from "../../../support/seeds.ts";
 import { CountingRandom, KeptLog } from "../../broker/broker-rig.ts";
 import { plainConfig } from "../stream/stream-rig.ts";
 import { ConsumerModel, type ModelRules } from "./consumer-model.ts";
-import { askedConfig } from "./consumer-rig.ts";
+import { askedConfig, noConsumerLimits } from "./consumer-rig.ts";
 
 const steps = 60;
 /** The number of steps between comparisons with the replica. */

@@ -5,7 +5,7 @@ import type { PassingMessage } from "../../../../src/broker/message.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { checkConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config-check.ts";
 import {
-  noConsumerLimits,
+  type ConsumerLimits,
   withConsumerDefaults,
   withLifetime,
 } from "../../../../src/jetstream/consumer/config/consumer-defaults.ts";
@@ -18,6 +18,12 @@ import { headerEntries, statusOf } from "../../../../src/protocol/headers.ts";
 import { followedConsumer } from "../../../support/jetstream/replica-gate.ts";
 import { CountingRandom, KeptLog } from "../../broker/broker-rig.ts";
 import { type Headers, StreamRig } from "../stream/stream-rig.ts";
+
+export const noConsumerLimits: ConsumerLimits = {
+  serverMaxAckPending: 0,
+  serverMaxRequestBatch: 0,
+  accountMaxAckPending: 0,
+};
 
 const decoder = new TextDecoder();
 

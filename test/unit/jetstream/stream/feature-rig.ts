@@ -116,12 +116,12 @@ export class FeatureRig {
   /** Returns the dependencies for a stream in this rig. */
   deps(config: Partial<StreamConfig>, settings: Partial<StreamSettings> = {}): StreamDeps {
     const whole = { ...plainConfig, ...config };
-    const place = { account: "A", stream: whole.name };
+    const location = { account: "A", stream: whole.name };
     return {
-      place,
+      location,
       config: whole,
       createdNanos: this.time.wallNanos(),
-      store: this.#stores.openMessages(place, {
+      store: this.#stores.openMessages(location, {
         storage: whole.storage,
         compression: "none",
         firstSequence: whole.firstSequence,
@@ -148,8 +148,8 @@ export class FeatureRig {
         onBatchAbandoned: (id, reason) => this.abandoned.push(`${id} ${reason}`),
       },
       settings: { ...defaultStreamSettings, ...settings },
-      openIds: (isWanted) => this.#stores.openIds(place, whole.storage, isWanted),
-      openOrigins: () => this.#stores.openOrigins(place, "file"),
+      openIds: (isWanted) => this.#stores.openIds(location, whole.storage, isWanted),
+      openOrigins: () => this.#stores.openOrigins(location, "file"),
       hashOf: (name) => `#${name.length}`,
       batchTotals: this.batchTotals,
     };

@@ -246,7 +246,7 @@ export class StreamRig {
   /** Returns the dependencies for a stream on this store. */
   deps(whole: StreamConfig): StreamDeps {
     return {
-      place: { account: "A", stream: whole.name },
+      location: { account: "A", stream: whole.name },
       config: whole,
       createdNanos: this.time.wallNanos(),
       store: this.store,

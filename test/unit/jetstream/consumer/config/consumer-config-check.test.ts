@@ -11,13 +11,12 @@ import {
   sameConsumerConfig,
 } from "../../../../../src/jetstream/consumer/config/consumer-config-check.ts";
 import {
-  noConsumerLimits,
   withConsumerDefaults,
   withLifetime,
 } from "../../../../../src/jetstream/consumer/config/consumer-defaults.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import { plainConfig } from "../../stream/stream-rig.ts";
-import { askedConfig, seconds } from "../consumer-rig.ts";
+import { askedConfig, noConsumerLimits, seconds } from "../consumer-rig.ts";
 
 type Changes = Partial<ConsumerConfig>;
 
