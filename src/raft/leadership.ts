@@ -31,7 +31,7 @@ const maxLag = 1000;
 /** A leadership transfer, during which proposals are rejected, times out after this many ticks. */
 const maxTransferTicks = 10;
 
-export type ProposalRefusal = "notLeading" | "handingOver" | "full";
+export type ProposalRefusal = "notLeading" | "transferring" | "full";
 export type MembersRefusal = "notLeading" | "inFlight" | "notCaughtUp" | "noVoters" | "tooMany";
 
 export interface LeaderDeps {
@@ -131,7 +131,7 @@ export class Leadership {
       return "notLeading";
     }
     if (this.#transferee !== noMember) {
-      return "handingOver";
+      return "transferring";
     }
     return this.#proposedBytes > maxProposedBytes ? "full" : null;
   }
@@ -262,7 +262,7 @@ export class Leadership {
     const previousIndex = progress.next - 1;
     const previousTerm = log.termAt(previousIndex);
     if (previousTerm < 0) {
-      this.#outbox.send(to, { kind: "takeCopy", term, marker: log.marker });
+      this.#outbox.send(to, { kind: "installSnapshot", term, marker: log.marker });
       progress.snapshotSent();
       return;
     }

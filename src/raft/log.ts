@@ -138,13 +138,13 @@ export class RaftLog {
 
   /** Replaces a damaged entry with an intact copy. */
   repair(entry: Entry): void {
-    const place = entry.index - this.#marker.index - 1;
-    const old = this.#entries[place];
+    const position = entry.index - this.#marker.index - 1;
+    const old = this.#entries[position];
     assert(
       old?.kind === entryKind.damaged && old.term === entry.term,
       "only a damaged entry of the same term can be repaired",
     );
-    this.#entries[place] = entry;
+    this.#entries[position] = entry;
     this.#count(old, -1);
     this.#count(entry, 1);
     if (entry.kind === entryKind.members) {

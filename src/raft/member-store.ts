@@ -28,7 +28,7 @@ export type Write =
     }
   | { readonly kind: "cut"; readonly from: number }
   | { readonly kind: "repair"; readonly entry: Entry }
-  | { readonly kind: "mark"; readonly marker: SnapshotPoint };
+  | { readonly kind: "compact"; readonly marker: SnapshotPoint };
 
 export interface Changes {
   /** The sequence number of this set of changes, which is passed to `stored` once it and all earlier sets are durable. */
@@ -141,7 +141,7 @@ export class MemberStore {
 
   compactTo(marker: SnapshotPoint): void {
     this.log.compactTo(marker);
-    this.#write({ kind: "mark", marker });
+    this.#write({ kind: "compact", marker });
     this.#storedIndex = Math.max(marker.index, Math.min(this.#storedIndex, this.log.lastIndex));
     for (const unstored of this.#unstored) {
       unstored.lastIndex = Math.min(unstored.lastIndex, this.log.lastIndex);
@@ -194,7 +194,7 @@ export function redo(log: RaftLog, write: Write): void {
         log.repair(write.entry);
       }
       break;
-    case "mark":
+    case "compact":
       log.compactTo(write.marker);
       break;
     default:

@@ -12,7 +12,7 @@ import {
   type SnapshotPoint,
   writeMembers,
 } from "./entry.ts";
-import type { Message, Place } from "./message.ts";
+import type { EntryPosition, Message } from "./message.ts";
 
 const kinds: Readonly<Record<Message["kind"], number>> = {
   askPreVote: 1,
@@ -21,7 +21,7 @@ const kinds: Readonly<Record<Message["kind"], number>> = {
   vote: 4,
   append: 5,
   appended: 6,
-  takeCopy: 7,
+  installSnapshot: 7,
   takeOver: 8,
   fetch: 9,
   fetched: 10,
@@ -62,17 +62,17 @@ export function writeMessage(writer: VarintWriter, message: Message): void {
       writer.number(message.committed);
       writer.number(message.round);
       break;
-    case "takeCopy":
+    case "installSnapshot":
       writeMarker(writer, message.marker);
       break;
     case "takeOver":
       break;
     case "fetch":
-      writePlaces(writer, message.wanted);
+      writePositions(writer, message.wanted);
       break;
     case "fetched":
       writeEntries(writer, message.entries);
-      writePlaces(writer, message.absent);
+      writePositions(writer, message.absent);
       writer.byte(message.marker === null ? 0 : 1);
       if (message.marker !== null) {
         writeMarker(writer, message.marker);
@@ -100,9 +100,11 @@ function isSound(message: Message): boolean {
     return false;
   }
   if (message.kind === "fetch") {
-    return message.wanted.every((place, at) => {
+    return message.wanted.every((position, at) => {
       const before = message.wanted[at - 1];
-      return before === undefined || (before.index < place.index && before.term <= place.term);
+      return (
+        before === undefined || (before.index < position.index && before.term <= position.term)
+      );
     });
   }
   if (message.kind !== "append") {
@@ -119,11 +121,11 @@ function readKind(reader: VarintReader, kind: number, term: number): Message | n
   switch (kind) {
     case kinds.askPreVote:
     case kinds.askVote: {
-      const place = { lastIndex: reader.number(), lastTerm: reader.number() };
+      const position = { lastIndex: reader.number(), lastTerm: reader.number() };
       const isWanted = readFlag(reader);
       return kind === kinds.askVote
-        ? { kind: "askVote", term, ...place, isWanted }
-        : { kind: "askPreVote", term, ...place };
+        ? { kind: "askVote", term, ...position, isWanted }
+        : { kind: "askPreVote", term, ...position };
     }
     case kinds.preVote:
       return { kind: "preVote", term, isGranted: readFlag(reader) };
@@ -150,18 +152,18 @@ function readKind(reader: VarintReader, kind: number, term: number): Message | n
         committed: reader.number(),
         round: reader.number(),
       };
-    case kinds.takeCopy:
-      return { kind: "takeCopy", term, marker: readMarker(reader) };
+    case kinds.installSnapshot:
+      return { kind: "installSnapshot", term, marker: readMarker(reader) };
     case kinds.takeOver:
       return { kind: "takeOver", term };
     case kinds.fetch:
-      return { kind: "fetch", term, wanted: readPlaces(reader) };
+      return { kind: "fetch", term, wanted: readPositions(reader) };
     case kinds.fetched:
       return {
         kind: "fetched",
         term,
         entries: readEntries(reader),
-        absent: readPlaces(reader),
+        absent: readPositions(reader),
         marker: readFlag(reader) ? readMarker(reader) : null,
       };
     default:
@@ -185,20 +187,20 @@ export function readMarker(reader: VarintReader): SnapshotPoint {
   return { index: reader.number(), term: reader.number(), members: readMembers(reader) };
 }
 
-function writePlaces(writer: VarintWriter, places: readonly Place[]): void {
-  writer.number(places.length);
-  for (const { index, term } of places) {
+function writePositions(writer: VarintWriter, positions: readonly EntryPosition[]): void {
+  writer.number(positions.length);
+  for (const { index, term } of positions) {
     writer.number(index);
     writer.number(term);
   }
 }
 
-function readPlaces(reader: VarintReader): readonly Place[] {
-  const places: Place[] = [];
+function readPositions(reader: VarintReader): readonly EntryPosition[] {
+  const positions: EntryPosition[] = [];
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
-    places.push({ index: reader.number(), term: reader.number() });
+    positions.push({ index: reader.number(), term: reader.number() });
   }
-  return places;
+  return positions;
 }
 
 /** Writes each index and term as the difference from that of the previous entry. */

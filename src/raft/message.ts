@@ -62,7 +62,7 @@ export interface Appended {
 
 /** Tells a follower to fetch a snapshot at `marker` or later, because the entries that it needs have been compacted. */
 export interface InstallSnapshot {
-  readonly kind: "takeCopy";
+  readonly kind: "installSnapshot";
   readonly term: number;
   readonly marker: SnapshotPoint;
 }
@@ -73,7 +73,7 @@ export interface TimeoutNow {
   readonly term: number;
 }
 
-export interface Place {
+export interface EntryPosition {
   readonly index: number;
   readonly term: number;
 }
@@ -82,7 +82,7 @@ export interface Place {
 export interface Fetch {
   readonly kind: "fetch";
   readonly term: number;
-  readonly wanted: readonly Place[];
+  readonly wanted: readonly EntryPosition[];
 }
 
 export interface Fetched {
@@ -93,7 +93,7 @@ export interface Fetched {
    * Entries that the responder does not have and can no longer accept from the leader of their term. Damaged entries are not
    * listed.
    */
-  readonly absent: readonly Place[];
+  readonly absent: readonly EntryPosition[];
   /** Set if some requested entries have been compacted, so that they are available only as a snapshot. */
   readonly marker: SnapshotPoint | null;
 }

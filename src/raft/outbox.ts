@@ -4,7 +4,7 @@
 import type { Entry, SnapshotPoint } from "./entry.ts";
 import type { Changes, MemberStore } from "./member-store.ts";
 import type { MemberId } from "./members.ts";
-import type { Appended, Message, Place } from "./message.ts";
+import type { Appended, EntryPosition, Message } from "./message.ts";
 
 /** The actions that a Raft node asks its caller to perform, in order. They are the node's only output. */
 export type Action =
@@ -25,15 +25,15 @@ export type Action =
   | { readonly kind: "lead"; readonly term: number }
   /** The reads with these tickets may be served from the applied state. */
   | { readonly kind: "read"; readonly tickets: readonly number[] }
-  /** Fetch a snapshot at this point or a later one, because the log no longer has the missing entries. Then call `copied`. */
-  | { readonly kind: "copy"; readonly from: MemberId; readonly marker: SnapshotPoint }
+  /** Fetch a snapshot at this point or a later one, because the log no longer has the missing entries. Then call `snapshotInstalled`. */
+  | { readonly kind: "fetchSnapshot"; readonly from: MemberId; readonly marker: SnapshotPoint }
   /** An invariant was violated or storage failed. The node no longer takes part in the group. */
   | { readonly kind: "halt"; readonly reason: string };
 
 interface Answer {
   readonly isAccepted: boolean;
   readonly index: number;
-  readonly hint?: Place;
+  readonly hint?: EntryPosition;
   readonly round?: number;
 }
 
@@ -72,7 +72,7 @@ export class Outbox {
   }
 
   requestSnapshot(from: MemberId, marker: SnapshotPoint): void {
-    this.#actions.push({ kind: "copy", from, marker });
+    this.#actions.push({ kind: "fetchSnapshot", from, marker });
   }
 
   take(): readonly Action[] {

@@ -19,7 +19,7 @@ export class Progress {
   match = 0;
   /** The index of the next entry to send. */
   next: number;
-  mode: "probing" | "replicating" | "copying" = "probing";
+  mode: "probing" | "replicating" | "snapshot" = "probing";
   /** The last read round that the follower confirmed. */
   round = 0;
   #knownCommitted = 0;
@@ -70,7 +70,7 @@ export class Progress {
   }
 
   snapshotSent(): void {
-    this.mode = "copying";
+    this.mode = "snapshot";
     this.#isAwaited = true;
     this.#forget(Number.POSITIVE_INFINITY);
   }
@@ -99,7 +99,7 @@ export class Progress {
    */
   refused(previous: number, common: number): void {
     const isStale = previous === 0 || (this.mode === "probing" && previous !== this.next - 1);
-    if (isStale || this.mode === "copying") {
+    if (isStale || this.mode === "snapshot") {
       return;
     }
     if (previous <= this.match) {

@@ -12,11 +12,11 @@ import { MemberStore, type SavedMember } from "./member-store.ts";
 import { allOf, isQuorum, type MemberId, noMember } from "./members.ts";
 import type {
   Append,
+  EntryPosition,
   Fetch,
   Fetched,
   InstallSnapshot,
   Message,
-  Place,
   PreVoteResponse,
   Vote,
 } from "./message.ts";
@@ -27,7 +27,7 @@ import { answerFetch, Repair } from "./repair.ts";
 const minElectionTicks = 5;
 const electionJitterTicks = 10;
 
-const noHint: Place = { index: 0, term: 0 };
+const noHint: EntryPosition = { index: 0, term: 0 };
 
 export class RaftNode {
   readonly id: MemberId;
@@ -207,7 +207,7 @@ export class RaftNode {
   }
 
   /** Reports that a snapshot at `marker` has been installed and is durable. */
-  copied(marker: SnapshotPoint): void {
+  snapshotInstalled(marker: SnapshotPoint): void {
     if (this.#error !== null || marker.index <= this.#applied) {
       return;
     }
@@ -378,7 +378,7 @@ export class RaftNode {
       return isHeeded;
     }
     // Tell a sender with a stale term about the current one.
-    if (message.term < term && (message.kind === "append" || message.kind === "takeCopy")) {
+    if (message.term < term && (message.kind === "append" || message.kind === "installSnapshot")) {
       this.#outbox.answer(from, { isAccepted: false, index: 0 });
     } else if (message.term < term && message.kind === "askVote") {
       this.#outbox.sendStored(from, { kind: "vote", term, isGranted: false });
@@ -413,7 +413,7 @@ export class RaftNode {
         }
         break;
       case "append":
-      case "takeCopy":
+      case "installSnapshot":
         this.#takeFromLeader(from, message);
         break;
       case "appended":
@@ -480,7 +480,7 @@ export class RaftNode {
     if (this.#leader !== from) {
       this.#follow(from);
     }
-    if (message.kind === "takeCopy") {
+    if (message.kind === "installSnapshot") {
       this.#store.leaderCommitted = message.marker.index;
       this.#catchUpTo(Math.max(this.#catchUpIndex ?? 0, message.marker.index));
       this.#requestSnapshot(from, message.marker);
@@ -561,7 +561,7 @@ interface Acceptance {
   readonly isAccepted: boolean;
   /** Has the same meaning as `Appended.index`. */
   readonly index: number;
-  readonly hint: Place;
+  readonly hint: EntryPosition;
 }
 
 /**
@@ -597,7 +597,7 @@ function acceptEntries(store: MemberStore, message: Append): Acceptance | null {
 }
 
 /** Finds the last position at which both logs may match. Entries with a term above the leader's `previousTerm` cannot match. */
-function hintFor({ log }: MemberStore, { previousIndex, previousTerm }: Append): Place {
+function hintFor({ log }: MemberStore, { previousIndex, previousTerm }: Append): EntryPosition {
   let index = Math.min(previousIndex - 1, log.lastIndex);
   while (index > log.marker.index && log.termAt(index) > previousTerm) {
     index--;

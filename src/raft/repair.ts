@@ -4,7 +4,7 @@
 import { type Entry, entryKind } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
 import { isQuorum, type MemberId } from "./members.ts";
-import type { Fetch, Fetched, Place } from "./message.ts";
+import type { EntryPosition, Fetch, Fetched } from "./message.ts";
 
 const askedTicks = 3;
 const maxRequestedEntries = 64;
@@ -46,9 +46,9 @@ export class Repair {
         this.#absent.delete(entry.index);
       }
     }
-    for (const place of absent) {
-      if (this.#isDamaged(place) && place.index > this.#store.committed) {
-        this.#note(place.index, from);
+    for (const position of absent) {
+      if (this.#isDamaged(position) && position.index > this.#store.committed) {
+        this.#note(position.index, from);
       }
     }
   }
@@ -63,7 +63,7 @@ export class Repair {
     }
   }
 
-  #isDamaged({ index, term }: Place): boolean {
+  #isDamaged({ index, term }: EntryPosition): boolean {
     const known = this.#store.log.at(index);
     return known?.kind === entryKind.damaged && known.term === term;
   }
@@ -72,22 +72,22 @@ export class Repair {
 /** Builds the response to a peer's request for damaged entries. */
 export function answerFetch({ log, state, isWhole }: MemberStore, { wanted }: Fetch): Fetched {
   const entries: Entry[] = [];
-  const absent: Place[] = [];
+  const absent: EntryPosition[] = [];
   let bytes = 0;
-  for (const place of wanted) {
-    const known = log.at(place.index);
-    if (known?.term === place.term && known.kind !== entryKind.damaged) {
+  for (const position of wanted) {
+    const known = log.at(position.index);
+    if (known?.term === position.term && known.kind !== entryKind.damaged) {
       if (bytes < maxFetchedBytes) {
         bytes += known.bytes.length;
         entries.push(known);
       }
     } else if (
-      known?.term !== place.term &&
-      place.index > log.marker.index &&
+      known?.term !== position.term &&
+      position.index > log.marker.index &&
       isWhole &&
-      state.term > place.term
+      state.term > position.term
     ) {
-      absent.push(place);
+      absent.push(position);
     }
   }
   const isInState = wanted.some(({ index }) => index <= log.marker.index);

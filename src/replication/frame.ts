@@ -12,12 +12,12 @@ import { readMarker, readMessage, writeMarker, writeMessage } from "../raft/mess
 const frameVersion = 1;
 
 const itemKind = {
-  beat: 1,
+  heartbeat: 1,
   message: 2,
-  askPiece: 3,
-  piece: 4,
-  question: 5,
-  answer: 6,
+  chunkRequest: 3,
+  chunk: 4,
+  request: 5,
+  response: 6,
   askReadIndex: 7,
   readIndex: 8,
 } as const;
@@ -46,7 +46,7 @@ export interface NotLeading {
 
 /** Shows that the sending server is alive. A different incarnation means a different process. */
 export interface Heartbeat {
-  readonly kind: "beat";
+  readonly kind: "heartbeat";
   readonly incarnation: number;
   readonly level: number;
   /** Groups that the sender used to lead and whose current leader it does not know. */
@@ -60,16 +60,16 @@ export interface RaftItem extends Address {
 
 /** Requests the next chunk of a snapshot, or the previous one again. */
 export interface ChunkRequest extends Address {
-  readonly kind: "askPiece";
+  readonly kind: "chunkRequest";
   /** Chosen randomly by the requester. */
   readonly snapshotId: number;
-  readonly piece: number;
+  readonly chunk: number;
 }
 
-export interface Piece extends Address {
-  readonly kind: "piece";
+export interface SnapshotChunk extends Address {
+  readonly kind: "chunk";
   readonly snapshotId: number;
-  readonly piece: number;
+  readonly chunk: number;
   readonly isLast: boolean;
   /** The log position and membership of the snapshot. */
   readonly marker: SnapshotPoint;
@@ -78,19 +78,19 @@ export interface Piece extends Address {
 }
 
 /** A request from one replica's state machine to another's, outside the log. */
-interface Question extends Address {
-  readonly kind: "question";
+interface ReplicaRequest extends Address {
+  readonly kind: "request";
   /** A view into the frame, not a copy. */
   readonly bytes: Uint8Array;
 }
 
-interface Answer extends Address {
-  readonly kind: "answer";
+interface ReplicaResponse extends Address {
+  readonly kind: "response";
   /** A view into the frame, not a copy. */
   readonly bytes: Uint8Array;
 }
 
-export type ReplicaMessage = Question | Answer;
+export type ReplicaMessage = ReplicaRequest | ReplicaResponse;
 
 /** A follower's request for a read index, or the leader's response. */
 export interface ReadIndexItem extends Address {
@@ -107,7 +107,7 @@ export type FrameItem =
   | Heartbeat
   | RaftItem
   | ChunkRequest
-  | Piece
+  | SnapshotChunk
   | ReplicaMessage
   | ReadIndexItem;
 
@@ -138,7 +138,7 @@ export class FrameWriter {
       writer.byte(frameVersion);
     }
     writer.byte(itemKind[item.kind]);
-    if (item.kind === "beat") {
+    if (item.kind === "heartbeat") {
       this.#heartbeat(item);
       return;
     }
@@ -151,7 +151,7 @@ export class FrameWriter {
       writer.endRange(start);
       return;
     }
-    if (item.kind === "question" || item.kind === "answer") {
+    if (item.kind === "request" || item.kind === "response") {
       writer.range(item.bytes, 0, item.bytes.length);
       return;
     }
@@ -162,8 +162,8 @@ export class FrameWriter {
       return;
     }
     writer.number(item.snapshotId);
-    writer.number(item.piece);
-    if (item.kind === "piece") {
+    writer.number(item.chunk);
+    if (item.kind === "chunk") {
       const { marker, bytes } = item;
       writer.byte(item.isLast ? 1 : 0);
       writeMarker(writer, marker);
@@ -208,7 +208,7 @@ function readName(reader: VarintReader, bytes: Uint8Array): string {
 
 function readItem(reader: VarintReader, bytes: Uint8Array): FrameItem | null {
   const kind = reader.byte();
-  if (kind === itemKind.beat) {
+  if (kind === itemKind.heartbeat) {
     return readHeartbeat(reader);
   }
   const group = readName(reader, bytes);
@@ -220,22 +220,27 @@ function readItem(reader: VarintReader, bytes: Uint8Array): FrameItem | null {
   }
   const address = { group, from, to };
   switch (kind) {
-    case itemKind.askPiece:
-      return { kind: "askPiece", ...address, snapshotId: reader.number(), piece: reader.number() };
-    case itemKind.piece:
+    case itemKind.chunkRequest:
       return {
-        kind: "piece",
+        kind: "chunkRequest",
         ...address,
         snapshotId: reader.number(),
-        piece: reader.number(),
+        chunk: reader.number(),
+      };
+    case itemKind.chunk:
+      return {
+        kind: "chunk",
+        ...address,
+        snapshotId: reader.number(),
+        chunk: reader.number(),
         isLast: reader.byte() === 1,
         marker: readMarker(reader),
         bytes: reader.range(),
       };
-    case itemKind.question:
-      return { kind: "question", ...address, bytes: reader.range() };
-    case itemKind.answer:
-      return { kind: "answer", ...address, bytes: reader.range() };
+    case itemKind.request:
+      return { kind: "request", ...address, bytes: reader.range() };
+    case itemKind.response:
+      return { kind: "response", ...address, bytes: reader.range() };
     case itemKind.askReadIndex:
     case itemKind.readIndex:
       return {
@@ -258,5 +263,5 @@ function readHeartbeat(reader: VarintReader): Heartbeat {
     notLeading.push({ group, from: reader.text() as MemberId, term: reader.number() });
   }
   const level = notLeading[0]?.group === "" ? (notLeading.shift()?.term ?? 0) : 0;
-  return { kind: "beat", incarnation, level, notLeading };
+  return { kind: "heartbeat", incarnation, level, notLeading };
 }

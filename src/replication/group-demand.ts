@@ -19,7 +19,7 @@ export class GroupDemand {
   readonly lingering: Set<ReplicaGroup> = new Set();
 
   /** Updates the sets after work was done for a group. */
-  look(group: ReplicaGroup): void {
+  update(group: ReplicaGroup): void {
     put(this.ticking, group, group.wantsTicks);
     put(this.missed, group, group.isMissed);
     put(this.untrimmed, group, group.needsTrimming);

@@ -109,7 +109,7 @@ export class MemberLevels {
     this.#passed.set(from, committed);
     const marker = committed < this.#neededUpTo ? group.markerNow() : null;
     const isCovered = marker !== null && marker.index >= this.#neededUpTo;
-    return isCovered ? { kind: "takeCopy", term: group.term, marker } : null;
+    return isCovered ? { kind: "installSnapshot", term: group.term, marker } : null;
   }
 
   #update(): void {

@@ -148,7 +148,7 @@ export class Peers {
   postHeartbeat(id: PeerId): void {
     const notLeading = this.#owner.notLeadingAt(id);
     this.post(id, {
-      kind: "beat",
+      kind: "heartbeat",
       incarnation: this.#incarnation,
       level: protocolLevel,
       notLeading,

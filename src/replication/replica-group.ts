@@ -50,7 +50,7 @@ export interface GroupOwner extends PeerLevels {
   touch(group: ReplicaGroup): void;
   change(group: ReplicaGroup, changes: Changes): void;
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
-  snapshotId(group: ReplicaGroup, from: MemberId): void;
+  requestSnapshot(group: ReplicaGroup, from: MemberId): void;
   post(to: MemberId, item: FrameItem): void;
 }
 
@@ -271,7 +271,7 @@ export class ReplicaGroup {
     }
   }
 
-  canHandOver(to: MemberId = noMember): boolean {
+  canTransferLeadership(to: MemberId = noMember): boolean {
     return (this.#node.followers?.transfereeOf(to) ?? noMember) !== noMember;
   }
 
@@ -323,7 +323,7 @@ export class ReplicaGroup {
    * be wrong.
    */
   receive(message: ReplicaMessage): void {
-    if (message.kind === "answer" || (this.error === null && !this.#node.lacksState)) {
+    if (message.kind === "response" || (this.error === null && !this.#node.lacksState)) {
       this.guard(() => this.state.receive?.(message));
     }
   }
@@ -596,9 +596,9 @@ export class ReplicaGroup {
   }
 
   /** Called when an installed snapshot has become durable, or could not be stored. */
-  copied(marker: SnapshotPoint, isDurable: boolean): void {
+  snapshotInstalled(marker: SnapshotPoint, isDurable: boolean): void {
     if (isDurable) {
-      this.withNode((node) => node.copied(marker));
+      this.withNode((node) => node.snapshotInstalled(marker));
     } else {
       this.withNode((node) => node.halt("a snapshot could not be stored"));
     }
@@ -669,8 +669,8 @@ export class ReplicaGroup {
       case "read":
         this.#answerReaders(action.tickets, this.error === null);
         break;
-      case "copy":
-        this.#owner.snapshotId(this, action.from);
+      case "fetchSnapshot":
+        this.#owner.requestSnapshot(this, action.from);
         break;
       case "halt":
         this.#held = [];

@@ -20,7 +20,7 @@ export interface SnapshotSource {
 
 /** Receives a snapshot alongside the current state. */
 export interface SnapshotTarget {
-  add(piece: Uint8Array): void;
+  add(chunk: Uint8Array): void;
   /**
    * Replaces the state with the complete snapshot. `onDone` is called after this returns, with whether the new state is durable.
    */

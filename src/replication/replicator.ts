@@ -69,12 +69,12 @@ export class Replicator {
   readonly #options: ReplicatorOptions;
   readonly #peers: Peers;
   readonly #snapshots: SnapshotTransfers;
-  readonly #needs: GroupDemand = new GroupDemand();
+  readonly #demand: GroupDemand = new GroupDemand();
   #journal: Journal;
   readonly #groups: Map<string, ReplicaGroup> = new Map();
-  readonly #atPeer: Map<PeerId, Set<ReplicaGroup>> = new Map();
+  readonly #groupsByPeer: Map<PeerId, Set<ReplicaGroup>> = new Map();
   readonly #peerIds: Map<MemberId, PeerId> = new Map();
-  /** Each group's peers as of the last call to `#look`. */
+  /** Each group's peers as of the last call to `#updateTracking`. */
   readonly #peersOf: Map<ReplicaGroup, readonly MemberId[]> = new Map();
   /** Groups with work to do at the end of the turn. */
   #touched: Set<ReplicaGroup> = new Set();
@@ -166,7 +166,7 @@ export class Replicator {
   }
 
   /** The index up to which the group's recovered log is compacted. A state below that index is not intact. */
-  markedIndex(name: string): number {
+  snapshotIndex(name: string): number {
     return this.#journal.found.get(name)?.saved.log.marker.index ?? 0;
   }
 
@@ -306,15 +306,15 @@ export class Replicator {
     this.#peersOf.delete(group);
     this.#snapshots.forget(group);
     this.#touched.delete(group);
-    this.#needs.forget(group);
-    for (const groups of this.#atPeer.values()) {
+    this.#demand.forget(group);
+    for (const groups of this.#groupsByPeer.values()) {
       groups.delete(group);
     }
   }
 
   /** True if no group needs ticks. */
   get isAtRest(): boolean {
-    return this.#needs.ticking.size === 0;
+    return this.#demand.ticking.size === 0;
   }
 
   // --- services for groups
@@ -353,7 +353,7 @@ export class Replicator {
     this.post(to, { kind: "message", group: group.name, from: group.id, to, message });
   }
 
-  snapshotId(group: ReplicaGroup, from: MemberId): void {
+  requestSnapshot(group: ReplicaGroup, from: MemberId): void {
     this.#receiving.add(group.name);
     this.#journal.isReceivingSnapshot = true;
     this.#snapshots.want(group, from);
@@ -369,7 +369,7 @@ export class Replicator {
   // --- peer liveness
 
   notLeadingAt(peer: PeerId): readonly NotLeading[] {
-    return this.#needs.notLeadingAmong(this.#atPeer.get(peer));
+    return this.#demand.notLeadingAmong(this.#groupsByPeer.get(peer));
   }
 
   levelOf(id: MemberId): number | null {
@@ -436,10 +436,10 @@ export class Replicator {
     return group;
   }
 
-  #notifyGroups(peer: PeerId, withNode: (group: ReplicaGroup, id: MemberId) => void): void {
-    for (const group of this.#atPeer.get(peer) ?? []) {
+  #notifyGroups(peer: PeerId, notify: (group: ReplicaGroup, id: MemberId) => void): void {
+    for (const group of this.#groupsByPeer.get(peer) ?? []) {
       for (const id of group.peers.filter((one) => peerOf(one) === peer)) {
-        withNode(group, id);
+        notify(group, id);
       }
     }
   }
@@ -458,7 +458,7 @@ export class Replicator {
   #frame(from: PeerId, bytes: Uint8Array): void {
     this.#peers.markActive(from);
     for (const item of this.#decode(bytes)) {
-      if (item.kind === "beat") {
+      if (item.kind === "heartbeat") {
         this.#peers.takeHeartbeat(from, item);
         for (const { group, from: id, term } of item.notLeading) {
           this.#groups.get(group)?.withNode((node) => node.notLeading(id, term));
@@ -471,9 +471,9 @@ export class Replicator {
       }
       if (item.kind === "message") {
         group.receiveMessage(item.from, item.message);
-      } else if (item.kind === "askPiece") {
+      } else if (item.kind === "chunkRequest") {
         group.guard(() => this.#snapshots.give(group, item));
-      } else if (item.kind === "piece") {
+      } else if (item.kind === "chunk") {
         group.guard(() => this.#snapshots.take(group, item));
       } else if ("id" in item) {
         group.hurry();
@@ -487,7 +487,7 @@ export class Replicator {
   #tick(): void {
     this.#ticks++;
     this.#peers.tick(this.#options.storage.clock.monotonicMillis());
-    for (const group of this.#needs.ticking) {
+    for (const group of this.#demand.ticking) {
       group.tick();
     }
     this.#snapshots.tick();
@@ -495,7 +495,7 @@ export class Replicator {
       this.#trim();
     }
     if (this.#ticks % purgeTicks === 0) {
-      const purged = [...this.#needs.untrimmed].filter((group) => group.continuePurge(purgeTicks));
+      const purged = [...this.#demand.untrimmed].filter((group) => group.continuePurge(purgeTicks));
       this.#isRewriteDue ||= purged.length > 0;
       this.#rewriteIfDue();
     }
@@ -516,12 +516,12 @@ export class Replicator {
     this.#journal.rest();
     const isRare = this.#ticks % rareTicks === 0;
     let busy = 1;
-    for (const group of this.#needs.untrimmed) {
+    for (const group of this.#demand.untrimmed) {
       busy += group.isIdle ? 0 : 1;
     }
-    for (const group of this.#needs.untrimmed) {
+    for (const group of this.#demand.untrimmed) {
       if ((isRare || !group.isIdle) && !group.trim(trimTicks, busy)) {
-        this.#needs.untrimmed.delete(group);
+        this.#demand.untrimmed.delete(group);
       }
     }
   }
@@ -559,7 +559,7 @@ export class Replicator {
       this.#touched = new Set();
       for (const group of touched) {
         group.work(isWriting);
-        this.#look(group);
+        this.#updateTracking(group);
       }
     }
     if (this.#touched.size === 0) {
@@ -572,11 +572,11 @@ export class Replicator {
   }
 
   #watchLingering(): void {
-    if (this.#lingerTimer === null && this.#needs.lingering.size > 0 && !this.#isStopped) {
+    if (this.#lingerTimer === null && this.#demand.lingering.size > 0 && !this.#isStopped) {
       this.#lingerTimer = this.#options.storage.timers.after(lingerMillis, () => {
         this.#lingerTimer = null;
         const nowMillis = this.monotonicMillis;
-        for (const group of this.#needs.lingering) {
+        for (const group of this.#demand.lingering) {
           if (group.linger.expire(nowMillis)) {
             this.touch(group);
           }
@@ -599,24 +599,24 @@ export class Replicator {
   }
 
   /** Updates the periodic work and the peers that are tracked for a group. */
-  #look(group: ReplicaGroup): void {
+  #updateTracking(group: ReplicaGroup): void {
     const { peers } = group;
     if (this.#groups.get(group.name) !== group) {
       return;
     }
-    this.#needs.look(group);
+    this.#demand.update(group);
     if (this.#peersOf.get(group) !== peers) {
       this.#peersOf.set(group, peers);
       for (const id of peers) {
-        this.#meet(group, id);
+        this.#trackMember(group, id);
       }
     }
   }
 
-  #meet(group: ReplicaGroup, id: MemberId): void {
+  #trackMember(group: ReplicaGroup, id: MemberId): void {
     const peer = peerOf(id);
-    const known = this.#atPeer.get(peer) ?? new Set();
-    this.#atPeer.set(peer, known.add(group));
+    const known = this.#groupsByPeer.get(peer) ?? new Set();
+    this.#groupsByPeer.set(peer, known.add(group));
     this.#peers.know(peer);
     // A member that rejoins the group may have been marked as silent when it left.
     if (this.#peers.isSilent(peer)) {
@@ -628,11 +628,11 @@ export class Replicator {
 
   #onDurable(ticket: number): void {
     // The journal is now writing the entries that were held back, so they can be sent.
-    for (const group of this.#needs.held) {
+    for (const group of this.#demand.held) {
       group.release();
       this.touch(group);
     }
-    this.#needs.held.clear();
+    this.#demand.held.clear();
     const later = this.#unstored.findIndex((one) => one.ticket > ticket);
     for (const { done } of this.#unstored.splice(0, later < 0 ? Infinity : later)) {
       done();

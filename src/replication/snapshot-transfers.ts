@@ -3,7 +3,7 @@
 import type { IntegerSource } from "../base/ids.ts";
 import type { SnapshotPoint } from "../raft/entry.ts";
 import type { MemberId } from "../raft/members.ts";
-import type { Address, ChunkRequest, FrameItem, Piece } from "./frame.ts";
+import type { Address, ChunkRequest, FrameItem, SnapshotChunk } from "./frame.ts";
 import type { ReplicaGroup } from "./replica-group.ts";
 import type { ReplicatedState, SnapshotSource, SnapshotTarget } from "./replicated-state.ts";
 
@@ -11,8 +11,8 @@ import type { ReplicatedState, SnapshotSource, SnapshotTarget } from "./replicat
 const maxIncoming = 2;
 const maxOutgoing = 4;
 
-/** A missing chunk is requested again every `askAgainTicks`, and the transfer is abandoned after `incomingTimeoutTicks`. */
-const askAgainTicks = 10;
+/** A missing chunk is requested again every `retryTicks`, and the transfer is abandoned after `incomingTimeoutTicks`. */
+const retryTicks = 10;
 const incomingTimeoutTicks = 50;
 
 /** An outgoing transfer is closed after this long without a request. */
@@ -24,8 +24,8 @@ const noBytes: Uint8Array = new Uint8Array(0);
 export class SnapshotTransfers {
   readonly #draw: IntegerSource;
   readonly #send: (item: FrameItem & { readonly to: MemberId }) => void;
-  readonly #taken: Map<ReplicaGroup, IncomingSnapshot> = new Map();
-  readonly #given: Map<string, OutgoingSnapshot> = new Map();
+  readonly #incoming: Map<ReplicaGroup, IncomingSnapshot> = new Map();
+  readonly #outgoing: Map<string, OutgoingSnapshot> = new Map();
 
   constructor(draw: IntegerSource, send: (item: FrameItem & { readonly to: MemberId }) => void) {
     this.#draw = draw;
@@ -33,74 +33,75 @@ export class SnapshotTransfers {
   }
 
   want(group: ReplicaGroup, from: MemberId): void {
-    if (!this.#taken.has(group) && this.#taken.size < maxIncoming) {
+    if (!this.#incoming.has(group) && this.#incoming.size < maxIncoming) {
       const address = { group: group.name, from: group.id, to: from };
       const snapshot = this.#draw.below(2 ** 32);
-      this.#taken.set(group, new IncomingSnapshot(address, snapshot, group.state, this.#send));
+      this.#incoming.set(group, new IncomingSnapshot(address, snapshot, group.state, this.#send));
     }
   }
 
-  give(group: ReplicaGroup, ask: ChunkRequest): void {
-    const name = `${ask.from} ${ask.snapshotId}`;
-    const answer = (this.#given.get(name) ?? this.#open(group, ask, name))?.answer(ask) ?? null;
+  give(group: ReplicaGroup, request: ChunkRequest): void {
+    const name = `${request.from} ${request.snapshotId}`;
+    const answer =
+      (this.#outgoing.get(name) ?? this.#open(group, request, name))?.answer(request) ?? null;
     if (answer !== null) {
       this.#send(answer);
     }
   }
 
-  take(group: ReplicaGroup, piece: Piece): void {
-    const snapshot = this.#taken.get(group);
-    const target = snapshot?.take(piece, ({ index }) => index <= group.applied) ?? null;
+  take(group: ReplicaGroup, chunk: SnapshotChunk): void {
+    const snapshot = this.#incoming.get(group);
+    const target = snapshot?.take(chunk, ({ index }) => index <= group.applied) ?? null;
     if (snapshot?.isOver) {
-      this.#taken.delete(group);
+      this.#incoming.delete(group);
     }
     if (target !== null) {
-      group.replaced(piece.marker);
-      target.finish((isDurable) => group.copied(piece.marker, isDurable));
+      group.replaced(chunk.marker);
+      target.finish((isDurable) => group.snapshotInstalled(chunk.marker, isDurable));
     }
   }
 
   /** Abandons the incoming snapshot of a replica that was removed or is restarting. */
   forget(group: ReplicaGroup): void {
-    this.#taken.get(group)?.abandon();
-    this.#taken.delete(group);
+    this.#incoming.get(group)?.abandon();
+    this.#incoming.delete(group);
   }
 
   tick(): void {
-    for (const [group, snapshot] of this.#taken) {
+    for (const [group, snapshot] of this.#incoming) {
       snapshot.tick();
       if (snapshot.isOver) {
-        this.#taken.delete(group);
+        this.#incoming.delete(group);
       }
     }
-    for (const [name, snapshot] of this.#given) {
+    for (const [name, snapshot] of this.#outgoing) {
       snapshot.tick();
       if (snapshot.isOver) {
-        this.#given.delete(name);
+        this.#outgoing.delete(name);
       }
     }
   }
 
   close(): void {
-    for (const snapshot of [...this.#taken.values()]) {
+    for (const snapshot of [...this.#incoming.values()]) {
       snapshot.abandon();
     }
-    for (const snapshot of [...this.#given.values()]) {
+    for (const snapshot of [...this.#outgoing.values()]) {
       snapshot.close();
     }
   }
 
-  #open(group: ReplicaGroup, ask: ChunkRequest, name: string): OutgoingSnapshot | null {
+  #open(group: ReplicaGroup, request: ChunkRequest, name: string): OutgoingSnapshot | null {
     const marker = group.markerNow();
-    if (ask.piece !== 0 || marker === null || this.#given.size >= maxOutgoing) {
+    if (request.chunk !== 0 || marker === null || this.#outgoing.size >= maxOutgoing) {
       return null;
     }
     const source = group.state.openSnapshot();
     if (source === null) {
       return null;
     }
-    const snapshot = new OutgoingSnapshot(ask.snapshotId, marker, source);
-    this.#given.set(name, snapshot);
+    const snapshot = new OutgoingSnapshot(request.snapshotId, marker, source);
+    this.#outgoing.set(name, snapshot);
     return snapshot;
   }
 }
@@ -110,10 +111,10 @@ class IncomingSnapshot {
   readonly #address: Address;
   readonly #snapshot: number;
   readonly #state: ReplicatedState;
-  readonly #send: (ask: ChunkRequest) => void;
+  readonly #send: (request: ChunkRequest) => void;
   #target: SnapshotTarget | null = null;
   #marker: SnapshotPoint | null = null;
-  #piece = 0;
+  #chunk = 0;
   #ticks = 0;
   isOver = false;
 
@@ -121,21 +122,21 @@ class IncomingSnapshot {
     address: Address,
     snapshot: number,
     state: ReplicatedState,
-    send: (ask: ChunkRequest) => void,
+    send: (request: ChunkRequest) => void,
   ) {
     this.#address = address;
     this.#snapshot = snapshot;
     this.#state = state;
     this.#send = send;
-    this.#ask();
+    this.#requestChunk();
   }
 
   tick(): void {
     this.#ticks++;
     if (this.#ticks >= incomingTimeoutTicks) {
       this.abandon();
-    } else if (this.#ticks % askAgainTicks === 0) {
-      this.#ask();
+    } else if (this.#ticks % retryTicks === 0) {
+      this.#requestChunk();
     }
   }
 
@@ -143,24 +144,24 @@ class IncomingSnapshot {
    * Adds a chunk, and returns the target once the snapshot is complete. `isOld` tells whether the local state has overtaken the
    * snapshot.
    */
-  take(piece: Piece, isOld: (marker: SnapshotPoint) => boolean): SnapshotTarget | null {
-    const isNext = piece.snapshotId === this.#snapshot && piece.piece === this.#piece;
+  take(chunk: SnapshotChunk, isOld: (marker: SnapshotPoint) => boolean): SnapshotTarget | null {
+    const isNext = chunk.snapshotId === this.#snapshot && chunk.chunk === this.#chunk;
     if (this.isOver || !isNext) {
       return null;
     }
-    if (isOld(piece.marker) || (this.#marker?.index ?? piece.marker.index) !== piece.marker.index) {
+    if (isOld(chunk.marker) || (this.#marker?.index ?? chunk.marker.index) !== chunk.marker.index) {
       this.abandon();
       return null;
     }
-    this.#marker = piece.marker;
-    this.#target ??= this.#state.receiveSnapshot(piece.marker.index);
-    if (piece.bytes.length > 0) {
-      this.#target.add(piece.bytes.slice());
+    this.#marker = chunk.marker;
+    this.#target ??= this.#state.receiveSnapshot(chunk.marker.index);
+    if (chunk.bytes.length > 0) {
+      this.#target.add(chunk.bytes.slice());
     }
-    this.#piece++;
+    this.#chunk++;
     this.#ticks = 0;
-    if (!piece.isLast) {
-      this.#ask();
+    if (!chunk.isLast) {
+      this.#requestChunk();
       return null;
     }
     this.isOver = true;
@@ -174,12 +175,12 @@ class IncomingSnapshot {
     }
   }
 
-  #ask(): void {
+  #requestChunk(): void {
     this.#send({
-      kind: "askPiece",
+      kind: "chunkRequest",
       ...this.#address,
       snapshotId: this.#snapshot,
-      piece: this.#piece,
+      chunk: this.#chunk,
     });
   }
 }
@@ -189,7 +190,7 @@ export class OutgoingSnapshot {
   readonly snapshotId: number;
   readonly #marker: SnapshotPoint;
   readonly #source: SnapshotSource;
-  #piece = -1;
+  #chunk = -1;
   #bytes: Uint8Array | null = null;
   #ticks = 0;
   isOver = false;
@@ -200,25 +201,25 @@ export class OutgoingSnapshot {
     this.#source = source;
   }
 
-  answer({ group, from, to, piece }: ChunkRequest): Piece | null {
+  answer({ group, from, to, chunk }: ChunkRequest): SnapshotChunk | null {
     this.#ticks = 0;
-    if (piece === this.#piece + 1) {
-      this.#piece = piece;
+    if (chunk === this.#chunk + 1) {
+      this.#chunk = chunk;
       this.#bytes = this.#source.next();
       if (this.#source.isBroken === true) {
         // The receiver times out and requests a new snapshot.
         this.close();
       }
     }
-    return piece !== this.#piece || this.isOver
+    return chunk !== this.#chunk || this.isOver
       ? null
       : {
-          kind: "piece",
+          kind: "chunk",
           group,
           from: to,
           to: from,
           snapshotId: this.snapshotId,
-          piece,
+          chunk,
           isLast: this.#bytes === null,
           marker: this.#marker,
           bytes: this.#bytes ?? noBytes,
@@ -227,7 +228,7 @@ export class OutgoingSnapshot {
 
   tick(): void {
     this.#ticks++;
-    const isSent = this.#bytes === null && this.#piece >= 0;
+    const isSent = this.#bytes === null && this.#chunk >= 0;
     if (this.#ticks >= (isSent ? sentTicks : outgoingTimeoutTicks)) {
       this.close();
     }

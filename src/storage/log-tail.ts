@@ -9,7 +9,7 @@ import type { SegmentList } from "./segment/segment-list.ts";
 /** A segment number and a byte offset in that segment. */
 export interface LogPosition {
   readonly segment: number;
-  readonly place: number;
+  readonly offset: number;
 }
 
 export interface RewrittenTail extends LogPosition {
@@ -34,9 +34,9 @@ export function rewriteTail(
   const durable = found === null || isBefore(found, known) ? known : found;
   const paths: string[] = [];
   for (const { number, path, end } of list.segments) {
-    const { place } = durable;
+    const { offset } = durable;
     // The header is written with the first record, so it may be unsynced too.
-    const from = number === durable.segment && place > headerBytes ? place : 0;
+    const from = number === durable.segment && offset > headerBytes ? offset : 0;
     if (number >= durable.segment && from < end) {
       deps.rewriting.rewrite(path, from, end);
       paths.push(path);
@@ -67,11 +67,11 @@ export function markAt(bytes: Uint8Array, view: DataView, at: number): LogPositi
   return bytes[at + fieldOffset.kind] === recordKind.mark
     ? {
         segment: readUint64(view, at + fieldOffset.sequence),
-        place: readUint64(view, at + fieldOffset.timeMicros),
+        offset: readUint64(view, at + fieldOffset.timeMicros),
       }
     : null;
 }
 
 export function isBefore(one: LogPosition, other: LogPosition): boolean {
-  return one.segment === other.segment ? one.place < other.place : one.segment < other.segment;
+  return one.segment === other.segment ? one.offset < other.offset : one.segment < other.segment;
 }

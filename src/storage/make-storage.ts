@@ -47,7 +47,7 @@ const maxSyncs = 256;
 const shareOfFiles = 1 / 4;
 const shareOfSyncs = 1 / 8;
 /** Descriptors reserved in addition to one per sync: for a write, a read and the most recently used file. */
-const besideSyncs = 3;
+const extraDescriptors = 3;
 /** The default interval at which data that was acknowledged without a sync is synced. */
 const relaxedSyncMillis = 1000;
 
@@ -86,7 +86,7 @@ export function makeStorage(options: StorageOptions): LogDeps {
   const syncs = shareOf(maxOpenFiles, shareOfSyncs, options.maxConcurrentIo || maxSyncs);
   const gate = new SyncGate(clock, syncs);
   const maxFiles = shareOf(maxOpenFiles, shareOfFiles, maxCachedFiles);
-  const files = new OpenFiles(disk, maxFiles, syncs + besideSyncs);
+  const files = new OpenFiles(disk, maxFiles, syncs + extraDescriptors);
   return {
     disk,
     clock,

@@ -40,7 +40,7 @@ export class SmallFiles {
   /** Entries whose files are synced, so that the next journal can omit them. */
   readonly #settled: Set<Entry> = new Set();
   /** The ticket of the journal snapshot that omits the settled entries. */
-  #leavingWith = Number.POSITIVE_INFINITY;
+  #settledTicket = Number.POSITIVE_INFINITY;
   readonly #waiting: TicketQueue<Waiting> = new TicketQueue();
   #isFlushDue = false;
   #settling: PromiseWithResolvers<void> | null = null;
@@ -116,7 +116,7 @@ export class SmallFiles {
     const { disk, log } = this.#deps;
     const paths = [0, 1].map((turn) => journalPath(this.#directory, journalName, turn));
     const there = paths.filter((path) => disk.exists(path));
-    if (journal.failure !== null || there.length === 0 || this.#isAnyToGo()) {
+    if (journal.failure !== null || there.length === 0 || this.#hasUnfinishedDeletion()) {
       return;
     }
     const failure = failureOf(() => {
@@ -130,7 +130,7 @@ export class SmallFiles {
     }
   }
 
-  #isAnyToGo(): boolean {
+  #hasUnfinishedDeletion(): boolean {
     const { disk } = this.#deps;
     return [...this.#gone].some((path) => disk.isDirectory(`${this.#directory}/${path}`));
   }
@@ -189,8 +189,8 @@ export class SmallFiles {
 
   #onDurable(): void {
     const { durable } = this.#journal;
-    if (durable >= this.#leavingWith) {
-      this.#leavingWith = Number.POSITIVE_INFINITY;
+    if (durable >= this.#settledTicket) {
+      this.#settledTicket = Number.POSITIVE_INFINITY;
       for (const entry of this.#settled) {
         this.#drop(entry);
       }
@@ -285,7 +285,7 @@ export class SmallFiles {
     if (entry === undefined || this.#isClosed) {
       this.#settling?.resolve();
       this.#journal.replace(encoded(this.#kept()));
-      this.#leavingWith = this.#journal.written;
+      this.#settledTicket = this.#journal.written;
       this.#flushSoon();
       return;
     }

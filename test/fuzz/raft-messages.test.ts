@@ -33,16 +33,16 @@ class AnyMessage {
   next(): Message {
     const random = this.#random;
     const term = random.below(6);
-    const place = { lastIndex: random.below(9), lastTerm: random.below(4) };
+    const position = { lastIndex: random.below(9), lastTerm: random.below(4) };
     const isGranted = random.isOne(2);
     const previousIndex = random.below(9);
     const previousTerm = random.below(term + 1);
     const [committed, round] = [random.below(9), random.below(9)];
     const hint = { hintIndex: random.below(9), hintTerm: random.below(4) };
     return random.pick<() => Message>([
-      () => ({ kind: "askPreVote", term, ...place }),
+      () => ({ kind: "askPreVote", term, ...position }),
       () => ({ kind: "preVote", term, isGranted }),
-      () => ({ kind: "askVote", term, ...place, isWanted: isGranted }),
+      () => ({ kind: "askVote", term, ...position, isWanted: isGranted }),
       () => ({ kind: "vote", term, isGranted }),
       () => ({
         kind: "append",
@@ -63,7 +63,7 @@ class AnyMessage {
         round,
       }),
       () => ({
-        kind: "takeCopy",
+        kind: "installSnapshot",
         term,
         marker: { index: previousIndex, term: previousTerm, members: this.#members() },
       }),

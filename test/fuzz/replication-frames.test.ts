@@ -19,18 +19,18 @@ const other = "other-1" as MemberId;
 
 function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
   const address = { group: "one", from: other, to };
-  const [snapshot, piece] = [random.below(3), random.below(3)];
+  const [snapshot, chunk] = [random.below(3), random.below(3)];
   const members = { voters: [other, to], leaving: [], learners: [] };
   const marker = { index: random.below(9), term: random.below(4), members };
   const term = random.below(9);
   return random.pick<FrameItem>([
     {
-      kind: "beat",
+      kind: "heartbeat",
       incarnation: random.below(3),
       level: random.below(3),
       notLeading: [{ group: "one", from: other, term }],
     },
-    { kind: "message", ...address, message: { kind: "takeCopy", term, marker } },
+    { kind: "message", ...address, message: { kind: "installSnapshot", term, marker } },
     { kind: "message", ...address, message: { kind: "takeOver", term } },
     {
       kind: "message",
@@ -38,13 +38,13 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
       message: { kind: "askVote", term, lastIndex: term, lastTerm: term, isWanted: true },
     },
     { kind: "askReadIndex", ...address, id: snapshot, term, index: 0 },
-    { kind: "readIndex", ...address, id: snapshot, term, index: piece },
-    { kind: "askPiece", ...address, snapshotId: snapshot, piece },
+    { kind: "readIndex", ...address, id: snapshot, term, index: chunk },
+    { kind: "chunkRequest", ...address, snapshotId: snapshot, chunk },
     {
-      kind: "piece",
+      kind: "chunk",
       ...address,
       snapshotId: snapshot,
-      piece,
+      chunk,
       isLast: false,
       marker,
       bytes: random.bytes(random.below(20)),

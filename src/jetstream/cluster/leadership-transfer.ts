@@ -27,8 +27,8 @@ export class LeadershipTransfer {
   /** Prefers `to`. Returns false if no other member can lead. */
   begin({ replicated, local: { stream } }: LocalReplica, to?: ReplicaId): boolean {
     const { group } = replicated;
-    const transferee = to !== undefined && group?.canHandOver(to) ? to : undefined;
-    if (group === null || stream === null || !group.canHandOver(transferee)) {
+    const transferee = to !== undefined && group?.canTransferLeadership(to) ? to : undefined;
+    if (group === null || stream === null || !group.canTransferLeadership(transferee)) {
       return false;
     }
     stream.ingest.listenHere(stream.accountClient);

@@ -120,7 +120,7 @@ export class RequestRouting {
   #leaderOf(group: ReplicaGroup | null, isLate: boolean): Destination {
     if (group?.isServed && group.leader === group.id) {
       // What is proposed during a leadership transfer may be lost, so the request waits for the next leader.
-      const isTransferring = group.refusal === "handingOver";
+      const isTransferring = group.refusal === "transferring";
       return isTransferring
         ? { kind: "wait" }
         : { kind: "here", epoch: `${group.name} ${group.term}` };

@@ -30,7 +30,7 @@ export interface PlannedStream {
   readonly consumers: readonly EncodedConsumer[];
 }
 
-interface Copy<T> {
+interface Replica<T> {
   readonly server: ServerInventory;
   readonly held: T;
 }
@@ -63,8 +63,8 @@ export function planCluster(
     const report = reportOn(streamLabel({ account, name: readableText(name) }), onProblem);
     const assignment = assigned.get(key);
     const knownTo: KnownTo = (server) => known.get(server)?.get(key);
-    const copies = assignedAmong(replicas.get(key) ?? [], assignment, knownTo);
-    const best = mostAdvanced(copies, plan.length);
+    const candidates = assignedAmong(replicas.get(key) ?? [], assignment, knownTo);
+    const best = mostAdvanced(candidates, plan.length);
     if (assignment !== undefined && isInMemory(assignment)) {
       plan.push({ ...assignment, server: null, consumers: consumersOf([], assignment, knownTo) });
     } else if (best === undefined) {
@@ -75,8 +75,8 @@ export function planCluster(
         "the cluster had deleted it, so the files that were left of it are not imported",
       );
     } else {
-      if (copies.some(({ held }) => compareReplicas(held, best.held) !== 0)) {
-        const each = copies.map(
+      if (candidates.some(({ held }) => compareReplicas(held, best.held) !== 0)) {
+        const each = candidates.map(
           ({ server, held }) =>
             `${server.serverName} has ${held.messages} messages up to sequence ${held.lastSequence}`,
         );
@@ -91,7 +91,7 @@ export function planCluster(
         name,
         description,
         server: best.server,
-        consumers: consumersOf(copies, assignment, knownTo),
+        consumers: consumersOf(candidates, assignment, knownTo),
       });
     }
   }
@@ -104,11 +104,11 @@ export function planCluster(
  * creation time when a create request is repeated.
  */
 function assignedAmong<T>(
-  copies: readonly Copy<T>[],
+  candidates: readonly Replica<T>[],
   assignment: Assigned | undefined,
   knownTo: KnownTo<Assigned>,
-): readonly Copy<T>[] {
-  const members = preferred(copies, ({ server }) => assignment?.peers.includes(server.peer));
+): readonly Replica<T>[] {
+  const members = preferred(candidates, ({ server }) => assignment?.peers.includes(server.peer));
   return preferred(members, ({ server }) => {
     const own = knownTo(server);
     return own === undefined || own.created === assignment?.created;
@@ -125,10 +125,10 @@ function preferred<T>(
 
 /** `turn` spreads the streams over the servers when their replicas are equal. */
 function mostAdvanced(
-  copies: readonly Copy<HeldStream>[],
+  candidates: readonly Replica<HeldStream>[],
   turn: number,
-): Copy<HeldStream> | undefined {
-  const sorted = copies.toSorted((one, other) => compareReplicas(one.held, other.held));
+): Replica<HeldStream> | undefined {
+  const sorted = candidates.toSorted((one, other) => compareReplicas(one.held, other.held));
   const equal = sorted.filter(({ held }) => compareReplicas(held, sorted[0]?.held ?? held) === 0);
   return equal[turn % equal.length];
 }
@@ -145,8 +145,8 @@ function compareReplicas(one: HeldStream, other: HeldStream): number {
 
 /** The Raft index comes first, because a reset moves a consumer back. */
 function compareConsumers(
-  { held: one }: Copy<HeldConsumer>,
-  { held: other }: Copy<HeldConsumer>,
+  { held: one }: Replica<HeldConsumer>,
+  { held: other }: Replica<HeldConsumer>,
 ): number {
   return (
     other.logIndex - one.logIndex ||
@@ -158,11 +158,11 @@ function compareConsumers(
 
 /** A consumer may have fewer replicas than its stream, so its state may come from another server than the messages. */
 function consumersOf(
-  copies: readonly Copy<HeldStream>[],
+  candidates: readonly Replica<HeldStream>[],
   stream: AssignedStream | undefined,
   knownTo: KnownTo,
 ): readonly EncodedConsumer[] {
-  const all = copies.flatMap(({ server, held }) =>
+  const all = candidates.flatMap(({ server, held }) =>
     held.consumers.map((one) => ({ server, held: one })),
   );
   const byName = Map.groupBy(all.sort(compareConsumers), ({ held }) => held.name);
@@ -170,7 +170,7 @@ function consumersOf(
     return [...byName.values()].flatMap(([best]) => best?.held ?? []);
   }
   const known = new Map(
-    copies.map(({ server }) => [
+    candidates.map(({ server }) => [
       server,
       new Map(knownTo(server)?.consumers.map((one) => [one.name, one])),
     ]),

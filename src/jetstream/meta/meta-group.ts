@@ -366,7 +366,7 @@ export class MetaGroup {
       return saved;
     }
     const { durableIndex } = new MetaReplica(storage, `${directory}/${group}`, listener, sealer);
-    if (durableIndex >= replicator.markedIndex(group)) {
+    if (durableIndex >= replicator.snapshotIndex(group)) {
       return saved;
     }
     storage.log.error(
@@ -396,7 +396,7 @@ export class MetaGroup {
     this.#isNewMember = this.#bootstrap.group === "" && !replicator.names.includes(name);
     this.#hasAskedForVote = false;
     const replica = new MetaReplica(storage, `${directory}/${name}`, listener, sealer);
-    const isIntact = replica.durableIndex >= replicator.markedIndex(name);
+    const isIntact = replica.durableIndex >= replicator.snapshotIndex(name);
     const resumed = isFirst ? "unknown" : replicator.resume(name, replica, isIntact);
     this.#replica = replica;
     const group =

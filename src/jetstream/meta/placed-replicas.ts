@@ -263,7 +263,7 @@ export class PlacedReplicas {
     if (opened === null) {
       return null;
     }
-    const isIntact = opened.durableIndex >= replicator.markedIndex(name);
+    const isIntact = opened.durableIndex >= replicator.snapshotIndex(name);
     const group = isKnown
       ? replicator.resume(name, opened, isIntact)
       : this.#create(assignment, opened);

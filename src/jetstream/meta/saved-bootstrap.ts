@@ -41,7 +41,7 @@ export function savedBootstrap(
   }
   // A group with entries has had a leader, so its bootstrap is complete.
   const group = groups.find(
-    (name) => replicator.markedIndex(name) > 0 || replicator.entriesOf(name).length > 0,
+    (name) => replicator.snapshotIndex(name) > 0 || replicator.entriesOf(name).length > 0,
   );
   return { ...notBootstrapped, group: group ?? "" };
 }

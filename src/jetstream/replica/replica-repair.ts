@@ -39,7 +39,7 @@ export class ReplicaRepair {
       peers: () => replica.group?.peers ?? [],
       send: (to, message) => {
         const isReply = message.kind === "fetched" || message.kind === "compared";
-        replica.group?.sendToReplica(isReply ? "answer" : "question", to, encodeRepair(message));
+        replica.group?.sendToReplica(isReply ? "response" : "request", to, encodeRepair(message));
       },
       drop: (sequence) => {
         const entry = { kind: "remove", sequence, erases: false, isAcknowledged: false } as const;
@@ -107,11 +107,11 @@ export class ReplicaRepair {
   }
 
   #receiveLegacy({ kind, from, bytes }: ReplicaMessage): void {
-    if (kind === "question") {
-      this.#sendLegacy("answer", from, this.#lost.answerLegacy(bytes));
+    if (kind === "request") {
+      this.#sendLegacy("response", from, this.#lost.answerLegacy(bytes));
     } else {
       this.#comparison.take(from, null);
-      this.#sendLegacy("question", from, this.#lost.takeLegacy(from, bytes));
+      this.#sendLegacy("request", from, this.#lost.takeLegacy(from, bytes));
     }
   }
 

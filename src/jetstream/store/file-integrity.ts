@@ -305,7 +305,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       const entry = table.find(next);
       const below = entry + 1 < table.count ? Math.min(end, table.firstOf(entry + 1)) : end;
       // A block without a position has not been written yet.
-      const block = table.placeOf(entry) < 0 ? null : list.reader.fromDisk(segment, entry);
+      const block = table.offsetOf(entry) < 0 ? null : list.reader.fromDisk(segment, entry);
       for (; next < below; next = this.nextPresent(next + 1)) {
         if (messageAt(block, next) < 0 && !segment.restored?.has(next)) {
           this.#rescue(segment, segment.blocks.get(entry) ?? null, next);

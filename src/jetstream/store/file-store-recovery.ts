@@ -53,7 +53,7 @@ export interface RecoveredFileStore {
   /** The number of bytes that were scanned, which count towards the next checkpoint. */
   readonly recoveredBytes: number;
   /** Messages that reappeared because their tombstones were damaged. They must be removed again. */
-  readonly risen: readonly number[];
+  readonly reappeared: readonly number[];
   /** The checkpoint describes more than the log contains. It must be deleted before the log grows past that point again. */
   readonly isCheckpointStale: boolean;
   /** Damage was found, or the log is shorter than its checkpoint says. */
@@ -100,8 +100,8 @@ function recoverFileStore(context: FileStoreContext, store: IndexedStore): Recov
   return { ...recovered, isCheckpointStale, hasDamage };
 }
 
-function isAhead({ segment, place }: LogCheckpoint, { last }: SegmentList): boolean {
-  const isInLast = last?.lastNumber === segment && last.end < place;
+function isAhead({ segment, offset }: LogCheckpoint, { last }: SegmentList): boolean {
+  const isInLast = last?.lastNumber === segment && last.end < offset;
   return last === undefined || last.lastNumber < segment || isInLast;
 }
 
@@ -115,8 +115,8 @@ function keepLost({ sequences }: LostMessages, recovery: LogRecovery, lost: Lost
 }
 
 /** True if the log, which may have been truncated at `end`, still contains everything that the checkpoint covers. */
-function isWithin({ segment, place }: LogCheckpoint, end: LogPosition | null): boolean {
-  return end === null || !isBefore(end, { segment, place });
+function isWithin({ segment, offset }: LogCheckpoint, end: LogPosition | null): boolean {
+  return end === null || !isBefore(end, { segment, offset });
 }
 
 function readKnown(context: FileStoreContext, store: IndexedStore): Known | null {
@@ -140,7 +140,7 @@ function recoveryOf(
     directory,
     sealer,
     checkpoint,
-    openTag: messageTag.batchGoesOn,
+    openTag: messageTag.batchContinues,
     firstSequence: Math.max(1, context.firstSequence),
     isRelaxed,
     kept: lost.kept,
@@ -161,7 +161,7 @@ function finish(
   const replay = new Replay(index, context.cost);
   index.skipTo(recovery.replay(replay));
   const { missing } = replay;
-  const risen = expected === null ? [] : compare(expected, index, recovery, missing, lost);
+  const reappeared = expected === null ? [] : compare(expected, index, recovery, missing, lost);
   missing.eachRun((first, last) => {
     lost.add(first, last);
     return true;
@@ -176,7 +176,7 @@ function finish(
     wasPurged: recovery.removedBelow > 0,
     tail: recovery.tail,
     recoveredBytes: recovery.walkedBytes,
-    risen,
+    reappeared,
     isCheckpointStale: false,
     hasDamage: recovery.damagedBytes > 0 || missing.size > 0,
     isFirstTimeKnown: true,
@@ -195,7 +195,7 @@ function nothingRecovered(context: FileStoreContext, store: IndexedStore): Recov
     wasPurged: false,
     tail: null,
     recoveredBytes: 0,
-    risen: [],
+    reappeared: [],
     isCheckpointStale: false,
     hasDamage: false,
     isFirstTimeKnown: true,
@@ -327,15 +327,15 @@ function compare(
       missing.add(at);
     }
   }
-  const risen: number[] = [];
+  const reappeared: number[] = [];
   const end = Math.min(lastSequence, walked);
   for (at = index.nextPresent(0); at <= end; at = index.nextPresent(at + 1)) {
     if (!expected.isPresent(at) && !lost.kept.has(at)) {
-      risen.push(at);
+      reappeared.push(at);
     }
   }
   index.skipTo(lastSequence + 1);
-  return risen;
+  return reappeared;
 }
 
 function logDamage(context: FileStoreContext, { all }: LostList, damagedBytes: number): void {

@@ -120,7 +120,7 @@ export class FileStore implements MessageStore {
       this.#readFirstTime();
     }
     const replayed = attemptRead(() => {
-      for (const sequence of recovered.risen) {
+      for (const sequence of recovered.reappeared) {
         this.remove(sequence, false);
       }
     });

@@ -8,12 +8,12 @@ import { directoryName, nameOfDirectory } from "../../storage/asset-names.ts";
 import { keyName, readKeyFile, writeKeyCopy } from "../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../storage/crypto/sealing.ts";
 import {
-  asideEnding,
   type OnReplaced,
   readWhole,
   replaceFileNow,
+  temporarySuffix,
 } from "../../storage/file/atomic-file.ts";
-import { beginAfter, endAfter } from "../../storage/file/clean-end.ts";
+import { checkCleanShutdown, markCleanShutdown } from "../../storage/file/clean-end.ts";
 import { DirectoryRemoval } from "../../storage/file/directory-removal.ts";
 import { JournalFile } from "../../storage/file/journal-file.ts";
 import { journalPath } from "../../storage/file/journal-format.ts";
@@ -103,7 +103,7 @@ class FileStores implements Stores {
         `JetStream: the file system of ${directory} does not support locks: make sure that no other server uses this directory`,
       );
     }
-    beginAfter(this.#deps.assets, disk, directory, lockName);
+    checkCleanShutdown(this.#deps.assets, disk, directory, lockName);
     this.#redo = new RedoLog(this.#deps, directory);
     this.#deps.group.redo = this.#redo;
     const { scrubRate = 0 } = options;
@@ -277,7 +277,7 @@ class FileStores implements Stores {
     this.#deps.group.close();
     this.#deps.files.closeAll();
     this.#deps.cache.buffers.settle();
-    endAfter(this.#deps.assets, this.#options.disk, this.#options.directory);
+    markCleanShutdown(this.#deps.assets, this.#options.disk, this.#options.directory);
     this.#lock[Symbol.dispose]();
   }
 
@@ -491,9 +491,9 @@ class FileStores implements Stores {
     }
     const names = disk.list(directory);
     const isEmpty = names.every((entry) => entry.startsWith(keyName) || entry === replicaName);
-    const isRestoring = names.includes(`${descriptionName}${asideEnding}`);
+    const isInProgress = names.includes(`${descriptionName}${temporarySuffix}`);
     const hasMore = names.includes(consumersDirectory) || names.includes(messagesDirectory);
-    return (isRestoring || isEmpty) && !hasMore;
+    return (isInProgress || isEmpty) && !hasMore;
   }
 
   #sweep(directory: string): void {

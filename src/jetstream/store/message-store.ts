@@ -68,7 +68,7 @@ export const messageTag = {
    * The atomic batch continues with the next message; every message of a batch but the last has this tag. If the log ends inside
    * a batch, recovery truncates it before the batch's first message.
    */
-  batchGoesOn: 8,
+  batchContinues: 8,
 } as const;
 
 /**

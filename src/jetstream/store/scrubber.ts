@@ -166,19 +166,19 @@ export class Scrubber {
       return;
     }
     const end = log.isUnfinished(segment) ? segment.end : Number.POSITIVE_INFINITY;
-    for (let place = 0; place < end; ) {
-      const next = this.#check.step(segment, log.list.reader.salt, place, end);
+    for (let offset = 0; offset < end; ) {
+      const next = this.#check.step(segment, log.list.reader.salt, offset, end);
       if (next === "damaged") {
         this.status.damagedSegments++;
         yield* target.examine(segment);
         segment.isExamined = true;
       }
-      if (next === "damaged" || next === place) {
+      if (next === "damaged" || next === offset) {
         return;
       }
-      this.status.checkedBytes += next - place;
-      yield next - place;
-      place = next;
+      this.status.checkedBytes += next - offset;
+      yield next - offset;
+      offset = next;
     }
   }
 

@@ -98,11 +98,11 @@ export class BatchWriter {
     this.#sealer = sealer;
   }
 
-  /** Encodes a batch that will be written at file offset `place`, as consecutive parts. They are valid until the next call. */
+  /** Encodes a batch that will be written at file offset `offset`, as consecutive parts. They are valid until the next call. */
   write(
     number: number,
     parts: readonly GroupPart[],
-    { place, salt }: { readonly place: number; readonly salt: bigint },
+    { offset, salt }: { readonly offset: number; readonly salt: bigint },
   ): readonly Uint8Array[] {
     this.#length = 0;
     this.#borrowedBytes = 0;
@@ -124,12 +124,12 @@ export class BatchWriter {
         this.#run(summary, run);
       }
     });
-    this.#fill(place, headEnd);
+    this.#fill(offset, headEnd);
     const tailAt = this.#length;
     this.#record(batchKind.tail, head);
     this.#checksum.seal(this.#bytes, this.#view, this.#sealed, this.#length, salt);
     const batch = this.#takeParts();
-    const empty = countEmptySectors(batch, place);
+    const empty = countEmptySectors(batch, offset);
     let trial = 0;
     do {
       for (const [at, end] of [
@@ -199,9 +199,9 @@ export class BatchWriter {
   }
 
   /** Adds padding so that the tail starts in a later sector than the one in which the head ends. */
-  #fill(place: number, headEnd: number): void {
-    const free = Math.ceil((place + headEnd) / sectorBytes) * sectorBytes;
-    const missing = free - (place + this.#length + this.#borrowedBytes);
+  #fill(offset: number, headEnd: number): void {
+    const free = Math.ceil((offset + headEnd) / sectorBytes) * sectorBytes;
+    const missing = free - (offset + this.#length + this.#borrowedBytes);
     if (missing > 0) {
       this.#record(batchKind.filler, new Uint8Array(missing).fill(fillerByte));
     }

@@ -18,7 +18,7 @@ interface Span {
 export class JournalGroup {
   readonly name: string;
   member: MemberId;
-  readonly place: GroupPosition;
+  readonly position: GroupPosition;
   readonly #log: RaftLog;
   #state: SavedState;
   #marker: SnapshotPoint;
@@ -31,11 +31,11 @@ export class JournalGroup {
     name: string,
     member: MemberId,
     { state, log }: { readonly state: SavedState; readonly log: RaftLog },
-    place: GroupPosition = new GroupPosition(),
+    position: GroupPosition = new GroupPosition(),
   ) {
     this.name = name;
     this.member = member;
-    this.place = place;
+    this.position = position;
     this.#log = log;
     this.#state = state;
     this.#marker = log.marker;
@@ -45,7 +45,7 @@ export class JournalGroup {
 
   /** The oldest segment that this group needs. */
   get neededFrom(): number {
-    return this.place.neededFrom(this.#marker.index, this.#lastIndex);
+    return this.position.neededFrom(this.#marker.index, this.#lastIndex);
   }
 
   /** An estimate of the bytes that `complete` would write. */
@@ -62,7 +62,7 @@ export class JournalGroup {
         this.#runs.push(write);
       } else if (write.kind === "repair") {
         this.#runs.push({ entries: [write.entry], previousTerm: 0 });
-      } else if (write.kind === "mark") {
+      } else if (write.kind === "compact") {
         this.#marker = write.marker;
       }
     }
@@ -85,7 +85,7 @@ export class JournalGroup {
       (min, { entries }) => Math.min(min, entries[0]?.index ?? min),
       Number.POSITIVE_INFINITY,
     );
-    this.place.wrote(segment, first, isComplete);
+    this.position.wrote(segment, first, isComplete);
     const summary = {
       group: this.name,
       member: this.member,
@@ -124,11 +124,11 @@ export class GroupPosition {
   /**
    * Returns the segment with the first entry after the snapshot point or, if the log is empty, with the group's latest summary.
    */
-  neededFrom(markedIndex: number, lastIndex: number): number {
-    while ((this.#spans[1]?.first ?? Number.POSITIVE_INFINITY) <= markedIndex + 1) {
+  neededFrom(snapshotIndex: number, lastIndex: number): number {
+    while ((this.#spans[1]?.first ?? Number.POSITIVE_INFINITY) <= snapshotIndex + 1) {
       this.#spans.shift();
     }
-    if (lastIndex <= markedIndex) {
+    if (lastIndex <= snapshotIndex) {
       this.#spans = [];
     }
     return this.#spans[0]?.segment ?? this.#lastSegment;

@@ -31,7 +31,7 @@ export interface FoundJournal {
   /** The offset at which the last segment's batches end. */
   readonly end: number;
   /** True if the next batch can be appended at `end`. Otherwise stale bytes follow it, and a new segment must be started. */
-  readonly goesOn: boolean;
+  readonly isAppendable: boolean;
   /** Segment and batch numbers are never reused. */
   readonly nextSegment: number;
   readonly nextBatch: number;
@@ -65,7 +65,7 @@ class JournalRecovery {
   #hasLost = false;
   #hasPlaintext = false;
   #end = 0;
-  #goesOn = true;
+  #isAppendable = true;
 
   constructor(deps: LogDeps, directory: string, sealer: Sealer | null) {
     this.#deps = deps;
@@ -99,7 +99,7 @@ class JournalRecovery {
     });
     if (watermark !== null) {
       this.#compare(watermark, segments);
-    } else if (stored === "damaged" && !this.#goesOn) {
+    } else if (stored === "damaged" && !this.#isAppendable) {
       // A crash tears the last batch but does not damage the watermark, so this is probably a truncation.
       this.#loseBatches(this.#nextBatch + 1);
     }
@@ -109,7 +109,7 @@ class JournalRecovery {
       groups: this.#groups,
       segments: segments.map(({ number }) => number),
       end: this.#end,
-      goesOn: this.#goesOn,
+      isAppendable: this.#isAppendable,
       nextSegment: Math.max(all.at(-1)?.number ?? 0, watermark?.firstSegment ?? 0) + 1,
       nextBatch: this.#nextBatch,
       hasLost: this.#hasLost,
@@ -169,7 +169,7 @@ class JournalRecovery {
     const last = batches.at(-1);
     if (isLast && last !== undefined && isUnfinished(last) && walk.isTorn(last)) {
       batches.pop();
-      this.#goesOn = false;
+      this.#isAppendable = false;
     }
     for (const batch of batches) {
       this.#add(batch, number);
@@ -205,12 +205,12 @@ class JournalRecovery {
     if (last?.head === null) {
       // Leave the damaged batch in place, so that the next startup detects the loss too.
       this.#end = size;
-      this.#goesOn = false;
+      this.#isAppendable = false;
       return;
     }
     this.#end = last === undefined ? segmentHeadBytes : last.start + last.head.length;
     const isFirst = last === undefined || last.start === segmentHeadBytes;
-    this.#goesOn &&= size >= this.#end;
+    this.#isAppendable &&= size >= this.#end;
     rewriting.rewrite(path, isFirst ? 0 : last.start, this.#end);
     files.file(path).syncNow();
     disk.syncDirectoryNow(this.#directory);
@@ -240,7 +240,7 @@ interface Step {
  * previous entry, and each batch records where the log ended.
  */
 class GroupHistory {
-  readonly place: GroupPosition = new GroupPosition();
+  readonly position: GroupPosition = new GroupPosition();
   #steps: Step[] = [];
   #log: RaftLog = new RaftLog();
   /** True if the end of the log could not be reconstructed. */
@@ -256,7 +256,7 @@ class GroupHistory {
     }
     this.#steps.push({ summary, entries });
     const first = entries.reduce((min, { entry }) => Math.min(min, entry.index), Infinity);
-    this.place.wrote(segment, first, summary.isComplete);
+    this.position.wrote(segment, first, summary.isComplete);
   }
 
   get last(): GroupSummary | null {

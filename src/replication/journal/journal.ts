@@ -113,7 +113,7 @@ export class Journal {
     this.#nextBatch = Math.max(1, recovered.nextBatch);
     this.owner = recovered.identity?.owner ?? newToken(deps.random, ownerLength);
     this.#salt = recovered.identity?.salt ?? newSalt(deps.random);
-    this.#isEnded = !recovered.goesOn;
+    this.#isEnded = !recovered.isAppendable;
     if (this.#segments.length === 0) {
       this.#create();
     }
@@ -124,7 +124,7 @@ export class Journal {
       const restored = history.restore();
       const member = history.last?.member ?? noMember;
       if (restored !== null && member !== noMember) {
-        this.#groups.set(name, new JournalGroup(name, member, restored, history.place));
+        this.#groups.set(name, new JournalGroup(name, member, restored, history.position));
         const saved = history.mayBeStale ? this.markTruncated(name, restored) : restored;
         this.found.set(name, { member, saved });
       }
@@ -381,8 +381,8 @@ export class Journal {
     this.#raiseTermCeiling(
       parts.reduce((max, { summary }) => Math.max(max, summary.state.term), 0),
     );
-    const place = { place: start, salt: this.#salt };
-    const batch = this.#writer.write(this.#nextBatch, parts, place);
+    const target = { offset: start, salt: this.#salt };
+    const batch = this.#writer.write(this.#nextBatch, parts, target);
     const path = this.#pathOf(number);
     if (isNew) {
       this.#ahead = new WriteAhead();

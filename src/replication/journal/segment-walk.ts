@@ -70,11 +70,11 @@ export class SegmentWalk {
       }
     }
     this.#close();
-    this.#missLast();
+    this.#noteTrailingDamage();
   }
 
   /** Records a further damaged batch if the damage at the end of the last one extends past it. */
-  #missLast(): void {
+  #noteTrailingDamage(): void {
     const last = this.batches.at(-1);
     if (last?.head && !last.isClosed) {
       const end = last.start + last.head.length;
@@ -191,9 +191,9 @@ export class SegmentWalk {
   /** Finds the next valid record. It first tries the damaged record's length field, which is usually intact, and then scans. */
   #nextSound(from: number): number {
     const { length } = this.#bytes;
-    const behind = from + 4 <= length ? from + this.#view.getUint32(from, true) : length;
-    if (behind > from && behind < length && this.#isSound(behind)) {
-      return behind;
+    const next = from + 4 <= length ? from + this.#view.getUint32(from, true) : length;
+    if (next > from && next < length && this.#isSound(next)) {
+      return next;
     }
     let at = from + 1;
     while (at + minRecordBytes <= length && !this.#isSound(at)) {

@@ -17,15 +17,15 @@ export const readAheadBytes: number = 256 * 1024;
 
 export class BlockBuffers {
   /** The preferred source of buffers, as long as it has space. */
-  readonly #room: BlockMemory | null;
+  readonly #arena: BlockMemory | null;
   readonly #free: Map<number, Uint8Array<ArrayBuffer>[]> = new Map();
   #given: Uint8Array<ArrayBuffer>[] = [];
   #keptBytes = 0;
   #scratch: Uint8Array<ArrayBuffer> | null = null;
   #isPoolIdle = true;
 
-  constructor(room: BlockMemory | null = null) {
-    this.#room = room;
+  constructor(arena: BlockMemory | null = null) {
+    this.#arena = arena;
   }
 
   get keptBytes(): number {
@@ -34,14 +34,14 @@ export class BlockBuffers {
 
   /** A shared buffer for reading ahead. Its contents are valid until the next read of any log in the process. */
   get scratch(): Uint8Array<ArrayBuffer> {
-    this.#scratch ??= this.#room?.scratch(readAheadBytes) ?? new Uint8Array(readAheadBytes);
+    this.#scratch ??= this.#arena?.scratch(readAheadBytes) ?? new Uint8Array(readAheadBytes);
     return this.#scratch;
   }
 
   /** Returns a buffer of at least `length` bytes with arbitrary contents. */
   take(length: number): Uint8Array<ArrayBuffer> {
     const rounded = roundedUp(length);
-    const piece = this.#room?.take(rounded) ?? null;
+    const piece = this.#arena?.take(rounded) ?? null;
     if (piece !== null) {
       return piece;
     }
@@ -60,7 +60,7 @@ export class BlockBuffers {
    */
   give(buffer: Uint8Array<ArrayBuffer>): void {
     const { length } = buffer;
-    if (this.#room?.has(buffer) === true) {
+    if (this.#arena?.has(buffer) === true) {
       this.#given.push(buffer);
       return;
     }
@@ -75,7 +75,7 @@ export class BlockBuffers {
   /** Called periodically, between turns, to give up the memory of buffers that are not being reused. */
   releaseIdle(memory: Pick<Memory, "release">): void {
     this.settle();
-    this.#room?.releaseIdle(memory);
+    this.#arena?.releaseIdle(memory);
     if (this.#isPoolIdle) {
       this.#free.clear();
       this.#keptBytes = 0;
@@ -90,8 +90,8 @@ export class BlockBuffers {
     }
     for (const buffer of this.#given) {
       const others = this.#free.get(buffer.length);
-      if (this.#room?.has(buffer) === true) {
-        this.#room.give(buffer);
+      if (this.#arena?.has(buffer) === true) {
+        this.#arena.give(buffer);
       } else if (others === undefined) {
         this.#free.set(buffer.length, [buffer]);
       } else {

@@ -30,9 +30,9 @@ export class BlockCache {
   readonly #large: Ring;
   #single: SingleRecord | null = null;
 
-  constructor(limitBytes: number, room: BlockMemory | null = null) {
+  constructor(limitBytes: number, arena: BlockMemory | null = null) {
     this.limitBytes = limitBytes;
-    this.buffers = new BlockBuffers(room);
+    this.buffers = new BlockBuffers(arena);
     this.#usual = new Ring(limitBytes);
     this.#large = new Ring(Math.floor(limitBytes / largePart));
   }
@@ -84,7 +84,7 @@ class Ring {
     entry.cacheSlot = this.#entries.push(entry) - 1;
     this.#bytes += entry.cachedBytes;
     if (this.#bytes > this.#limitBytes) {
-      this.#makeRoom(entry);
+      this.#evictExcess(entry);
     }
   }
 
@@ -93,7 +93,7 @@ class Ring {
   }
 
   /** Evicts with the second-chance (clock) algorithm: entries not used since the last sweep go, but never the one just added. */
-  #makeRoom(added: Cached): void {
+  #evictExcess(added: Cached): void {
     let steps = this.#entries.length * 2;
     while (this.#bytes > this.#limitBytes && steps > 0) {
       steps--;

@@ -17,13 +17,13 @@ interface FreeList {
 }
 
 export class BlockMemory {
-  readonly #room: Uint8Array<ArrayBuffer>;
+  readonly #arena: Uint8Array<ArrayBuffer>;
   readonly #free: Map<number, FreeList> = new Map();
   #used = 0;
   #scratch: Uint8Array<ArrayBuffer> | null = null;
 
-  constructor(room: Uint8Array<ArrayBuffer>) {
-    this.#room = room;
+  constructor(arena: Uint8Array<ArrayBuffer>) {
+    this.#arena = arena;
   }
 
   static shared(checksum: Checksum): BlockMemory {
@@ -31,9 +31,9 @@ export class BlockMemory {
     if (known !== undefined) {
       return known;
     }
-    const room = new BlockMemory(checksum.room);
-    made.set(checksum, room);
-    return room;
+    const arena = new BlockMemory(checksum.arena);
+    made.set(checksum, arena);
+    return arena;
   }
 
   /** Returns a buffer with arbitrary contents, or null if there is no space. */
@@ -46,10 +46,10 @@ export class BlockMemory {
       return piece;
     }
     const end = this.#used + length;
-    if (end > this.#room.length) {
+    if (end > this.#arena.length) {
       return null;
     }
-    const cut = this.#room.subarray(this.#used, end);
+    const cut = this.#arena.subarray(this.#used, end);
     this.#used = end;
     return cut;
   }
@@ -61,7 +61,7 @@ export class BlockMemory {
   }
 
   has(bytes: Uint8Array): boolean {
-    return bytes.buffer === this.#room.buffer;
+    return bytes.buffer === this.#arena.buffer;
   }
 
   /** Returns a whole buffer that is no longer referenced. */
@@ -89,7 +89,7 @@ export class BlockMemory {
       length += byteLength;
       // Adjacent buffers are released together, which saves system calls and includes the pages that they share.
       if (idle[at + 1]?.byteOffset !== end) {
-        memory.release(this.#room, end - length - this.#room.byteOffset, length);
+        memory.release(this.#arena, end - length - this.#arena.byteOffset, length);
         length = 0;
       }
     }

@@ -117,8 +117,8 @@ export class Block implements Cached {
 
   /** Reserves space for a record and returns its offset, or -1 if it needs another block. */
   reserve(length: number): number {
-    const place = this.used;
-    const end = place + length;
+    const offset = this.used;
+    const end = offset + length;
     if (end > this.#max) {
       return -1;
     }
@@ -126,7 +126,7 @@ export class Block implements Cached {
       this.#grow(end);
     }
     this.used = end;
-    return place;
+    return offset;
   }
 
   /** Returns the offset of a message, even an erased one, or -1 if it is not in this block. */

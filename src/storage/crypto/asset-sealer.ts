@@ -10,7 +10,7 @@ import type { Random } from "../../ports/random.ts";
 import { cipherNumbers, cipherOf, nonceBytes, tagBytes } from "./asset-key.ts";
 import { SealError, type Sealer } from "./sealing.ts";
 
-const compressedMark = 1;
+const compressedFlag = 1;
 const saltBytes = 16;
 const countBytes = 6;
 const headBytes = 1 + saltBytes + countBytes;
@@ -19,9 +19,9 @@ const maxFrames = 2 ** 32;
 /** The number of salts whose derived keys are cached for reading. */
 const maxSessions = 64;
 /** The maximum size of an opened frame. */
-const longestFrame = 2 ** 30;
+const maxOpenedBytes = 2 ** 30;
 /** Shorter data is not worth compressing. */
-const shortestCompressed = 64;
+const minCompressedBytes = 64;
 
 interface Session {
   readonly salt: Uint8Array;
@@ -55,9 +55,9 @@ export class AssetSealer implements Sealer {
   }
 
   seal(bytes: Uint8Array): Uint8Array {
-    const compressed = bytes.length < shortestCompressed ? null : this.#compressed(bytes);
+    const compressed = bytes.length < minCompressedBytes ? null : this.#compressed(bytes);
     const content = compressed ?? bytes;
-    const mark = compressed === null ? 0 : compressedMark;
+    const mark = compressed === null ? 0 : compressedFlag;
     const { encryption } = this.#options;
     return encryption === null
       ? concatBytes([Uint8Array.of(mark), content])
@@ -78,7 +78,7 @@ export class AssetSealer implements Sealer {
     if (content === null) {
       throw damaged();
     }
-    return (marks & compressedMark) === 0 ? content : decompressed(content);
+    return (marks & compressedFlag) === 0 ? content : decompressed(content);
   }
 
   #compressed(bytes: Uint8Array): Uint8Array | null {
@@ -139,7 +139,7 @@ export class AssetSealer implements Sealer {
 /** Opens a frame that was sealed without a key. Throws SealError for an encrypted one. */
 export function openUnencrypted(bytes: Uint8Array): Uint8Array {
   const marks = bytes[0] ?? -1;
-  if (marks !== 0 && marks !== compressedMark) {
+  if (marks !== 0 && marks !== compressedFlag) {
     throw new SealError("NO_KEY", "it is encrypted, but no key is configured");
   }
   const content = bytes.subarray(1);
@@ -156,7 +156,7 @@ function nonceOf(head: Uint8Array): Uint8Array {
 
 function decompressed(content: Uint8Array): Uint8Array {
   try {
-    return decodeS2(content, longestFrame);
+    return decodeS2(content, maxOpenedBytes);
   } catch (failure) {
     if (failure instanceof S2Error) {
       throw damaged(failure);

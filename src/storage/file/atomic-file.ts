@@ -15,7 +15,7 @@ const headBytes = 8;
 const tailBytes = 8;
 const magic = 0x3147444d;
 /** The suffix of the temporary file that holds the new content until it is durable. */
-export const asideEnding = ".tmp";
+export const temporarySuffix = ".tmp";
 
 export interface AtomicDisk {
   readonly disk: Disk;
@@ -46,7 +46,7 @@ export function replaceFile(
       if (!isWanted()) {
         throw new ServerError("ECANCELED", `the write of ${directory}/${name} was cancelled`);
       }
-      beginToReplace(deps, directory, name, content, onDone);
+      startReplace(deps, directory, name, content, onDone);
     } catch (failure) {
       gate.leave();
       // Report even an immediate failure asynchronously.
@@ -56,16 +56,16 @@ export function replaceFile(
 }
 
 /** Throws DiskError. */
-function beginToReplace(
+function startReplace(
   { disk, directories, checksum, gate }: AtomicDisk,
   directory: string,
   name: string,
   content: Uint8Array,
   onDone: OnReplaced,
 ): void {
-  const aside = `${directory}/${name}${asideEnding}`;
+  const temporary = `${directory}/${name}${temporarySuffix}`;
   const above = directories.make(directory);
-  const file = writeAside(disk, aside, framed(content, checksum));
+  const file = writeTemporary(disk, temporary, framed(content, checksum));
   file.sync((failure) => {
     file[Symbol.dispose]();
     gate.leave();
@@ -74,7 +74,7 @@ function beginToReplace(
       return;
     }
     try {
-      disk.rename(aside, `${directory}/${name}`);
+      disk.rename(temporary, `${directory}/${name}`);
       directories.syncAll([directory, ...above], onDone);
     } catch (thrown) {
       onDone(messageOrRethrow(thrown));
@@ -89,9 +89,9 @@ export function replaceUnsynced(
   content: Uint8Array,
 ): void {
   directories.make(path.slice(0, path.lastIndexOf("/")));
-  const aside = `${path}${asideEnding}`;
-  writeAside(disk, aside, framed(content, checksum))[Symbol.dispose]();
-  disk.rename(aside, path);
+  const temporary = `${path}${temporarySuffix}`;
+  writeTemporary(disk, temporary, framed(content, checksum))[Symbol.dispose]();
+  disk.rename(temporary, path);
 }
 
 /** Like `replaceFile`, but blocks until the file is durable. Throws DiskError. */
@@ -101,19 +101,19 @@ export function replaceFileNow(
   name: string,
   content: Uint8Array,
 ): void {
-  const aside = `${directory}/${name}${asideEnding}`;
+  const temporary = `${directory}/${name}${temporarySuffix}`;
   directories.make(directory);
-  const file = writeAside(disk, aside, framed(content, checksum));
+  const file = writeTemporary(disk, temporary, framed(content, checksum));
   try {
     file.syncNow();
   } finally {
     file[Symbol.dispose]();
   }
-  disk.rename(aside, `${directory}/${name}`);
+  disk.rename(temporary, `${directory}/${name}`);
   directories.settleNow(directory);
 }
 
-function writeAside(disk: Disk, path: string, bytes: Uint8Array): DiskFile {
+function writeTemporary(disk: Disk, path: string, bytes: Uint8Array): DiskFile {
   const file = disk.openFile(path, "create");
   try {
     file.write(bytes, 0, bytes.length, 0);

@@ -25,7 +25,7 @@ export class ChunkedWriter {
   readonly #sealer: Sealer | null;
   readonly #chunk: Uint8Array<ArrayBuffer>;
   #used = lengthBytes;
-  #place = magicBytes;
+  #offset = magicBytes;
 
   /** `file` must be empty. Throws DiskError. */
   constructor(
@@ -43,13 +43,13 @@ export class ChunkedWriter {
   }
 
   write(bytes: Uint8Array): void {
-    const room = this.#chunk.length - checksumBytes;
+    const capacity = this.#chunk.length - checksumBytes;
     for (let at = 0; at < bytes.length; ) {
-      const count = Math.min(bytes.length - at, room - this.#used);
+      const count = Math.min(bytes.length - at, capacity - this.#used);
       this.#chunk.set(bytes.subarray(at, at + count), this.#used);
       this.#used += count;
       at += count;
-      if (this.#used === room) {
+      if (this.#used === capacity) {
         this.#flush();
       }
     }
@@ -61,7 +61,7 @@ export class ChunkedWriter {
       this.#flush();
     }
     this.#flush();
-    return this.#place;
+    return this.#offset;
   }
 
   #flush(): void {
@@ -70,8 +70,8 @@ export class ChunkedWriter {
     const view = new DataView(whole.buffer, whole.byteOffset);
     view.setUint32(0, used - lengthBytes, true);
     view.setBigUint64(used, this.#checksum.of(whole.subarray(0, used)), true);
-    this.#file.write(whole, 0, whole.length, this.#place);
-    this.#place += whole.length;
+    this.#file.write(whole, 0, whole.length, this.#offset);
+    this.#offset += whole.length;
     this.#used = lengthBytes;
   }
 
@@ -94,7 +94,7 @@ export class ChunkedReader {
   readonly #sealer: Sealer | null;
   #chunk: Uint8Array = new Uint8Array(0);
   #at = 0;
-  #place = magicBytes;
+  #offset = magicBytes;
 
   /** Throws DiskError. */
   constructor(file: DiskFile, checksum: RecordChecksum, sealer: Sealer | null = null) {
@@ -104,7 +104,7 @@ export class ChunkedReader {
     const head = new Uint8Array(magicBytes);
     file.read(head, 0, magicBytes, 0);
     if (new DataView(head.buffer).getBigUint64(0, true) !== magic) {
-      this.#place = -1;
+      this.#offset = -1;
     }
   }
 
@@ -134,17 +134,17 @@ export class ChunkedReader {
 
   /** Returns false at the end of the file or at a damaged chunk. */
   #readChunk(): boolean {
-    if (this.#place < 0) {
+    if (this.#offset < 0) {
       return false;
     }
     const head = new Uint8Array(lengthBytes);
-    this.#file.read(head, 0, lengthBytes, this.#place);
+    this.#file.read(head, 0, lengthBytes, this.#offset);
     const length = new DataView(head.buffer).getUint32(0, true);
     if (length === 0 || length > maxSealedBytes) {
       return false;
     }
     const whole = new Uint8Array(lengthBytes + length + checksumBytes);
-    const count = this.#file.read(whole, 0, whole.length, this.#place);
+    const count = this.#file.read(whole, 0, whole.length, this.#offset);
     const end = lengthBytes + length;
     const sum = this.#checksum.of(whole.subarray(0, end));
     if (count < whole.length || new DataView(whole.buffer).getBigUint64(end, true) !== sum) {
@@ -155,7 +155,7 @@ export class ChunkedReader {
     if (content === null) {
       return false;
     }
-    this.#place += whole.length;
+    this.#offset += whole.length;
     this.#chunk = content;
     this.#at = 0;
     return true;

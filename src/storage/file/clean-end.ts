@@ -7,7 +7,7 @@ import type { Disk } from "../../ports/disk.ts";
 const name = ".clean";
 
 /** Syncs the volume unless the last shutdown was clean. A directory that holds only `lockName` is new. Throws DiskError. */
-export function beginAfter(
+export function checkCleanShutdown(
   assets: OpenAssets,
   disk: Disk,
   directory: string,
@@ -51,7 +51,7 @@ export class OpenAssets {
 /**
  * Writes the clean-shutdown marker. It is not synced and errors are ignored, since losing it only slows down the next startup.
  */
-export function endAfter(assets: OpenAssets, disk: Disk, directory: string): void {
+export function markCleanShutdown(assets: OpenAssets, disk: Disk, directory: string): void {
   if (assets.haveEndedCleanly) {
     failureOf(() => disk.writeText(`${directory}/${name}`, ""));
   }

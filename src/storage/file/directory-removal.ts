@@ -7,7 +7,7 @@ import type { Timers } from "../../ports/timers.ts";
 import type { OnReplaced } from "./atomic-file.ts";
 
 /** The prefix of renamed directories. No asset's directory can have it. */
-const goneMark = ".gone-";
+const deletedPrefix = ".gone-";
 
 export class DirectoryRemoval {
   readonly #disk: Disk;
@@ -45,7 +45,7 @@ export class DirectoryRemoval {
   /** Removes the leftovers of earlier deletions. */
   sweep(parent: string): void {
     for (const name of this.#disk.list(parent)) {
-      if (name.startsWith(goneMark)) {
+      if (name.startsWith(deletedPrefix)) {
         this.#take(`${parent}/${name}`);
       }
     }
@@ -54,7 +54,7 @@ export class DirectoryRemoval {
   #freeName(parent: string): string {
     for (;;) {
       this.#count++;
-      const path = `${parent}/${goneMark}${this.#count}`;
+      const path = `${parent}/${deletedPrefix}${this.#count}`;
       if (!this.#disk.exists(path)) {
         return path;
       }

@@ -144,7 +144,7 @@ export class JournalFile implements Committed {
       return;
     }
     this.#attempt(() => this.#write());
-    this.#promise(batch);
+    this.#makeDurable(batch);
     if (this.#kept > maxKeptBytes || (this.#kept > 0 && this.#hasDropped)) {
       this.#dropKept();
       this.#hasDropped = true;
@@ -342,7 +342,7 @@ export class JournalFile implements Committed {
     }
   }
 
-  #promise(batch?: RedoBatch): void {
+  #makeDurable(batch?: RedoBatch): void {
     if (this.failure !== null) {
       return;
     }

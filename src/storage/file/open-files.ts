@@ -24,7 +24,7 @@ export class OpenFiles {
   constructor(disk: Disk, limit: number, kept = 0) {
     this.#disk = disk;
     this.limit = limit;
-    this.#share = disk.shareFiles(kept, () => this.#giveUp());
+    this.#share = disk.shareFiles(kept, () => this.#closeOldest());
   }
 
   get size(): number {
@@ -51,7 +51,7 @@ export class OpenFiles {
     const opened: Opened = { file: this.#disk.openFile(path, access), pins: 0 };
     this.#opened.set(path, opened);
     this.#last = opened;
-    this.#makeRoom();
+    this.#evictExcess();
     return opened.file;
   }
 
@@ -107,7 +107,7 @@ export class OpenFiles {
     const opened = this.#opened.get(file.path);
     if (opened?.file === file) {
       opened.pins--;
-      this.#makeRoom();
+      this.#evictExcess();
       return;
     }
     // The file was closed while pinned, and its path may now refer to another file.
@@ -147,7 +147,7 @@ export class OpenFiles {
   }
 
   /** Closes the least recently used file that is not in use. Returns false if there is none. */
-  #giveUp(): boolean {
+  #closeOldest(): boolean {
     for (const [path, opened] of this.#opened) {
       if (opened.pins === 0 && opened !== this.#last) {
         this.#dispose(path, opened);
@@ -157,8 +157,8 @@ export class OpenFiles {
     return false;
   }
 
-  #makeRoom(): void {
-    while (this.#opened.size > this.limit && this.#giveUp()) {
+  #evictExcess(): void {
+    while (this.#opened.size > this.limit && this.#closeOldest()) {
       // The loop condition closes one file per iteration.
     }
   }

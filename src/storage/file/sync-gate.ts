@@ -26,7 +26,7 @@ export class SyncGate {
   #waiting: Waiting[] = [];
   /** The number of entries at the front of `#waiting` that have already started. */
   #begun = 0;
-  #isLetting = false;
+  #isAdmitting = false;
   #waits = 0;
   #waitMillis = 0;
   #maxWaitMillis = 0;
@@ -81,22 +81,22 @@ export class SyncGate {
   leave(): void {
     this.#running--;
     // Avoid recursion when an admitted sync leaves immediately.
-    if (this.#isLetting) {
+    if (this.#isAdmitting) {
       return;
     }
-    this.#isLetting = true;
+    this.#isAdmitting = true;
     try {
       let isAnyLeft = true;
       while (isAnyLeft && this.#running < this.#max) {
-        isAnyLeft = this.#letNextIn();
+        isAnyLeft = this.#admitNext();
       }
     } finally {
-      this.#isLetting = false;
+      this.#isAdmitting = false;
     }
   }
 
   /** Starts the next waiting sync. Returns false if there is none. */
-  #letNextIn(): boolean {
+  #admitNext(): boolean {
     const next = this.#waiting[this.#begun];
     if (next === undefined) {
       return false;

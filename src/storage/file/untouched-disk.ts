@@ -16,8 +16,8 @@ import { ChangedFile } from "./changed-file.ts";
 
 /** An in-memory override of a path on the real disk. */
 type Change =
-  | { readonly kind: "gone" }
-  | { readonly kind: "folder" }
+  | { readonly kind: "deleted" }
+  | { readonly kind: "directory" }
   | { readonly kind: "file"; readonly file: ChangedFile }
   /** The entry exists on the real disk at the path `from`. */
   | { readonly kind: "moved"; readonly from: string };
@@ -43,10 +43,10 @@ export class UntouchedDisk implements Disk {
   // --- lookup
 
   /** Returns null if the path does not exist. */
-  #find(path: string): Exclude<Change, { readonly kind: "gone" }> | null {
+  #find(path: string): Exclude<Change, { readonly kind: "deleted" }> | null {
     const own = this.#changes.get(path);
     if (own !== undefined) {
-      return own.kind === "gone" ? null : own;
+      return own.kind === "deleted" ? null : own;
     }
     for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
       const above = this.#changes.get(path.slice(0, end));
@@ -64,7 +64,7 @@ export class UntouchedDisk implements Disk {
     return this.#disk.exists(path) ? { kind: "moved", from: path } : null;
   }
 
-  #found(action: string, path: string): Exclude<Change, { readonly kind: "gone" }> {
+  #found(action: string, path: string): Exclude<Change, { readonly kind: "deleted" }> {
     const found = this.#find(path);
     if (found === null) {
       throw new DiskError("ENOENT", `${action} ${path}: no such file or directory`);
@@ -78,7 +78,9 @@ export class UntouchedDisk implements Disk {
 
   isDirectory(path: string): boolean {
     const found = this.#find(path);
-    return found?.kind === "moved" ? this.#disk.isDirectory(found.from) : found?.kind === "folder";
+    return found?.kind === "moved"
+      ? this.#disk.isDirectory(found.from)
+      : found?.kind === "directory";
   }
 
   list(path: string): readonly string[] {
@@ -88,7 +90,7 @@ export class UntouchedDisk implements Disk {
     for (const [changed, change] of this.#changes) {
       const name = changed.startsWith(before) ? changed.slice(before.length) : "/";
       if (!name.includes("/")) {
-        names[change.kind === "gone" ? "delete" : "add"](name);
+        names[change.kind === "deleted" ? "delete" : "add"](name);
       }
     }
     return [...names].sort();
@@ -186,7 +188,7 @@ export class UntouchedDisk implements Disk {
   remove(path: string): void {
     this.#found("remove", path);
     this.#forget(path);
-    this.#changes.set(path, { kind: "gone" });
+    this.#changes.set(path, { kind: "deleted" });
   }
 
   removeDirectory(path: string): void {
@@ -202,7 +204,7 @@ export class UntouchedDisk implements Disk {
 
   makeDirectory(path: string): void {
     if (!this.exists(path)) {
-      this.#changes.set(path, { kind: "folder" });
+      this.#changes.set(path, { kind: "directory" });
       const above = path.slice(0, path.lastIndexOf("/"));
       if (above !== "") {
         this.makeDirectory(above);
@@ -219,7 +221,7 @@ export class UntouchedDisk implements Disk {
       this.#changes.set(to + path.slice(from.length), change);
     }
     this.#changes.set(to, found);
-    this.#changes.set(from, { kind: "gone" });
+    this.#changes.set(from, { kind: "deleted" });
   }
 
   #forget(path: string): void {

@@ -61,7 +61,7 @@ function encode(checkpoint: LogCheckpoint): Uint8Array {
   const numbers: number[] = [
     version,
     checkpoint.segment,
-    checkpoint.place,
+    checkpoint.offset,
     checkpoint.nextSequence,
     checkpoint.removedBelow,
     checkpoint.segments.length,
@@ -74,7 +74,7 @@ function encode(checkpoint: LogCheckpoint): Uint8Array {
   const { table, removed } = checkpoint;
   numbers.push(table.count);
   for (let entry = 0; entry < table.count; entry++) {
-    numbers.push(table.firstOf(entry), table.placeOf(entry));
+    numbers.push(table.firstOf(entry), table.offsetOf(entry));
   }
   const runs: number[] = [];
   removed.eachRun((first, last) => {
@@ -101,7 +101,7 @@ function decode(reader: ChunkedReader): LogCheckpoint | null {
     return null;
   }
   const saltValue = new DataView(salt.buffer, salt.byteOffset).getBigUint64(0, true);
-  const [found, segment = 0, place = 0, nextSequence = 0, removedBelow = 0, count] =
+  const [found, segment = 0, offset = 0, nextSequence = 0, removedBelow = 0, count] =
     take(reader, 6) ?? [];
   const summaries = takeMany(reader, count, summaryNumbers);
   const table = new SegmentTable();
@@ -111,14 +111,14 @@ function decode(reader: ChunkedReader): LogCheckpoint | null {
   if (found !== version || summaries === null || entries === null || runs === null) {
     return null;
   }
-  for (const [first = 0, entryPlace = 0] of entries) {
-    table.add(first, entryPlace);
+  for (const [first = 0, entryOffset = 0] of entries) {
+    table.add(first, entryOffset);
   }
   for (const [first = 0, last = 0] of runs) {
     removed.addRange(first, last);
   }
   const segments = summaries.map(summaryOf);
-  return { salt: saltValue, segment, place, nextSequence, removedBelow, segments, table, removed };
+  return { salt: saltValue, segment, offset, nextSequence, removedBelow, segments, table, removed };
 }
 
 function summaryOf(numbers: readonly number[]): SegmentSummary {

@@ -23,7 +23,7 @@ const blocksPerStep = 16;
 const restoredBytesPerBlock = 16 * 1024;
 /** The maximum number of adjacent segments that are merged into one. */
 const maxSegments = 16;
-const aside = ".tmp";
+const temporarySuffix = ".tmp";
 
 export interface CompactedLog {
   readonly list: SegmentList;
@@ -40,7 +40,7 @@ export interface CompactedLog {
   onMissing(sequence: number): void;
   /** True if records or a footer will still be written to the segment. */
   isUnfinished(segment: Segment): boolean;
-  replace(olds: readonly Segment[], by: Segment): void;
+  replace(sources: readonly Segment[], by: Segment): void;
   /** True if a caller waits for an erasure, so that a requested rewrite starts without delay. */
   readonly isErasureAwaited: boolean;
   /** Called when a compaction has ended, or there was nothing to compact. `failed` are the segments that it could not rewrite. */
@@ -48,10 +48,10 @@ export interface CompactedLog {
 }
 
 interface Work {
-  readonly olds: readonly Segment[];
+  readonly sources: readonly Segment[];
   readonly rewriter: SegmentRewriter;
   readonly file: DiskFile;
-  /** The next segment (an index into `olds`) and block to copy. */
+  /** The next segment (an index into `sources`) and block to copy. */
   segment: number;
   entry: number;
   /** All messages below this sequence have been copied. */
@@ -117,13 +117,14 @@ export class LogCompaction {
   mayHaveCopy(segment: Segment | null): boolean {
     const work = this.#work;
     const isCopied =
-      work !== null && (segment === null ? !this.#areThere(work) : work.olds.includes(segment));
+      work !== null &&
+      (segment === null ? !this.#areSegmentsListed(work) : work.sources.includes(segment));
     return isCopied || this.#unremoved > 0;
   }
 
   /** A message was restored into the segment. A rewrite in progress may have passed its position, and starts again. */
   restored(segment: Segment): void {
-    if (this.#work?.olds.includes(segment)) {
+    if (this.#work?.sources.includes(segment)) {
       this.#drop();
       this.#schedule(delayMillis);
     }
@@ -163,7 +164,7 @@ export class LogCompaction {
 
   #abandon(failure: Error): void {
     this.#deps.log.warn(`JetStream: ${failure.message}: the segments were not compacted`);
-    const failed = [...this.#wanted, ...(this.#work?.olds ?? [])];
+    const failed = [...this.#wanted, ...(this.#work?.sources ?? [])];
     this.#drop();
     if (this.#wanted.size > 0) {
       this.#schedule(retryMillis);
@@ -180,7 +181,7 @@ export class LogCompaction {
     if (work === null || work.ticket > 0) {
       return;
     }
-    if (!this.#areThere(work)) {
+    if (!this.#areSegmentsListed(work)) {
       // A purge dropped some of the segments, so their files may have been deleted.
       this.#drop();
       this.#schedule(pauseMillis);
@@ -198,9 +199,9 @@ export class LogCompaction {
     this.#schedule(pauseMillis);
   }
 
-  #areThere(work: Work): boolean {
+  #areSegmentsListed(work: Work): boolean {
     const { segments } = this.#log.list;
-    return work.olds.every((segment) => segments.includes(segment));
+    return work.sources.every((segment) => segments.includes(segment));
   }
 
   /**
@@ -217,7 +218,7 @@ export class LogCompaction {
     if (start < 0 || first === undefined) {
       return null;
     }
-    const olds = [first];
+    const sources = [first];
     let bytes = first.liveBytes;
     for (const segment of segments.slice(start + 1, start + maxSegments)) {
       bytes += segment.liveBytes;
@@ -225,9 +226,9 @@ export class LogCompaction {
       if (!this.#isCandidate(segment) || bytes > maxBytes / 2) {
         break;
       }
-      olds.push(segment);
+      sources.push(segment);
     }
-    return this.#workOn(olds, first, segments[start - 1]);
+    return this.#newWork(sources, first, segments[start - 1]);
   }
 
   /** Each erasure in a sealed log finishes the newest segment, so small ones are merged to limit the number of files. */
@@ -248,23 +249,23 @@ export class LogCompaction {
     return isWorthIt && !this.#log.isUnfinished(segment) && !this.#refused.has(segment);
   }
 
-  #workOn(olds: readonly Segment[], first: Segment, before: Segment | undefined): Work {
+  #newWork(sources: readonly Segment[], first: Segment, before: Segment | undefined): Work {
     const { disk, files } = this.#deps;
     const { list, sealer } = this.#log;
     files.close(first.path);
-    const file = disk.openFile(`${first.path}${aside}`, "create");
+    const file = disk.openFile(`${first.path}${temporarySuffix}`, "create");
     const rewriter = new SegmentRewriter(this.#deps, sealer, file, {
       isSealed: sealer !== null,
       isCompacted: true,
       salt: list.reader.salt,
       number: first.number,
-      lastNumber: olds.at(-1)?.lastNumber ?? first.lastNumber,
+      lastNumber: sources.at(-1)?.lastNumber ?? first.lastNumber,
       firstSequence: Math.min(this.#log.firstSequence, first.firstSequence),
       nextSequence: first.firstSequence,
       previousEnd: before?.end ?? 0,
     });
     return {
-      olds,
+      sources,
       rewriter,
       file,
       segment: 0,
@@ -279,7 +280,7 @@ export class LogCompaction {
 
   /** Copies the next block. Returns false when all blocks have been copied. */
   #copyBlock(work: Work): boolean {
-    const segment = work.olds[work.segment];
+    const segment = work.sources[work.segment];
     if (segment === undefined) {
       return false;
     }
@@ -317,7 +318,7 @@ export class LogCompaction {
    */
   #copyRestored(work: Work, segment: Segment, below: number): boolean {
     const log = this.#log;
-    let room = restoredBytesPerBlock;
+    let budgetBytes = restoredBytesPerBlock;
     for (let at = log.nextPresent(work.next); at < below; at = log.nextPresent(at + 1)) {
       const record = segment.restored?.get(at);
       if (record === undefined) {
@@ -325,12 +326,12 @@ export class LogCompaction {
         this.#reportMissing(segment, at, below);
         return false;
       }
-      if (room <= 0) {
+      if (budgetBytes <= 0) {
         return false;
       }
       work.rewriter.message(record, new DataView(record.buffer), 0);
       work.next = at + 1;
-      room -= record.length;
+      budgetBytes -= record.length;
     }
     return true;
   }
@@ -360,7 +361,7 @@ export class LogCompaction {
   /** Only tombstones for earlier segments are needed: removed messages of these segments are left out. */
   #copyRemoval(work: Work, from: number, to: number): void {
     const first = Math.max(from, this.#log.firstSequence);
-    const last = Math.min(to, (work.olds[0]?.firstSequence ?? 0) - 1);
+    const last = Math.min(to, (work.sources[0]?.firstSequence ?? 0) - 1);
     if (first <= last) {
       work.rewriter.removal(first, last);
     }
@@ -394,7 +395,7 @@ export class LogCompaction {
   }
 
   #finish(work: Work): void {
-    const next = this.#firstBehind(work.olds.at(-1));
+    const next = this.#firstSequenceAfter(work.sources.at(-1));
     work.rewriter.skip(next, work.lastTimeMicros, work.lastRestNanos);
     work.rewriter.finish();
     // The removals of the omitted messages must be durable before their records disappear.
@@ -412,7 +413,7 @@ export class LogCompaction {
     });
   }
 
-  #firstBehind(segment: Segment | undefined): number {
+  #firstSequenceAfter(segment: Segment | undefined): number {
     const { segments } = this.#log.list;
     const at = segment === undefined ? -1 : segments.indexOf(segment);
     return at < 0 ? 0 : (segments[at + 1]?.firstSequence ?? 0);
@@ -422,8 +423,8 @@ export class LogCompaction {
   #settle(work: Work): void {
     const { disk, files, directories } = this.#deps;
     const { directory } = this.#log;
-    const [first] = work.olds;
-    if (first === undefined || !this.#areThere(work)) {
+    const [first] = work.sources;
+    if (first === undefined || !this.#areSegmentsListed(work)) {
       this.#drop();
       this.#schedule(pauseMillis);
       return;
@@ -433,15 +434,15 @@ export class LogCompaction {
     files.close(first.path);
     disk.rename(work.file.path, first.path);
     const segment = this.#newSegment(work, first);
-    this.#log.replace(work.olds, segment);
-    if (work.olds.some(({ isRepaired }) => isRepaired)) {
+    this.#log.replace(work.sources, segment);
+    if (work.sources.some(({ isRepaired }) => isRepaired)) {
       this.#deps.log.notice(`JetStream: damaged segment ${first.path} has been rewritten`);
     }
-    for (const old of work.olds) {
+    for (const old of work.sources) {
       this.#wanted.delete(old);
     }
     const onSynced = (failure: Error | null): void => {
-      const kept = failure ?? failureOf(() => this.#removeOthers(work.olds.slice(1)));
+      const kept = failure ?? failureOf(() => this.#removeOthers(work.sources.slice(1)));
       this.#unremoved--;
       if (kept !== null) {
         this.#deps.log.warn(`JetStream: ${kept.message}: the old segments were not deleted`);
@@ -456,18 +457,18 @@ export class LogCompaction {
   }
 
   #newSegment(work: Work, first: Segment): Segment {
-    const { rewriter, olds } = work;
+    const { rewriter, sources } = work;
     const segment = new Segment({
       number: first.number,
-      lastNumber: olds.at(-1)?.lastNumber ?? first.lastNumber,
+      lastNumber: sources.at(-1)?.lastNumber ?? first.lastNumber,
       path: first.path,
       isSealed: this.#log.sealer !== null,
       firstSequence: first.firstSequence,
     });
-    segment.lastSequence = maxOf(olds.map(({ lastSequence }) => lastSequence));
+    segment.lastSequence = maxOf(sources.map(({ lastSequence }) => lastSequence));
     segment.end = rewriter.end;
-    segment.live = olds.reduce((sum, { live }) => sum + live, 0);
-    segment.liveBytes = olds.reduce((sum, { liveBytes }) => sum + liveBytes, 0);
+    segment.live = sources.reduce((sum, { live }) => sum + live, 0);
+    segment.liveBytes = sources.reduce((sum, { liveBytes }) => sum + liveBytes, 0);
     segment.removed = rewriter.removed;
     segment.removedBelow = rewriter.removedBelow;
     this.#log.list.reader.keepTable(segment, rewriter.table);

@@ -188,7 +188,7 @@ export class LogErasing {
       const segment = list.segmentOf(sequence);
       const table = segment && list.reader.table(segment);
       found.block = this.blockWith(sequence);
-      found.position = found.block?.isAsOnDisk && table ? table.placeOf(table.find(sequence)) : 0;
+      found.position = found.block?.isAsOnDisk && table ? table.offsetOf(table.find(sequence)) : 0;
     });
     return failure === null ? found : null;
   }

@@ -24,16 +24,16 @@ export function findSegments(deps: LogDeps, directory: string): FoundSegment[] {
     return [];
   }
   const found: FoundSegment[] = [];
-  let behind = 0;
+  let previousNumber = 0;
   for (const name of disk.list(directory)) {
     const path = `${directory}/${name}`;
     const number = segmentNumber(name);
-    if (number !== null && number <= behind) {
+    if (number !== null && number <= previousNumber) {
       // A compacted segment supersedes this one.
       disk.remove(path);
     } else if (number !== null) {
       const segment = readHead(deps, path, number);
-      behind = segment.lastNumber;
+      previousNumber = segment.lastNumber;
       found.push(segment);
     } else if (name.endsWith(unfinished)) {
       disk.remove(path);

@@ -30,14 +30,14 @@ export interface SegmentSummary {
   readonly liveBytes: number;
 }
 
-/** The state of a log up to offset `place` in `segment`. Recovery does not scan the records before that position. */
+/** The state of a log up to offset `offset` in `segment`. Recovery does not scan the records before that position. */
 export interface LogCheckpoint {
   readonly salt: bigint;
   readonly segment: number;
-  readonly place: number;
+  readonly offset: number;
   readonly nextSequence: number;
   readonly segments: readonly SegmentSummary[];
-  /** The block table and tombstones of `segment`, up to `place`. */
+  /** The block table and tombstones of `segment`, up to `offset`. */
   readonly table: SegmentTable;
   readonly removed: SequenceSet;
   readonly removedBelow: number;
@@ -129,10 +129,10 @@ export class LogRecovery {
 
   /** Whether the files are the segments that the checkpoint lists, or compacted versions of them. */
   #fits(checkpoint: LogCheckpoint, found: readonly FoundSegment[]): boolean {
-    const { salt, segment, place } = checkpoint;
+    const { salt, segment, offset } = checkpoint;
     const isSalt = salt === this.#reader.salt;
     const last = found.find(({ number }) => number === segment);
-    if (!isSalt || last === undefined || last.size < place || last.header === null) {
+    if (!isSalt || last === undefined || last.size < offset || last.header === null) {
       return false;
     }
     return (
@@ -149,14 +149,14 @@ export class LogRecovery {
       if (checkpoint !== null && file.number < checkpoint.segment && known !== undefined) {
         this.list.add(knownSegment(file, known));
       } else if (this.#isUnfinished(file)) {
-        this.#takeAway(file);
+        this.#removeUnfinished(file);
       } else if (file.header === null && this.#firstIn(file) === 0) {
         this.#setAside(file);
       } else {
         const segment = this.#newSegment(file);
         const isKnown = checkpoint !== null && file.number === checkpoint.segment;
         this.#limit(segment, file, found[index + 1]);
-        this.#walked.push({ segment, from: isKnown ? checkpoint.place : headerBytes });
+        this.#walked.push({ segment, from: isKnown ? checkpoint.offset : headerBytes });
         this.#take(segment, isKnown ? known?.[0] : undefined);
       }
     }
@@ -174,7 +174,7 @@ export class LogRecovery {
     this.list.add(segment);
     segment.isCompacted = header?.isCompacted === true;
     if (header === null && this.#isHeaderMissing(path)) {
-      this.#giveHeader(segment);
+      this.#writeMissingHeader(segment);
     }
     return segment;
   }
@@ -268,7 +268,7 @@ export class LogRecovery {
     segment.end = end;
     const { checkpoint } = this.#options;
     const isKnown = this.isFromCheckpoint && checkpoint !== null;
-    const known = isKnown ? checkpoint : { segment: 0, place: 0 };
+    const known = isKnown ? checkpoint : { segment: 0, offset: 0 };
     this.tail = rewriteTail(deps, this.list, inspector.mark, known);
   }
 
@@ -304,7 +304,7 @@ export class LogRecovery {
   }
 
   /** Writes a header that never reached the disk although later messages did. Without its salt, they could become unreadable. */
-  #giveHeader(segment: Segment): void {
+  #writeMissingHeader(segment: Segment): void {
     const { checksum, files } = this.#options.deps;
     const log = { salt: this.#reader.salt, firstSequence: this.firstSequence, previousEnd: 0 };
     const header = headerOf(segment, log, checksum);
@@ -314,7 +314,7 @@ export class LogRecovery {
   }
 
   /** Deletes an unfinished file. Nothing in it was acknowledged. */
-  #takeAway(file: FoundSegment): void {
+  #removeUnfinished(file: FoundSegment): void {
     const { files, log } = this.#options.deps;
     files.remove(file.path);
     const what = `JetStream: removing ${file.path}, whose creation was never completed`;
@@ -426,13 +426,13 @@ class TailInspector implements RecordVisitor {
   constructor(
     segment: number,
     reader: SegmentReader,
-    promise: { readonly openTag: number; readonly isRelaxed: boolean },
+    rules: { readonly openTag: number; readonly isRelaxed: boolean },
     origin: number,
   ) {
-    this.#isRelaxed = promise.isRelaxed;
+    this.#isRelaxed = rules.isRelaxed;
     this.#segment = segment;
     this.#reader = reader;
-    this.#openTag = promise.openTag;
+    this.#openTag = rules.openTag;
     this.#origin = origin;
     this.#durablePosition = origin;
   }
@@ -493,7 +493,7 @@ class TailInspector implements RecordVisitor {
     const mark = markAt(bytes, view, at);
     if (mark !== null) {
       this.mark = mark;
-      this.#durablePosition = mark.segment === this.#segment ? mark.place : this.#origin;
+      this.#durablePosition = mark.segment === this.#segment ? mark.offset : this.#origin;
       this.#isRelaxed = (tags & relaxedMark) !== 0;
     } else if (kind === recordKind.message || kind === recordKind.erased) {
       const isOpen = (tags & this.#openTag) !== 0;

@@ -21,7 +21,7 @@ export interface LogSyncOwner {
 interface RunningSync {
   readonly ticket: number;
   readonly segment: number;
-  readonly place: number;
+  readonly offset: number;
   readonly mark: number;
   readonly sinceMillis: number;
   /** The number of file and directory syncs that are still outstanding. */
@@ -57,7 +57,7 @@ export class LogSync {
   #directories: string[] = [];
   /** The log is durable up to this segment and offset. */
   segment = 0;
-  place = 0;
+  offset = 0;
   /** True if the durable position has advanced since the last sync marker was written. */
   hasMoved = true;
   /** All changes up to this ticket are durable and covered by a durable sync marker. */
@@ -123,11 +123,11 @@ export class LogSync {
   }
 
   /** Sets the end of the log after recovery. Everything before it is durable, except for `tail`. */
-  placed(segment: number, place: number, tail: RewrittenTail | null): void {
+  setEnd(segment: number, offset: number, tail: RewrittenTail | null): void {
     this.segment = tail?.segment ?? segment;
-    this.place = tail?.place ?? place;
+    this.offset = tail?.offset ?? offset;
     this.#writtenSegment = segment;
-    this.#writtenPosition = place;
+    this.#writtenPosition = offset;
     const paths = tail?.paths ?? [];
     for (const path of paths) {
       this.#deps.rewriting.syncLater(path, (reason) => this.#owner.onFailed(reason));
@@ -137,12 +137,12 @@ export class LogSync {
   }
 
   /** Records a write. `isMarked` means that it included a sync marker. */
-  wrote(path: string, segment: number, place: number, isMarked: boolean): void {
+  wrote(path: string, segment: number, offset: number, isMarked: boolean): void {
     if (this.#unsynced.at(-1) !== path) {
       this.#unsynced.push(path);
     }
     this.#writtenSegment = segment;
-    this.#writtenPosition = place;
+    this.#writtenPosition = offset;
     if (isMarked) {
       this.hasMoved = false;
       this.#writtenMark = this.#synced;
@@ -239,7 +239,7 @@ export class LogSync {
     return {
       ticket,
       segment: this.#writtenSegment,
-      place: this.#writtenPosition,
+      offset: this.#writtenPosition,
       mark: this.#writtenMark,
       sinceMillis: this.#deps.clock.monotonicMillis(),
       left: 1,
@@ -289,13 +289,13 @@ export class LogSync {
       return;
     }
     // The durable position stays where the earlier syncs leave it.
-    const { ticket, segment, place, mark } = last ?? {
+    const { ticket, segment, offset, mark } = last ?? {
       ticket: this.#synced,
       segment: this.segment,
-      place: this.place,
+      offset: this.offset,
       mark: this.marked,
     };
-    const sync = { ...this.#upToWritten(ticket), segment, place, mark };
+    const sync = { ...this.#upToWritten(ticket), segment, offset, mark };
     this.#running.push(sync);
     this.#securing.push({ sync, onDone });
     this.#run(sync, [path], []);
@@ -340,15 +340,15 @@ export class LogSync {
     if (sync === undefined || this.#hasFailed) {
       return;
     }
-    const { ticket, segment, place, mark, sinceMillis } = sync;
+    const { ticket, segment, offset, mark, sinceMillis } = sync;
     const { group, clock } = this.#deps;
     if (sync.path !== null) {
       group.syncTimes.add(clock.monotonicMillis() - sinceMillis);
       this.#syncedPath = sync.path;
     }
-    this.hasMoved = this.hasMoved || this.segment !== segment || this.place !== place;
+    this.hasMoved = this.hasMoved || this.segment !== segment || this.offset !== offset;
     this.segment = segment;
-    this.place = place;
+    this.offset = offset;
     this.marked = mark;
     this.#synced = ticket;
     this.#deletePending(ticket);

@@ -95,8 +95,8 @@ export class LogWalk implements RecordVisitor {
   }
 
   record(bytes: Uint8Array, view: DataView, at: number): void {
-    const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, place) => {
-      this.#inner(inner, innerView, place);
+    const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, offset) => {
+      this.#inner(inner, innerView, offset);
     });
     if (!isOpen) {
       // A frame's header holds its last sequence.
@@ -179,7 +179,7 @@ export class LogWalk implements RecordVisitor {
   }
 
   /** Accounts for an unreadable range whose last sequence is unknown, using its first record's sequence if that is plausible. */
-  #accountUnknown(behind: number): void {
+  #accountUnknown(below: number): void {
     if (this.#pendingBytes === 0) {
       return;
     }
@@ -188,13 +188,13 @@ export class LogWalk implements RecordVisitor {
       // there.
       const isNextMessage = this.#isPendingMessage && this.#pendingSequence === this.#next;
       const last = isNextMessage ? this.#next : this.#next - 1;
-      this.#account(behind < Number.MAX_SAFE_INTEGER ? behind - 1 : last);
+      this.#account(below < Number.MAX_SAFE_INTEGER ? below - 1 : last);
       return;
     }
     const sequence = this.#pendingSequence;
     const isPlausible =
-      sequence >= this.#next && sequence < behind && sequence - this.#next < plausibleGap;
-    const last = isPlausible ? sequence : Math.min(this.#next, behind - 1);
+      sequence >= this.#next && sequence < below && sequence - this.#next < plausibleGap;
+    const last = isPlausible ? sequence : Math.min(this.#next, below - 1);
     this.#account(this.#mayBeChange ? this.#next - 1 : last);
   }
 
@@ -205,8 +205,8 @@ export class LogWalk implements RecordVisitor {
   #account(last: number): void {
     const sequence = this.#pendingSequence;
     // If the first unreadable record's sequence is plausible, the sequences before it were skipped rather than lost.
-    const isBelieved = this.#pendingBytes > 0 && sequence <= last && !this.#rules.isReplicated;
-    const first = isBelieved ? sequence : this.#next;
+    const isTrusted = this.#pendingBytes > 0 && sequence <= last && !this.#rules.isReplicated;
+    const first = isTrusted ? sequence : this.#next;
     const from = Math.max(this.#next, this.#rules.removedBelow, first);
     let isMissed = last < this.#next;
     for (let at = this.#rules.removed.nextAbsent(from); at <= last; ) {

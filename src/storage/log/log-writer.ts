@@ -32,7 +32,7 @@ interface PendingBlock {
 /** The position up to which the log was durable before a batch. */
 export interface DurablePosition {
   readonly segment: number;
-  readonly place: number;
+  readonly offset: number;
   /** True if the records that follow are acknowledged without a sync. */
   readonly isRelaxed: boolean;
 }
@@ -59,7 +59,7 @@ export class LogWriter {
   /** The blocks with unwritten bytes. The tail is the last of them. */
   #pending: PendingBlock[] = [];
   #markBlock: Block | null = null;
-  #markPlace = 0;
+  #markOffset = 0;
   /** The size of the unwritten message records. */
   #pendingBytes = 0;
   /** The lowest sequence that the next message can have. */
@@ -95,20 +95,20 @@ export class LogWriter {
 
   /** Switches to another segment. There must be no pending records. */
   moveTo(segment: Segment): void {
-    this.letGo();
+    this.releaseTail();
     this.#tail = null;
     this.#segment = segment;
   }
 
   /** Reserves space for the sync marker at the start of a batch. */
-  leaveMark(): void {
-    const place = this.#place(recordOverhead);
+  reserveMarker(): void {
+    const offset = this.#reserve(recordOverhead);
     const block = this.#tail;
-    this.#markPlace = place;
+    this.#markOffset = offset;
     this.#markBlock = block;
     if (block !== null) {
       // Write a placeholder, so that readers can parse the block. `takeParts` fills in the position.
-      writeChange(block.bytes, block.view, place, recordOverhead, recordKind.mark, 0, 0);
+      writeChange(block.bytes, block.view, offset, recordOverhead, recordKind.mark, 0, 0);
     }
   }
 
@@ -118,11 +118,11 @@ export class LogWriter {
   message(content: MessageContent, subject: TextBytes, previous: number): number {
     const length = messageLength(content, subject);
     const back = backTo(previous, content.sequence);
-    const place = this.#place(length);
+    const offset = this.#reserve(length);
     const block = this.#tail;
     if (block !== null) {
       const leftOut = Math.min(content.sequence - this.nextSequence, maxSkippedSequences);
-      writeMessage(block.bytes, block.view, place, content, subject, leftOut, back, this.#copy);
+      writeMessage(block.bytes, block.view, offset, content, subject, leftOut, back, this.#copy);
       if (block.isLarge) {
         // Compute the checksum while the data is still in the CPU cache.
         this.#sum(block);
@@ -137,29 +137,29 @@ export class LogWriter {
   }
 
   /** Whether the last message, of this length, took the pending batch over `longBatchBytes`. */
-  madeLong(length: number): boolean {
+  hasBecomeLong(length: number): boolean {
     const { longBatchBytes } = this.#deps;
     return this.#pendingBytes >= longBatchBytes && this.#pendingBytes - length < longBatchBytes;
   }
 
   change(kind: number, sequence: number, operand: number): void {
-    const place = this.#place(recordOverhead);
+    const offset = this.#reserve(recordOverhead);
     const block = this.#tail;
     if (block !== null) {
-      writeChange(block.bytes, block.view, place, recordOverhead, kind, sequence, operand);
+      writeChange(block.bytes, block.view, offset, recordOverhead, kind, sequence, operand);
     }
   }
 
   /** Records that the next message has a sequence of at least `next`. */
   skip(next: number): void {
     this.nextSequence = Math.max(this.nextSequence, next);
-    const place = this.#place(recordOverhead);
+    const offset = this.#reserve(recordOverhead);
     const block = this.#tail;
     if (block !== null) {
       const { bytes, view } = block;
       const { skipped } = recordKind;
-      writeChange(bytes, view, place, recordOverhead, skipped, next, this.lastTimeMicros);
-      view.setUint16(place + fieldOffset.restNanos, this.lastRestNanos, true);
+      writeChange(bytes, view, offset, recordOverhead, skipped, next, this.lastTimeMicros);
+      view.setUint16(offset + fieldOffset.restNanos, this.lastRestNanos, true);
     }
   }
 
@@ -167,26 +167,34 @@ export class LogWriter {
   takeParts(start: number, durable: DurablePosition): Uint8Array[] {
     if (this.#markBlock !== null) {
       const { bytes, view } = this.#markBlock;
-      const { segment, place: behind } = durable;
-      writeChange(bytes, view, this.#markPlace, recordOverhead, recordKind.mark, segment, behind);
-      bytes[this.#markPlace + fieldOffset.tags] = durable.isRelaxed ? relaxedMark : 0;
+      const { segment, offset: durableEnd } = durable;
+      writeChange(
+        bytes,
+        view,
+        this.#markOffset,
+        recordOverhead,
+        recordKind.mark,
+        segment,
+        durableEnd,
+      );
+      bytes[this.#markOffset + fieldOffset.tags] = durable.isRelaxed ? relaxedMark : 0;
       this.#markBlock = null;
     }
     const parts: Uint8Array[] = [];
-    let place = start;
+    let offset = start;
     for (const { block, entry } of this.#pending) {
       const part = this.#partOf(block);
       if (block.written === 0) {
-        this.#segment.table?.settle(entry, place);
+        this.#segment.table?.settle(entry, offset);
       }
-      place += part.length;
+      offset += part.length;
       parts.push(part);
     }
     return parts;
   }
 
   /** Called after the parts have been written. Their blocks can now be evicted from the cache. */
-  tookParts(end: number): void {
+  onPartsWritten(end: number): void {
     const segment = this.#segment;
     for (const { block, entry } of this.#pending) {
       block.written = block.used;
@@ -207,7 +215,7 @@ export class LogWriter {
   }
 
   /** Hands the tail block to the cache if it has no unwritten bytes. */
-  letGo(): void {
+  releaseTail(): void {
     if (this.#tail !== null && !this.#tail.isPinned) {
       this.#release(this.#tail, this.#tailEntry);
     }
@@ -227,16 +235,16 @@ export class LogWriter {
     };
   }
 
-  #place(length: number): number {
+  #reserve(length: number): number {
     const tail = this.#tail;
     if (tail !== null) {
-      const place = tail.reserve(length);
-      if (place >= 0) {
+      const offset = tail.reserve(length);
+      if (offset >= 0) {
         tail.wasUsed = true;
-        if (tail.written === place) {
+        if (tail.written === offset) {
           this.#pending.push({ block: tail, entry: this.#tailEntry });
         }
-        return place;
+        return offset;
       }
     }
     return this.#begin(length);
@@ -246,7 +254,7 @@ export class LogWriter {
     // A full previous block suggests a high message rate, so the next one is allocated at full size.
     const isBusy = this.#tail !== null;
     const { buffers } = this.#deps.cache;
-    this.letGo();
+    this.releaseTail();
     const block = Block.forWriting(length, isBusy, this.#sealer !== null, buffers);
     const segment = this.#segment;
     this.#tail = block;

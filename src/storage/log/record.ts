@@ -153,19 +153,19 @@ export function writeMessage(
   view.setUint16(at + fieldOffset.subjectLength, subjectLength, true);
   view.setUint16(at + fieldOffset.leftOut, leftOut, true);
   view.setUint32(at + fieldOffset.back, back, true);
-  let place = at + fieldOffset.content;
-  subject.writeTo(bytes, place);
-  place += subjectLength;
+  let offset = at + fieldOffset.content;
+  subject.writeTo(bytes, offset);
+  offset += subjectLength;
   if (headerLength > 0) {
     const { headerBytes, headerStart } = content;
-    copy(headerBytes, headerStart, headerStart + headerLength, bytes, place);
-    place += headerLength;
+    copy(headerBytes, headerStart, headerStart + headerLength, bytes, offset);
+    offset += headerLength;
   }
   if (bodyLength > shortCopy) {
-    copy(bodyBytes, bodyStart, bodyStart + bodyLength, bytes, place);
+    copy(bodyBytes, bodyStart, bodyStart + bodyLength, bytes, offset);
   } else {
     for (let index = 0; index < bodyLength; index++) {
-      bytes[place + index] = bodyBytes[bodyStart + index] ?? 0;
+      bytes[offset + index] = bodyBytes[bodyStart + index] ?? 0;
     }
   }
 }

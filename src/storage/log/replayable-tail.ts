@@ -9,7 +9,7 @@ import { type RecordVisit, SegmentReader } from "../segment/segment-reader.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { type FoundSegment, findSalt, findSegments } from "./log-files.ts";
 
-const wholeLog: LogPosition = { segment: 0, place: 0 };
+const wholeLog: LogPosition = { segment: 0, offset: 0 };
 
 interface WalkedSegment {
   /** The position in the segment's last sync marker. */
@@ -37,15 +37,15 @@ export function truncateReplayableTail(
     walked.unshift(segment);
     durable ??= segment.mark;
   }
-  const { segment, place } = durable ?? wholeLog;
+  const { segment, offset } = durable ?? wholeLog;
   const unsure = found.slice(found.length - walked.length);
   for (const [index, file] of unsure.entries()) {
-    const min = file.number === segment ? place : 0;
+    const min = file.number === segment ? offset : 0;
     const isNext = index === 0 || unsure[index - 1]?.lastNumber === file.number - 1;
     const end = isNext ? walked[index]?.damaged.find((from) => from >= min) : 0;
     if (end !== undefined) {
       cut(deps, directory, unsure.slice(index), end);
-      return { segment: file.number, place: end };
+      return { segment: file.number, offset: end };
     }
   }
   return null;

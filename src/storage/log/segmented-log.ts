@@ -138,7 +138,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       onSynced: (ticket) => this.#onSynced(ticket),
       onFailed: (reason) => this.fail(reason),
     });
-    this.#sync.placed(this.#active.number, this.#active.end, context.tail);
+    this.#sync.setEnd(this.#active.number, this.#active.end, context.tail);
     for (const segment of list.segments) {
       this.#compaction.note(segment);
     }
@@ -201,7 +201,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     return {
       salt: this.list.reader.salt,
       segment: active.number,
-      place: active.end,
+      offset: active.end,
       nextSequence: this.#writer.nextSequence,
       segments: this.list.segments,
       table: active.table,
@@ -233,7 +233,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.#isDelayed = false;
       this.#deps.group.mark(this);
     }
-    if (this.#writer.madeLong(length) && !this.#isRelaxed) {
+    if (this.#writer.hasBecomeLong(length) && !this.#isRelaxed) {
       this.#deps.group.soon(this);
     }
   }
@@ -413,9 +413,9 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   }
 
   /** Replaces segments with their compacted version. */
-  replace(olds: readonly Segment[], by: Segment): void {
-    this.list.replace(olds, by);
-    for (const old of olds) {
+  replace(sources: readonly Segment[], by: Segment): void {
+    this.list.replace(sources, by);
+    for (const old of sources) {
       this.#forget(old);
       this.#sync.forget(old.path);
     }
@@ -475,7 +475,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
     this.#isMarked = !this.#isRelaxed || this.#sync.hasMoved;
     if (this.#isMarked) {
-      this.#writer.leaveMark();
+      this.#writer.reserveMarker();
     }
     if (this.#isActiveNew) {
       // Earlier segments may be deleted, so each segment records the next sequence and the last timestamp itself.
@@ -515,8 +515,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#writer.moveTo(this.#active);
   }
 
-  #begin(behind: number, nextSequence: number): Segment {
-    const number = behind + 1;
+  #begin(previousNumber: number, nextSequence: number): Segment {
+    const number = previousNumber + 1;
     const segment = new Segment({
       number,
       lastNumber: number,
@@ -546,8 +546,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       head.push(headerOf(active, log, this.#deps.checksum));
       start = headerBytes;
     }
-    const { segment, place } = this.#sync;
-    const parts = this.#writer.takeParts(start, { segment, place, isRelaxed: this.#isRelaxed });
+    const { segment, offset } = this.#sync;
+    const parts = this.#writer.takeParts(start, { segment, offset, isRelaxed: this.#isRelaxed });
     const end = parts.reduce((sum, part) => sum + part.length, start);
     if (this.#isActiveNew) {
       this.#closeFinished();
@@ -567,10 +567,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       const write = { path: active.path, headBytes: headerBytes, offset: start, parts };
       this.#sync.share(this.#flushed, batch, write);
     }
-    this.#writer.tookParts(end);
+    this.#writer.onPartsWritten(end);
     this.#owner.onWritten();
     if (batch === undefined) {
-      this.#promise();
+      this.#makeDurable();
     }
   }
 
@@ -605,13 +605,13 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#ahead.cut(this.#deps.files.file(segment.path), segment.end);
   }
 
-  #promise(): void {
+  #makeDurable(): void {
     if (!this.#isRelaxed) {
       this.#sync.start(this.#flushed);
       return;
     }
     this.#syncRelaxed();
-    this.#writer.letGo();
+    this.#writer.releaseTail();
     this.durable = this.#flushed;
     this.#owner.onDurable();
   }
@@ -628,7 +628,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       return;
     }
     if (!this.#hasBatch) {
-      this.#writer.letGo();
+      this.#writer.releaseTail();
     }
     const { group } = this.#deps;
     const willShare = group.isContended && this.canShareSync;

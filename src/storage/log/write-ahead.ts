@@ -26,14 +26,14 @@ export class WriteAhead {
     this.#maxBatchBytes = batchBytes;
   }
 
-  /** Writes a batch at offset `place`, followed by zeros if that is worthwhile. Throws DiskError. */
-  write(file: DiskFile, parts: readonly Uint8Array[], place: number, nowMillis: number): void {
+  /** Writes a batch at offset `offset`, followed by zeros if that is worthwhile. Throws DiskError. */
+  write(file: DiskFile, parts: readonly Uint8Array[], offset: number, nowMillis: number): void {
     const length = parts.reduce((sum, part) => sum + part.length, 0);
-    const end = place + length;
+    const end = offset + length;
     const ahead = this.#plan(nowMillis, end, length);
     if (ahead > 0) {
       try {
-        file.writeAll([...parts, zeros.subarray(0, ahead)], place);
+        file.writeAll([...parts, zeros.subarray(0, ahead)], offset);
         this.#fileEnd = end + ahead;
         this.#step = Math.min(lastStep, this.#step * 2);
         return;
@@ -44,7 +44,7 @@ export class WriteAhead {
         // The disk may still have space for the records alone.
       }
     }
-    file.writeAll(parts, place);
+    file.writeAll(parts, offset);
   }
 
   /** Truncates the preallocated zeros. Throws DiskError. */

@@ -50,8 +50,8 @@ export function identityOf(
   const identity = new Uint8Array(identityAt.path + name.length);
   const view = new DataView(identity.buffer);
   const sums = headerSums(deps, file, headBytes / 2);
-  for (const [copy, place] of identityAt.sums.entries()) {
-    view.setBigUint64(place, sums[copy] ?? 0n, true);
+  for (const [copy, offset] of identityAt.sums.entries()) {
+    view.setBigUint64(offset, sums[copy] ?? 0n, true);
   }
   view.setUint16(identityAt.copyBytes, headBytes / 2, true);
   view.setUint16(identityAt.pathLength, name.length, true);
@@ -165,7 +165,7 @@ function recordAt(bytes: Uint8Array, view: DataView, start: number): RedoRecord 
 function isSameFile(deps: LogDeps, file: DiskFile, identity: Uint8Array): boolean {
   const view = new DataView(identity.buffer, identity.byteOffset, identity.byteLength);
   const sums = headerSums(deps, file, view.getUint16(identityAt.copyBytes, true));
-  return identityAt.sums.some((place, copy) => view.getBigUint64(place, true) === sums[copy]);
+  return identityAt.sums.some((offset, copy) => view.getBigUint64(offset, true) === sums[copy]);
 }
 
 function headerSums({ checksum }: LogDeps, file: DiskFile, copyBytes: number): readonly bigint[] {

@@ -66,12 +66,12 @@ export class ReadAhead {
     salt: bigint,
   ): number {
     const { bytes, end } = this;
-    const place = table.placeOf(first);
+    const offset = table.offsetOf(first);
     let next = first;
     let length = 0;
     while (next < table.count && end + length < wantedBytes && !segment.blocks.has(next)) {
-      const longer = table.endOf(next) - place;
-      if (place < 0 || end + longer > bytes.length) {
+      const longer = table.endOf(next) - offset;
+      if (offset < 0 || end + longer > bytes.length) {
         break;
       }
       length = longer;
@@ -81,7 +81,7 @@ export class ReadAhead {
       return 0;
     }
     try {
-      const count = this.#deps.files.read(segment.path, bytes, end, length, place);
+      const count = this.#deps.files.read(segment.path, bytes, end, length, offset);
       this.end = this.#deps.checksum.check(bytes, this.#view, end, end + count, salt);
     } catch (failure) {
       messageOrRethrow(failure);

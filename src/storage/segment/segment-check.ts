@@ -18,11 +18,11 @@ export class SegmentCheck {
   }
 
   /**
-   * Checks one piece from `place`, which is 0 or a result of this method, but not past `end`. Returns where the next piece begins,
-   * or `place` at the end of the file. A deleted file is replaced by an empty one, so that readers see its messages as missing
+   * Checks one piece from `offset`, which is 0 or a result of this method, but not past `end`. Returns where the next piece begins,
+   * or `offset` at the end of the file. A deleted file is replaced by an empty one, so that readers see its messages as missing
    * instead of failing forever. Throws DiskError.
    */
-  step(segment: Segment, salt: bigint, place: number, end: number): number | "damaged" {
+  step(segment: Segment, salt: bigint, offset: number, end: number): number | "damaged" {
     const { disk, files, directories } = this.#deps;
     const { path } = segment;
     if (!disk.exists(path)) {
@@ -35,11 +35,11 @@ export class SegmentCheck {
     if (size < segment.end) {
       return "damaged";
     }
-    if (place === 0) {
+    if (offset === 0) {
       return this.#isHeaderSound(this.#read(file, 0, headerBytes)) ? headerBytes : "damaged";
     }
-    const next = this.#checkRecords(file, salt, place, Math.min(end, size));
-    return next === place && place < segment.end ? "damaged" : next;
+    const next = this.#checkRecords(file, salt, offset, Math.min(end, size));
+    return next === offset && offset < segment.end ? "damaged" : next;
   }
 
   #isHeaderSound(bytes: Uint8Array): boolean {
@@ -48,22 +48,22 @@ export class SegmentCheck {
     return areCopiesEqual && decodeHeader(bytes, this.#deps.checksum) !== null;
   }
 
-  #checkRecords(file: DiskFile, salt: bigint, place: number, end: number): number | "damaged" {
-    const left = Math.max(0, end - place);
-    let bytes = this.#read(file, place, Math.min(left, this.#pieceBytes));
+  #checkRecords(file: DiskFile, salt: bigint, offset: number, end: number): number | "damaged" {
+    const left = Math.max(0, end - offset);
+    let bytes = this.#read(file, offset, Math.min(left, this.#pieceBytes));
     const length = bytes.length < 4 ? 0 : viewOf(bytes).getUint32(0, true);
     if (length > bytes.length && length <= left) {
-      bytes = this.#read(file, place, length);
+      bytes = this.#read(file, offset, length);
     }
     const good = this.#deps.checksum.check(bytes, viewOf(bytes), 0, bytes.length, salt);
     // A record that crosses the end of the piece is checked with the next piece. Zeros are preallocated space, not records.
-    return good > 0 || bytes.every((byte) => byte === 0) ? place + good : "damaged";
+    return good > 0 || bytes.every((byte) => byte === 0) ? offset + good : "damaged";
   }
 
-  #read(file: DiskFile, place: number, length: number): Uint8Array {
+  #read(file: DiskFile, offset: number, length: number): Uint8Array {
     this.#buffer ??= new Uint8Array(this.#pieceBytes);
     const buffer = length > this.#buffer.length ? new Uint8Array(length) : this.#buffer;
-    return buffer.subarray(0, file.read(buffer, 0, length, place));
+    return buffer.subarray(0, file.read(buffer, 0, length, offset));
   }
 }
 

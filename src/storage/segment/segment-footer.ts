@@ -52,7 +52,7 @@ export function encodeFooter(
   at += 4;
   for (let entry = 0; entry < table.count; entry++) {
     writeUint64(view, at, table.firstOf(entry));
-    writeUint64(view, at + 8, table.placeOf(entry));
+    writeUint64(view, at + 8, table.offsetOf(entry));
     at += pairBytes;
   }
   view.setUint32(at, runs.length / 2, true);

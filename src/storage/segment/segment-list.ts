@@ -159,11 +159,11 @@ export class SegmentList {
   }
 
   /** Replaces consecutive segments with one. */
-  replace(olds: readonly Segment[], by: Segment): void {
-    const [first] = olds;
+  replace(sources: readonly Segment[], by: Segment): void {
+    const [first] = sources;
     const at = first === undefined ? -1 : this.segments.indexOf(first);
     if (at >= 0) {
-      this.segments.splice(at, olds.length, by);
+      this.segments.splice(at, sources.length, by);
     }
     this.#hint = null;
   }

@@ -66,7 +66,7 @@ export class SegmentReader {
     if (entry < 0 || segment.blocks.has(entry)) {
       return null;
     }
-    const start = table.placeOf(entry);
+    const start = table.offsetOf(entry);
     const length = table.endOf(entry) - start;
     if (start === this.#singleStart || length <= 0 || length > maxSingleReadBytes) {
       return null;
@@ -201,8 +201,8 @@ export class SegmentReader {
       return false;
     }
     const inner = new DataView(opened.buffer);
-    for (let place = 0; place < opened.length; place += inner.getUint32(place, true)) {
-      visit(opened, inner, place);
+    for (let offset = 0; offset < opened.length; offset += inner.getUint32(offset, true)) {
+      visit(opened, inner, offset);
     }
     return true;
   }
@@ -249,7 +249,7 @@ export class SegmentReader {
   #load(segment: Segment, entry: number, buffers: BlockBuffers | null): Block {
     const table = this.table(segment);
     const { checksum, files } = this.#deps;
-    const start = table.placeOf(entry);
+    const start = table.offsetOf(entry);
     const length = Math.max(0, table.endOf(entry) - start);
     // Allocate small blocks at their exact size, so that a small stream does not occupy a full pooled buffer.
     const isTaken = buffers !== null && length >= blockBytes / 2;
@@ -301,8 +301,8 @@ class Gathered implements RecordVisitor {
   }
 
   record(bytes: Uint8Array, view: DataView, at: number): void {
-    const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, place) => {
-      this.parts.push(inner.subarray(place, place + innerView.getUint32(place, true)));
+    const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, offset) => {
+      this.parts.push(inner.subarray(offset, offset + innerView.getUint32(offset, true)));
     });
     if (!isOpen) {
       this.damagedBytes += view.getUint32(at, true);

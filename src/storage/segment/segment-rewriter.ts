@@ -54,11 +54,11 @@ export class SegmentRewriter {
   /** Copies a verified message record. */
   message(bytes: Uint8Array, view: DataView, at: number): void {
     const length = view.getUint32(at, true);
-    const place = this.#reserve(length);
-    this.#bytes.set(bytes.subarray(at, at + length), place);
+    const offset = this.#reserve(length);
+    this.#bytes.set(bytes.subarray(at, at + length), offset);
     const sequence = readUint64(view, at + fieldOffset.sequence);
     const leftOut = Math.min(sequence - this.#next, maxSkippedSequences);
-    this.#view.setUint16(place + fieldOffset.leftOut, leftOut, true);
+    this.#view.setUint16(offset + fieldOffset.leftOut, leftOut, true);
     this.#next = sequence + 1;
     this.lastSequence = sequence;
   }
@@ -76,8 +76,8 @@ export class SegmentRewriter {
 
   /** Records that the next message has a sequence of at least `next`, and the time of the previous message. */
   skip(next: number, timeMicros: number, restNanos: number): void {
-    const place = this.#change(recordKind.skipped, next, timeMicros);
-    this.#view.setUint16(place + fieldOffset.restNanos, restNanos, true);
+    const offset = this.#change(recordKind.skipped, next, timeMicros);
+    this.#view.setUint16(offset + fieldOffset.restNanos, restNanos, true);
     this.#next = Math.max(this.#next, next);
   }
 
@@ -95,9 +95,9 @@ export class SegmentRewriter {
   }
 
   #change(kind: number, sequence: number, operand: number): number {
-    const place = this.#reserve(recordOverhead);
-    writeChange(this.#bytes, this.#view, place, recordOverhead, kind, sequence, operand);
-    return place;
+    const offset = this.#reserve(recordOverhead);
+    writeChange(this.#bytes, this.#view, offset, recordOverhead, kind, sequence, operand);
+    return offset;
   }
 
   #reserve(length: number): number {
@@ -108,9 +108,9 @@ export class SegmentRewriter {
       this.#bytes = new Uint8Array(length);
       this.#view = new DataView(this.#bytes.buffer);
     }
-    const place = this.#used;
+    const offset = this.#used;
     this.#used += length;
-    return place;
+    return offset;
   }
 
   #flush(): void {

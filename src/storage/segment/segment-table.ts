@@ -18,7 +18,7 @@ export class SegmentTable implements Cached {
   readonly isLarge = false;
   onEvict: (() => void) | null = null;
   readonly #firsts: number[] = [];
-  readonly #places: number[] = [];
+  readonly #offsets: number[] = [];
 
   get count(): number {
     return this.#firsts.length;
@@ -32,27 +32,27 @@ export class SegmentTable implements Cached {
     this.onEvict?.();
   }
 
-  /** Adds a block and returns its entry number. `place` is its file offset, or -1 while that is unknown. */
-  add(first: number, place: number): number {
+  /** Adds a block and returns its entry number. `offset` is its file offset, or -1 while that is unknown. */
+  add(first: number, offset: number): number {
     this.#firsts.push(first);
-    return this.#places.push(place) - 1;
+    return this.#offsets.push(offset) - 1;
   }
 
-  settle(entry: number, place: number): void {
-    this.#places[entry] = place;
+  settle(entry: number, offset: number): void {
+    this.#offsets[entry] = offset;
   }
 
   firstOf(entry: number): number {
     return this.#firsts[entry] ?? 0;
   }
 
-  placeOf(entry: number): number {
-    return this.#places[entry] ?? -1;
+  offsetOf(entry: number): number {
+    return this.#offsets[entry] ?? -1;
   }
 
   /** Returns the end offset of a block. If the next block is not yet written, that is the end of the table. */
   endOf(entry: number): number {
-    const next = this.#places[entry + 1] ?? -1;
+    const next = this.#offsets[entry + 1] ?? -1;
     return next < 0 ? this.end : next;
   }
 
@@ -89,10 +89,10 @@ export class TableBuilder implements RecordVisitor {
   }
 
   record(bytes: Uint8Array, view: DataView, at: number): void {
-    const place = this.#origin + at;
-    if (this.#blockStart < 0 || place + view.getUint32(at, true) - this.#blockStart > blockBytes) {
-      this.table.add(this.#next, place);
-      this.#blockStart = place;
+    const offset = this.#origin + at;
+    if (this.#blockStart < 0 || offset + view.getUint32(at, true) - this.#blockStart > blockBytes) {
+      this.table.add(this.#next, offset);
+      this.#blockStart = offset;
     }
     const kind = bytes[at + fieldOffset.kind];
     if (kind === recordKind.message || kind === recordKind.erased) {

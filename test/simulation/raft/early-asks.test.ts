@@ -26,8 +26,8 @@ test("a member that learns late of its leader's loss grants the pre-vote it was 
           ? action.message.isGranted
           : [],
       );
-  const place = { previousIndex: 0, previousTerm: 0, committed: 0, round: 0, entries: [] };
-  const append: Message = { kind: "append", term: 1, ...place };
+  const position = { previousIndex: 0, previousTerm: 0, committed: 0, round: 0, entries: [] };
+  const append: Message = { kind: "append", term: 1, ...position };
   node.receive(leader, append);
   node.receive(first, { kind: "askPreVote", term: 2, lastIndex: 0, lastTerm: 0 });
   expect(answers()).toEqual([false]);

@@ -112,14 +112,14 @@ export class RaftCluster {
   }
 
   /** Installs a snapshot of another member's state. Returns false if none is available. */
-  copy(to: RaftStation, from: MemberId): boolean {
-    const copy = this.stations.get(from)?.copyState() ?? null;
-    if (copy !== null && to.node !== null && copy.marker.index > to.node.applied) {
-      to.state = copy.state;
-      to.savedState = copy.state;
-      this.step(to, (node) => node.copied(copy.marker));
+  installSnapshot(to: RaftStation, from: MemberId): boolean {
+    const snapshot = this.stations.get(from)?.snapshot() ?? null;
+    if (snapshot !== null && to.node !== null && snapshot.marker.index > to.node.applied) {
+      to.state = snapshot.state;
+      to.savedState = snapshot.state;
+      this.step(to, (node) => node.snapshotInstalled(snapshot.marker));
     }
-    return copy !== null;
+    return snapshot !== null;
   }
 
   #place(station: RaftStation): RaftStation {
@@ -148,7 +148,7 @@ export class RaftCluster {
       case "stopLeading":
       case "lead":
       case "read":
-      case "copy":
+      case "fetchSnapshot":
       case "halt":
         break;
       default:

@@ -15,7 +15,7 @@ const maxSteps = 2000;
 const minElectionTicks = 300;
 const maxLetters = 400;
 
-interface WantedCopy {
+interface WantedSnapshot {
   readonly to: RaftStation;
   readonly from: MemberId;
 }
@@ -28,7 +28,7 @@ export class RaftRun {
   readonly #cut: Set<string> = new Set();
   /** The index that each read must observe, by member and ticket. */
   readonly #reads: Map<string, number> = new Map();
-  #copies: WantedCopy[] = [];
+  #snapshots: WantedSnapshot[] = [];
   #lastId = 0;
   #proposals = 0;
   readonly #lossy: number;
@@ -81,7 +81,7 @@ export class RaftRun {
     } else if (kind < 965) {
       this.#cluster.compact(station);
     } else if (kind < 975) {
-      this.#takeCopy();
+      this.#installSnapshot();
     } else if (kind < 983) {
       this.#changeMembers();
     } else if (kind < 986) {
@@ -251,11 +251,11 @@ export class RaftRun {
     }
   }
 
-  #takeCopy(): void {
-    const copies = this.#copies;
-    this.#copies = [];
-    for (const { to, from } of copies) {
-      this.#cluster.copy(to, from);
+  #installSnapshot(): void {
+    const snapshots = this.#snapshots;
+    this.#snapshots = [];
+    for (const { to, from } of snapshots) {
+      this.#cluster.installSnapshot(to, from);
     }
   }
 
@@ -325,7 +325,7 @@ export class RaftRun {
       for (const letter of letters) {
         this.#cluster.deliver(letter);
       }
-      this.#takeCopy();
+      this.#installSnapshot();
       for (const station of this.#cluster.stations.values()) {
         this.#cluster.sync(station);
       }
@@ -359,9 +359,9 @@ export class RaftRun {
   }
 
   #onAction({ id, state, node }: RaftStation, action: Action): void {
-    if (action.kind === "copy") {
+    if (action.kind === "fetchSnapshot") {
       const to = this.#cluster.stations.get(id);
-      this.#copies.push(...(to === undefined ? [] : [{ to, from: action.from }]));
+      this.#snapshots.push(...(to === undefined ? [] : [{ to, from: action.from }]));
     } else if (action.kind === "halt") {
       throw new Error(`${id}: ${action.reason}`);
     } else if (action.kind === "lead") {

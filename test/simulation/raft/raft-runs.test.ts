@@ -18,7 +18,7 @@ test("a Raft group stays safe under random faults and makes progress when it can
 }, 600_000);
 
 test.each([
-  ["a leader takes a copy that it asked for before its election", 5_029_281],
+  ["a leader installs a snapshot that it asked for before its election", 5_029_281],
   ["only a learner has the entry of a leader that lost it, and a voter needs its vote", 5_037_612],
   ["the same happens after further elections", 5_144_419],
 ])("a Raft group makes progress when %s", (_what, seed) => {

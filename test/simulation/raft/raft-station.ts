@@ -130,7 +130,7 @@ export class RaftStation {
   }
 
   /** Returns a snapshot for another member. The state may be ahead of the applied index; if it is behind, returns null. */
-  copyState(): { readonly marker: SnapshotPoint; readonly state: PlayedState } | null {
+  snapshot(): { readonly marker: SnapshotPoint; readonly state: PlayedState } | null {
     const { node, state } = this;
     const index = node?.applied ?? 0;
     return node === null || node.lacksState || state.index < index

@@ -43,7 +43,7 @@ export class ScenarioPlayer {
   #lines: string[] = [];
   /** The entries applied since the last command, and the members that applied them. */
   #applied: Map<string, MemberId[]> = new Map();
-  readonly #copies: (readonly [RaftStation, MemberId])[] = [];
+  readonly #snapshots: (readonly [RaftStation, MemberId])[] = [];
 
   constructor() {
     // Members with lower numbers have shorter election timeouts.
@@ -250,8 +250,8 @@ export class ScenarioPlayer {
       for (const letter of letters) {
         this.#arrive(letter);
       }
-      for (const [to, from] of this.#copies.splice(0)) {
-        this.#cluster.copy(to, from);
+      for (const [to, from] of this.#snapshots.splice(0)) {
+        this.#cluster.installSnapshot(to, from);
       }
       const busy = this.#cluster.running.filter(
         ({ id, unsynced, held }) => !this.#slow.has(id) && unsynced.length + held.length > 0,
@@ -293,9 +293,9 @@ export class ScenarioPlayer {
       case "read":
         this.#lines.push(`${id} answers the read`);
         break;
-      case "copy":
-        this.#lines.push(`${id} takes a copy of the state from ${action.from}`);
-        this.#copies.push([this.#station(id), action.from]);
+      case "fetchSnapshot":
+        this.#lines.push(`${id} fetches a snapshot from ${action.from}`);
+        this.#snapshots.push([this.#station(id), action.from]);
         break;
       case "halt":
         this.#lines.push(`${id} takes no part any more: ${action.reason}`);

@@ -151,7 +151,7 @@ export class ReplicatedServer {
     replicator.start();
     for (const name of replicator.names) {
       const state = this.#stateOf(name);
-      const isIntact = state.durableIndex >= replicator.markedIndex(name);
+      const isIntact = state.durableIndex >= replicator.snapshotIndex(name);
       replicator.resume(name, state, isIntact);
     }
   }

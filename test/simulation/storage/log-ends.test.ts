@@ -24,7 +24,7 @@ function stageOf(seed: number, variety: StoreVariety): StoreStage {
 
 async function appendBatch(stage: StoreStage, length: number): Promise<void> {
   for (let left = length; left > 1; left--) {
-    stage.append(messageTag.batchGoesOn);
+    stage.append(messageTag.batchContinues);
   }
   stage.append();
   await stage.settle();

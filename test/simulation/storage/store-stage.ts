@@ -212,7 +212,7 @@ export class StoreStage {
   /** Appends an atomic batch. Every message but the last is tagged to show that the batch continues. */
   appendBatch(): void {
     for (let left = 1 + this.random.below(6); left > 0; left--) {
-      this.append(messageTag.batchGoesOn);
+      this.append(messageTag.batchContinues);
     }
     this.append();
   }
@@ -392,7 +392,7 @@ export class StoreStage {
   /** The store does not end in the middle of a batch. */
   #checkNoOpenBatch(): void {
     const { lastSequence } = this.store.state;
-    this.store.eachTagged(messageTag.batchGoesOn, lastSequence, (sequence) => {
+    this.store.eachTagged(messageTag.batchContinues, lastSequence, (sequence) => {
       throw new Error(`message ${sequence} promises another one that is not there`);
     });
   }

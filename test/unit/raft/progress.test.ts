@@ -3,14 +3,14 @@ import { Progress } from "../../../src/raft/progress.ts";
 
 function matchedUpTo(index: number): Progress {
   const progress = new Progress(index + 1);
-  const place = { index, hintIndex: 0, hintTerm: 0 };
+  const position = { index, hintIndex: 0, hintTerm: 0 };
   progress.answered({
     kind: "appended",
     term: 1,
     isAccepted: true,
     committed: index,
     round: 0,
-    ...place,
+    ...position,
   });
   return progress;
 }

@@ -157,7 +157,7 @@ export class AtomicBatches {
     }
     const { drafts } = view;
     for (const draft of drafts.slice(0, -1)) {
-      draft.tags |= messageTag.batchGoesOn;
+      draft.tags |= messageTag.batchContinues;
     }
     core.publishing.commitBatch(drafts);
     core.publishing.reply(

@@ -32,9 +32,9 @@ test("messages removed on the sender are removed on the receiver, but messages t
   target.stream.stop();
   const receiver = new SnapshotReceiver(target.stream, () => undefined);
   const copy = new StreamSnapshot(source.stream, []);
-  for (let piece = copy.next(); piece !== null; piece = copy.next()) {
+  for (let chunk = copy.next(); chunk !== null; chunk = copy.next()) {
     const take = (entry: Uint8Array): boolean => receiver.take(entry);
-    expect(eachEntry(piece, take)).toBeTrue();
+    expect(eachEntry(chunk, take)).toBeTrue();
   }
   expect(target.sequences).toEqual([1, 3, 5, 6, 7]);
 });
@@ -43,9 +43,9 @@ test("a snapshot chunk holds few enough messages to be built quickly", () => {
   const source = rigWith(520);
   const copy = new StreamSnapshot(source.stream, []);
   const sizes: number[] = [];
-  for (let piece = copy.next(); piece !== null; piece = copy.next()) {
+  for (let chunk = copy.next(); chunk !== null; chunk = copy.next()) {
     let entries = 0;
-    eachEntry(piece, () => {
+    eachEntry(chunk, () => {
       entries++;
       return true;
     });
@@ -62,14 +62,14 @@ test("a temporarily unreadable message is not reported as removed: no chunk is p
   const marker = { index: 1, term: 1, members: noMembers };
   const out = new OutgoingSnapshot(1, marker, new StreamSnapshot(source.stream, []));
   const ask = {
-    kind: "askPiece",
+    kind: "chunkRequest",
     group: "S",
     from: noMember,
     to: noMember,
     snapshotId: 1,
   } as const;
-  expect(out.answer({ ...ask, piece: 0 })).toBeNull();
-  expect(out.answer({ ...ask, piece: 1 })).toBeNull();
+  expect(out.answer({ ...ask, chunk: 0 })).toBeNull();
+  expect(out.answer({ ...ask, chunk: 1 })).toBeNull();
 });
 
 test("a receiver that cannot read the messages in a gap removes them later", () => {
@@ -82,8 +82,8 @@ test("a receiver that cannot read the messages in a gap removes them later", () 
   target.store.isUnreadable = true;
   const receiver = new SnapshotReceiver(target.stream, () => undefined);
   const snapshot = new StreamSnapshot(source.stream, []);
-  for (let piece = snapshot.next(); piece !== null; piece = snapshot.next()) {
-    eachEntry(piece, (entry) => receiver.take(entry));
+  for (let chunk = snapshot.next(); chunk !== null; chunk = snapshot.next()) {
+    eachEntry(chunk, (entry) => receiver.take(entry));
   }
   target.store.isUnreadable = false;
   target.time.advance(1000);

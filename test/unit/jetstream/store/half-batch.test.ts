@@ -98,8 +98,8 @@ async function makeLog(path: string): Promise<{ readonly before: number; readonl
   const name = readdirSync(join(path, messages)).find((one) => one !== "index") ?? "";
   const file = join(path, messages, name);
   const before = statSync(file).size;
-  store.append(runOfOne(message(3, messageTag.batchGoesOn)));
-  store.append(runOfOne(message(4, messageTag.batchGoesOn)));
+  store.append(runOfOne(message(3, messageTag.batchContinues)));
+  store.append(runOfOne(message(4, messageTag.batchContinues)));
   store.remove(1, false);
   store.append(runOfOne(message(5, 0)));
   store.append(runOfOne(message(6, 0)));
