@@ -173,7 +173,7 @@ export function timeOf(micros: number, restNanos: number): string {
 
 function deletedOf(stream: ApiStream): readonly number[] {
   const deleted: number[] = [];
-  stream.access.store.eachGap((first, last) => {
+  stream.access.store.index.eachGap((first, last) => {
     for (let sequence = first; sequence <= last; sequence++) {
       if (deleted.length === maxDeletedDetails) {
         return false;

@@ -93,7 +93,7 @@ export class BatchSender {
     ) {
       return false;
     }
-    const sequences = Math.min(store.nextAbsent(sequence), visibleSequence + 1) - sequence;
+    const sequences = Math.min(store.index.nextAbsent(sequence), visibleSequence + 1) - sequence;
     if (sequences < 2) {
       return false;
     }

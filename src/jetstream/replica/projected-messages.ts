@@ -333,7 +333,7 @@ export class ProjectedMessages {
   /** Notes what the store has on a subject, before any of its proposed messages is applied. */
   #addSubject(subject: TextBytes): void {
     const isCounted = this.countsSubjects && this.#floor <= this.#lastStored;
-    this.#storedCounts.push(isCounted ? this.#store.messagesOf(subject) : 0);
+    this.#storedCounts.push(isCounted ? this.#store.index.messagesOf(subject) : 0);
     this.#storedFrom.push(0);
   }
 }

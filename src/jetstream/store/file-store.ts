@@ -269,14 +269,6 @@ export class FileStore implements MessageStore {
     return this.integrity.nextPresent(from);
   }
 
-  nextAbsent(from: number): number {
-    return this.index.nextAbsent(from);
-  }
-
-  messagesOf(subject: TextBytes): number {
-    return this.index.messagesOf(subject);
-  }
-
   read(sequence: number, into: MessageView): boolean {
     into.sequence = 0;
     return this.index.isPresent(sequence) && this.readPresent(sequence, into);
@@ -338,22 +330,6 @@ export class FileStore implements MessageStore {
 
   count(filter: SubjectFilter, from: number): number {
     return this.index.count(filter, from);
-  }
-
-  eachGap(visit: (first: number, last: number) => boolean | undefined): void {
-    this.index.eachGap(visit);
-  }
-
-  eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void {
-    this.index.eachTagged(tag, from, visit);
-  }
-
-  get nextExpiryMicros(): number {
-    return this.index.nextExpiryMicros;
-  }
-
-  expired(nowMicros: number, max: number): readonly number[] {
-    return this.index.expired(nowMicros, max);
   }
 
   async close(): Promise<void> {

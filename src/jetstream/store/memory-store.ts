@@ -163,14 +163,6 @@ export class MemoryStore implements MessageStore {
     return next > this.state.lastSequence ? Number.POSITIVE_INFINITY : next;
   }
 
-  nextAbsent(from: number): number {
-    return this.index.nextAbsent(from);
-  }
-
-  messagesOf(subject: TextBytes): number {
-    return this.index.messagesOf(subject);
-  }
-
   read(sequence: number, into: MessageView): boolean {
     into.sequence = 0;
     return this.index.isPresent(sequence) && this.readPresent(sequence, into);
@@ -246,22 +238,6 @@ export class MemoryStore implements MessageStore {
 
   count(filter: SubjectFilter, from: number): number {
     return this.index.count(filter, from);
-  }
-
-  eachGap(visit: (first: number, last: number) => boolean | undefined): void {
-    this.index.eachGap(visit);
-  }
-
-  eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void {
-    this.index.eachTagged(tag, from, visit);
-  }
-
-  get nextExpiryMicros(): number {
-    return this.index.nextExpiryMicros;
-  }
-
-  expired(nowMicros: number, max: number): readonly number[] {
-    return this.index.expired(nowMicros, max);
   }
 
   close(): Promise<void> {

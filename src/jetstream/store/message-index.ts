@@ -9,7 +9,12 @@ import type { MessageContent } from "../../storage/log/record.ts";
 import { SubjectTree } from "../../subjects/subject-tree.ts";
 import { CountCache } from "./count-cache.ts";
 import { type IndexSource, IndexState, readIndex, writeIndex } from "./index-dump.ts";
-import { messageTag, type NewMessage, type SubjectTotals } from "./message-store.ts";
+import {
+  messageTag,
+  type NewMessage,
+  type StoreIndex,
+  type SubjectTotals,
+} from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 
@@ -41,7 +46,7 @@ const tags: readonly number[] = Object.values(messageTag);
 /** After this many subjects, the attempt to narrow a search is abandoned. */
 const maxBounds = 4096;
 
-export class MessageIndex {
+export class MessageIndex implements StoreIndex {
   readonly state: IndexState;
   /**
    * A second index that is being built from the stored messages (file-integrity.ts). It is discarded when a change invalidates it.

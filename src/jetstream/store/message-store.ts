@@ -104,6 +104,22 @@ export interface LostMessages {
   readonly bytes: number;
 }
 
+/** The queries that a store's index answers by itself, and which therefore never fail. */
+export interface StoreIndex {
+  /** Returns the first sequence at or after `from` that holds no message. */
+  nextAbsent(from: number): number;
+  /** Returns the number of messages on a literal subject. */
+  messagesOf(subject: TextBytes): number;
+  /** Visits the ranges of deleted sequences between the first and the last, in order. */
+  eachGap(visit: (first: number, last: number) => boolean | undefined): void;
+  /** Visits the messages with the tag in order, from `from` on. Used during recovery. */
+  eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void;
+  /** The earliest expiry time from a per-message TTL; 0 if there is none. */
+  readonly nextExpiryMicros: number;
+  /** Returns at most `max` sequences whose TTL has expired, earliest first. They stay in the store until they are removed. */
+  expired(nowMicros: number, max: number): readonly number[];
+}
+
 export interface MessageStore {
   readonly state: StoreState;
   /** Null if no message is lost, even if other records were damaged. */
@@ -154,21 +170,10 @@ export interface MessageStore {
   fail(reason: string): void;
 
   // --- queries of the index, which never fail
+  readonly index: StoreIndex;
   isPresent(sequence: number): boolean;
   /** Returns the first present message at or after `from`, or Infinity if there is none. */
   nextPresent(from: number): number;
-  /** Returns the first sequence at or after `from` that holds no message. */
-  nextAbsent(from: number): number;
-  /** Returns the number of messages on a literal subject. */
-  messagesOf(subject: TextBytes): number;
-  /** Visits the ranges of deleted sequences between the first and the last, in order. */
-  eachGap(visit: (first: number, last: number) => boolean | undefined): void;
-  /** Visits the messages with the tag in order, from `from` on. Used during recovery. */
-  eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void;
-  /** The earliest expiry time from a per-message TTL; 0 if there is none. */
-  readonly nextExpiryMicros: number;
-  /** Returns at most `max` sequences whose TTL has expired, earliest first. They stay in the store until they are removed. */
-  expired(nowMicros: number, max: number): readonly number[];
 
   // --- reading. A read fills the view and returns true, or returns false if there is no such message. Every method of this group
   // throws UnreadableError (unreadable.ts) if the disk fails. message-reads.ts has variants that return "unavailable" instead.

@@ -210,8 +210,8 @@ export class Expiry {
     if (this.#maxAgeMicros > 0) {
       this.#expireAges(now);
     }
-    if (view.config.allowMessageTtl && store.nextExpiryMicros > 0) {
-      for (const sequence of store.expired(now, maxPerTurn + held.size)) {
+    if (view.config.allowMessageTtl && store.index.nextExpiryMicros > 0) {
+      for (const sequence of store.index.expired(now, maxPerTurn + held.size)) {
         if (held.isFull || this.#isUnreadable) {
           break;
         }
@@ -255,7 +255,7 @@ export class Expiry {
     if (this.#maxAgeMicros > 0 && this.#nextAged()) {
       due = this.#message.timeMicros + this.#maxAgeMicros;
     }
-    if (view.config.allowMessageTtl && store.nextExpiryMicros > 0) {
+    if (view.config.allowMessageTtl && store.index.nextExpiryMicros > 0) {
       due = Math.min(due, this.#nextExpiry());
     }
     if (held.size > 0) {
@@ -271,10 +271,10 @@ export class Expiry {
   /** Returns the time at which the next per-message TTL expires, or Infinity if all messages that are already due are held. */
   #nextExpiry(): number {
     const { store, clock, held } = this.#deps;
-    const next = store.nextExpiryMicros;
+    const next = store.index.nextExpiryMicros;
     const now = clock.nowMicros();
     const isHeld = (sequence: number): boolean => held.has(sequence);
-    return held.size > 0 && next <= now && store.expired(now, held.size + 1).every(isHeld)
+    return held.size > 0 && next <= now && store.index.expired(now, held.size + 1).every(isHeld)
       ? Number.POSITIVE_INFINITY
       : next;
   }
@@ -384,7 +384,7 @@ export class Expiry {
     const message = this.#message;
     if (
       !store.read(sequence, message) ||
-      store.messagesOf(
+      store.index.messagesOf(
         new TextBytes().point(message.bytes, message.subjectStart, message.subjectLength),
       ) !== 1 ||
       this.#proposedView.lastSequenceOf(message.subject) !== sequence

@@ -28,7 +28,7 @@ export function recoverInto(
     );
   }
   if (schedules !== null) {
-    store.eachTagged(messageTag.schedule, 1, (sequence) => {
+    store.index.eachTagged(messageTag.schedule, 1, (sequence) => {
       schedules.recovered(sequence);
       return true;
     });
@@ -82,7 +82,7 @@ function recoverIds(
   const start = attemptRead(() => store.sequenceAt(since));
   // The last message is read regardless of its age, because publishers may name its ID in Nats-Expected-Last-Msg-Id.
   const from = start === "unavailable" ? 1 : Math.min(start, lastSequence);
-  const result = attemptRead(() => store.eachTagged(messageTag.messageId, from, addStored));
+  const result = attemptRead(() => store.index.eachTagged(messageTag.messageId, from, addStored));
   addRemovedBelow(lastSequence + 1);
   if (next < gone.length || unjournaled.length > 0) {
     // The journal lacks IDs, or has those of messages lost in a crash, whose sequences will be reused.

@@ -83,7 +83,9 @@ export class Removal {
   /** Removes the earlier messages that a rollup message replaces. */
   rollUp(filter: string, below: number): void {
     const { messages } = this.#store.state;
-    const found = isAll(filter) ? messages - 1 : this.#store.messagesOf(this.#subject.set(filter));
+    const found = isAll(filter)
+      ? messages - 1
+      : this.#store.index.messagesOf(this.#subject.set(filter));
     this.purge(filter, below, found <= maxIndividualNotifications);
   }
 

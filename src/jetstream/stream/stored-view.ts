@@ -160,7 +160,7 @@ export class StoredView implements RetentionView {
   }
 
   messagesOf(subject: string): number {
-    return this.#store.messagesOf(this.#key.set(subject));
+    return this.#store.index.messagesOf(this.#key.set(subject));
   }
 
   oldestCostOf(subject: string): number {

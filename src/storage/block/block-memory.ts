@@ -31,7 +31,7 @@ export class BlockMemory {
     if (known !== undefined) {
       return known;
     }
-    const arena = new BlockMemory(checksum.arena);
+    const arena = new BlockMemory(checksum.room);
     made.set(checksum, arena);
     return arena;
   }

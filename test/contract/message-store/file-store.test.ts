@@ -35,7 +35,7 @@ function openStores(directory: string, syncIntervalMillis: number): Stores {
 }
 
 let lastDirectory = "";
-const place = { account: "A", stream: "S" };
+const location = { account: "A", stream: "S" };
 
 function opener(
   syncIntervalMillis: number,
@@ -46,7 +46,7 @@ function opener(
     lastDirectory = directory;
     let stores = openStores(directory, syncIntervalMillis);
     const open = (): OpenedStore["store"] =>
-      stores.openMessages(place, {
+      stores.openMessages(location, {
         storage: "file",
         compression: "none",
         firstSequence,

@@ -183,7 +183,7 @@ class Pair {
       this.#lookAtFilter(filter);
     }
     const gaps: [number, number][] = [];
-    store.eachGap((first, last) => {
+    store.index.eachGap((first, last) => {
       gaps.push([first, last]);
       return true;
     });
@@ -191,16 +191,16 @@ class Pair {
     for (const tag of Object.values(messageTag)) {
       const from = this.#nearSequence();
       const tagged: number[] = [];
-      store.eachTagged(tag, from, (sequence) => {
+      store.index.eachTagged(tag, from, (sequence) => {
         tagged.push(sequence);
         return true;
       });
       expect(tagged).toEqual([...plain.tagged(tag, from)]);
     }
     const now = this.#time + this.#dice.below(2000) - 1000;
-    expect(store.expired(now, 5)).toEqual([...plain.expired(now, 5)]);
-    expect(store.expired(now, 5)).toEqual([...plain.expired(now, 5)]);
-    expect(store.nextExpiryMicros).toBe(plain.nextExpiryMicros);
+    expect(store.index.expired(now, 5)).toEqual([...plain.expired(now, 5)]);
+    expect(store.index.expired(now, 5)).toEqual([...plain.expired(now, 5)]);
+    expect(store.index.nextExpiryMicros).toBe(plain.nextExpiryMicros);
   }
 
   #lookAtFilter(filter: SubjectFilter): void {

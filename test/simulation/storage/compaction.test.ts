@@ -6,7 +6,7 @@ import { newMessage } from "../../contract/message-store/message-store-contract.
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { openStores, place } from "./store-stage.ts";
+import { location, openStores } from "./store-stage.ts";
 
 const options = { storage: "file", compression: "none", firstSequence: 1, isAsync: false } as const;
 const segmentLimits = { minBytes: 10_000, maxBytes: 10_000, minMillis: 0 };
@@ -17,7 +17,7 @@ test("the temporary file is removed when the segment is emptied during its compa
   const disk = new SimulatedDisk({ random, timers: time });
   const wake = (): void => void time.after(0, () => stores.commitTurn());
   const stores = openStores(disk, time, random, { segmentLimits, wake });
-  const store = stores.openMessages(place, options);
+  const store = stores.openMessages(location, options);
   const temporary = (): readonly string[] =>
     [...disk.files().keys()].filter((path) => path.endsWith(".log.tmp"));
   const body = { bodyBytes: new Uint8Array(1000), bodyLength: 1000 };

@@ -12,7 +12,7 @@ import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesDirectory, openStores, place, type StoreVariety } from "./store-stage.ts";
+import { location, messagesDirectory, openStores, type StoreVariety } from "./store-stage.ts";
 
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
@@ -40,7 +40,7 @@ interface Found {
 
 function open(disk: SimulatedDisk, time: SimulatedTime, variety: StoreVariety): MessageStore {
   const stores = openStores(disk, time, new SimulatedRandom(1), variety);
-  return stores.openMessages(place, {
+  return stores.openMessages(location, {
     storage: "file",
     compression: "none",
     firstSequence: 1,
@@ -76,7 +76,7 @@ async function filesOf(
   const time = new SimulatedTime();
   const disk = new SimulatedDisk({ random: new SimulatedRandom(1), timers: time });
   const stores = openStores(disk, time, new SimulatedRandom(1), variety);
-  const store = stores.openMessages(place, {
+  const store = stores.openMessages(location, {
     storage: "file",
     compression: "none",
     firstSequence: 1,

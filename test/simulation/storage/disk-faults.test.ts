@@ -9,7 +9,7 @@ import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { openStores, place, StoreStage, type StoreVariety } from "./store-stage.ts";
+import { location, openStores, StoreStage, type StoreVariety } from "./store-stage.ts";
 
 const codes: Readonly<Record<string, readonly string[]>> = {
   read: ["EIO"],
@@ -208,7 +208,7 @@ describe("a failing disk", () => {
       firstSequence: 1,
       isAsync: false,
     } as const;
-    const store = stores.openMessages(place, options);
+    const store = stores.openMessages(location, options);
     expect(store.failure).toContain("input/output error");
     expect(store.state.messages).toBe(0);
     expect(lengths()).toEqual(before);

@@ -8,7 +8,7 @@ import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { openStores, place, type StoreVariety, storeDirectory } from "./store-stage.ts";
+import { location, openStores, type StoreVariety, storeDirectory } from "./store-stage.ts";
 
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
@@ -46,7 +46,7 @@ class JournalStage {
       syncIntervalMillis: this.random.isOne(4) ? 30 : 0,
     };
     this.stores = this.#open();
-    this.journal = this.stores.openConsumer(place, "C", "file");
+    this.journal = this.stores.openConsumer(location, "C", "file");
     this.#history = [stateOf(this.journal)];
   }
 
@@ -85,7 +85,7 @@ class JournalStage {
     this.time = new SimulatedTime();
     this.disk = isKillOnly ? this.disk.killProcess(this.time) : this.disk.losePower(this.time);
     this.stores = this.#open();
-    this.journal = this.stores.openConsumer(place, "C", "file");
+    this.journal = this.stores.openConsumer(location, "C", "file");
     const found = stateOf(this.journal);
     const min = this.isRelaxed ? 0 : durable;
     const isKnown = history.some((state, ticket) => ticket >= min && areSame(state, found));
@@ -186,7 +186,7 @@ async function journalFiles(): Promise<Map<string, Uint8Array>> {
   const time = new SimulatedTime();
   const disk = new SimulatedDisk({ random, timers: time });
   const stores = openStores(disk, time, random, {});
-  const journal = stores.openConsumer(place, "C", "file");
+  const journal = stores.openConsumer(location, "C", "file");
   const [snapshot = "", ...changes] = wanted;
   journal.replace(encoder.encode(snapshot));
   stores.commitTurn();
@@ -206,7 +206,7 @@ function read(files: ReadonlyMap<string, Uint8Array>): { state: State; isDamaged
   const random = new SimulatedRandom(1);
   const time = new SimulatedTime();
   const disk = SimulatedDisk.holding(files, { random, timers: time });
-  const journal = openStores(disk, time, random, {}).openConsumer(place, "C", "file");
+  const journal = openStores(disk, time, random, {}).openConsumer(location, "C", "file");
   return { state: stateOf(journal), isDamaged: journal.isDamaged };
 }
 

@@ -7,7 +7,7 @@ import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { openStores, place } from "./store-stage.ts";
+import { location, openStores } from "./store-stage.ts";
 
 const description: Uint8Array = new TextEncoder().encode("{}");
 
@@ -28,7 +28,7 @@ test("a stream opens with the server's new key, even after the old key is remove
       });
     const stores = openStores(disk, time, random, { sealers: sealersOf("old", null) });
     let told: string | null | undefined;
-    stores.describeStream(place, description, (failure) => {
+    stores.describeStream(location, description, (failure) => {
       told = failure;
     });
     await time.until(() => told !== undefined);

@@ -16,7 +16,7 @@ import { KeepingLog } from "../host/keeping-log.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesDirectory, place, storeDirectory } from "./store-stage.ts";
+import { location, messagesDirectory, storeDirectory } from "./store-stage.ts";
 
 const checksumModule = new WebAssembly.Module(
   readFileSync(join(import.meta.dir, "../../../wasm/checksum.wasm")),
@@ -42,7 +42,7 @@ function open(disk: SimulatedDisk, time: SimulatedTime, log: KeepingLog): Opened
     memory: new MemoryStores({ wake: () => undefined }),
     blockCacheBytes: 0,
   });
-  const store = stores.openMessages(place, {
+  const store = stores.openMessages(location, {
     storage: "file",
     firstSequence: 1,
     compression: "none",

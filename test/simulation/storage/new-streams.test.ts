@@ -12,7 +12,7 @@ import { KeepingLog } from "../host/keeping-log.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesDirectory, openStores, place } from "./store-stage.ts";
+import { location, messagesDirectory, openStores } from "./store-stage.ts";
 
 const description: Uint8Array = new TextEncoder().encode("{}");
 const long = 100;
@@ -32,7 +32,7 @@ function begin(seed: number, syncIntervalMillis: number): Scene {
   disk.makeDirectory("/data");
   disk.syncDirectoryNow("/");
   const stores = openStores(disk, time, random, { syncIntervalMillis });
-  const store = stores.openMessages(place, {
+  const store = stores.openMessages(location, {
     storage: "file",
     compression: "none",
     firstSequence: 1,
@@ -51,7 +51,7 @@ test.each([0, 30])(
     await time.run(long);
     expect([store.durable, disk.exists(messagesDirectory)]).toEqual([0, false]);
     const failures: (string | null)[] = [];
-    stores.describeStream(place, description, (failure) => failures.push(failure));
+    stores.describeStream(location, description, (failure) => failures.push(failure));
     await time.until(() => failures.length > 0);
     stores.commitTurn();
     await time.run(long);
@@ -66,7 +66,7 @@ test("a new stream's messages are dropped and never acknowledged if its configur
   store.onFailed = () => told.push("failed");
   disk.fault = (action) => (action === "sync" ? "EIO" : null);
   const failures: (string | null)[] = [];
-  stores.describeStream(place, description, (failure) => failures.push(failure));
+  stores.describeStream(location, description, (failure) => failures.push(failure));
   await time.until(() => failures.length > 0);
   disk.fault = () => null;
   stores.commitTurn();
@@ -80,7 +80,7 @@ test("a new stream's messages are not acknowledged if it is closed before its co
   const told: string[] = [];
   store.onDurable = () => told.push("durable");
   const failures: (string | null)[] = [];
-  stores.describeStream(place, description, (failure) => failures.push(failure));
+  stores.describeStream(location, description, (failure) => failures.push(failure));
   const closed = store.close();
   await time.until(() => failures.length > 0);
   stores.commitTurn();
@@ -96,7 +96,7 @@ test("a power failure during stream creation leaves no damaged stream", async ()
   for (const seed of seeds(60)) {
     const { disk, time, random, stores, store } = begin(seed, 0);
     let isDescribed = false;
-    stores.describeStream(place, description, () => {
+    stores.describeStream(location, description, () => {
       isDescribed = true;
     });
     for (let left = random.below(50); left > 0; left--) {
@@ -126,7 +126,7 @@ test.each([
   file[Symbol.dispose]();
   const log = new KeepingLog();
   const stores = openStores(disk, time, random, { log });
-  const store = stores.openMessages(place, {
+  const store = stores.openMessages(location, {
     storage: "file",
     compression: "none",
     firstSequence: 1,

@@ -157,7 +157,7 @@ describe("disk errors", () => {
       action === "write" && path.includes("/S0/") ? "EIO" : null;
     const stores = stage.openStores();
     const options = { compression: "none", firstSequence: 1, isAsync: false } as const;
-    const store = stores.openMessages(firstOf(stage).place, { storage: "file", ...options });
+    const store = stores.openMessages(firstOf(stage).location, { storage: "file", ...options });
     expect(store.failure).toContain("input/output error");
     for (const stream of stage.streams.slice(1)) {
       stream.reopen(stores);

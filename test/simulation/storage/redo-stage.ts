@@ -26,7 +26,7 @@ interface Stored {
 
 /** A stream, and a journal whose state is a count that each change increments. */
 export class StagedStream {
-  readonly place: StreamLocation;
+  readonly location: StreamLocation;
   store: MessageStore;
   journal: StateJournal;
   #messages: Map<number, Stored> = new Map();
@@ -36,7 +36,7 @@ export class StagedStream {
   #counts: Map<number, number> = new Map();
 
   constructor(stores: Stores, name: string) {
-    this.place = { account: "A", stream: name };
+    this.location = { account: "A", stream: name };
     [this.store, this.journal] = this.#open(stores);
   }
 
@@ -97,7 +97,9 @@ export class StagedStream {
     for (const [sequence, { text, added, removed }] of this.#messages) {
       const isFound = this.store.read(sequence, view);
       if (isFound ? removed <= durable : added <= durable && removed === Infinity) {
-        throw new Error(`${this.place.stream} ${sequence}: ${isFound ? "reappeared" : "is lost"}`);
+        throw new Error(
+          `${this.location.stream} ${sequence}: ${isFound ? "reappeared" : "is lost"}`,
+        );
       }
       if (isFound) {
         expect(decoder.decode(view.body)).toBe(text);
@@ -124,8 +126,8 @@ export class StagedStream {
   #open(stores: Stores): [MessageStore, StateJournal] {
     const options = { compression: "none", firstSequence: 1, isAsync: false } as const;
     return [
-      stores.openMessages(this.place, { storage: "file", ...options }),
-      stores.openOrigins(this.place, "file"),
+      stores.openMessages(this.location, { storage: "file", ...options }),
+      stores.openOrigins(this.location, "file"),
     ];
   }
 }
@@ -169,7 +171,7 @@ export class RedoStage {
   async round(text: string): Promise<number> {
     const { syncs } = this.stores.status;
     for (const stream of this.streams) {
-      stream.publish(`${text} ${stream.place.stream}`);
+      stream.publish(`${text} ${stream.location.stream}`);
       stream.count("append", true);
     }
     await this.settle();
@@ -189,8 +191,11 @@ export class RedoStage {
   /** Deletes a stream and creates an empty one with the same name. */
   async recreate(stream: StagedStream): Promise<void> {
     await this.done(stream.close());
-    await this.done(new Promise((resolve) => this.stores.removeStream(stream.place, resolve)));
-    this.streams[this.streams.indexOf(stream)] = new StagedStream(this.stores, stream.place.stream);
+    await this.done(new Promise((resolve) => this.stores.removeStream(stream.location, resolve)));
+    this.streams[this.streams.indexOf(stream)] = new StagedStream(
+      this.stores,
+      stream.location.stream,
+    );
   }
 
   async close(): Promise<void> {

@@ -9,7 +9,7 @@ import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { openStores, place } from "./store-stage.ts";
+import { location, openStores } from "./store-stage.ts";
 
 const segmentLimits = { minBytes: 4000, maxBytes: 4000, minMillis: 0 };
 
@@ -33,7 +33,11 @@ test("after a power failure a replica's store ends before the first missing mess
     const open = (): { commitTurn: () => void; store: MessageStore } => {
       const stores = openStores(disk, time, random, { syncIntervalMillis: 1000, segmentLimits });
       const options = { storage: "file", compression: "none", firstSequence: 1 } as const;
-      const store = stores.openMessages(place, { ...options, isAsync: true, isReplayable: true });
+      const store = stores.openMessages(location, {
+        ...options,
+        isAsync: true,
+        isReplayable: true,
+      });
       return { store, commitTurn: () => stores.commitTurn() };
     };
     let durable = 0;
@@ -70,7 +74,7 @@ test("a busy replica's store writes several turns together, unless they are larg
   disk.makeDirectory("/data");
   const stores = openStores(disk, time, random, {});
   const options = { storage: "file", compression: "none", firstSequence: 1 } as const;
-  const store = stores.openMessages(place, { ...options, isAsync: true, isReplayable: true });
+  const store = stores.openMessages(location, { ...options, isAsync: true, isReplayable: true });
   const isWrittenAfter = (action: () => void): boolean => {
     action();
     stores.commitTurn();

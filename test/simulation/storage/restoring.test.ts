@@ -11,7 +11,7 @@ import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesDirectory, openStores, place, type StoreVariety } from "./store-stage.ts";
+import { location, messagesDirectory, openStores, type StoreVariety } from "./store-stage.ts";
 
 const count = 60;
 const damages = 60;
@@ -52,7 +52,7 @@ async function storedFiles(variety: StoreVariety): Promise<ReadonlyMap<string, U
   const time = new SimulatedTime();
   const disk = new SimulatedDisk({ random: new SimulatedRandom(1), timers: time });
   const stores = openStores(disk, time, new SimulatedRandom(1), variety);
-  const store = stores.openMessages(place, options);
+  const store = stores.openMessages(location, options);
   for (let sequence = 1; sequence <= count; sequence++) {
     store.append(runOfOne(messageOf(sequence)));
     stores.commitTurn();
@@ -80,7 +80,7 @@ test.each([false, true])("lost messages can be restored (encrypted: %p)", async 
     const time = new SimulatedTime();
     let disk = SimulatedDisk.holding(new Map([...files, [path, bytes]]), { random, timers: time });
     const stores = openStores(disk, time, random, variety);
-    const store = stores.openMessages(place, options);
+    const store = stores.openMessages(location, options);
     for (const sequence of [...(store.lost?.sequences ?? [])]) {
       expect(store.restore?.(messageOf(sequence))).toBeTrue();
       restored++;
@@ -92,7 +92,7 @@ test.each([false, true])("lost messages can be restored (encrypted: %p)", async 
     stores.commitTurn();
     await time.run(3000);
     disk = disk.killProcess(time);
-    const again = openStores(disk, time, random, variety).openMessages(place, options);
+    const again = openStores(disk, time, random, variety).openMessages(location, options);
     expect([path, at, seen(again)]).toEqual([path, at, expected]);
   }
   expect(restored).toBeGreaterThan(damages / 4);
@@ -106,7 +106,7 @@ test("a message that was removed in the meantime is not restored", async () => {
   const time = new SimulatedTime();
   const random = new SimulatedRandom(1);
   const disk = SimulatedDisk.holding(new Map([...files, [path, bytes]]), { random, timers: time });
-  const store = openStores(disk, time, random, {}).openMessages(place, options);
+  const store = openStores(disk, time, random, {}).openMessages(location, options);
   const [lost = 0] = store.lost?.sequences ?? [];
   expect(lost).toBeGreaterThan(1);
   expect(store.remove(lost, false)).toBeFalse();

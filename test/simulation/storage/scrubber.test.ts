@@ -8,7 +8,7 @@ import { newMessage } from "../../contract/message-store/message-store-contract.
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesDirectory, openStores, place, type StoreVariety } from "./store-stage.ts";
+import { location, messagesDirectory, openStores, type StoreVariety } from "./store-stage.ts";
 
 const options = { storage: "file", compression: "none", firstSequence: 1, isAsync: false } as const;
 const count = 40;
@@ -79,7 +79,10 @@ class Stage {
 
   #open(): [Stores, MessageStore] {
     const stores = openStores(this.disk, this.time, new SimulatedRandom(1), this.#variety);
-    return [stores, stores.openMessages(place, { ...options, isReplayable: this.#isReplicated })];
+    return [
+      stores,
+      stores.openMessages(location, { ...options, isReplayable: this.#isReplicated }),
+    ];
   }
 }
 

@@ -9,7 +9,7 @@ import { newMessage } from "../../contract/message-store/message-store-contract.
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesDirectory, openStores, place, type StoreVariety } from "./store-stage.ts";
+import { location, messagesDirectory, openStores, type StoreVariety } from "./store-stage.ts";
 
 const variety: StoreVariety = {
   segmentLimits: { minBytes: 900, maxBytes: 900, minMillis: 0 },
@@ -27,7 +27,7 @@ async function filesOf(): Promise<Map<string, Uint8Array>> {
   const time = new SimulatedTime();
   const disk = new SimulatedDisk({ random: new SimulatedRandom(1), timers: time });
   const stores = openStores(disk, time, new SimulatedRandom(1), variety);
-  const store = stores.openMessages(place, options);
+  const store = stores.openMessages(location, options);
   const settle = async (): Promise<void> => {
     stores.commitTurn();
     await time.until(() => store.durable === store.written);
@@ -58,7 +58,7 @@ function check(files: ReadonlyMap<string, Uint8Array>): number {
   const time = new SimulatedTime();
   const disk = SimulatedDisk.holding(files, { random: new SimulatedRandom(1), timers: time });
   const store = openStores(disk, time, new SimulatedRandom(1), variety).openMessages(
-    place,
+    location,
     options,
   );
   const view = new MessageView();

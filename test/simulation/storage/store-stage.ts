@@ -31,7 +31,7 @@ const checksumModule = new WebAssembly.Module(
   readFileSync(join(import.meta.dir, "../../../wasm/checksum.wasm")),
 );
 
-export const place = { account: "A", stream: "S" } as const;
+export const location = { account: "A", stream: "S" } as const;
 export const storeDirectory = "/data/jetstream";
 export const messagesDirectory: string = `${storeDirectory}/A/streams/S/messages`;
 
@@ -392,7 +392,7 @@ export class StoreStage {
   /** The store does not end in the middle of a batch. */
   #checkNoOpenBatch(): void {
     const { lastSequence } = this.store.state;
-    this.store.eachTagged(messageTag.batchContinues, lastSequence, (sequence) => {
+    this.store.index.eachTagged(messageTag.batchContinues, lastSequence, (sequence) => {
       throw new Error(`message ${sequence} promises another one that is not there`);
     });
   }
@@ -488,7 +488,7 @@ export class StoreStage {
   }
 
   #openStore(): MessageStore {
-    return this.stores.openMessages(place, {
+    return this.stores.openMessages(location, {
       storage: "file",
       compression: "none",
       firstSequence: 1,

@@ -39,7 +39,7 @@ function stateOf({ store }: Stream): string {
   return stringOf([
     [state.messages, state.bytes, state.firstSequence, state.lastSequence, state.subjects],
     [state.firstTimeMicros, state.firstRestNanos, state.lastTimeMicros, state.lastRestNanos],
-    [state.deleted, store.nextExpiryMicros],
+    [state.deleted, store.index.nextExpiryMicros],
   ]);
 }
 

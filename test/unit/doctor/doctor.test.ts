@@ -23,18 +23,18 @@ beforeAll(async () => {
     options: defaultJetStreamOptions,
     wake: () => host.timers.endOfTurn(() => stores.commitTurn()),
   });
-  const place = { account: "A", stream: "S" };
+  const location = { account: "A", stream: "S" };
   const options = {
     storage: "file",
     compression: "none",
     firstSequence: 1,
     isAsync: false,
   } as const;
-  const store = stores.openMessages(place, options);
+  const store = stores.openMessages(location, options);
   const config = { ...plainConfig, name: "S" };
   const described = Promise.withResolvers<void>();
   const description = encodeStreamDescription({ config, createdNanos: 1n });
-  stores.describeStream(place, description, () => described.resolve());
+  stores.describeStream(location, description, () => described.resolve());
   const bodyBytes = new Uint8Array(1000).fill(120);
   for (let sequence = 1; sequence <= 100; sequence++) {
     store.append(

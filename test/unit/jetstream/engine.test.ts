@@ -7,7 +7,7 @@ import { EngineRig } from "./engine-rig.ts";
 import { plainConfig } from "./stream/stream-rig.ts";
 
 const encoder = new TextEncoder();
-const place = { account: "A", stream: "S" };
+const location = { account: "A", stream: "S" };
 
 function texts(messages: readonly { readonly body: Uint8Array }[]): readonly object[] {
   return messages.map(({ body }) => JSON.parse(new TextDecoder().decode(body)));
@@ -330,7 +330,7 @@ describe("after a restart", () => {
   test("an unsupported consumer takes its stream offline", async () => {
     const rig = new EngineRig().start();
     rig.create({});
-    rig.stores.describeConsumer(place, "C", encoder.encode("{}"), () => undefined);
+    rig.stores.describeConsumer(location, "C", encoder.encode("{}"), () => undefined);
     rig.turn();
     await rig.restart();
     expect(rig.stream("S").offlineReason).toBe('stopped - unsupported consumer "C"');

@@ -127,7 +127,7 @@ function holdBackStored(ledger: ConsumerLedger, heldBack: SequenceSet, store: Me
     let next = Math.min(store.nextPresent(at), last + 1);
     if (next === at) {
       heldEnd = heldEnd > at ? heldEnd : heldBack.nextAbsent(at);
-      storedEnd = storedEnd > at ? storedEnd : store.nextAbsent(at);
+      storedEnd = storedEnd > at ? storedEnd : store.index.nextAbsent(at);
       next = Math.min(heldEnd, storedEnd, last + 1);
       ledger.holdBack(at, next - at);
     }

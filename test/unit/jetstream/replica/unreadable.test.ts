@@ -86,7 +86,7 @@ for (const kind of ["an unreplicated", "a replicated"]) {
       const { maxMessages, maxMessagesPerSubject, maxAgeNanos } = rig.stream.config;
       const counts = rig
         .stored()
-        .map(({ subject }) => store.messagesOf(new TextBytes().set(subject)));
+        .map(({ subject }) => store.index.messagesOf(new TextBytes().set(subject)));
       expect(store.readErrors).toBeGreaterThan(0);
       expect(counts.length).toBeLessThanOrEqual(maxAgeNanos > 0n ? 0 : maxMessages);
       expect(Math.max(0, ...counts)).toBeLessThanOrEqual(maxMessagesPerSubject);

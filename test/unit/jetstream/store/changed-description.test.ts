@@ -45,8 +45,8 @@ async function withStore(
     wake: () => undefined,
     memory: new MemoryStores({ wake: () => undefined }),
   });
-  const place = { account: "A", stream: "S" };
-  const store = stores.openMessages(place, {
+  const location = { account: "A", stream: "S" };
+  const store = stores.openMessages(location, {
     storage: "file",
     compression,
     firstSequence,

@@ -54,8 +54,8 @@ function openStores(path: string): Stores {
 }
 
 function openMessages(stores: Stores): MessageStore {
-  const place = { account: "A", stream: "S" };
-  return stores.openMessages(place, {
+  const location = { account: "A", stream: "S" };
+  return stores.openMessages(location, {
     storage: "file",
     compression: "none",
     firstSequence: 1,

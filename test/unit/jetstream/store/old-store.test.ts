@@ -9,7 +9,7 @@ import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { openStores, storeDirectory } from "../../../simulation/storage/store-stage.ts";
 import { oldStore } from "./old-store.ts";
 
-const place = { account: "$G", stream: "OLD" };
+const location = { account: "$G", stream: "OLD" };
 const decoder: TextDecoder = new TextDecoder();
 
 function oldDisk(time: SimulatedTime): SimulatedDisk {
@@ -29,10 +29,10 @@ test("a store without a configuration journal opens with all its data, even afte
     const log = new KeepingLog();
     const stores = openStores(disk, time, new SimulatedRandom(1), { log });
     const [stream, ...others] = stores.find();
-    expect([stream?.location, others]).toEqual([place, []]);
+    expect([stream?.location, others]).toEqual([location, []]);
     expect(decoder.decode(stream?.description ?? undefined)).toContain('"subjects":["old.');
     expect(stream?.consumers.map(({ name }) => name)).toEqual(["C"]);
-    const store = stores.openMessages(place, {
+    const store = stores.openMessages(location, {
       storage: "file",
       compression: "none",
       firstSequence: 1,
@@ -43,7 +43,7 @@ test("a store without a configuration journal opens with all its data, even afte
       return store.read(sequence, view) ? decoder.decode(view.body) : null;
     });
     expect(bodies).toEqual(["message 1", null, "message 3", "message 4", "message 5"]);
-    const consumer = stores.openConsumer(place, "C", "file");
+    const consumer = stores.openConsumer(location, "C", "file");
     expect([consumer.isDamaged, consumer.takeRecovered() === null]).toEqual([false, false]);
     let isSafe = false;
     stores.syncFound(() => {

@@ -6,7 +6,7 @@ import { newMessage } from "../../../contract/message-store/message-store-contra
 import { SimulatedDisk } from "../../../simulation/host/simulated-disk.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
-import { openStores, place } from "../../../simulation/storage/store-stage.ts";
+import { location, openStores } from "../../../simulation/storage/store-stage.ts";
 
 const count = 12_000;
 const filters: readonly SubjectFilter[] = [
@@ -38,12 +38,15 @@ test("messages of a few subjects among many are found from any start, even with 
   const time = new SimulatedTime();
   const disk = new SimulatedDisk({ random, timers: time });
   disk.makeDirectory("/data");
-  const store = openStores(disk, time, random, { blockCacheBytes: 100_000 }).openMessages(place, {
-    storage: "file",
-    compression: "none",
-    firstSequence: 1,
-    isAsync: false,
-  });
+  const store = openStores(disk, time, random, { blockCacheBytes: 100_000 }).openMessages(
+    location,
+    {
+      storage: "file",
+      compression: "none",
+      firstSequence: 1,
+      isAsync: false,
+    },
+  );
   const subjects = new Map<number, string>();
   for (let sequence = 1; sequence <= count; sequence++) {
     const subject = subjectOf(random);

@@ -16,7 +16,7 @@ import type { Stores } from "../../../../src/jetstream/store/stores.ts";
 const checksumModule: WebAssembly.Module = new WebAssembly.Module(
   readFileSync(join(import.meta.dir, "../../../../wasm/checksum.wasm")),
 );
-const place = { account: "A", stream: "S" };
+const location = { account: "A", stream: "S" };
 const description: Uint8Array = new TextEncoder().encode("{}");
 
 let directory = "";
@@ -50,9 +50,9 @@ async function described(): Promise<void> {
   for (const name of ["", "c"]) {
     const done = Promise.withResolvers<string | null>();
     if (name === "") {
-      stores.describeStream(place, description, done.resolve);
+      stores.describeStream(location, description, done.resolve);
     } else {
-      stores.describeConsumer(place, name, description, done.resolve);
+      stores.describeConsumer(location, name, description, done.resolve);
     }
     expect(await done.promise).toBeNull();
   }

@@ -169,7 +169,7 @@ describe("a backup", () => {
     expect(restored.consumers[0]?.state).toEqual(state);
     expect(restored.consumers[0]?.config.durable).toBe("C");
     let tagged = 0;
-    restored.store.eachTagged(messageTag.messageId, 1, () => {
+    restored.store.index.eachTagged(messageTag.messageId, 1, () => {
       tagged++;
       return true;
     });
@@ -210,7 +210,7 @@ describe("a backup", () => {
     read(restored, written(streamOf(store)));
     expect(contents(restored.store).length).toBe(2);
     expect(restored.store.state.firstSequence).toBe(2);
-    expect(restored.store.nextExpiryMicros).toBe(time + 3_600_000_000);
+    expect(restored.store.index.nextExpiryMicros).toBe(time + 3_600_000_000);
   });
 
   test("that is truncated anywhere is rejected", () => {

@@ -85,7 +85,7 @@ test("all messages of a batch but the last are tagged, so that recovery can dete
   rig.add("b", 2);
   rig.commit("b", 3);
   const tagged: number[] = [];
-  rig.stream.store.eachTagged(messageTag.batchContinues, 1, (sequence) => {
+  rig.stream.store.index.eachTagged(messageTag.batchContinues, 1, (sequence) => {
     tagged.push(sequence);
     return true;
   });

@@ -335,13 +335,13 @@ test("a source's index name includes every setting that identifies it", () => {
 test("the header is written and read back in all its forms", () => {
   const text = sourceHeader("O a >", 12, "a", "");
   expect(text).toBe("O 12 a > a");
-  const place = { stream: "O", indexName: "O a >", sequence: 12, identity: "" };
-  expect(parseSourceHeader(text)).toEqual(place);
+  const location = { stream: "O", indexName: "O a >", sequence: 12, identity: "" };
+  expect(parseSourceHeader(text)).toEqual(location);
   const whole = sourceHeader("O a >", 12, "a", "83UQhC0V");
   expect(whole).toBe("O 12 a > a 83UQhC0V");
-  expect(parseSourceHeader(whole)).toEqual({ ...place, identity: "83UQhC0V" });
-  expect(parseSourceHeader("O 12 a >")).toEqual(place);
-  const former = { ...place, indexName: "" };
+  expect(parseSourceHeader(whole)).toEqual({ ...location, identity: "83UQhC0V" });
+  expect(parseSourceHeader("O 12 a >")).toEqual(location);
+  const former = { ...location, indexName: "" };
   expect(parseSourceHeader("O 12")).toEqual(former);
   const short = "$JS.ACK.O.c.1.12.3.1700000000123456789.0";
   const long = "$JS.ACK.dom.hash.O.c.1.12.3.1700000000123456789.0.more";
