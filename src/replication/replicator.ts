@@ -3,6 +3,7 @@
 
 import { containedError } from "../base/input-guard.ts";
 import { failureOf } from "../base/server-error.ts";
+import { TicketQueue } from "../base/ticket-queue.ts";
 import { entryKind } from "../raft/entry.ts";
 import { RaftLog } from "../raft/log.ts";
 import { type Changes, noState, type SavedMember } from "../raft/member-store.ts";
@@ -57,12 +58,6 @@ export interface ReplicatorOptions {
   readonly wantTurnEnd?: () => void;
 }
 
-/** A callback that runs when a journal ticket is durable. */
-interface Unstored {
-  readonly ticket: number;
-  readonly done: () => void;
-}
-
 export class Replicator {
   /** The ID by which peers know this server. It changes if the journal is lost. */
   readonly peer: PeerId;
@@ -79,7 +74,8 @@ export class Replicator {
   /** Groups with work to do at the end of the turn. */
   #touched: Set<ReplicaGroup> = new Set();
   #isFlushDue = false;
-  #unstored: Unstored[] = [];
+  /** Callbacks that run when a journal ticket is durable. */
+  readonly #unstored: TicketQueue<() => void> = new TicketQueue();
   /** New groups that are not yet durable, with their bootstrap parameters. */
   readonly #beginning: Map<ReplicaGroup, Beginning> = new Map();
   /** Groups that asked for a snapshot and have not caught up since. Their state may be ahead of their log. */
@@ -265,7 +261,7 @@ export class Replicator {
   remove(name: string, onGone: () => void): void {
     const group = this.#groups.get(name);
     const ticket = this.#journal.remove(name);
-    this.#unstored.push({ ticket, done: onGone });
+    this.#unstored.add(ticket, onGone);
     this.#journal.found.delete(name);
     this.#receiving.delete(name);
     if (group !== undefined) {
@@ -346,7 +342,7 @@ export class Replicator {
   change(group: ReplicaGroup, changes: Changes): void {
     const { change } = changes;
     const ticket = this.#journal.change(group.name, changes);
-    this.#unstored.push({ ticket, done: () => group.stored(change) });
+    this.#unstored.add(ticket, () => group.stored(change));
   }
 
   send(group: ReplicaGroup, to: MemberId, message: Message): void {
@@ -633,20 +629,19 @@ export class Replicator {
       this.touch(group);
     }
     this.#demand.held.clear();
-    const later = this.#unstored.findIndex((one) => one.ticket > ticket);
-    for (const { done } of this.#unstored.splice(0, later < 0 ? Infinity : later)) {
+    for (const done of this.#unstored.takeUpTo(ticket)) {
       done();
     }
   }
 
   /** Records that the new replica is durable once `ticket` is. */
   #kept(group: ReplicaGroup, ticket: number): void {
-    this.#unstored.push({ ticket, done: () => this.#beginning.delete(group) });
+    this.#unstored.add(ticket, () => this.#beginning.delete(group));
   }
 
   /** Halts all groups after a journal failure. Written data may be lost, so no replica may vote or lead based on it. */
   #onFailed(reason: string): void {
-    this.#unstored = [];
+    this.#unstored.takeAll();
     this.#failedTicks = 0;
     this.#options.storage.log.error(`Replication: ${reason}`);
     for (const group of this.#groups.values()) {
@@ -668,7 +663,7 @@ export class Replicator {
       return;
     }
     // The new journal's tickets start from zero, so a leftover ticket of the old journal would block all later ones.
-    this.#unstored = [];
+    this.#unstored.takeAll();
     for (const group of this.#groups.values()) {
       this.#snapshots.forget(group);
       const saved = this.#journal.found.get(group.name)?.saved ?? this.#beginAgain(group);

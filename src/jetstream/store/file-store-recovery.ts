@@ -83,7 +83,7 @@ function recoverFileStore(context: FileStoreContext, store: IndexedStore): Recov
     const { index } = known;
     const recovery = recoveryOf(context, known.checkpoint, lost);
     const { firstSequence } = index.state;
-    if (recovery.isFromCheckpoint && applyRemovals(recovery, index, lost, context.cost)) {
+    if (recovery.checkpoint !== null && applyRemovals(recovery, index, lost, context.cost)) {
       const isMoved = index.state.firstSequence !== firstSequence && index.state.messages > 0;
       lost.bytes = known.lost.bytes;
       keepLost(known.lost, recovery, lost);

@@ -4,7 +4,7 @@
 import type { SubjectTreeDump } from "../../subjects/subject-tree.ts";
 import type { StoreState } from "./message-store.ts";
 
-export interface IndexParts {
+export interface IndexDump {
   readonly state: Uint8Array;
   readonly deletes: Uint8Array;
   readonly expiry: Uint8Array;
@@ -80,7 +80,7 @@ export class IndexState implements StoreState {
   }
 }
 
-export function writeIndex(parts: IndexParts): readonly Uint8Array[] {
+export function writeIndex(parts: IndexDump): readonly Uint8Array[] {
   const { root, size, freeWords, pages } = parts.subjects;
   const written: Uint8Array[] = [numbers(magic), parts.state];
   for (const part of [parts.deletes, parts.expiry, ...parts.tagged]) {
@@ -94,7 +94,7 @@ export function writeIndex(parts: IndexParts): readonly Uint8Array[] {
 }
 
 /** Returns null if the bytes are truncated or are not a valid index. */
-export function readIndex(source: IndexSource, tagCount: number): IndexParts | null {
+export function readIndex(source: IndexSource, tagCount: number): IndexDump | null {
   if (takeNumber(source) !== magic) {
     return null;
   }

@@ -1,4 +1,4 @@
-// Tracks one group's state in the journal and its changes that are not yet written.
+// Tracks one group's state in the journal: its changes that are not yet written, and the oldest segment that it still needs.
 
 import type { SnapshotPoint } from "../../raft/entry.ts";
 import type { RaftLog } from "../../raft/log.ts";

@@ -1,6 +1,7 @@
 // Limits the number of concurrent file and directory syncs, and queues the rest in order. Each sync holds a file descriptor and a
 // thread, and ten thousand assets may request one at the same time.
 
+import { trampoline } from "../../base/lists.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { OnSynced } from "../../ports/disk.ts";
@@ -26,7 +27,6 @@ export class SyncGate {
   #waiting: Waiting[] = [];
   /** The number of entries at the front of `#waiting` that have already started. */
   #begun = 0;
-  #isAdmitting = false;
   #waits = 0;
   #waitMillis = 0;
   #maxWaitMillis = 0;
@@ -80,26 +80,14 @@ export class SyncGate {
 
   leave(): void {
     this.#running--;
-    // Avoid recursion when an admitted sync leaves immediately.
-    if (this.#isAdmitting) {
-      return;
-    }
-    this.#isAdmitting = true;
-    try {
-      let isAnyLeft = true;
-      while (isAnyLeft && this.#running < this.#max) {
-        isAnyLeft = this.#admitNext();
-      }
-    } finally {
-      this.#isAdmitting = false;
-    }
+    this.#admit();
   }
 
-  /** Starts the next waiting sync. Returns false if there is none. */
-  #admitNext(): boolean {
+  /** Starts waiting syncs while slots are free. The trampoline avoids recursion when an admitted sync leaves immediately. */
+  readonly #admit: () => void = trampoline(() => {
     const next = this.#waiting[this.#begun];
-    if (next === undefined) {
-      return false;
+    if (next === undefined || this.#running >= this.#max) {
+      return;
     }
     this.#begun++;
     if (this.#begun === this.#waiting.length) {
@@ -109,8 +97,8 @@ export class SyncGate {
     this.#count(this.#clock.monotonicMillis() - next.sinceMillis);
     this.#running++;
     next.begin();
-    return true;
-  }
+    this.#admit();
+  });
 
   #count(millis: number): void {
     this.#waits++;

@@ -58,8 +58,8 @@ export interface RecoveryOptions extends Pick<WalkRules, "kept" | "isReplicated"
 
 export class LogRecovery {
   readonly list: SegmentList;
-  /** True if only the records after the checkpoint are scanned. */
-  readonly isFromCheckpoint: boolean;
+  /** Null unless it fits the files. Only the records after it are scanned. */
+  readonly checkpoint: LogCheckpoint | null;
   readonly #options: RecoveryOptions;
   readonly #reader: SegmentReader;
   readonly #removals: Removals = new Removals();
@@ -82,9 +82,8 @@ export class LogRecovery {
     this.#reader = new SegmentReader(deps, sealer, salt);
     this.list = new SegmentList([], this.#reader);
     this.firstSequence = found[0]?.header?.firstSequence ?? options.firstSequence;
-    const known = checkpoint !== null && this.#fits(checkpoint, found) ? checkpoint : null;
-    this.isFromCheckpoint = known !== null;
-    this.#makeSegments(found, known);
+    this.checkpoint = checkpoint !== null && this.#fits(checkpoint, found) ? checkpoint : null;
+    this.#makeSegments(found, this.checkpoint);
     this.#gather();
   }
 
@@ -106,9 +105,7 @@ export class LogRecovery {
 
   /** Passes the live messages to the visitor, and returns the next sequence. Throws DiskError. */
   replay(visitor: RecoveryVisitor): number {
-    const { checkpoint } = this.#options;
-    const start =
-      this.isFromCheckpoint && checkpoint !== null ? checkpoint.nextSequence : this.firstSequence;
+    const start = this.checkpoint?.nextSequence ?? this.firstSequence;
     const { removed, below } = this.#removals;
     const { kept, isReplicated } = this.#options;
     const rules = { removed, removedBelow: below, kept, isReplicated };
@@ -157,7 +154,10 @@ export class LogRecovery {
         const isKnown = checkpoint !== null && file.number === checkpoint.segment;
         this.#limit(segment, file, found[index + 1]);
         this.#walked.push({ segment, from: isKnown ? checkpoint.offset : headerBytes });
-        this.#take(segment, isKnown ? known?.[0] : undefined);
+        const summary = isKnown ? known?.[0] : undefined;
+        segment.live = summary?.live ?? 0;
+        segment.liveBytes = summary?.liveBytes ?? 0;
+        segment.lastSequence = summary?.lastSequence ?? 0;
       }
     }
   }
@@ -186,14 +186,6 @@ export class LogRecovery {
     if (ends > 0 && file.header?.isCompacted === false && next?.number === segment.number + 1) {
       segment.end = Math.min(file.size, ends);
       this.damagedBytes += Math.max(0, ends - file.size);
-    }
-  }
-
-  #take(segment: Segment, summary: SegmentSummary | undefined): void {
-    if (summary !== undefined) {
-      segment.live = summary.live;
-      segment.liveBytes = summary.liveBytes;
-      segment.lastSequence = summary.lastSequence;
     }
   }
 
@@ -266,9 +258,7 @@ export class LogRecovery {
       deps.files.truncateNow(segment.path, end);
     }
     segment.end = end;
-    const { checkpoint } = this.#options;
-    const isKnown = this.isFromCheckpoint && checkpoint !== null;
-    const known = isKnown ? checkpoint : { segment: 0, offset: 0 };
+    const known = this.checkpoint ?? { segment: 0, offset: 0 };
     this.tail = rewriteTail(deps, this.list, inspector.mark, known);
   }
 

@@ -89,10 +89,6 @@ export class LogWriter {
     return this.#pendingBytes;
   }
 
-  get hasPending(): boolean {
-    return this.#pending.length > 0;
-  }
-
   /** Switches to another segment. There must be no pending records. */
   moveTo(segment: Segment): void {
     this.releaseTail();

@@ -1,4 +1,5 @@
-// Holds the in-memory state of one segment file: its sequence range, live counts and cached blocks. It performs no I/O.
+// Holds the in-memory state of one segment file: its sequence range, live counts and cached blocks. It also derives the file's
+// name and header, but performs no I/O.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { Block } from "../block/block.ts";
