@@ -67,11 +67,11 @@ export interface Flags extends ClusterFlags {
   readonly profilePort?: number;
 }
 
-/** Defines one command-line flag. An "action" flag is handled by the CLI itself and sets no field. */
+/** Defines one command-line flag. A flag that sets no field is handled by the CLI itself. */
 export interface FlagDefinition {
   readonly names: readonly string[];
   readonly kind: "string" | "integer" | "port" | "boolean";
-  readonly meaning: "option" | "action";
+
   /** The fields of Flags that the value sets. */
   readonly fields: readonly (keyof Flags)[];
 }
@@ -127,11 +127,11 @@ export const flagDefinitions: readonly FlagDefinition[] = [
   option("string", ["sd", "store_dir"], "storeDir"),
   option("string", ["default_store_dir"], "defaultStoreDir"),
   option("integer", ["profile"], "profilePort"),
-  { names: ["t"], kind: "boolean", meaning: "action", fields: [] },
-  { names: ["sl", "signal"], kind: "string", meaning: "action", fields: [] },
-  { names: ["h", "help"], kind: "boolean", meaning: "action", fields: [] },
-  { names: ["v", "version"], kind: "boolean", meaning: "action", fields: [] },
-  { names: ["help_tls"], kind: "boolean", meaning: "action", fields: [] },
+  option("boolean", ["t"]),
+  option("string", ["sl", "signal"]),
+  option("boolean", ["h", "help"]),
+  option("boolean", ["v", "version"]),
+  option("boolean", ["help_tls"]),
 ];
 
 /** Overrides the file's options with the flags. Throws ConfigError for an invalid flag. */
@@ -275,7 +275,7 @@ function option(
   names: readonly string[],
   ...fields: FlagDefinition["fields"][number][]
 ): FlagDefinition {
-  return { names, kind, meaning: "option", fields };
+  return { names, kind, fields };
 }
 
 /**

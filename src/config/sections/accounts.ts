@@ -18,9 +18,11 @@ import {
   aliases,
   type BlockKey,
   type BlockKeys,
+  field,
   type LongBlockKeys,
   readEntries,
   readLongBlock,
+  section,
   type Writable,
 } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -56,9 +58,7 @@ interface Reading {
 }
 
 const traceKeys: BlockKeys<Reading> = {
-  dest: (reading, node, diagnostics) => {
-    reading.destination = decodeDestination(node, diagnostics);
-  },
+  dest: section("destination", decodeDestination),
   sampling: (reading, node, diagnostics) => {
     reading.sampling = diagnostics.guard(() => percentOf(node, 1));
   },
@@ -72,12 +72,7 @@ const keys: BlockKeys<AccountJetStreamOptions> = {
   ...aliases("mem_max_stream_bytes memory_max_stream_bytes", numberFor("memoryMaxStreamBytes")),
   ...aliases("disk_max_stream_bytes store_max_stream_bytes", numberFor("storeMaxStreamBytes")),
   max_ack_pending: numberFor("maxAckPending"),
-  ...aliases<BlockKey<AccountJetStreamOptions>>(
-    "max_bytes_required max_stream_bytes max_bytes",
-    (limits, node) => {
-      limits.maxBytesRequired = booleanOf(node);
-    },
-  ),
+  ...aliases("max_bytes_required max_stream_bytes max_bytes", field("maxBytesRequired", booleanOf)),
   cluster_traffic: (limits, node, diagnostics) => {
     limits.clusterTraffic = choiceOf(node, ["system", "owner", ""]) || "system";
     if (limits.clusterTraffic === "owner") {
@@ -100,26 +95,18 @@ const accountKeys: AccountKeys = {
   *imports(account, node, diagnostics): Gradual<void> {
     account.imports = yield* decodeImports(node, diagnostics);
   },
-  ...aliases<AccountKeys[string]>("mappings maps", (account, node, diagnostics) => {
-    account.mappings = decodeMappings(node, diagnostics);
-  }),
-  limits: (account, node, diagnostics) => {
-    account.limits = decodeLimits(node, diagnostics);
-  },
-  default_permissions: (account, node, diagnostics) => {
-    account.defaultPermissions = decodePermissions(node, diagnostics);
-  },
-  ...aliases<AccountKeys[string]>("msg_trace trace_dest", (account, node, diagnostics) => {
+  ...aliases("mappings maps", section("mappings", decodeMappings)),
+  limits: section("limits", decodeLimits),
+  default_permissions: section("defaultPermissions", decodePermissions),
+  ...aliases("msg_trace trace_dest", (account, node, diagnostics) => {
     account.messageTrace = decodeMessageTrace(node, node.key, diagnostics);
   }),
-  jetstream: (account, node, diagnostics) => {
-    account.jetStream = decodeAccountJetStream(node, diagnostics);
-  },
+  jetstream: section("jetStream", decodeAccountJetStream),
 };
 
-function limit(field: keyof AccountLimits): BlockKey<AccountLimits> {
+function limit(name: keyof AccountLimits): BlockKey<AccountLimits> {
   return (limits, node, diagnostics) => {
-    limits[field] = diagnostics.guard(() => integerOf(node)) ?? -1;
+    limits[name] = diagnostics.guard(() => integerOf(node)) ?? -1;
   };
 }
 
@@ -131,8 +118,8 @@ const limitKeys: BlockKeys<AccountLimits> = {
 };
 
 export function* readAccounts(
-  node: ConfigNode,
   draft: Draft,
+  node: ConfigNode,
   diagnostics: Diagnostics,
 ): Gradual<void> {
   draft.accountsNode = node;
@@ -246,9 +233,9 @@ export function refuseDuplicates(
   }
 }
 
-function numberFor(field: NumberField): BlockKey<AccountJetStreamOptions> {
+function numberFor(name: NumberField): BlockKey<AccountJetStreamOptions> {
   return (limits, node) => {
-    limits[field] = integerOf(node, "a number or a size like 10GB");
+    limits[name] = integerOf(node, "a number or a size like 10GB");
   };
 }
 

@@ -8,12 +8,12 @@ import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { refuseDuplicates } from "./accounts.ts";
 import {
   aliases,
-  type BlockKey,
   type BlockKeys,
   field,
   type LongBlockKeys,
   readBlock,
   readLongBlock,
+  section,
   type Writable,
 } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -40,29 +40,23 @@ const highTimeoutSeconds = 60;
 
 const globalAccount = "$G";
 
-type CalloutKey = BlockKey<AuthCalloutOptions>;
-
-const account: CalloutKey = (read, node) => {
-  read.account = stringOf(node) || globalAccount;
-};
-const calloutUsers: CalloutKey = field("users", textsOf);
-const xkey: CalloutKey = (read, node) => {
-  read.xkey = publicKeyOf(node, "curve");
-};
-
 const calloutKeys: BlockKeys<AuthCalloutOptions> = {
-  issuer: (read, node) => {
-    read.issuer = publicKeyOf(node, "account");
-  },
-  ...aliases("account acc", account),
-  ...aliases("auth_users users", calloutUsers),
-  ...aliases("xkey key", xkey),
+  issuer: field("issuer", (node) => publicKeyOf(node, "account")),
+  ...aliases(
+    "account acc",
+    field("account", (node) => stringOf(node) || globalAccount),
+  ),
+  ...aliases("auth_users users", field("users", textsOf)),
+  ...aliases(
+    "xkey key",
+    field("xkey", (node) => publicKeyOf(node, "curve")),
+  ),
   allowed_accounts: field("accounts", textsOf),
 };
 
 export function* readAuthorization(
-  node: ConfigNode,
   draft: Draft,
+  node: ConfigNode,
   diagnostics: Diagnostics,
 ): Gradual<void> {
   const read = yield* decodeAuthorization(node, diagnostics);
@@ -116,10 +110,8 @@ export function secretOf(
 type AuthorizationKeys = LongBlockKeys<Reading>;
 
 const keys: AuthorizationKeys = {
-  ...aliases<AuthorizationKeys[string]>("user username", (reading, node) => {
-    reading.user = stringOrNull(node);
-  }),
-  ...aliases<AuthorizationKeys[string]>("pass password", (reading, node, diagnostics) => {
+  ...aliases("user username", field("user", stringOrNull)),
+  ...aliases("pass password", (reading, node, diagnostics) => {
     reading.password = secretOf(node, "the user name alone is enough to log in", diagnostics);
   }),
   token: (reading, node, diagnostics) => {
@@ -131,20 +123,16 @@ const keys: AuthorizationKeys = {
   *users(reading, node, diagnostics): Gradual<void> {
     reading.users = yield* decodeUsers(node, diagnostics);
   },
-  ...aliases<AuthorizationKeys[string]>(
+  ...aliases(
     "default_permission default_permissions permissions",
-    (reading, node, diagnostics) => {
-      reading.defaultPermissions = decodePermissions(node, diagnostics);
-    },
+    section("defaultPermissions", decodePermissions),
   ),
   proxy_required: (reading, node) => {
     if (booleanOf(node)) {
       reading.needsProxy = true;
     }
   },
-  ...aliases<AuthorizationKeys[string]>("auth_callout auth_hook", (reading, node, diagnostics) => {
-    reading.callout = decodeAuthCallout(node, diagnostics);
-  }),
+  ...aliases("auth_callout auth_hook", section("callout", decodeAuthCallout)),
 };
 
 /** Reads whole or fractional seconds, or a duration, and returns milliseconds. 0 selects the default. */

@@ -4,7 +4,7 @@
 import type { Gradual } from "../../base/gradual.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { entriesOf } from "./expect.ts";
+import { durationOf, entriesOf } from "./expect.ts";
 
 export type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
@@ -20,10 +20,7 @@ export type BlockKeys<T> = Readonly<Record<string, BlockKey<T>>>;
 
 /** Like `BlockKeys`, for a block with very large values whose decoders may run incrementally. */
 export type LongBlockKeys<T> = Readonly<
-  Record<
-    string,
-    (reading: Writable<T>, node: ConfigNode, diagnostics: Diagnostics) => Gradual<void> | undefined
-  >
+  Record<string, (...args: Parameters<BlockKey<T>>) => Gradual<void> | ReturnType<BlockKey<T>>>
 >;
 
 /** Returns the error message for a key that is not in the table. */
@@ -103,7 +100,30 @@ export function field<T, Name extends keyof T>(
   };
 }
 
+/** Like `field`, for a value whose decoder reports errors or warnings of its own. */
+export function section<T, Name extends keyof T>(
+  name: Name,
+  decode: (node: ConfigNode, diagnostics: Diagnostics) => T[Name],
+): BlockKey<T> {
+  return (reading, node, diagnostics) => {
+    reading[name] = decode(node, diagnostics);
+  };
+}
+
+/** Like `field`, for a duration in milliseconds. Warnings call it `label`. */
+export function duration<Name extends string>(
+  name: Name,
+  label: string,
+): BlockKey<Record<Name, number>> {
+  return (reading, node, diagnostics) => {
+    reading[name] = durationOf(node, label, diagnostics);
+  };
+}
+
 /** Registers one decoder under several space-separated names. */
-export function aliases<Reader>(names: string, reader: Reader): Readonly<Record<string, Reader>> {
+export function aliases<Reader>(
+  names: string,
+  reader: NoInfer<Reader>,
+): Readonly<Record<string, Reader>> {
   return Object.fromEntries(names.split(" ").map((name) => [name, reader]));
 }

@@ -3,7 +3,7 @@
 import { defaultOptions } from "../options/options.ts";
 import type { WebsocketOptions } from "../options/websocket-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import { aliases, type BlockKey, type BlockKeys, field, readEntries } from "./block-keys.ts";
+import { aliases, type BlockKeys, field, readEntries, section } from "./block-keys.ts";
 import { entriesOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeTls } from "./tls.ts";
@@ -14,15 +14,9 @@ type ClientListener = Pick<
   "host" | "port" | "tls" | "user" | "password" | "token" | "noAuthUser" | "authTimeoutMillis"
 >;
 
-type ListenerKey = BlockKey<ClientListener>;
-
 const loginKeys: BlockKeys<ClientListener> = {
-  ...aliases<ListenerKey>("user username", (reading, node) => {
-    reading.user = stringOrNull(node);
-  }),
-  ...aliases<ListenerKey>("pass password", (reading, node) => {
-    reading.password = stringOrNull(node);
-  }),
+  ...aliases("user username", field("user", stringOrNull)),
+  ...aliases("pass password", field("password", stringOrNull)),
   token: field("token", stringOrNull),
   timeout: field("authTimeoutMillis", authTimeoutOf),
 };
@@ -43,11 +37,9 @@ export const listenerKeys: BlockKeys<ClientListener> = {
     }
   },
   port: field("port", portOf),
-  ...aliases<ListenerKey>("host net", field("host", stringOf)),
-  tls: (reading, node, diagnostics) => {
-    reading.tls = decodeTls(node, diagnostics);
-  },
-  ...aliases<ListenerKey>("authorization authentication", (reading, node, diagnostics) => {
+  ...aliases("host net", field("host", stringOf)),
+  tls: section("tls", decodeTls),
+  ...aliases("authorization authentication", (reading, node, diagnostics) => {
     readEntries(entriesOf(node), loginKeys, reading, diagnostics);
   }),
   no_auth_user: field("noAuthUser", stringOrNull),

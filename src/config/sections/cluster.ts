@@ -7,11 +7,11 @@ import {
 } from "../options/cluster-options.ts";
 import type { PermissionOptions } from "../options/user-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
+import { aliases, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
-import { booleanOf, integerOf, itemsOf, stringOf, stringsOf } from "./expect.ts";
+import { booleanOf, integerOf, itemsOf, stringOrNull, stringsOf } from "./expect.ts";
 import { decodeUrls, listenOf } from "./links.ts";
 import { meshKeys, nameOf, pingInterval, readLogin } from "./mesh.ts";
 import { decodePermissions, subjectError } from "./permissions.ts";
@@ -20,10 +20,6 @@ type Reading = ClusterOptions & {
   readonly name: string | null;
   /** The permissions from the authorization block. They apply only if the cluster block defines none. */
   readonly loginPermissions: ClusterOptions["permissions"];
-};
-
-const advertise: BlockKey<Reading> = (reading, node) => {
-  reading.advertise = stringOf(node) || null;
 };
 
 const keys: BlockKeys<Reading> = {
@@ -45,8 +41,7 @@ const keys: BlockKeys<Reading> = {
   routes: (reading, node, diagnostics) => {
     reading.routes = decodeUrls(itemsOf(node), "route", defaultRoutePort, diagnostics);
   },
-  advertise,
-  cluster_advertise: advertise,
+  ...aliases("advertise cluster_advertise", field("advertise", stringOrNull)),
   no_advertise: field("noAdvertise", booleanOf),
   permissions: (reading, node, diagnostics) => {
     const permissions = decodePermissions(node, diagnostics);
@@ -67,7 +62,7 @@ const keys: BlockKeys<Reading> = {
   ping_interval: pingInterval("Cluster", "routes", 30),
 };
 
-export function readCluster(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
+export function readCluster(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const reading: Writable<Reading> = {
     ...defaultClusterOptions,
     name: null,

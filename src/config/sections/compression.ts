@@ -7,7 +7,7 @@ import {
 } from "../options/link-options.ts";
 import { formatDuration } from "../syntax/quantity.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import { aliases, type BlockKey, type BlockKeys, readEntries } from "./block-keys.ts";
+import { aliases, type BlockKeys, readEntries, section } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { exactDurationOf, itemsOf } from "./expect.ts";
 
@@ -42,12 +42,7 @@ const keys: BlockKeys<Reading> = {
   mode: (reading, node, diagnostics) => {
     reading.mode = modeOf(node, reading.on, diagnostics);
   },
-  ...aliases<BlockKey<Reading>>(
-    "rtt_thresholds thresholds rtts rtt",
-    (reading, node, diagnostics) => {
-      reading.thresholds = thresholdsOf(node, diagnostics);
-    },
-  ),
+  ...aliases("rtt_thresholds thresholds rtts rtt", section("thresholds", thresholdsOf)),
 };
 
 /** `on` is the mode that true selects. Returns null if no mode is given or the mode is invalid. */

@@ -1,12 +1,11 @@
-// Defines the draft (mutable options under construction) and the decoders of top-level keys. Unset fields keep their defaults.
+// Defines the draft: mutable options under construction. Unset fields keep their defaults.
 
-import type { Gradual } from "../../base/gradual.ts";
 import type { ListenOptions } from "../options/listen-options.ts";
 import { type AccountOptions, defaultOptions, type Options } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import type { Diagnostics } from "./diagnostics.ts";
+import type { Writable } from "./block-keys.ts";
 
-export type Draft = { -readonly [Key in keyof Options]: Options[Key] } & {
+export type Draft = Writable<Options> & {
   readonly accounts: AccountOptions[];
   /** The names and nkeys of all users decoded so far, from accounts and from the authorization block. */
   readonly userNames: Set<string>;
@@ -20,24 +19,6 @@ export type Draft = { -readonly [Key in keyof Options]: Options[Key] } & {
   /** The location for errors about the operators. */
   operatorsNode: ConfigNode | null;
 };
-
-/** Decodes one key's value into the draft. `key` is spelled as in the file. */
-export type KeyReader = (
-  node: ConfigNode,
-  draft: Draft,
-  diagnostics: Diagnostics,
-  key: string,
-) => void;
-
-/** Like `KeyReader`, for a key whose value may be very large and is decoded incrementally. */
-export type LongKeyReader = (
-  node: ConfigNode,
-  draft: Draft,
-  diagnostics: Diagnostics,
-) => Gradual<void>;
-
-/** Decoders keyed by lower-case name. */
-export type KeyTable = Readonly<Record<string, KeyReader>>;
 
 export function newDraft(): Draft {
   return {
@@ -72,9 +53,4 @@ export function finished(draft: Draft): Options {
     https: listenOn(httpsPort),
     httpFollowsClientHost: httpHost === "",
   };
-}
-
-/** Registers one decoder under several names. */
-export function named(names: readonly string[], reader: KeyReader): KeyTable {
-  return Object.fromEntries(names.map((name) => [name, reader]));
 }

@@ -86,16 +86,12 @@ const keys: BlockKeys<Reading> = {
   service: (reading, node, diagnostics) => readSubject(reading, "service", node, diagnostics),
   ...aliases("response response_type", readResponseType),
   ...aliases("threshold response_threshold response_max_time response_time", readThreshold),
-  accounts: (reading, node) => {
-    reading.accounts = itemsOf(node).map((item) => stringOf(item));
-  },
+  accounts: field("accounts", (node) => itemsOf(node).map((item) => stringOf(item))),
   latency: (reading, node, diagnostics) => {
     reading.latency = { node, options: decodeLatency(node, diagnostics) };
   },
   account_token_position: field("accountTokenPosition", integerOf),
-  allow_trace: (reading, node) => {
-    reading.allowTrace = { node, isAllowed: booleanOf(node) };
-  },
+  allow_trace: field("allowTrace", (node) => ({ node, isAllowed: booleanOf(node) })),
 };
 
 function readSubject(

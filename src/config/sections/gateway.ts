@@ -7,17 +7,13 @@ import {
   type RemoteGatewayOptions,
 } from "../options/gateway-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
+import { aliases, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
 import { booleanOf, entriesOf, itemsOf, stringOf } from "./expect.ts";
 import { decodeUrls, listenOf } from "./links.ts";
 import { meshKeys, nameOf, pingInterval, readLogin } from "./mesh.ts";
 import { decodeLinkTls } from "./tls.ts";
-
-const rejectsUnknown: BlockKey<GatewayOptions> = (reading, node) => {
-  reading.rejectsUnknown = booleanOf(node);
-};
 
 const keys: BlockKeys<GatewayOptions> = {
   ...meshKeys,
@@ -34,8 +30,7 @@ const keys: BlockKeys<GatewayOptions> = {
     );
   },
   ping_interval: pingInterval("Gateway", "gateways", 15),
-  reject_unknown: rejectsUnknown,
-  reject_unknown_cluster: rejectsUnknown,
+  ...aliases("reject_unknown reject_unknown_cluster", field("rejectsUnknown", booleanOf)),
 };
 
 const remoteKeys: BlockKeys<RemoteGatewayOptions> = {
@@ -53,7 +48,7 @@ const remoteKeys: BlockKeys<RemoteGatewayOptions> = {
 };
 
 /** A block with neither a name nor a port is treated as absent. */
-export function readGateway(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
+export function readGateway(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const reading: Writable<GatewayOptions> = { ...defaultGatewayOptions };
   readBlock(node, keys, reading, diagnostics);
   const listen = listenOf(reading.listen);

@@ -103,9 +103,7 @@ const keys: BlockKeys<Reading> = {
   prefix: field("prefix", stringOrNull),
   to: field("to", stringOrNull),
   share: field("share", booleanOf),
-  allow_trace: (reading, node) => {
-    reading.allowTrace = { node, isAllowed: booleanOf(node) };
-  },
+  allow_trace: field("allowTrace", (node) => ({ node, isAllowed: booleanOf(node) })),
 };
 
 const sourceKeys: BlockKeys<Source> = {

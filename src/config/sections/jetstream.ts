@@ -7,11 +7,13 @@ import {
 } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import {
+  aliases,
   type BlockKey,
   type BlockKeys,
   field,
   readBlock,
   readEntries,
+  section,
   type Writable,
 } from "./block-keys.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";
@@ -52,15 +54,6 @@ const syncInterval: Reader = (options, node, diagnostics) => {
     ? 0
     : durationOf(node, node.key, diagnostics, `always, or ${durationForm}`);
 };
-const maxMemory: Reader = (options, node) => {
-  options.maxMemory = nonNegative(sizeOf(node));
-};
-const maxStore: Reader = (options, node) => {
-  options.maxStore = nonNegative(sizeOf(node));
-};
-const enabled: Reader = field("isEnabled", booleanOf);
-const encryptionKey: Reader = field("key", stringOrNull);
-const previousKey: Reader = field("previousKey", stringOrNull);
 
 /** These keys are validated as nats-server does it, and otherwise ignored. */
 function metaCompaction(validate: (node: ConfigNode) => unknown): Reader {
@@ -72,25 +65,20 @@ function metaCompaction(validate: (node: ConfigNode) => unknown): Reader {
 
 const readers: BlockKeys<JetStreamOptions> = {
   strict: field("isStrict", booleanOf),
-  store: storeDir,
-  store_dir: storeDir,
-  storedir: storeDir,
-  sync: syncInterval,
-  sync_interval: syncInterval,
-  max_memory_store: maxMemory,
-  max_mem_store: maxMemory,
-  max_mem: maxMemory,
-  max_file_store: maxStore,
-  max_file: maxStore,
+  ...aliases("store store_dir storedir", storeDir),
+  ...aliases("sync sync_interval", syncInterval),
+  ...aliases(
+    "max_memory_store max_mem_store max_mem",
+    field("maxMemory", (node) => nonNegative(sizeOf(node))),
+  ),
+  ...aliases(
+    "max_file_store max_file",
+    field("maxStore", (node) => nonNegative(sizeOf(node))),
+  ),
   domain: field("domain", stringOrNull),
-  enable: enabled,
-  enabled,
-  key: encryptionKey,
-  ek: encryptionKey,
-  encryption_key: encryptionKey,
-  prev_key: previousKey,
-  prev_ek: previousKey,
-  prev_encryption_key: previousKey,
+  ...aliases("enable enabled", field("isEnabled", booleanOf)),
+  ...aliases("key ek encryption_key", field("key", stringOrNull)),
+  ...aliases("prev_key prev_ek prev_encryption_key", field("previousKey", stringOrNull)),
   cipher: (options, node) => {
     const word = choiceOf(node, ["chacha", "chachapoly", "aes"]);
     options.cipher = word === "aes" ? word : "chachapoly";
@@ -98,13 +86,9 @@ const readers: BlockKeys<JetStreamOptions> = {
   extension_hint: (options, node) => {
     options.extensionHint = choiceOf(node, ["", "will_extend", "no_extend"]);
   },
-  limits: (options, node, diagnostics) => {
-    options.limits = limitsOf(node, diagnostics);
-  },
+  limits: section("limits", limitsOf),
   tpm: (_, node, diagnostics) => diagnostics.notSupported(node, node.key),
-  unique_tag: (options, node) => {
-    options.uniqueTag = stringOf(node).trim().toLowerCase();
-  },
+  unique_tag: field("uniqueTag", (node) => stringOf(node).trim().toLowerCase()),
   max_outstanding_catchup: (_, node, diagnostics) => {
     sizeOf(node);
     diagnostics.noEffect(node, "catch-up traffic has its own flow control");
@@ -125,7 +109,7 @@ const readers: BlockKeys<JetStreamOptions> = {
   },
 };
 
-export function readJetStream(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
+export function readJetStream(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   draft.jetStream =
     node.content.kind === "map"
       ? blockOf(node, draft.jetStream, diagnostics)
@@ -133,7 +117,7 @@ export function readJetStream(node: ConfigNode, draft: Draft, diagnostics: Diagn
 }
 
 /** Decodes store_dir at the top level. */
-export function readStoreDir(node: ConfigNode, draft: Draft): void {
+export function readStoreDir(draft: Draft, node: ConfigNode): void {
   refuseSecondStoreDir(draft.jetStream.storeDir, node);
   draft.jetStream = { ...draft.jetStream, storeDir: stringOrNull(node) };
 }

@@ -13,10 +13,18 @@ import {
 } from "../options/leafnode-options.ts";
 import type { LinkUrl } from "../options/link-options.ts";
 import { type ConfigNode, locationOf } from "../syntax/tree.ts";
-import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
+import {
+  aliases,
+  type BlockKey,
+  type BlockKeys,
+  duration,
+  field,
+  readBlock,
+  type Writable,
+} from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { booleanOf, durationOf, entriesOf, itemsOf, stringOf, stringOrNull } from "./expect.ts";
+import { booleanOf, entriesOf, itemsOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeUrls } from "./links.ts";
 import { decodeSubjects } from "./permissions.ts";
 import { decodeLinkTls } from "./tls.ts";
@@ -33,7 +41,6 @@ const urls: RemoteKey = (reading, node, diagnostics) => {
   }
   reading.urls = decodeUrls(items, "leafnode", defaultLeafnodePort, diagnostics);
 };
-const account: RemoteKey = field("account", stringOrNull);
 const credentials: RemoteKey = (reading, node, diagnostics) => {
   reading.credentialsFile = stringOrNull(node);
   if (reading.nkey !== null) {
@@ -65,18 +72,14 @@ const migrates: RemoteKey = (reading, node, diagnostics) => {
 };
 
 const migrationKeys: BlockKeys<LeafnodeRemote> = {
-  leader_migrate_delay: (reading, node, diagnostics) => {
-    reading.migrateDelayMillis = durationOf(node, "leader_migrate_delay", diagnostics);
-  },
+  leader_migrate_delay: duration("migrateDelayMillis", "leader_migrate_delay"),
 };
 
 const keys: BlockKeys<LeafnodeRemote> = {
   url: urls,
   urls,
-  no_randomize: field("noRandomize", booleanOf),
-  dont_randomize: field("noRandomize", booleanOf),
-  account,
-  local: account,
+  ...aliases("no_randomize dont_randomize", field("noRandomize", booleanOf)),
+  ...aliases("account local", field("account", stringOrNull)),
   creds: credentials,
   credentials,
   nkey: seed,
@@ -85,31 +88,22 @@ const keys: BlockKeys<LeafnodeRemote> = {
     reading.tls = decodeLinkTls(node, "dialled", diagnostics)?.tls ?? null;
   },
   hub: field("isHub", booleanOf),
-  deny_import: denyImports,
-  deny_imports: denyImports,
-  deny_export: denyExports,
-  deny_exports: denyExports,
-  ws_compress: field("compressesWebsocket", booleanOf),
-  ws_compression: field("compressesWebsocket", booleanOf),
-  websocket_compress: field("compressesWebsocket", booleanOf),
-  websocket_compression: field("compressesWebsocket", booleanOf),
-  ws_no_masking: field("noMasking", booleanOf),
-  websocket_no_masking: field("noMasking", booleanOf),
-  jetstream_cluster_migrate: migrates,
-  js_cluster_migrate: migrates,
-  isolate: field("isLocalIsolated", booleanOf),
-  isolate_leafnode_interest: field("isLocalIsolated", booleanOf),
+  ...aliases("deny_import deny_imports", denyImports),
+  ...aliases("deny_export deny_exports", denyExports),
+  ...aliases(
+    "ws_compress ws_compression websocket_compress websocket_compression",
+    field("compressesWebsocket", booleanOf),
+  ),
+  ...aliases("ws_no_masking websocket_no_masking", field("noMasking", booleanOf)),
+  ...aliases("jetstream_cluster_migrate js_cluster_migrate", migrates),
+  ...aliases("isolate isolate_leafnode_interest", field("isLocalIsolated", booleanOf)),
   request_isolation: field("requestsIsolation", booleanOf),
   compression: (reading, node, diagnostics) => {
     reading.compression =
       decodeCompression(node, "s2_auto", diagnostics) ?? defaultLeafnodeRemote.compression;
   },
-  first_info_timeout: (reading, node, diagnostics) => {
-    reading.firstInfoTimeoutMillis = durationOf(node, "first_info_timeout", diagnostics);
-  },
-  dial_timeout: (reading, node, diagnostics) => {
-    reading.dialTimeoutMillis = durationOf(node, "dial_timeout", diagnostics);
-  },
+  first_info_timeout: duration("firstInfoTimeoutMillis", "first_info_timeout"),
+  dial_timeout: duration("dialTimeoutMillis", "dial_timeout"),
   disabled: field("isDisabled", booleanOf),
   proxy: (reading, node, diagnostics) => {
     const proxy: Writable<LeafnodeProxy> = { url: "", user: "", password: "", timeoutMillis: 0 };
@@ -123,9 +117,7 @@ const proxyKeys: BlockKeys<LeafnodeProxy> = {
   url: field("url", stringOf),
   username: field("user", stringOf),
   password: field("password", stringOf),
-  timeout: (reading, node, diagnostics) => {
-    reading.timeoutMillis = durationOf(node, "proxy timeout", diagnostics);
-  },
+  timeout: duration("timeoutMillis", "proxy timeout"),
 };
 
 export function decodeRemotes(

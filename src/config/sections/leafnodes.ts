@@ -8,7 +8,16 @@ import {
 } from "../options/leafnode-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { decodeTimeout, secretOf } from "./authorization.ts";
-import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
+import {
+  aliases,
+  type BlockKey,
+  type BlockKeys,
+  duration,
+  field,
+  readBlock,
+  section,
+  type Writable,
+} from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
@@ -42,9 +51,6 @@ const emptyUser: LeafnodeUser = {
   allowedConnectionTypes: [],
 };
 
-const advertise: BlockKey<LeafnodeOptions> = (reading, node) => {
-  reading.advertise = stringOrNull(node);
-};
 const reconnect: BlockKey<LeafnodeOptions> = (reading, node, diagnostics) => {
   reading.reconnectMillis =
     durationOf(node, "reconnect", diagnostics) || defaultLeafnodeOptions.reconnectMillis;
@@ -59,52 +65,33 @@ const minVersion: BlockKey<LeafnodeOptions> = (reading, node, diagnostics) => {
     diagnostics.error(node, "the minimum version should be at least 2.8.0");
   }
 };
-const isolates: BlockKey<LeafnodeOptions> = (reading, node) => {
-  reading.isolatesInterest = booleanOf(node);
-};
 
 const keys: BlockKeys<LeafnodeOptions> = {
   ...linkKeys,
   authorization: readLogin,
-  remotes: (reading, node, diagnostics) => {
-    reading.remotes = decodeRemotes(node, diagnostics);
-  },
+  remotes: section("remotes", decodeRemotes),
   reconnect,
-  reconnect_delay: reconnect,
-  reconnect_interval: reconnect,
-  dial_timeout: (reading, node, diagnostics) => {
-    reading.dialTimeoutMillis = durationOf(node, "dial_timeout", diagnostics);
-  },
-  tls: (reading, node, diagnostics) => {
-    reading.tls = decodeTls(node, diagnostics);
-  },
-  advertise,
-  leafnode_advertise: advertise,
+  ...aliases("reconnect_delay reconnect_interval", reconnect),
+  dial_timeout: duration("dialTimeoutMillis", "dial_timeout"),
+  tls: section("tls", decodeTls),
+  ...aliases("advertise leafnode_advertise", field("advertise", stringOrNull)),
   no_advertise: field("noAdvertise", booleanOf),
-  min_version: minVersion,
-  minimum_version: minVersion,
+  ...aliases("min_version minimum_version", minVersion),
   compression: (reading, node, diagnostics) => {
     reading.compression =
       decodeCompression(node, "s2_auto", diagnostics) ?? defaultLeafnodeOptions.compression;
   },
-  ping_interval: (reading, node, diagnostics) => {
-    reading.pingIntervalMillis = durationOf(node, "ping_interval", diagnostics);
-  },
+  ping_interval: duration("pingIntervalMillis", "ping_interval"),
   ping_max: field("pingMax", integerOf),
-  isolate: isolates,
-  isolate_leafnode_interest: isolates,
+  ...aliases("isolate isolate_leafnode_interest", field("isolatesInterest", booleanOf)),
 };
 
-const user: BlockKey<LeafnodeUser> = (reading, node) => {
-  reading.name = stringOrNull(node);
-};
 const password: BlockKey<LeafnodeUser> = (reading, node, diagnostics) => {
   reading.password = secretOf(node, "the user name alone is enough to log in", diagnostics);
 };
 
 const userKeys: BlockKeys<LeafnodeUser> = {
-  user,
-  username: user,
+  ...aliases("user username", field("name", stringOrNull)),
   pass: password,
   password,
   account: field("account", stringOrNull),
@@ -117,9 +104,7 @@ const userKeys: BlockKeys<LeafnodeUser> = {
 
 const loginKeys: BlockKeys<Login> = {
   ...userKeys,
-  nkey: (reading, node) => {
-    reading.nkey = publicKeyOf(node, "user");
-  },
+  nkey: field("nkey", (node) => publicKeyOf(node, "user")),
   timeout: (reading, node, diagnostics) => {
     reading.timeoutMillis = decodeTimeout(node, node.key, diagnostics);
   },
@@ -132,7 +117,7 @@ const loginKeys: BlockKeys<Login> = {
 };
 
 /** Without a port there is no listener, but the remotes are still dialled. */
-export function readLeafnodes(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
+export function readLeafnodes(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const reading: Writable<LeafnodeOptions> = { ...defaultLeafnodeOptions };
   readBlock(node, keys, reading, diagnostics);
   const listen = listenOf(reading.listen);

@@ -2,8 +2,9 @@
 
 import { defaultOptions, type Options } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
+import { aliases, type BlockKey, type BlockKeys, field } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { type Draft, type KeyReader, type KeyTable, named } from "./draft.ts";
+import type { Draft } from "./draft.ts";
 import {
   booleanOf,
   choiceOf,
@@ -25,39 +26,27 @@ const shortestLameDuckMillis = 30_000;
 
 const sizeForm = "a size like 8MB";
 
-function count(field: NumberKey, takes?: string): KeyReader {
-  return (node, draft) => {
-    draft[field] = integerOf(node, takes) || defaultOptions[field];
+function count(option: NumberKey, takes?: string): BlockKey<Draft> {
+  return (draft, node) => {
+    draft[option] = integerOf(node, takes) || defaultOptions[option];
   };
 }
 
-function size(field: NumberKey): KeyReader {
-  return (node, draft) => {
-    draft[field] =
+function size(option: NumberKey): BlockKey<Draft> {
+  return (draft, node) => {
+    draft[option] =
       integerBetween(node, Number.NEGATIVE_INFINITY, largestInt32, "a size like 8MB, below 2GB") ||
-      defaultOptions[field];
+      defaultOptions[option];
   };
 }
 
-function duration(field: NumberKey, name: string): KeyReader {
-  return (node, draft, diagnostics) => {
-    draft[field] = durationOf(node, name, diagnostics) || defaultOptions[field];
+function timeout(option: NumberKey, name: string): BlockKey<Draft> {
+  return (draft, node, diagnostics) => {
+    draft[option] = durationOf(node, name, diagnostics) || defaultOptions[option];
   };
 }
 
-const maxConnections: KeyReader = (node, draft) => {
-  draft.maxConnections = integerOf(node) || -1;
-};
-
-const maxSubscriptionTokens: KeyReader = (node, draft) => {
-  draft.maxSubscriptionTokens = integerBetween(node, 1, largestTokenCount);
-};
-
-function readWriteTimeout(node: ConfigNode, draft: Draft): void {
-  draft.writeTimeout = choiceOf(node, ["default", "close", "retry"]);
-}
-
-function readLameDuckDuration(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
+function readLameDuckDuration(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const millis = exactDurationOf(node);
   if (millis < shortestLameDuckMillis) {
     diagnostics.wrongValue(node, "a duration of at least 30s");
@@ -66,7 +55,7 @@ function readLameDuckDuration(node: ConfigNode, draft: Draft, diagnostics: Diagn
   draft.lameDuckDurationMillis = millis;
 }
 
-function readLameDuckGrace(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
+function readLameDuckGrace(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const millis = exactDurationOf(node);
   if (millis < 0) {
     diagnostics.wrongValue(node, "a duration that is not negative");
@@ -75,35 +64,37 @@ function readLameDuckGrace(node: ConfigNode, draft: Draft, diagnostics: Diagnost
   draft.lameDuckGraceMillis = millis || defaultOptions.lameDuckGraceMillis;
 }
 
-export const limitKeys: KeyTable = {
+export const limitKeys: BlockKeys<Draft> = {
   max_control_line: size("maxControlLine"),
   max_payload: size("maxPayload"),
   max_pending: count("maxPending", sizeForm),
-  ...named(["max_connections", "max_conn"], maxConnections),
-  ...named(["max_subscriptions", "max_subs"], count("maxSubscriptions")),
-  ...named(["max_sub_tokens", "max_subscription_tokens"], maxSubscriptionTokens),
+  ...aliases(
+    "max_connections max_conn",
+    field("maxConnections", (node) => integerOf(node) || -1),
+  ),
+  ...aliases("max_subscriptions max_subs", count("maxSubscriptions")),
+  ...aliases(
+    "max_sub_tokens max_subscription_tokens",
+    field("maxSubscriptionTokens", (node) => integerBetween(node, 1, largestTokenCount)),
+  ),
   max_closed_clients: count("maxClosedClients"),
-  ping_interval: duration("pingIntervalMillis", "ping_interval"),
+  ping_interval: timeout("pingIntervalMillis", "ping_interval"),
   ping_max: count("pingMax"),
-  write_deadline: duration("writeDeadlineMillis", "write_deadline"),
-  write_timeout: readWriteTimeout,
+  write_deadline: timeout("writeDeadlineMillis", "write_deadline"),
+  write_timeout: field("writeTimeout", (node) => choiceOf(node, ["default", "close", "retry"])),
   lame_duck_duration: readLameDuckDuration,
   lame_duck_grace_period: readLameDuckGrace,
   connect_error_reports: count("connectErrorReports"),
   reconnect_error_reports: count("reconnectErrorReports"),
-  no_header_support: (node, draft) => {
-    draft.noHeaderSupport = booleanOf(node);
-  },
-  no_fast_producer_stall: (node, draft) => {
-    draft.noFastProducerStall = booleanOf(node);
-  },
-  ...named(["disable_sublist_cache", "no_sublist_cache"], (node, draft, diagnostics) => {
+  no_header_support: field("noHeaderSupport", booleanOf),
+  no_fast_producer_stall: field("noFastProducerStall", booleanOf),
+  ...aliases("disable_sublist_cache no_sublist_cache", (draft, node, diagnostics) => {
     draft.disableSublistCache = booleanOf(node);
     if (draft.disableSublistCache) {
       diagnostics.noEffect(node, "the match cache has a fixed size and is always on");
     }
   }),
-  ...named(["prof_port", "prof_block_rate"], (node, _draft, diagnostics) => {
+  ...aliases("prof_port prof_block_rate", (_draft, node, diagnostics) => {
     if (integerOf(node) !== 0) {
       diagnostics.noEffect(node, noProfiler);
     }

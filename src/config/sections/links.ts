@@ -5,9 +5,9 @@ import { parseLinkUrl, withoutLogin } from "../options/link-url.ts";
 import type { ListenOptions } from "../options/listen-options.ts";
 import { defaultOptions } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import { type BlockKey, type BlockKeys, field } from "./block-keys.ts";
+import { type BlockKey, type BlockKeys, duration, field, section } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { choiceOf, durationOf, portOf, stringOf, stringOrNull } from "./expect.ts";
+import { choiceOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 
 type LinkOptions = Pick<
@@ -23,18 +23,14 @@ const host: BlockKey<LinkOptions> = (reading, node) => {
 };
 
 export const linkKeys: BlockKeys<LinkOptions> = {
-  listen: (reading, node, diagnostics) => {
-    reading.listen = decodeListen(node, diagnostics);
-  },
+  listen: section("listen", decodeListen),
   host,
   net: host,
   port: (reading, node) => {
     reading.listen = { ...(reading.listen ?? nowhere), port: portOf(node) };
   },
   advertise: field("advertise", stringOrNull),
-  write_deadline: (reading, node, diagnostics) => {
-    reading.writeDeadlineMillis = durationOf(node, "write_deadline", diagnostics);
-  },
+  write_deadline: duration("writeDeadlineMillis", "write_deadline"),
   write_timeout: (reading, node) => {
     reading.writeTimeout = choiceOf(node, ["default", "close", "retry"]);
   },

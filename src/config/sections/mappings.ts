@@ -5,14 +5,7 @@ import { isValidSubject } from "../../subjects/subject.ts";
 import { SubjectTransform } from "../../subjects/transform.ts";
 import type { MappingDestination, MappingOptions } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import {
-  aliases,
-  type BlockKey,
-  type BlockKeys,
-  field,
-  readEntries,
-  type Writable,
-} from "./block-keys.ts";
+import { aliases, type BlockKeys, field, readEntries, type Writable } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { entriesOf, percentOf, stringOf } from "./expect.ts";
 
@@ -60,12 +53,8 @@ interface Reading {
 }
 
 const keys: BlockKeys<Reading> = {
-  ...aliases<BlockKey<Reading>>("dest destination", (reading, node) => {
-    reading.destination = stringOf(node);
-  }),
-  weight: (reading, node) => {
-    reading.weight = percentOf(node, 0);
-  },
+  ...aliases("dest destination", field("destination", stringOf)),
+  weight: field("weight", (node) => percentOf(node, 0)),
   cluster: field("cluster", stringOf),
 };
 

@@ -4,8 +4,8 @@ import { defaultMqttOptions, type MqttOptions } from "../options/mqtt-options.ts
 import type { ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
-  type BlockKey,
   type BlockKeys,
+  duration,
   field,
   readBlock,
   type Writable,
@@ -16,29 +16,21 @@ import type { Draft } from "./draft.ts";
 import { booleanOf, durationOf, integerBetween, integerOf, stringOrNull } from "./expect.ts";
 import { isOff } from "./unsupported.ts";
 
-type MqttKey = BlockKey<MqttOptions>;
-
-function duration(
-  names: string,
-  name: "apiTimeoutMillis" | "inactiveThresholdMillis",
-): BlockKeys<MqttOptions> {
-  return aliases<MqttKey>(names, (reading, node, diagnostics) => {
-    reading[name] = durationOf(node, names.split(" ")[0] ?? "", diagnostics);
-  });
-}
-
 const withoutConsumers = "MQTT sessions use no consumers";
 const twoBytes = (node: ConfigNode): number => integerBetween(node, 0, 0xffff);
 
 const readers: BlockKeys<MqttOptions> = {
   ...listenerKeys,
-  ...aliases<MqttKey>("ack_wait ackwait", (reading, node, diagnostics) => {
+  ...aliases("ack_wait ackwait", (reading, node, diagnostics) => {
     reading.ackWaitMillis = durationOf(node, "ack_wait", diagnostics);
     diagnostics.noEffect(node, "messages are sent again only when a session is resumed");
   }),
-  ...duration("js_api_timeout api_timeout", "apiTimeoutMillis"),
-  ...duration("consumer_inactive_threshold consumer_auto_cleanup", "inactiveThresholdMillis"),
-  ...aliases<MqttKey>("max_ack_pending max_pending max_inflight", field("maxAckPending", twoBytes)),
+  ...aliases("js_api_timeout api_timeout", duration("apiTimeoutMillis", "js_api_timeout")),
+  ...aliases(
+    "consumer_inactive_threshold consumer_auto_cleanup",
+    duration("inactiveThresholdMillis", "consumer_inactive_threshold"),
+  ),
+  ...aliases("max_ack_pending max_pending max_inflight", field("maxAckPending", twoBytes)),
   js_domain: field("domain", stringOrNull),
   stream_replicas: field("streamReplicas", (node) => integerOf(node)),
   consumer_replicas: (_reading, node, diagnostics) => {
@@ -54,7 +46,7 @@ const readers: BlockKeys<MqttOptions> = {
 };
 
 /** As in nats-server, there is no listener without a port. `false` and null also leave MQTT off. */
-export function readMqtt(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
+export function readMqtt(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const options: Writable<MqttOptions> = { ...defaultMqttOptions };
   if (!isOff(node)) {
     readBlock(node, readers, options, diagnostics);

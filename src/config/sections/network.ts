@@ -5,31 +5,28 @@ import { decodePublicNkey } from "../../formats/nkey.ts";
 import { clientPort } from "../flags.ts";
 import { defaultOptions, type HttpLogin } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import { aliases, type BlockKey, type BlockKeys, readBlock, readEntries } from "./block-keys.ts";
+import {
+  aliases,
+  type BlockKey,
+  type BlockKeys,
+  field,
+  readBlock,
+  readEntries,
+} from "./block-keys.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";
-import { type Draft, type KeyReader, type KeyTable, named } from "./draft.ts";
+import type { Draft } from "./draft.ts";
 import { booleanOf, entriesOf, itemsOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeTls, refuseOcsp } from "./tls.ts";
 import { wrongKind } from "./wrong-value.ts";
 
-const host: KeyReader = (node, draft) => {
+const host: BlockKey<Draft> = (draft, node) => {
   draft.client = { ...draft.client, host: stringOf(node) || defaultOptions.client.host };
 };
 
-const httpPort: KeyReader = (node, draft) => {
-  draft.httpPort = portOf(node);
-};
-
-type Key = BlockKey<HttpLogin>;
-
 const keys: BlockKeys<HttpLogin> = {
-  ...aliases<Key>("user username", (reading, node) => {
-    reading.user = stringOrNull(node) ?? "";
-  }),
-  ...aliases<Key>("pass password", (reading, node) => {
-    reading.password = stringOrNull(node) ?? "";
-  }),
+  ...aliases("user username", field("user", stringOf)),
+  ...aliases("pass password", field("password", stringOf)),
 };
 
 interface Reading {
@@ -57,8 +54,8 @@ const proxiesKeys: BlockKeys<Reading> = {
   },
 };
 
-export const networkKeys: KeyTable = {
-  listen: (node, draft, diagnostics) => {
+export const networkKeys: BlockKeys<Draft> = {
+  listen: (draft, node, diagnostics) => {
     const listen = decodeListen(node, diagnostics);
     if (listen !== null) {
       draft.client = {
@@ -67,53 +64,39 @@ export const networkKeys: KeyTable = {
       };
     }
   },
-  ...named(["host", "net"], host),
-  port: (node, draft) => {
+  ...aliases("host net", host),
+  port: (draft, node) => {
     draft.client = { ...draft.client, port: clientPort(portOf(node)) };
   },
-  client_advertise: (node, draft) => {
-    draft.clientAdvertise = stringOrNull(node);
-  },
-  proxy_protocol: (node, draft) => {
-    draft.proxyProtocol = booleanOf(node);
-  },
-  tls: (node, draft, diagnostics) => {
+  client_advertise: field("clientAdvertise", stringOrNull),
+  proxy_protocol: field("proxyProtocol", booleanOf),
+  tls: (draft, node, diagnostics) => {
     draft.tls = node.content.kind === "null" ? null : decodeTls(node, diagnostics);
   },
-  ...named(["ocsp", "ocsp_cache"], (node, _draft, diagnostics) => refuseOcsp(node, diagnostics)),
-  allow_non_tls: (node, draft) => {
-    draft.allowsNonTls = booleanOf(node);
-  },
-  http: (node, draft, diagnostics) => {
+  ...aliases("ocsp ocsp_cache", (_draft, node, diagnostics) => refuseOcsp(node, diagnostics)),
+  allow_non_tls: field("allowsNonTls", booleanOf),
+  http: (draft, node, diagnostics) => {
     const listen = decodeListen(node, diagnostics);
     if (listen !== null) {
       draft.httpHost = listen.host;
       draft.httpPort = listen.port;
     }
   },
-  ...named(["http_port", "monitor_port"], httpPort),
-  https: (node, draft, diagnostics) => {
+  ...aliases("http_port monitor_port", field("httpPort", portOf)),
+  https: (draft, node, diagnostics) => {
     const listen = decodeListen(node, diagnostics);
     if (listen !== null) {
       draft.httpHost = listen.host;
       draft.httpsPort = listen.port;
     }
   },
-  https_port: (node, draft) => {
-    draft.httpsPort = portOf(node);
-  },
-  http_base_path: (node, draft) => {
-    draft.httpBasePath = stringOf(node);
-  },
-  http_auth: (node, draft, diagnostics) => {
+  https_port: field("httpsPort", portOf),
+  http_base_path: field("httpBasePath", stringOf),
+  http_auth: (draft, node, diagnostics) => {
     draft.httpAuth = node.content.kind === "null" ? null : decodeHttpAuth(node, diagnostics);
   },
-  ...named(["pidfile", "pid_file"], (node, draft) => {
-    draft.pidFile = stringOrNull(node);
-  }),
-  ports_file_dir: (node, draft) => {
-    draft.portsFileDir = stringOrNull(node);
-  },
+  ...aliases("pidfile pid_file", field("pidFile", stringOrNull)),
+  ports_file_dir: field("portsFileDir", stringOrNull),
 };
 
 /**
@@ -130,7 +113,7 @@ function decodeHttpAuth(node: ConfigNode, diagnostics: Diagnostics): HttpLogin |
 }
 
 /** Decodes the proxies block, which lists the public keys whose signature proves that a client came through a trusted proxy. */
-export function readProxies(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
+export function readProxies(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const reading: Reading = { trusted: [] };
   readBlock(node, proxiesKeys, reading, diagnostics);
   draft.trustedProxies = reading.trusted;

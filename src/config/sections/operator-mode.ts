@@ -10,9 +10,9 @@ import {
 } from "../options/operator-mode-options.ts";
 import type { ConfigDisk } from "../syntax/include.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import { type BlockKeys, field, readBlock } from "./block-keys.ts";
+import { aliases, type BlockKey, type BlockKeys, field, readBlock } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { type Draft, type KeyReader, type KeyTable, named } from "./draft.ts";
+import type { Draft } from "./draft.ts";
 import {
   booleanOf,
   choiceOf,
@@ -34,8 +34,8 @@ const defaultTimeoutMillis = 2000;
 /** Returns a decoder that merges one key's result into the operator mode options, which several keys contribute to. */
 function part(
   read: (node: ConfigNode, diagnostics: Diagnostics) => Partial<OperatorModeOptions>,
-): KeyReader {
-  return (node, draft, diagnostics) => {
+): BlockKey<Draft> {
+  return (draft, node, diagnostics) => {
     draft.operatorMode = {
       ...(draft.operatorMode ?? defaultOperatorMode),
       ...read(node, diagnostics),
@@ -43,20 +43,20 @@ function part(
   };
 }
 
-export const operatorModeKeys: KeyTable = {
-  ...named(
-    ["operator", "operators", "roots", "root", "root_operators", "root_operator"],
-    (node, draft, diagnostics, key) => {
+export const operatorModeKeys: BlockKeys<Draft> = {
+  ...aliases(
+    "operator operators roots root root_operators root_operator",
+    (draft, node, diagnostics) => {
       draft.operatorsNode = node;
-      part(() => ({ operators: stringsOf(node) }))(node, draft, diagnostics, key);
+      part(() => ({ operators: stringsOf(node) }))(draft, node, diagnostics);
     },
   ),
-  ...named(
-    ["trusted", "trusted_keys"],
+  ...aliases(
+    "trusted trusted_keys",
     part((node) => ({ trustedKeys: stringsOf(node) })),
   ),
-  ...named(
-    ["resolver", "account_resolver", "accounts_resolver"],
+  ...aliases(
+    "resolver account_resolver accounts_resolver",
     part((node, diagnostics) => ({ resolver: decodeResolver(node, diagnostics) })),
   ),
   resolver_tls: part((node, diagnostics) => ({

@@ -9,6 +9,7 @@ import {
   type BlockKey,
   type BlockKeys,
   readEntries,
+  section,
   type Writable,
 } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -29,14 +30,11 @@ const publish: PermissionKey = (reading, node, diagnostics) => {
 const subscribe: PermissionKey = (reading, node, diagnostics) => {
   reading.subscribe = decodeLists(node, true, diagnostics);
 };
-const responses: PermissionKey = (reading, node, diagnostics) => {
-  reading.responses = decodeResponses(node, diagnostics);
-};
 
 const keys: BlockKeys<PermissionOptions> = {
   ...aliases("pub publish import", publish),
   ...aliases("sub subscribe export", subscribe),
-  ...aliases("publish_allow_responses allow_responses", responses),
+  ...aliases("publish_allow_responses allow_responses", section("responses", decodeResponses)),
 };
 
 export function decodePermissions(
@@ -155,13 +153,10 @@ function decodeResponses(node: ConfigNode, diagnostics: Diagnostics): Responses 
 }
 
 const responseKeys: BlockKeys<Responses> = {
-  ...aliases<BlockKey<Responses>>(
-    "max max_msgs max_messages max_responses",
-    (reading, node, diagnostics) => {
-      reading.max = limitOf(diagnostics.guard(() => integerOf(node)) ?? 0, defaultResponses.max);
-    },
-  ),
-  ...aliases<BlockKey<Responses>>("expires expiration ttl", (reading, node, diagnostics) => {
+  ...aliases("max max_msgs max_messages max_responses", (reading, node, diagnostics) => {
+    reading.max = limitOf(diagnostics.guard(() => integerOf(node)) ?? 0, defaultResponses.max);
+  }),
+  ...aliases("expires expiration ttl", (reading, node, diagnostics) => {
     const millis = diagnostics.guard(() => exactDurationOf(node)) ?? 0;
     reading.millis = limitOf(millis, defaultResponses.millis);
   }),

@@ -11,6 +11,7 @@ import {
 import { parseDuration } from "../syntax/quantity.ts";
 import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import {
+  aliases,
   type BlockKey,
   type BlockKeys,
   field,
@@ -19,13 +20,21 @@ import {
   type Writable,
 } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { booleanOf, entriesOf, integerOf, itemsOf, secondsOf, stringOf } from "./expect.ts";
+import {
+  booleanOf,
+  entriesOf,
+  integerOf,
+  itemsOf,
+  secondsOf,
+  stringOf,
+  stringOrNull,
+} from "./expect.ts";
 import { isOff } from "./unsupported.ts";
 
 /** The peers that a block applies to: incoming clients, servers in both directions, or only outgoing connections. */
 type TlsPeers = "clients" | "servers" | "dialled";
 
-type Reading = { -readonly [Key in keyof TlsOptions]: TlsOptions[Key] } & {
+type Reading = Writable<TlsOptions> & {
   readonly peers: TlsPeers;
   isInsecure: boolean;
   checksKnownUrls: boolean;
@@ -79,9 +88,7 @@ const noStore: TlsKey = (_, node, diagnostics) => {
 const readers: BlockKeys<Reading> = {
   cert_file: field("certificateFile", stringOf),
   key_file: field("keyFile", stringOf),
-  ca_file: (reading, node) => {
-    reading.authorityFile = stringOf(node) || null;
-  },
+  ca_file: field("authorityFile", stringOrNull),
   certs: certificates,
   certificates,
   insecure: field("isInsecure", booleanOf),
@@ -100,12 +107,8 @@ const readers: BlockKeys<Reading> = {
       curveOf(item, stringOf(item), diagnostics),
     );
   },
-  timeout: (reading, node) => {
-    reading.timeoutMillis = secondsOf(node) * 1000;
-  },
-  connection_rate_limit: (reading, node) => {
-    reading.connectionRateLimit = Math.max(0, integerOf(node));
-  },
+  timeout: field("timeoutMillis", (node) => secondsOf(node) * 1000),
+  connection_rate_limit: field("connectionRateLimit", (node) => Math.max(0, integerOf(node))),
   pinned_certs: (reading, node, diagnostics) => {
     reading.pinnedKeys = itemsOf(node).map((item) => {
       const text = stringOf(item).toLowerCase();
@@ -123,14 +126,8 @@ const readers: BlockKeys<Reading> = {
       diagnostics.error(node, '"min_version" takes "1.2" or "1.3", in quotes');
     }
   },
-  handshake_first: handshakeFirst,
-  first: handshakeFirst,
-  immediate: handshakeFirst,
-  cert_store: noStore,
-  cert_match_by: noStore,
-  cert_match: noStore,
-  ca_certs_match: noStore,
-  cert_match_skip_invalid: noStore,
+  ...aliases("handshake_first first immediate", handshakeFirst),
+  ...aliases("cert_store cert_match_by cert_match ca_certs_match cert_match_skip_invalid", noStore),
   ocsp_peer: (_, node, diagnostics) => refuseOcsp(node, diagnostics),
 };
 

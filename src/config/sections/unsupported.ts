@@ -10,9 +10,9 @@ const switchName = /^enabled?$/i;
 /** The top-level keys of nats-server for features that Midge does not implement. */
 export const unimplementedTopKeys: readonly string[] = ["max_connect_line", "allowed_algorithms"];
 
-export function refuseUnlessOff(node: ConfigNode, key: string, diagnostics: Diagnostics): void {
+export function refuseUnlessOff(_: unknown, node: ConfigNode, diagnostics: Diagnostics): void {
   if (!isOff(node)) {
-    diagnostics.notSupported(node, key);
+    diagnostics.notSupported(node, node.key);
   }
 }
 

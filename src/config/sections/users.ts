@@ -5,9 +5,10 @@ import type { ConnectionType, PermissionOptions, UserOptions } from "../options/
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
-  type BlockKey,
   type BlockKeys,
+  field,
   readEntries,
+  section,
   type Writable,
 } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -52,27 +53,14 @@ const keys: BlockKeys<Reading> = {
   nkey: (reading, node) => {
     reading.nkey = stringOf(node) === "" ? "" : publicKeyOf(node, "user");
   },
-  ...aliases<BlockKey<Reading>>("user username", (reading, node) => {
-    reading.name = stringOf(node);
-  }),
-  ...aliases<BlockKey<Reading>>("pass password", (reading, node) => {
-    reading.password = stringOf(node);
-  }),
-  ...aliases<BlockKey<Reading>>(
-    "permission permissions authorization",
-    (reading, node, diagnostics) => {
-      reading.permissions = decodePermissions(node, diagnostics);
-    },
-  ),
-  ...aliases<BlockKey<Reading>>(
+  ...aliases("user username", field("name", stringOf)),
+  ...aliases("pass password", field("password", stringOf)),
+  ...aliases("permission permissions authorization", section("permissions", decodePermissions)),
+  ...aliases(
     "allowed_connection_types connection_types clients",
-    (reading, node, diagnostics) => {
-      reading.allowedConnectionTypes = decodeConnectionTypes(node, diagnostics);
-    },
+    section("allowedConnectionTypes", decodeConnectionTypes),
   ),
-  proxy_required: (reading, node) => {
-    reading.needsProxy = booleanOf(node);
-  },
+  proxy_required: field("needsProxy", booleanOf),
 };
 
 function decodeUser(
