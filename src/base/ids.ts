@@ -5,26 +5,29 @@ import type { Brand } from "./brand.ts";
 /** 22 characters of base62. */
 export type Nuid = Brand<string, "Nuid">;
 
-const base62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+export const base62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
 /** A source of random integers. The `Random` port satisfies it. */
 export interface IntegerSource {
   below(bound: number): number;
 }
 
-function draw(source: IntegerSource, alphabet: string, length: number): string {
+/** Returns a random string of letters and digits. */
+export function newToken(source: IntegerSource, length: number): string {
   let text = "";
   for (let index = 0; index < length; index++) {
-    text += alphabet.charAt(source.below(alphabet.length));
+    text += base62.charAt(source.below(base62.length));
   }
   return text;
 }
 
-/** Returns a random string of letters and digits. */
-export function newToken(source: IntegerSource, length: number): string {
-  return draw(source, base62, length);
+export function newNuid(source: IntegerSource): Nuid {
+  return newToken(source, 22) as Nuid;
 }
 
-export function newNuid(source: IntegerSource): Nuid {
-  return draw(source, base62, 22) as Nuid;
+/** Spells the first `length` bytes of a digest as letters and digits, as nats-server does for the hashes in its subjects. */
+export function digestToken(digest: Uint8Array, length: number): string {
+  return Array.from(digest.subarray(0, length), (byte) => base62.charAt(byte % base62.length)).join(
+    "",
+  );
 }

@@ -2,15 +2,12 @@
 // core NATS. Sessions implement the protocols; connections and the fabric move the bytes.
 
 import type { Account } from "../accounts/account.ts";
-import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
+import type { AccountChanges } from "../accounts/account-registry.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { assert } from "../base/assert.ts";
 import { byteTextOf } from "../base/byte-text.ts";
 import { TurnWork } from "../base/turn-work.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Log } from "../ports/log.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
-import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
@@ -30,14 +27,13 @@ import { Lingering } from "./connection/lingering.ts";
 import { type LinkShare, LinkShares } from "./connection/link-share.ts";
 import { linkSlotOptions } from "./connection/slot-options.ts";
 import { SlowConsumers, slowConsumerError } from "./connection/slow-consumer.ts";
-import type { TransportSecurity } from "./connection/transport-security.ts";
 import { writableWatch } from "./connection/writable-watch.ts";
 import { AccountImports } from "./imports/account-imports.ts";
 import { InterestFeed } from "./interest-feed.ts";
 import { type InternalClient, InternalClients, type InternalDelivery } from "./internal-client.ts";
 import { closeExcessClients, renewAccounts, renewAuthentication } from "./reloading.ts";
 import { Router } from "./router.ts";
-import { ClientSessions } from "./session/client-sessions.ts";
+import { ClientSessions, type ClientSessionsDeps } from "./session/client-sessions.ts";
 import { SlotRequesters } from "./session/requesters.ts";
 import type { SessionFactory } from "./session/session.ts";
 import type { BrokerLimits } from "./session/session-deps.ts";
@@ -52,19 +48,11 @@ export const publishingBudgetMillis = 8;
 /** The resolution of connection deadlines. */
 const wheelTickMillis = 25;
 
-export interface BrokerDeps {
+export interface BrokerDeps extends ClientSessionsDeps {
   readonly fabric: Fabric;
-  readonly clock: Clock;
   readonly timers: Timers;
-  readonly random: Random;
-  readonly log: Log;
   readonly limits: BrokerLimits;
-  readonly accounts: AccountRegistry;
   readonly authenticator: Authenticator;
-  /** The TLS settings of the TCP client listener. */
-  readonly security: TransportSecurity;
-  /** The INFO fields common to all clients. auth_required, headers and max_payload are derived from the fields above. */
-  readonly serverInfo: ServerInfo;
 }
 
 /** Is notified when accounts are opened and closed in the fabric. */

@@ -4,6 +4,7 @@
 import type { Account } from "../accounts/account.ts";
 import type { Answers } from "../base/answers.ts";
 import type { DeliveryBatch } from "../base/delivery-batch.ts";
+import { newNuid } from "../base/ids.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import type { Random } from "../ports/random.ts";
@@ -28,8 +29,6 @@ import type { Router } from "./router.ts";
 import type { Subscriber } from "./subscriber.ts";
 
 const noHeaders = new Uint8Array(0);
-const inboxAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-const inboxLength = 22;
 const noShadows: InternalShadowsOf = () => [];
 
 /** The broker services that an internal client uses. */
@@ -249,7 +248,7 @@ class Inbox implements Subscriber, Disposable {
     this.#client = client;
     this.#timers = delivery.timers;
     this.#random = delivery.random;
-    this.#prefix = `_INBOX.${randomName(delivery.random)}.`;
+    this.#prefix = `_INBOX.${newNuid(delivery.random)}.`;
     this.#subscription = client.subscribe(`${this.#prefix}*`, this);
   }
 
@@ -272,7 +271,7 @@ class Inbox implements Subscriber, Disposable {
     this.#next += 1;
     const isSecret = replyPrefix !== "";
     const reply = isSecret
-      ? `${replyPrefix}${randomName(this.#random)}`
+      ? `${replyPrefix}${newNuid(this.#random)}`
       : `${this.#prefix}${this.#next.toString(36)}`;
     const waiting = new DisposableStack();
     waiting.use(this.#timers.after(timeoutMillis, () => this.#finish(reply, null)));
@@ -304,14 +303,6 @@ class Inbox implements Subscriber, Disposable {
       pending.onReply(reply);
     }
   }
-}
-
-function randomName(random: Random): string {
-  let name = "";
-  for (let i = 0; i < inboxLength; i++) {
-    name += inboxAlphabet.charAt(random.below(inboxAlphabet.length));
-  }
-  return name;
 }
 
 /** Holds the server's internal clients, one per account, created on first use. */

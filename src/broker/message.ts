@@ -4,20 +4,17 @@
 import { byteTextAt } from "../base/byte-text.ts";
 import { ByteTextCache } from "../base/byte-text-cache.ts";
 import { utf8Bytes, utf8Text } from "../base/bytes.ts";
-import type { AccountIndex, HandoffRows, SlotIndex, SubscriptionRef } from "../wasm/fabric.ts";
+import type {
+  AccountIndex,
+  HandoffRows,
+  PublishOptions,
+  SlotIndex,
+  SubscriptionRef,
+} from "../wasm/fabric.ts";
 
 const noBytes = new Uint8Array(0);
 
-export interface KeptMessage {
-  readonly subject: string;
-  /** "" if there is none. */
-  readonly reply: string;
-  /** The complete header block; empty if there is none. */
-  readonly headers: Uint8Array;
-  readonly body: Uint8Array;
-  readonly account: AccountIndex;
-  readonly origin: SlotIndex;
-}
+export type KeptMessage = PublishOptions;
 
 /** One object is reused for all rows, so a reference kept after deliver() returns reads a different message. */
 export class PassingMessage {

@@ -1,6 +1,5 @@
 // Implements the `dead-letters` command, which lists, resends or discards the dead letters in a stream.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { decoratedValues } from "../base/decorated-text.ts";
 import { messageOf } from "../base/server-error.ts";
 import { type ClientConnection, protocolWord } from "../client/client-connection.ts";
@@ -9,7 +8,7 @@ import { dialServer } from "../client/dial-server.ts";
 import { parseLinkUrl } from "../config/options/link-url.ts";
 import { hostAndPort } from "../formats/address.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
-import { decodeNkeySeed, encodePublicNkey } from "../formats/nkey.ts";
+import { signNonce } from "../formats/nkey.ts";
 import type { Host } from "../ports/host.ts";
 
 const usage = `Usage: PROGRAM dead-letters list STREAM [--subject SUBJECT] [--json]
@@ -215,14 +214,10 @@ async function logIn(host: Host, flags: ReadonlyMap<string, string>): Promise<Cl
 /** `text` is a credentials file, or an nkey seed. */
 function signedLogin({ crypto }: Host, text: string, nonce: string): JsonObject {
   const values = decoratedValues(text);
-  const decoded = decodeNkeySeed(values.at(-1) ?? text.trim());
-  if (decoded === null) {
+  const signed = signNonce(values.at(-1) ?? text.trim(), nonce, crypto);
+  if (signed === null) {
     throw new Error("the credentials file contains no nkey seed");
   }
-  const sig = crypto
-    .signEd25519(decoded.seed, utf8Bytes(nonce))
-    .toBase64({ alphabet: "base64url", omitPadding: true });
-  return values.length > 1
-    ? { jwt: values[0], sig }
-    : { nkey: encodePublicNkey(decoded.role, crypto.ed25519PublicKey(decoded.seed)), sig };
+  const { key, signature: sig } = signed;
+  return values.length > 1 ? { jwt: values[0], sig } : { nkey: key, sig };
 }

@@ -2,6 +2,7 @@
 // page's own scripts and styles.
 
 import { utf8Bytes } from "../base/bytes.ts";
+import { preferencesIn } from "../monitor/metrics/exposition.ts";
 import { escaped } from "../monitor/pages/root.ts";
 import type { Compression } from "../ports/compression.ts";
 import type { Crypto } from "../ports/crypto.ts";
@@ -51,15 +52,6 @@ export function prefersHtml(accept: string): boolean {
   const types = preferencesIn(accept);
   const html = types.find(({ name }) => name === "text/html")?.quality ?? 0;
   return html > 0 && types.every(({ quality }) => !(quality > html));
-}
-
-/** The entries of an Accept or Accept-Encoding header. */
-function preferencesIn(header: string): readonly { name: string; quality: number }[] {
-  return header.split(",").map((entry) => {
-    const [name = "", ...parameters] = entry.split(";").map((part) => part.trim().toLowerCase());
-    const quality = parameters.find((parameter) => parameter.startsWith("q="));
-    return { name, quality: quality === undefined ? 1 : Number(quality.slice(2)) };
-  });
 }
 
 /** The text inside each element with this tag. */

@@ -187,3 +187,20 @@ function bytesOfBase32(text: string): Uint8Array | null {
   // Leftover bits only pad the last character. Like nats-server, the decoder ignores their value.
   return bits < 5 ? Uint8Array.from(bytes) : null;
 }
+
+/** Signs a server's nonce with an encoded seed. Returns the public nkey and the signature, or null if the seed is malformed. */
+export function signNonce(
+  seed: string,
+  nonce: string,
+  crypto: Crypto,
+): { readonly key: string; readonly signature: string } | null {
+  const decoded = decodeNkeySeed(seed);
+  if (decoded === null) {
+    return null;
+  }
+  const signature = crypto.signEd25519(decoded.seed, utf8Bytes(nonce));
+  return {
+    key: encodePublicNkey(decoded.role, crypto.ed25519PublicKey(decoded.seed)),
+    signature: signature.toBase64({ alphabet: "base64url", omitPadding: true }),
+  };
+}

@@ -2,25 +2,15 @@
 
 import { utf8Bytes } from "../base/bytes.ts";
 import type { Result } from "../base/result.ts";
-import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
+import type { ConnectOptions } from "../protocol/connect-options.ts";
+import { emptyRecord, readRecord, type WireTable, writeRecord } from "../protocol/wire-record.ts";
 
-export interface LinkConnect {
-  readonly echo: boolean;
-  readonly verbose: boolean;
-  readonly pedantic: boolean;
-  readonly tlsRequired: boolean;
-  readonly headers: boolean;
+export interface LinkConnect
+  extends Omit<ConnectOptions, "account" | "isNewAccount" | "noResponders"> {
   /** The server ID on routes and gateways, and the server name on leaf node links. */
   readonly name: string;
   /** Only clients set this. */
   readonly lang: string;
-  readonly version: string;
-  readonly protocol: number;
-  readonly user: string;
-  readonly password: string;
-  readonly token: string;
-  readonly nkey: string;
-  readonly jwt: string;
   /** The signature of the nonce, in base64url. */
   readonly signature: string;
   /** The signature of the nonce by a proxy that the connection came through. */
@@ -41,7 +31,6 @@ export interface LinkConnect {
   readonly denyPublish: readonly string[];
   readonly isIsolated: boolean;
   readonly compression: string;
-  readonly remoteAccount: string;
 }
 
 const table: WireTable<LinkConnect> = {

@@ -4,7 +4,8 @@ import { utf8Bytes } from "../base/bytes.ts";
 import type { Result } from "../base/result.ts";
 import type { SubjectLists } from "../config/options/user-options.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
-import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
+import { alwaysSent, type SharedInfo } from "../protocol/server-info.ts";
+import { emptyRecord, readRecord, type WireTable, writeRecord } from "../protocol/wire-record.ts";
 
 /** The protocol version between servers: 2 has per-account interest, and 3 adds message tracing. */
 export const linkProtocol = 3;
@@ -12,21 +13,7 @@ export const linkProtocol = 3;
 /** Version 1: the server exchanges peer lists, and resolves simultaneous dials by comparing server ids. */
 export const meshVersion = 1;
 
-export interface LinkInfo {
-  readonly serverId: string;
-  readonly serverName: string;
-  readonly version: string;
-  readonly protocol: number;
-  readonly gitCommit: string;
-  readonly go: string;
-  readonly host: string;
-  readonly port: number;
-  readonly headers: boolean;
-  readonly authRequired: boolean;
-  readonly tlsRequired: boolean;
-  readonly tlsVerify: boolean;
-  readonly maxPayload: number;
-  readonly jetstream: boolean;
+export interface LinkInfo extends SharedInfo {
   /** Midge only: the server can replicate streams with other servers that also set this. */
   readonly hasReplicas: boolean;
   /** Midge only, with `hasReplicas`: the server's peer ID, and its meta group, which is "" while that may still change. */
@@ -34,15 +21,6 @@ export interface LinkInfo {
   readonly streamGroup: string;
   /** For a gossiped server, "nats-route://host:port/". For a leaf node, its source address. */
   readonly ip: string;
-  readonly clientId: number;
-  readonly nonce: string;
-  readonly cluster: string;
-  readonly clusterDynamic: boolean;
-  readonly domain: string;
-  readonly connectUrls: readonly string[];
-  readonly websocketConnectUrls: readonly string[];
-  readonly lameDuckMode: boolean;
-  readonly compression: string;
   /** Subject lists of the form { allow, deny }. */
   readonly import: JsonObject | null;
   readonly export: JsonObject | null;
@@ -77,10 +55,6 @@ export interface LinkInfo {
   readonly infoOnConnect: boolean;
   /** A Midge hub that understands `IMPORT` lines and import groups. */
   readonly negotiatesImports: boolean;
-  readonly connectInfo: boolean;
-  readonly remoteAccount: string;
-  readonly isSystemAccount: boolean;
-  readonly apiLevel: number;
 }
 
 const table: WireTable<LinkInfo> = {
@@ -141,23 +115,11 @@ const table: WireTable<LinkInfo> = {
   apiLevel: ["api_lvl", 0],
 };
 
-const always: ReadonlySet<keyof LinkInfo> = new Set([
-  "serverId",
-  "serverName",
-  "version",
-  "protocol",
-  "go",
-  "host",
-  "port",
-  "headers",
-  "maxPayload",
-] as const);
-
 /** All fields at their defaults, as a base for object spread. */
 export const emptyLinkInfo: LinkInfo = emptyRecord(table);
 
 export function linkInfoLine(info: LinkInfo): Uint8Array {
-  return utf8Bytes(`INFO ${writeRecord(table, info, always)}\r\n`);
+  return utf8Bytes(`INFO ${writeRecord(table, info, alwaysSent)}\r\n`);
 }
 
 /** An error message quotes at most a field name. */

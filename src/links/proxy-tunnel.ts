@@ -3,26 +3,18 @@
 import { byteTextAt, readableText } from "../base/byte-text.ts";
 import { utf8Bytes } from "../base/bytes.ts";
 import { NetworkError } from "../base/server-error.ts";
+import type { LeafnodeProxy } from "../config/options/leafnode-options.ts";
 import { hostAndPort } from "../formats/address.ts";
 import { parseOrigin } from "../formats/http-origin.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
-
-export interface ProxyAddress {
-  readonly url: string;
-  /** "" if the proxy needs no authentication. */
-  readonly user: string;
-  readonly password: string;
-  /** For connecting to the proxy, and again for its response. 0 uses the dial timeout. */
-  readonly timeoutMillis: number;
-}
 
 const maxHeadBytes = 64 * 1024;
 const headEnd = "\r\n\r\n";
 
 export function throughProxy(
   network: Pick<Network, "dial">,
-  proxy: ProxyAddress,
+  proxy: LeafnodeProxy,
   timers: Timers,
 ): Pick<Network, "dial"> {
   const origin = parseOrigin(proxy.url);
@@ -47,7 +39,7 @@ export function throughProxy(
   };
 }
 
-function requestFor(target: string, { user, password }: ProxyAddress): Uint8Array {
+function requestFor(target: string, { user, password }: LeafnodeProxy): Uint8Array {
   const login = utf8Bytes(`${user}:${password}`).toBase64();
   const authorization = user === "" ? "" : `Proxy-Authorization: Basic ${login}\r\n`;
   return utf8Bytes(`CONNECT ${target} HTTP/1.1\r\nHost: ${target}\r\n${authorization}\r\n`);

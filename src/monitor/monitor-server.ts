@@ -14,7 +14,7 @@ import { accstatz } from "./pages/accstatz.ts";
 import { connz } from "./pages/connz.ts";
 import { expvarText } from "./pages/expvarz.ts";
 import { gatewayz } from "./pages/gatewayz.ts";
-import { type HealthBody, healthz } from "./pages/healthz.ts";
+import { type HealthBody, healthz, healthzOptions } from "./pages/healthz.ts";
 import { ipqueuesz } from "./pages/ipqueuesz.ts";
 import { jsz } from "./pages/jsz.ts";
 import { leafz } from "./pages/leafz.ts";
@@ -219,22 +219,8 @@ export class MonitorServer {
   }
 
   #healthz(query: Query): HttpResponse {
-    const isDeprecatedUsed = query.flag("js-enabled");
-    const isEnabledOnly = query.flag("js-enabled-only") || isDeprecatedUsed;
-    const isServerOnly = query.flag("js-server-only");
-    const isMetaOnly = query.flag("js-meta-only");
-    const { code, body } = healthz(this.#view, {
-      account: query.text("account"),
-      stream: query.text("stream"),
-      consumer: query.text("consumer"),
-      hasDetails: query.flag("details"),
-      isEnabledOnly,
-      isServerOnly,
-      isMetaOnly,
-      needsHubs: query.flag("leaf-remotes-connected"),
-      needsOperator: query.flag("operators-valid"),
-    });
-    if (isDeprecatedUsed) {
+    const { code, body } = healthz(this.#view, healthzOptions(query));
+    if (query.flag("js-enabled")) {
       this.#log.warn("Healthcheck: js-enabled deprecated, use js-enabled-only instead");
     }
     this.#warnOf(body);

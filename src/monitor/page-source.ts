@@ -15,7 +15,7 @@ import {
 } from "./pages/connz.ts";
 import { expvars } from "./pages/expvarz.ts";
 import { gatewayz } from "./pages/gatewayz.ts";
-import { healthz } from "./pages/healthz.ts";
+import { healthz, healthzOptions } from "./pages/healthz.ts";
 import { ipqueuesz } from "./pages/ipqueuesz.ts";
 import { isMetaLeader, type JszOptions, jsz, jszOfAccount } from "./pages/jsz.ts";
 import { leafz } from "./pages/leafz.ts";
@@ -153,21 +153,7 @@ function renderJsz(view: ServerView, options: OptionReader, account: string | nu
 }
 
 function renderHealthz(view: ServerView, options: OptionReader): PageReply {
-  const isDeprecatedUsed = options.flag("js-enabled");
-  const isEnabledOnly = options.flag("js-enabled-only") || isDeprecatedUsed;
-  const isServerOnly = options.flag("js-server-only");
-  const isMetaOnly = options.flag("js-meta-only");
-  const { code, body } = healthz(view, {
-    account: options.text("account"),
-    stream: options.text("stream"),
-    consumer: options.text("consumer"),
-    hasDetails: options.flag("details"),
-    isEnabledOnly,
-    isServerOnly,
-    isMetaOnly,
-    needsHubs: options.flag("leaf-remotes-connected"),
-    needsOperator: options.flag("operators-valid"),
-  });
+  const { code, body } = healthz(view, healthzOptions(options));
   const { status, ...rest } = body;
   return pageReply({ status, status_code: code, ...rest });
 }

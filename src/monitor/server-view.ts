@@ -21,6 +21,7 @@ import type { MissingLink } from "../links/missing-links.ts";
 import type { MqttAccountStatus } from "../mqtt/mqtt-broker.ts";
 import type { AccountTraffic } from "../system/server-stats.ts";
 import type { SystemView } from "../system/system-view.ts";
+import type { InterestStatistics } from "../wasm/fabric.ts";
 
 export interface MqttStatus {
   /** 0 without a listener. */
@@ -34,18 +35,6 @@ export interface BuildInfo {
   readonly runtime: string;
   readonly protocol: number;
   readonly executableName: string;
-}
-
-/** Statistics of the interest graph. */
-export interface SublistStats {
-  readonly subscriptions: number;
-  readonly cachedSubjects: number;
-  readonly inserts: number;
-  readonly removes: number;
-  readonly matches: number;
-  readonly cacheHits: number;
-  readonly maxFanout: number;
-  readonly averageFanout: number;
 }
 
 export interface AccountDetail {
@@ -174,5 +163,5 @@ export interface ServerView extends SystemView {
   subscriptionsOf(
     connection: ConnectionRecord | ClosedConnectionRecord,
   ): Iterable<SubscriptionRecord>;
-  interest(): SublistStats;
+  interest(): InterestStatistics;
 }

@@ -2,30 +2,24 @@
 // their tests depend on them.
 
 import { utf8Bytes } from "../base/bytes.ts";
-/** Fields that are null, false, 0, "" or empty are omitted, except those marked "Always sent". */
+import { emptyRecord, type WireTable, writeRecord } from "./wire-record.ts";
+
+/** Fields that are null, false, 0, "" or empty are omitted, except those in `alwaysSent`. */
 export interface ServerInfo {
-  /** Always sent. */
   readonly serverId: string;
-  /** Always sent. */
   readonly serverName: string;
-  /** Always sent. */
   readonly version: string;
-  /** Always sent. */
   readonly protocol: number;
   readonly gitCommit: string;
-  /** Always sent. Holds the name and version of the runtime. */
+  /** Holds the name and version of the runtime. */
   readonly go: string;
-  /** Always sent. */
   readonly host: string;
-  /** Always sent. */
   readonly port: number;
-  /** Always sent. */
   readonly headers: boolean;
   readonly authRequired: boolean;
   readonly tlsRequired: boolean;
   readonly tlsVerify: boolean;
   readonly tlsAvailable: boolean;
-  /** Always sent. */
   readonly maxPayload: number;
   readonly jetstream: boolean;
   readonly ip: string;
@@ -47,52 +41,58 @@ export interface ServerInfo {
   readonly xkey: string;
 }
 
-/** Default values, to be spread before the fields that the caller sets. */
-export const emptyServerInfo: ServerInfo = {
-  serverId: "",
-  serverName: "",
-  version: "",
-  protocol: 1,
-  gitCommit: "",
-  go: "",
-  host: "",
-  port: 0,
-  headers: false,
-  authRequired: false,
-  tlsRequired: false,
-  tlsVerify: false,
-  tlsAvailable: false,
-  maxPayload: 0,
-  jetstream: false,
-  ip: "",
-  clientId: 0,
-  clientIp: "",
-  nonce: "",
-  cluster: "",
-  clusterDynamic: false,
-  domain: "",
-  connectUrls: [],
-  websocketConnectUrls: [],
-  lameDuckMode: false,
-  compression: "",
-  connectInfo: false,
-  remoteAccount: "",
-  isSystemAccount: false,
-  apiLevel: 0,
-  xkey: "",
+/** The fields that the INFO between servers has too. */
+export type SharedInfo = Omit<ServerInfo, "tlsAvailable" | "clientIp" | "xkey">;
+
+const table: WireTable<ServerInfo> = {
+  serverId: ["server_id", ""],
+  serverName: ["server_name", ""],
+  version: ["version", ""],
+  protocol: ["proto", 1],
+  gitCommit: ["git_commit", ""],
+  go: ["go", ""],
+  host: ["host", ""],
+  port: ["port", 0],
+  headers: ["headers", false],
+  authRequired: ["auth_required", false],
+  tlsRequired: ["tls_required", false],
+  tlsVerify: ["tls_verify", false],
+  tlsAvailable: ["tls_available", false],
+  maxPayload: ["max_payload", 0],
+  jetstream: ["jetstream", false],
+  ip: ["ip", ""],
+  clientId: ["client_id", 0],
+  clientIp: ["client_ip", ""],
+  nonce: ["nonce", ""],
+  cluster: ["cluster", ""],
+  clusterDynamic: ["cluster_dynamic", false],
+  domain: ["domain", ""],
+  connectUrls: ["connect_urls", []],
+  websocketConnectUrls: ["ws_connect_urls", []],
+  lameDuckMode: ["ldm", false],
+  compression: ["compression", ""],
+  connectInfo: ["connect_info", false],
+  remoteAccount: ["remote_account", ""],
+  isSystemAccount: ["acc_is_sys", false],
+  apiLevel: ["api_lvl", 0],
+  xkey: ["xkey", ""],
 };
 
-const alwaysThere: ReadonlySet<string> = new Set([
-  "server_id",
-  "server_name",
+/** Default values, to be spread before the fields that the caller sets. */
+export const emptyServerInfo: ServerInfo = emptyRecord(table);
+
+/** The fields of every INFO, also between servers, that are sent even if they are empty. */
+export const alwaysSent: ReadonlySet<keyof SharedInfo> = new Set([
+  "serverId",
+  "serverName",
   "version",
-  "proto",
+  "protocol",
   "go",
   "host",
   "port",
   "headers",
-  "max_payload",
-]);
+  "maxPayload",
+] as const);
 
 /** Returns the complete protocol line: `INFO {...} ` followed by CRLF. */
 export function infoLine(info: ServerInfo): Uint8Array {
@@ -100,52 +100,7 @@ export function infoLine(info: ServerInfo): Uint8Array {
 }
 
 export function infoJson(info: ServerInfo): string {
-  const present = fieldsOf(info).filter(
-    ([name, value]) => alwaysThere.has(name) || !isEmpty(value),
-  );
-  return escapedForHtml(JSON.stringify(Object.fromEntries(present)));
-}
-
-type FieldValue = string | number | boolean | readonly string[];
-
-function fieldsOf(info: ServerInfo): readonly (readonly [string, FieldValue])[] {
-  return [
-    ["server_id", info.serverId],
-    ["server_name", info.serverName],
-    ["version", info.version],
-    ["proto", info.protocol],
-    ["git_commit", info.gitCommit],
-    ["go", info.go],
-    ["host", info.host],
-    ["port", info.port],
-    ["headers", info.headers],
-    ["auth_required", info.authRequired],
-    ["tls_required", info.tlsRequired],
-    ["tls_verify", info.tlsVerify],
-    ["tls_available", info.tlsAvailable],
-    ["max_payload", info.maxPayload],
-    ["jetstream", info.jetstream],
-    ["ip", info.ip],
-    ["client_id", info.clientId],
-    ["client_ip", info.clientIp],
-    ["nonce", info.nonce],
-    ["cluster", info.cluster],
-    ["cluster_dynamic", info.clusterDynamic],
-    ["domain", info.domain],
-    ["connect_urls", info.connectUrls],
-    ["ws_connect_urls", info.websocketConnectUrls],
-    ["ldm", info.lameDuckMode],
-    ["compression", info.compression],
-    ["connect_info", info.connectInfo],
-    ["remote_account", info.remoteAccount],
-    ["acc_is_sys", info.isSystemAccount],
-    ["api_lvl", info.apiLevel],
-    ["xkey", info.xkey],
-  ];
-}
-
-function isEmpty(value: FieldValue): boolean {
-  return typeof value === "object" ? value.length === 0 : !value;
+  return escapedForHtml(writeRecord(table, info, alwaysSent));
 }
 
 /** Escapes the five characters that nats-server's JSON encoder escapes for HTML safety. */

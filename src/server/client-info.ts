@@ -1,29 +1,17 @@
 // Builds the INFO that clients receive, with the addresses at which they can reach this server and the rest of its cluster.
 
-import type { Broker } from "../broker/broker.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { ListenOptions } from "../config/options/listen-options.ts";
-import type { Options } from "../config/options/options.ts";
 import { addressOf, isAnyAddress, isReachable, splitAddress } from "../formats/address.ts";
 import { apiLevel } from "../jetstream/engine-settings.ts";
 import type { Cluster, ConnectUrls } from "../links/cluster.ts";
-import type { ClusterName } from "../links/route/cluster-name.ts";
-import type { Host } from "../ports/host.ts";
 import { emptyServerInfo, type ServerInfo } from "../protocol/server-info.ts";
 import { gitCommit, protocolVersion, runtime, serverVersion } from "../protocol/version.ts";
-import type { ServerTls } from "../tls/server-tls.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
-import type { Service } from "./service.ts";
+import type { ServerParts, Service } from "./service.ts";
 
 /** These are read on each use. */
-export interface ClientInfoDeps {
-  readonly id: string;
-  readonly name: string;
-  readonly host: Host;
-  readonly options: Options;
-  readonly broker: Broker;
-  readonly tls: ServerTls;
-  readonly clusterName: ClusterName;
+export interface ClientInfoDeps extends ServerParts {
   /** The broker needs its first INFO before JetStream and the cluster have been created. */
   readonly jetStream: JetStreamService | undefined;
   readonly cluster: Cluster | undefined;

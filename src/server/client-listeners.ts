@@ -2,24 +2,16 @@
 
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
-import type { Broker } from "../broker/broker.ts";
-import type { Options } from "../config/options/options.ts";
 import { addressOf } from "../formats/address.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
-import type { Host } from "../ports/host.ts";
 import type { Listener } from "../ports/network.ts";
 import type { WebsocketListener } from "../ports/websocket.ts";
-import type { ServerTls } from "../tls/server-tls.ts";
 import { openWebsocketListener } from "../websocket/websocket-listener.ts";
 import type { MqttService } from "./mqtt-service.ts";
-import type { Service, ServiceStatus } from "./service.ts";
+import type { ServerParts, Service, ServiceStatus } from "./service.ts";
 
 /** These are read on each use. */
-export interface ClientListenerDeps {
-  readonly host: Host;
-  readonly options: Options;
-  readonly broker: Broker;
-  readonly tls: ServerTls;
+export interface ClientListenerDeps extends ServerParts {
   readonly leafnodes: Pick<LeafnodeService, "accept">;
   readonly mqtt: Pick<MqttService, "broker">;
   readonly clientInfo: { apply(): void };

@@ -4,25 +4,19 @@ import { messageOf } from "../base/server-error.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import { bracketed } from "../formats/address.ts";
-import type { Host } from "../ports/host.ts";
-import type { Service } from "./service.ts";
+import type { ServerParts, Service } from "./service.ts";
 
 const ownerOnly = 0o600;
 const worldReadable = 0o644;
 
-/** The ports that the listeners are actually bound to. */
-export interface OpenPorts {
-  readonly client: number;
-  readonly monitor: number;
-  readonly websocket: number;
-  readonly cluster: number;
-}
-
-export interface DiscoveryFilesDeps {
-  readonly host: Host;
-  readonly options: () => Options;
-  /** Null while the server does not accept clients. */
-  readonly ports: () => OpenPorts | null;
+/** The ports are those that the listeners are actually bound to. */
+export interface DiscoveryFilesDeps extends ServerParts {
+  /** Whether the server accepts clients. */
+  readonly isListening: boolean;
+  readonly clientPort: number;
+  readonly monitorPort: number;
+  readonly websocketPort: number;
+  readonly cluster: { readonly port: number };
 }
 
 /** A file that cannot be written is logged and does not stop the server. */
@@ -55,7 +49,7 @@ export class DiscoveryFiles implements Service {
 
   #replacePid(): void {
     const { disk, process, log } = this.#deps.host;
-    const { pidFile } = this.#deps.options();
+    const { pidFile } = this.#deps.options;
     this.#removePid();
     if (pidFile === null) {
       return;
@@ -69,21 +63,21 @@ export class DiscoveryFiles implements Service {
   }
 
   #replacePorts(): void {
-    const options = this.#deps.options();
-    const ports = this.#deps.ports();
+    const { options, isListening } = this.#deps;
     this.#removePorts();
-    if (options.portsFileDir === null || ports === null) {
+    if (options.portsFileDir === null || !isListening) {
       return;
     }
     try {
-      this.#writePorts(options.portsFileDir, options, ports);
+      this.#writePorts(options.portsFileDir, options);
     } catch (failure) {
       this.#deps.host.log.error(`Could not write ports file: ${messageOf(failure)}`);
     }
   }
 
-  #writePorts(directory: string, options: Options, ports: OpenPorts): void {
+  #writePorts(directory: string, options: Options): void {
     const { disk, process } = this.#deps.host;
+    const { clientPort, monitorPort, websocketPort } = this.#deps;
     const { client, tls, allowsNonTls, http, https, websocket, cluster } = options;
     const pages = http ?? https;
     const clientScheme = tls !== null && !allowsNonTls ? "tls" : "nats";
@@ -91,15 +85,19 @@ export class DiscoveryFiles implements Service {
     const { executableName, pid } = process;
     const path = `${directory}/${executableName}_${pid}.ports`;
     const body = {
-      nats: this.#urls(clientScheme, client.host, ports.client),
+      nats: this.#urls(clientScheme, client.host, clientPort),
       ...(pages && {
-        monitoring: this.#urls(https === null ? "http" : "https", pages.host, ports.monitor),
+        monitoring: this.#urls(https === null ? "http" : "https", pages.host, monitorPort),
       }),
       ...(websocket && {
-        websocket: this.#urls(websocketScheme, websocket.host, ports.websocket),
+        websocket: this.#urls(websocketScheme, websocket.host, websocketPort),
       }),
       ...(cluster?.listen && {
-        cluster: this.#urls(cluster.tls ? "tls" : "nats", cluster.listen.host, ports.cluster),
+        cluster: this.#urls(
+          cluster.tls ? "tls" : "nats",
+          cluster.listen.host,
+          this.#deps.cluster.port,
+        ),
       }),
     };
     const draft = `${path}.new`;

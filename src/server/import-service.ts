@@ -14,7 +14,7 @@ import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";
-import type { Pending, Service, ServiceStatus } from "./service.ts";
+import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
 import {
   describeStream,
   describeTotals,
@@ -22,22 +22,16 @@ import {
   StoreImport,
 } from "./store-import.ts";
 
-export interface ImportServiceDeps {
-  readonly host: Host;
-  readonly options: Options;
-  readonly tls: ServerTls;
-}
-
 const timeoutMillis = 3000;
 const maxInfoBytes = 1024 * 1024;
 const lineFeed = 10;
 
 export class ImportService implements Service {
-  readonly #deps: ImportServiceDeps;
+  readonly #deps: ServerParts;
   #running: { readonly work: StoreImport; readonly ended: Promise<void> } | null = null;
   #isStopped = false;
 
-  constructor(deps: ImportServiceDeps) {
+  constructor(deps: ServerParts) {
     this.#deps = deps;
   }
 

@@ -1,25 +1,20 @@
 // Tells JetStream which other servers it can reach over routes, gateways and leaf node links.
 
-import type { AccountRegistry } from "../accounts/account-registry.ts";
 import type { Broker } from "../broker/broker.ts";
-import type { Options } from "../config/options/options.ts";
 import { RelayedReplies } from "../jetstream/api/relayed-replies.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { requiresHub } from "../links/leafnode/hub-extension.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
-import type { ClusterName } from "../links/route/cluster-name.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { PeerId } from "../replication/replica-id.ts";
 import { noSlot, type SlotIndex } from "../wasm/fabric.ts";
 import type { JetStreamPeers } from "./jetstream-service.ts";
 import { hasReplicas } from "./jetstream-settings.ts";
+import type { ServerParts } from "./service.ts";
 
 /** These are read on each use, because the links are created after JetStream. */
-export interface JetStreamPeersDeps {
-  readonly options: Options;
-  readonly accounts: AccountRegistry;
-  readonly clusterName: ClusterName;
+export interface JetStreamPeersDeps extends ServerParts {
   readonly cluster: Cluster;
   readonly gateways: Gateways;
   readonly leafnodes: LeafnodeService;

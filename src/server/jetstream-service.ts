@@ -4,6 +4,7 @@
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
 import { utf8Bytes } from "../base/bytes.ts";
+import { digestToken } from "../base/ids.ts";
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -44,7 +45,6 @@ import {
 import { clusterSealer, natsHashes, openClusterStorage, openStores } from "./jetstream-stores.ts";
 import type { Pending, Service, ServiceStatus } from "./service.ts";
 
-const hashAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const hashLength = 8;
 /** Appended to the store directory's path to name the directory that holds the Raft state. */
 const clusterEnding = "-cluster";
@@ -532,8 +532,7 @@ export class JetStreamService implements Service {
 }
 
 function hashOf({ crypto }: Host, name: string): string {
-  const digest = crypto.sha256(utf8Bytes(name)).subarray(0, hashLength);
-  return Array.from(digest, (byte) => hashAlphabet[byte % hashAlphabet.length]).join("");
+  return digestToken(crypto.sha256(utf8Bytes(name)), hashLength);
 }
 
 /** Creates the directory and syncs its parent: files in it are only durable if its own entry is. */

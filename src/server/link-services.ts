@@ -2,41 +2,27 @@
 // service.
 
 import type { Account } from "../accounts/account.ts";
-import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
-import type { Broker } from "../broker/broker.ts";
-import type { Options } from "../config/options/options.ts";
 import { relayedRequests } from "../jetstream/api/api-router.ts";
 import { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { LeafnodeService } from "../links/leafnode-service.ts";
 import type { JetStreamInfo } from "../links/link-info.ts";
-import type { ClusterName } from "../links/route/cluster-name.ts";
-import type { Host } from "../ports/host.ts";
-import type { ServerTls } from "../tls/server-tls.ts";
 import { websocketDialling } from "../websocket/websocket-dialling.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { ClientInfoService } from "./client-info.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { maybeShared } from "./jetstream-settings.ts";
-import type { Service } from "./service.ts";
+import type { ServerParts, Service } from "./service.ts";
 import type { SystemService } from "./system-service.ts";
 
 /** Size limit of a compressed WebSocket message from a hub, which must be buffered whole before it can be read. */
 const maxCompressedBytes = 64 * 1024 * 1024;
 
 /** `options`, `leafnodes` and `system` are read on each use: the first changes, and the others are created later. */
-export interface LinkDeps {
-  readonly id: string;
-  readonly name: string;
-  readonly host: Host;
-  readonly options: Options;
-  readonly broker: Broker;
-  readonly accounts: AccountRegistry;
+export interface LinkDeps extends ServerParts {
   readonly accountSource: AccountSource;
-  readonly tls: ServerTls;
-  readonly clusterName: ClusterName;
   readonly clientInfo: ClientInfoService;
   readonly jetStream: JetStreamService;
   readonly gateways: Gateways;

@@ -1,13 +1,10 @@
 // Runs the monitoring port, which serves both the monitoring endpoints and the dashboard on one listener.
 
-import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
-import type { Broker } from "../broker/broker.ts";
 import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
-import type { Options } from "../config/options/options.ts";
 import { ClusterQueries } from "../dashboard/cluster/cluster-queries.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
 import { addressOf } from "../formats/address.ts";
@@ -16,26 +13,15 @@ import { LoopDelay } from "../monitor/loop-delay.ts";
 import { MonitorServer } from "../monitor/monitor-server.ts";
 import { PortLogin } from "../monitor/port-login.ts";
 import type { ServerView } from "../monitor/server-view.ts";
-import type { Host } from "../ports/host.ts";
 import type { HttpListener, HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
-import type { ServerTls } from "../tls/server-tls.ts";
-import type { Service } from "./service.ts";
+import type { ServerParts, Service } from "./service.ts";
 
 /** Stops other sites from using a logged-in browser to load these endpoints, for example as scripts. */
 const forThisSite = { "Cross-Origin-Resource-Policy": "same-origin" };
 
-export interface MonitorPortDeps {
-  readonly host: Host;
-  /** Read on each use. */
-  readonly options: Options;
-  readonly broker: Broker;
-  readonly accounts: AccountRegistry;
-  readonly tls: ServerTls;
-}
-
 export class MonitorPort implements Service {
   readonly pages: MonitorServer;
-  readonly #deps: MonitorPortDeps;
+  readonly #deps: ServerParts;
   readonly #view: ServerView;
   readonly #login: PortLogin;
   readonly #diagnosis: LocalDiagnosis;
@@ -44,7 +30,7 @@ export class MonitorPort implements Service {
   #loopDelay: LoopDelay | null = null;
   #listener: HttpListener | null = null;
 
-  constructor(deps: MonitorPortDeps, view: ServerView) {
+  constructor(deps: ServerParts, view: ServerView) {
     this.#deps = deps;
     this.#view = view;
     this.#login = new PortLogin(deps.host.crypto, () => deps.options.httpAuth);

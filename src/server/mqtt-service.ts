@@ -1,36 +1,25 @@
 // Runs the MQTT listener, and connects the MQTT module to the rest of the server.
 
 import type { Account } from "../accounts/account.ts";
-import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
-import type { Broker } from "../broker/broker.ts";
 import type { MqttOptions } from "../config/options/mqtt-options.ts";
-import type { Options } from "../config/options/options.ts";
 import { addressOf } from "../formats/address.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import { MqttBroker } from "../mqtt/mqtt-broker.ts";
 import type { CapturingStream } from "../mqtt/store/capturing-streams.ts";
-import type { Host } from "../ports/host.ts";
 import type { Listener } from "../ports/network.ts";
-import type { ServerTls } from "../tls/server-tls.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { isImported, storeDirectoryOf } from "./jetstream-settings.ts";
-import type { Service } from "./service.ts";
+import type { ServerParts, Service } from "./service.ts";
 
 const defaultReplicas = 3;
 /** SUBACK waits no longer than this for the other servers of the cluster. */
 export const maxRouteFlushMillis = 500;
 
 /** These are read on each use. */
-export interface MqttServiceDeps {
-  readonly host: Host;
-  readonly name: string;
-  readonly options: Options;
-  readonly broker: Broker;
-  readonly accounts: AccountRegistry;
-  readonly tls: ServerTls;
+export interface MqttServiceDeps extends ServerParts {
   readonly cluster: Cluster;
   readonly jetStream: JetStreamService;
   readonly leafnodes: LeafnodeService;

@@ -2,13 +2,12 @@
 // restart, the whole reload is rejected.
 
 import type { Account } from "../accounts/account.ts";
-import type { AccountRegistry, PreparedAccounts } from "../accounts/account-registry.ts";
+import type { PreparedAccounts } from "../accounts/account-registry.ts";
 import { mapsCertificates } from "../auth/user-list.ts";
 import { atOnce, type Gradual, overTurns } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
 import { TurnWork } from "../base/turn-work.ts";
-import type { Broker } from "../broker/broker.ts";
 import { closeUnpinned } from "../broker/reloading.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { authorizationDifferences } from "../config/diff/authorization-differences.ts";
@@ -16,13 +15,12 @@ import { type ConfigChange, changesBetween } from "../config/diff/changes.ts";
 import { sameValue } from "../config/diff/same-value.ts";
 import { sharingUnchanged } from "../config/diff/unchanged.ts";
 import type { Options } from "../config/options/options.ts";
-import { type ClusterName, clusterOfLeafnode } from "../links/route/cluster-name.ts";
+import { clusterOfLeafnode } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
-import type { ServerTls } from "../tls/server-tls.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { ClientInfoService } from "./client-info.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
-import type { Service, Services } from "./service.ts";
+import type { ServerParts, Service, Services } from "./service.ts";
 import type { SystemService } from "./system-service.ts";
 
 /** Time per turn spent on a reload. It can be small because only the operator waits for the result. */
@@ -32,15 +30,8 @@ export const reloadBudgetMillis = 2;
 export class ReloadRefused extends ServerError {}
 
 /** The parts of the server that a reload changes together. Every other part receives the changes as a service. */
-export interface ReloadTarget {
-  readonly name: string;
-  readonly host: Host;
-  readonly options: Options;
-  readonly broker: Broker;
-  readonly accounts: AccountRegistry;
+export interface ReloadTarget extends ServerParts {
   readonly accountSource: AccountSource;
-  readonly tls: ServerTls;
-  readonly clusterName: ClusterName;
   readonly clientInfo: ClientInfoService;
   readonly jetStream: JetStreamService;
   readonly system: SystemService | null;

@@ -2,8 +2,6 @@
 // collected from the server's modules on demand.
 
 import type { Account } from "../accounts/account.ts";
-import type { AccountRegistry } from "../accounts/account-registry.ts";
-import type { Broker } from "../broker/broker.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
@@ -19,7 +17,6 @@ import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { MissingLink } from "../links/missing-links.ts";
-import type { ClusterName } from "../links/route/cluster-name.ts";
 import { gatewayStatus } from "../monitor/gateway-status.ts";
 import type {
   AccountDetail,
@@ -30,10 +27,8 @@ import type {
   MqttStatus,
   RouteRecord,
   ServerView,
-  SublistStats,
   TlsListener,
 } from "../monitor/server-view.ts";
-import type { Host } from "../ports/host.ts";
 import { gitCommit, protocolVersion, runtime, serverVersion } from "../protocol/version.ts";
 import type { JetStreamStats } from "../system/jetstream-stats.ts";
 import type {
@@ -45,18 +40,17 @@ import type {
   TrafficStats,
 } from "../system/server-stats.ts";
 import type { GatewayStatus } from "../system/system-view.ts";
-import type { ServerTls } from "../tls/server-tls.ts";
-import type { SlotIndex, SubscriptionDetail } from "../wasm/fabric.ts";
+import type { InterestStatistics, SlotIndex, SubscriptionDetail } from "../wasm/fabric.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { MqttService } from "./mqtt-service.ts";
+import type { ServerParts } from "./service.ts";
 
 /** Number of a connection's subscriptions that are read in one batch. */
 const listBatchSize = 256;
 
 /** Server state that changes at run time, and so is read again on every use. */
-export interface RunningState {
-  readonly options: Options;
+export interface RunningState extends ServerParts {
   readonly configLoadNanos: bigint;
   readonly clientPort: number;
   readonly monitorPort: number;
@@ -64,30 +58,19 @@ export interface RunningState {
   readonly mqtt: Pick<MqttService, "port" | "broker">;
   readonly notReady: string | null;
   readonly isLameDuck: boolean;
-  readonly clusterName: ClusterName;
   readonly cluster: Cluster;
   readonly gateways: Gateways;
   readonly leafnodes: LeafnodeService;
   readonly jetStream: JetStreamService;
-  readonly tls: ServerTls;
   readonly accountSource: Pick<AccountSource, "pinnedFailures" | "operatorsExpiry">;
-}
-
-export interface StatusSources {
-  readonly host: Host;
-  readonly broker: Broker;
-  readonly accounts: AccountRegistry;
-  readonly serverId: string;
-  readonly serverName: string;
-  readonly state: RunningState;
 }
 
 export class ServerStatus implements ServerView {
   readonly startNanos: bigint;
   readonly software: BuildInfo;
-  readonly #from: StatusSources;
+  readonly #from: RunningState;
 
-  constructor(from: StatusSources) {
+  constructor(from: RunningState) {
     this.#from = from;
     this.startNanos = from.host.clock.wallNanos();
     this.software = {
@@ -99,14 +82,14 @@ export class ServerStatus implements ServerView {
   }
 
   identity(): ServerIdentity {
-    const { options } = this.#from.state;
+    const { options } = this.#from;
     return {
-      id: this.#from.serverId,
-      name: this.#from.serverName,
+      id: this.#from.id,
+      name: this.#from.name,
       host: options.client.host,
       version: serverVersion,
-      cluster: this.#from.state.clusterName.text,
-      domain: this.#from.state.jetStream.engine?.settings.domain ?? "",
+      cluster: this.#from.clusterName.text,
+      domain: this.#from.jetStream.engine?.settings.domain ?? "",
       tags: options.serverTags,
       metadata: options.serverMetadata,
       featureFlags: reportedFeatureFlags(options.featureFlags),
@@ -114,7 +97,7 @@ export class ServerStatus implements ServerView {
   }
 
   options(): Options {
-    return this.#from.state.options;
+    return this.#from.options;
   }
 
   nowNanos(): bigint {
@@ -122,7 +105,7 @@ export class ServerStatus implements ServerView {
   }
 
   configLoadNanos(): bigint {
-    return this.#from.state.configLoadNanos;
+    return this.#from.configLoadNanos;
   }
 
   isAuthRequired(): boolean {
@@ -130,41 +113,41 @@ export class ServerStatus implements ServerView {
   }
 
   certificateExpiryMillis(listener: TlsListener): number | null {
-    return this.#from.state.tls[listener].expiresAtMillis;
+    return this.#from.tls[listener].expiresAtMillis;
   }
 
   clientPort(): number {
-    return this.#from.state.clientPort;
+    return this.#from.clientPort;
   }
 
   monitorPort(): number {
-    return this.#from.state.monitorPort;
+    return this.#from.monitorPort;
   }
 
   mqtt(): MqttStatus {
-    const { port, broker } = this.#from.state.mqtt;
+    const { port, broker } = this.#from.mqtt;
     return { port, accounts: [...(broker?.status() ?? [])] };
   }
 
   websocketPort(): number {
-    return this.#from.state.websocketPort;
+    return this.#from.websocketPort;
   }
 
   clusterPort(): number {
-    return this.#from.state.cluster.port;
+    return this.#from.cluster.port;
   }
 
   leafnodePort(): number {
-    return this.#from.state.leafnodes.port;
+    return this.#from.leafnodes.port;
   }
 
   connectUrls(): readonly string[] {
-    const { cluster, isLameDuck } = this.#from.state;
+    const { cluster, isLameDuck } = this.#from;
     return cluster.connectUrls(isLameDuck).clients;
   }
 
   notReady(): string | null {
-    return this.#from.state.notReady;
+    return this.#from.notReady;
   }
 
   process(): ProcessStats {
@@ -196,19 +179,19 @@ export class ServerStatus implements ServerView {
       staleConnections: status.staleConnections,
       stalledClients: status.stalledClients,
       ofLinks: status.ofLinks,
-      pinnedFailures: this.#from.state.accountSource.pinnedFailures,
+      pinnedFailures: this.#from.accountSource.pinnedFailures,
     };
   }
 
   gateways(): GatewaysView | null {
-    const { gateways } = this.#from.state;
+    const { gateways } = this.#from;
     return gateways.port === 0
       ? null
       : gatewayStatus(gateways, this.#from.broker, () => this.accountNames());
   }
 
   gatewayConnections(): readonly GatewayStatus[] {
-    const { outbound, inbound } = this.#from.state.gateways.mesh;
+    const { outbound, inbound } = this.#from.gateways.mesh;
     return outbound.map((gateway) => ({
       cluster: gateway.cluster,
       outbound: gateway.record(),
@@ -225,11 +208,11 @@ export class ServerStatus implements ServerView {
   }
 
   jetStream(): JetStreamView | null {
-    return this.#from.state.jetStream.engine;
+    return this.#from.jetStream.engine;
   }
 
   jetStreamStats(): JetStreamStats | null {
-    const { jetStream, options } = this.#from.state;
+    const { jetStream, options } = this.#from;
     const { engine, storeDirectory } = jetStream;
     if (engine === null) {
       return null;
@@ -286,7 +269,7 @@ export class ServerStatus implements ServerView {
     return {
       name,
       connections: account.connections,
-      leafnodes: this.#from.state.leafnodes.leafnodes.countOf(account),
+      leafnodes: this.#from.leafnodes.leafnodes.countOf(account),
       subscriptions: counters.subscriptions,
       received: { messages: counters.inMessages, bytes: counters.inBytes },
       sent: { messages: counters.outMessages, bytes: counters.outBytes },
@@ -301,8 +284,8 @@ export class ServerStatus implements ServerView {
       ? {
           traffic,
           isSystem: this.#from.accounts.isSystem(account),
-          hasJetStream: this.#from.state.jetStream.engine?.account(name)?.isEnabled ?? false,
-          updatedNanos: this.#from.state.configLoadNanos,
+          hasJetStream: this.#from.jetStream.engine?.account(name)?.isEnabled ?? false,
+          updatedNanos: this.#from.configLoadNanos,
           importsAndExports: account.importsAndExports,
           mappings: [...account.options.mappings, ...this.#domainMappings(account)],
           token: account.options.token,
@@ -312,8 +295,8 @@ export class ServerStatus implements ServerView {
 
   /** JetStream domain subjects work like mappings and are reported as mappings. */
   #domainMappings(account: Account): readonly MappingOptions[] {
-    const { accounts, state } = this.#from;
-    const domain = state.jetStream.engine?.settings.domain ?? "";
+    const { accounts, jetStream } = this.#from;
+    const domain = jetStream.engine?.settings.domain ?? "";
     return domainNames(domain, accounts.isSystem(account)).map(({ source, destination }) => ({
       source,
       destinations: [{ destination, weight: 100, cluster: null }],
@@ -328,7 +311,7 @@ export class ServerStatus implements ServerView {
   }
 
   routes(): readonly RouteRecord[] {
-    const { mesh } = this.#from.state.cluster;
+    const { mesh } = this.#from.cluster;
     return mesh.routes.map((route) => ({
       connection: route.record(),
       serverId: route.info.serverId,
@@ -342,7 +325,7 @@ export class ServerStatus implements ServerView {
   }
 
   leafnodes(): readonly LeafnodeRecord[] {
-    return Array.from(this.#from.state.leafnodes.leafnodes.joined, (session) => ({
+    return Array.from(this.#from.leafnodes.leafnodes.joined, (session) => ({
       connection: session.record(),
       isSpoke: session.isSpoke,
       isIsolated: session.isIsolated,
@@ -351,16 +334,16 @@ export class ServerStatus implements ServerView {
   }
 
   operatorsExpiry(): string | null {
-    return this.#from.state.accountSource.operatorsExpiry;
+    return this.#from.accountSource.operatorsExpiry;
   }
 
   missingLinks(): readonly MissingLink[] {
-    const { cluster, gateways } = this.#from.state;
+    const { cluster, gateways } = this.#from;
     return [...cluster.mesh.missing, ...gateways.mesh.missing];
   }
 
   missedHubs(): readonly LeafnodeRemote[] {
-    return this.#from.state.leafnodes.missedHubs;
+    return this.#from.leafnodes.missedHubs;
   }
 
   closedConnections(): readonly ClosedConnectionRecord[] {
@@ -403,7 +386,7 @@ export class ServerStatus implements ServerView {
     return { ...detail, max: 0, sid: words.filter((word) => word !== "").join(" ") };
   }
 
-  interest(): SublistStats {
+  interest(): InterestStatistics {
     return this.#from.broker.fabric.interestStatistics();
   }
 

@@ -96,14 +96,7 @@ export class Server implements RunningState {
     this.cluster = openCluster(this);
     this.leafnodes = openLeafnodes(this, this.cluster);
     this.broker.imports.services.gate = relayedReplies(this.broker, host.timers, this.leafnodes);
-    const view = new ServerStatus({
-      host,
-      broker: this.broker,
-      accounts: this.accounts,
-      serverId: this.id,
-      serverName: this.name,
-      state: this,
-    });
+    const view = new ServerStatus(this);
     this.monitor = new MonitorPort(this, view);
     this.system = openSystemService({
       host,
@@ -138,7 +131,7 @@ export class Server implements RunningState {
       [this.#tcpClients, "clients"],
       [gatewayService(this.gateways), "cluster"],
       [routeService(this.cluster), "cluster"],
-      [this.#openDiscoveryFiles(), "storage"],
+      [new DiscoveryFiles(this), "storage"],
       [backgroundTask(() => new CertificateWatch(host, tls)), "background"],
     ]);
   }
@@ -162,6 +155,10 @@ export class Server implements RunningState {
 
   get clientPort(): number {
     return this.#tcpClients.port;
+  }
+
+  get isListening(): boolean {
+    return this.#tcpClients.isListening;
   }
 
   get monitorPort(): number {
@@ -336,22 +333,6 @@ export class Server implements RunningState {
         this.leafnodes.onGroupChanged();
       },
       onGroupChanged: () => this.leafnodes.onGroupChanged(),
-    });
-  }
-
-  #openDiscoveryFiles(): DiscoveryFiles {
-    return new DiscoveryFiles({
-      host: this.host,
-      options: () => this.#options,
-      ports: () =>
-        this.#tcpClients.isListening
-          ? {
-              client: this.clientPort,
-              monitor: this.monitorPort,
-              websocket: this.websocketPort,
-              cluster: this.cluster.port,
-            }
-          : null,
     });
   }
 

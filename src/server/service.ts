@@ -1,6 +1,24 @@
 // Defines the lifecycle that the parts of a server share, and the order in which they start and stop.
 
+import type { AccountRegistry } from "../accounts/account-registry.ts";
+import type { Broker } from "../broker/broker.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
+import type { Options } from "../config/options/options.ts";
+import type { ClusterName } from "../links/route/cluster-name.ts";
+import type { Host } from "../ports/host.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+
+/** The parts of the server that most services use. `options` changes with a reload, so it is read on each use. */
+export interface ServerParts {
+  readonly id: string;
+  readonly name: string;
+  readonly host: Host;
+  readonly options: Options;
+  readonly broker: Broker;
+  readonly accounts: AccountRegistry;
+  readonly tls: ServerTls;
+  readonly clusterName: ClusterName;
+}
 
 /** Work that the server must wait for, or null if the step is already complete. */
 export type Pending = Promise<void> | null;

@@ -1,8 +1,8 @@
 // Generates unique 22-character event ids from a random prefix and a counter.
 
+import { base62, newToken } from "../base/ids.ts";
 import type { Random } from "../ports/random.ts";
 
-const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const prefixLength = 14;
 /** 62^8 stays below 2^53. */
 const counterLength = 8;
@@ -12,11 +12,7 @@ export class EventIds {
   #next = 0;
 
   constructor(random: Random) {
-    let prefix = "";
-    for (let i = 0; i < prefixLength; i++) {
-      prefix += digits.charAt(random.below(digits.length));
-    }
-    this.#prefix = prefix;
+    this.#prefix = newToken(random, prefixLength);
   }
 
   next(): string {
@@ -24,8 +20,8 @@ export class EventIds {
     this.#next += 1;
     let counter = "";
     for (let i = 0; i < counterLength; i++) {
-      counter = digits.charAt(rest % digits.length) + counter;
-      rest = Math.floor(rest / digits.length);
+      counter = base62.charAt(rest % base62.length) + counter;
+      rest = Math.floor(rest / base62.length);
     }
     return this.#prefix + counter;
   }

@@ -249,12 +249,7 @@ export interface SubscriptionPage {
   readonly max: number;
 }
 
-export interface SlotCounters {
-  readonly inMessages: number;
-  readonly inBytes: number;
-  readonly outMessages: number;
-  readonly outBytes: number;
-  readonly subscriptions: number;
+export interface SlotCounters extends AccountCounters {
   readonly pendingBytes: number;
 }
 

@@ -1,6 +1,7 @@
 // Validates a WebSocket upgrade request against the handshake rules and the allowed origins, and extracts the cookie credentials
 // and the forwarded address. Authentication happens later.
 
+import type { OfferedCredentials } from "../broker/connection/connection-origin.ts";
 import { type HttpOrigin, parseOrigin, splitHostPort } from "../formats/http-origin.ts";
 import type { UpgradeRequest } from "../ports/websocket.ts";
 
@@ -14,19 +15,11 @@ export interface UpgradeRules {
   readonly tokenCookie: string | null;
 }
 
-/** Each field is "" if its cookie is absent. */
-export interface CookieCredentials {
-  readonly jwt: string;
-  readonly user: string;
-  readonly password: string;
-  readonly token: string;
-}
-
 export type UpgradeResult =
   | { readonly kind: "refused"; readonly status: number; readonly reason: string }
   | {
       readonly kind: "accepted";
-      readonly credentials: CookieCredentials;
+      readonly credentials: OfferedCredentials;
       /** The client's address from X-Forwarded-For, or "" if there is no valid one. */
       readonly forwardedAddress: string;
       readonly isBrowser: boolean;
@@ -156,7 +149,7 @@ function isListed({ scheme, host, port }: HttpOrigin, list: readonly string[]): 
   });
 }
 
-function credentialsIn(cookies: string, rules: UpgradeRules): CookieCredentials {
+function credentialsIn(cookies: string, rules: UpgradeRules): OfferedCredentials {
   const values = cookieValues(cookies);
   const of = (name: string | null): string => (name === null ? "" : (values.get(name) ?? ""));
   return {

@@ -2,7 +2,7 @@
 
 import type { Identity } from "../../auth/identity.ts";
 import type { TlsSession } from "../../ports/tls-session.ts";
-import type { SubscriptionDetail } from "../../wasm/fabric.ts";
+import type { SlotCounters, SubscriptionDetail } from "../../wasm/fabric.ts";
 import type { Connection } from "./connection.ts";
 
 export interface MessageCount {
@@ -11,7 +11,7 @@ export interface MessageCount {
 }
 
 /** `received` and `sent` are from the server's point of view. */
-export interface ConnectionRecord {
+export interface ConnectionRecord extends ClientDetails {
   readonly id: number;
   /** Omitted for clients. */
   readonly kind?: "Leafnode";
@@ -28,17 +28,8 @@ export interface ConnectionRecord {
   readonly sent: MessageCount;
   readonly stalls: number;
   readonly subscriptions: number;
-  readonly name: string;
-  readonly language: string;
-  readonly version: string;
-  /** The user name or public nkey that the client sent; "[REDACTED]" for a token, "" for none. */
-  readonly user: string;
-  readonly account: string;
   /** The MQTT client ID; "" for other protocols. */
   readonly mqttClient: string;
-  readonly token?: JwtDetails | undefined;
-  /** The key of the trusted proxy that the connection came through, or "". */
-  readonly proxy?: string | undefined;
   /** Null for plaintext connections. */
   readonly tls: (TlsSession & { readonly isHandshakeFirst: boolean }) | null;
 }
@@ -98,11 +89,13 @@ export interface ClientDetails {
   readonly name: string;
   readonly language: string;
   readonly version: string;
+  /** The user name or public nkey that the client sent; "[REDACTED]" for a token, "" for none. */
   readonly user: string;
   readonly account: string;
   /** Set only for clients authenticated by JWT. */
   readonly token?: JwtDetails | undefined;
-  readonly proxy?: string;
+  /** The key of the trusted proxy that the connection came through, or "". */
+  readonly proxy?: string | undefined;
 }
 
 export function wallNanos(wallMillis: number): bigint {
@@ -112,14 +105,7 @@ export function wallNanos(wallMillis: number): bigint {
 export function recordOf(
   connection: Connection,
   client: ClientDetails,
-  counters: {
-    readonly inMessages: number;
-    readonly inBytes: number;
-    readonly outMessages: number;
-    readonly outBytes: number;
-    readonly subscriptions: number;
-    readonly pendingBytes: number;
-  },
+  counters: SlotCounters,
 ): ConnectionRecord {
   const isInternal = connection.kind === "in-process";
   return {

@@ -4,6 +4,7 @@
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
+import { newNuid } from "../../base/ids.ts";
 import type { LatencyOptions } from "../../config/options/options.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
@@ -25,8 +26,6 @@ import {
   type TriggerHeaders,
 } from "./service-latency.ts";
 
-const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-const idLength = 22;
 const noBytes: Uint8Array = new Uint8Array(0);
 /** The exporting account always gets full details of its own responder. */
 const responderDisclosure: Disclosure = { isDetailed: true, namesServer: true, service: "" };
@@ -104,7 +103,7 @@ export class LatencyReporter {
     if (!exporter.isOpen) {
       return;
     }
-    const metric = latencyMetric(this.#nextId(), clock.wallNanos(), status, {
+    const metric = latencyMetric(newNuid(this.#deps.random), clock.wallNanos(), status, {
       requestedAtNanos: measurement.requestedAtNanos,
       requestor: this.#requestorOf(measurement),
       trigger: measurement.trigger,
@@ -131,13 +130,5 @@ export class LatencyReporter {
     const now = this.#deps.requesters.requesterOf(origin);
     const known = now !== null && now.cid === requester.cid ? now : requester;
     return clientInfo(known, disclosure, this.#deps.names);
-  }
-
-  #nextId(): string {
-    let id = "";
-    for (let i = 0; i < idLength; i++) {
-      id += digits.charAt(this.#deps.random.below(digits.length));
-    }
-    return id;
   }
 }

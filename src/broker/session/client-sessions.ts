@@ -48,6 +48,7 @@ export interface ClientSessionsDeps {
   readonly random: Random;
   readonly log: Log;
   readonly accounts: AccountRegistry;
+  /** The INFO fields common to all clients. The broker derives auth_required, headers and max_payload. */
   readonly serverInfo: ServerInfo;
   /** The TLS settings of the TCP client listener. */
   readonly security: TransportSecurity;

@@ -175,52 +175,23 @@ function mapsUsers({ tls, websocket }: Options): readonly boolean[] {
   return [tls, websocket?.tls].map((block) => block?.mapsUsers ?? false);
 }
 
+const numberSettings = [
+  ["max-connections", "maxConnections", "max_connections", String],
+  ["ping-interval", "pingIntervalMillis", "ping_interval", formatDuration],
+  ["ping-max", "pingMax", "ping_max", String],
+  ["max-control-line", "maxControlLine", "max_control_line", String],
+  ["max-payload", "maxPayload", "max_payload", String],
+  ["write-deadline", "writeDeadlineMillis", "write_deadline", formatDuration],
+  ["lame-duck", "lameDuckDurationMillis", "lame_duck_duration", formatDuration],
+  ["lame-duck", "lameDuckGraceMillis", "lame_duck_grace_period", formatDuration],
+  ["connect-error-reports", "connectErrorReports", "connect_error_reports", String],
+  ["reconnect-error-reports", "reconnectErrorReports", "reconnect_error_reports", String],
+] as const;
+
 function numberChanges(old: Options, next: Options): readonly ConfigChange[] {
-  const rows: readonly (readonly [SimpleKind, keyof Options, string, string])[] = [
-    ["max-connections", "maxConnections", "max_connections", String(next.maxConnections)],
-    [
-      "ping-interval",
-      "pingIntervalMillis",
-      "ping_interval",
-      formatDuration(next.pingIntervalMillis),
-    ],
-    ["ping-max", "pingMax", "ping_max", String(next.pingMax)],
-    ["max-control-line", "maxControlLine", "max_control_line", String(next.maxControlLine)],
-    ["max-payload", "maxPayload", "max_payload", String(next.maxPayload)],
-    [
-      "write-deadline",
-      "writeDeadlineMillis",
-      "write_deadline",
-      formatDuration(next.writeDeadlineMillis),
-    ],
-    [
-      "lame-duck",
-      "lameDuckDurationMillis",
-      "lame_duck_duration",
-      formatDuration(next.lameDuckDurationMillis),
-    ],
-    [
-      "lame-duck",
-      "lameDuckGraceMillis",
-      "lame_duck_grace_period",
-      formatDuration(next.lameDuckGraceMillis),
-    ],
-    [
-      "connect-error-reports",
-      "connectErrorReports",
-      "connect_error_reports",
-      String(next.connectErrorReports),
-    ],
-    [
-      "reconnect-error-reports",
-      "reconnectErrorReports",
-      "reconnect_error_reports",
-      String(next.reconnectErrorReports),
-    ],
-  ];
-  return rows
+  return numberSettings
     .filter(([, field]) => old[field] !== next[field])
-    .map(([kind, , name, value]) => ({ kind, text: set(name, value) }));
+    .map(([kind, field, name, format]) => ({ kind, text: set(name, format(next[field])) }));
 }
 
 function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
@@ -387,15 +358,8 @@ function formatSetting(value: unknown): string {
   if (typeof value !== "object" || value === null) {
     return String(value);
   }
-  const pairs = Object.entries(value).sort(([a], [b]) => compare(a, b));
+  const pairs = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
   return `map[${pairs.map(([key, entry]) => `${key}:${String(entry)}`).join(" ")}]`;
-}
-
-function compare(a: string, b: string): number {
-  if (a === b) {
-    return 0;
-  }
-  return a < b ? -1 : 1;
 }
 
 /**

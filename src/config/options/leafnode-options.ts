@@ -27,9 +27,10 @@ const byRoundTrip: CompressionOptions = {
 
 export interface LeafnodeProxy {
   readonly url: string;
+  /** "" if the proxy needs no authentication. */
   readonly user: string;
   readonly password: string;
-  /** 0 selects the default. */
+  /** For connecting to the proxy, and again for its response. 0 uses the dial timeout. */
   readonly timeoutMillis: number;
 }
 

@@ -1,5 +1,7 @@
 // Defines the address on which a listener accepts connections, and the valid port numbers.
 
+import type { TlsOptions } from "./tls-options.ts";
+
 export interface ListenOptions {
   readonly host: string;
   /** 0 means any free port, which the configuration file writes as -1. */
@@ -15,3 +17,26 @@ export const portForm: string = `a port from 0 to ${largestPort}, or -1 for a ra
 export function isPort(port: number): boolean {
   return port >= -1 && port <= largestPort;
 }
+
+/** What the websocket and mqtt blocks have in common. */
+export interface ClientListenerOptions extends ListenOptions {
+  readonly tls: TlsOptions | null;
+  /** If `user`, `token` or `noAuthUser` is set, these four fields replace the server's settings for this listener's clients. */
+  readonly user: string | null;
+  readonly password: string | null;
+  readonly token: string | null;
+  readonly noAuthUser: string | null;
+  /** 0 selects the server's authentication timeout. */
+  readonly authTimeoutMillis: number;
+}
+
+export const defaultClientListener: ClientListenerOptions = {
+  host: "",
+  port: 0,
+  tls: null,
+  user: null,
+  password: null,
+  token: null,
+  noAuthUser: null,
+  authTimeoutMillis: 0,
+};

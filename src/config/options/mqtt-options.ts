@@ -1,19 +1,9 @@
 // Defines the options of the mqtt block: the listener, its authentication, and how sessions are stored.
 
-import type { TlsOptions } from "./tls-options.ts";
+import { type ClientListenerOptions, defaultClientListener } from "./listen-options.ts";
 
 /** Unless stated otherwise, 0 or null means "not set". */
-export interface MqttOptions {
-  readonly host: string;
-  /** 0 is any free port. */
-  readonly port: number;
-  readonly tls: TlsOptions | null;
-  /** If `user`, `token` or `noAuthUser` is set, these four fields replace the server's settings for MQTT clients. */
-  readonly user: string | null;
-  readonly password: string | null;
-  readonly token: string | null;
-  readonly noAuthUser: string | null;
-  readonly authTimeoutMillis: number;
+export interface MqttOptions extends ClientListenerOptions {
   /** Only reported. Messages are redelivered when a session is resumed, never by a timer. */
   readonly ackWaitMillis: number;
   /** How long a client waits for JetStream before it is disconnected. */
@@ -32,14 +22,7 @@ export interface MqttOptions {
 }
 
 export const defaultMqttOptions: MqttOptions = {
-  host: "",
-  port: 0,
-  tls: null,
-  user: null,
-  password: null,
-  token: null,
-  noAuthUser: null,
-  authTimeoutMillis: 0,
+  ...defaultClientListener,
   ackWaitMillis: 0,
   apiTimeoutMillis: 0,
   maxAckPending: 0,

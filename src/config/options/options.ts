@@ -1,6 +1,7 @@
 // Defines `Options`, the typed form of a configuration, and its defaults. Field names include their units. The decoders in
 // sections/ fill it in. Null means "not set" where that differs from every value.
 
+import type { LogSettings } from "../../ports/log.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
 import type { GatewayOptions } from "./gateway-options.ts";
 import type { LeafnodeOptions } from "./leafnode-options.ts";
@@ -199,27 +200,13 @@ export interface HttpLogin {
   readonly password: string;
 }
 
-export interface LogOptions {
-  readonly isDebug: boolean;
-  readonly isTrace: boolean;
+export interface LogOptions extends LogSettings {
   /** Traces the system account too. */
   readonly isTraceVerbose: boolean;
   /** In trace lines, only the headers of a message, not its payload. */
   readonly traceHeaders: boolean;
   /** 0 is no limit. */
   readonly maxTracedMessageLength: number;
-  readonly logTime: boolean;
-  readonly logTimeUtc: boolean;
-  readonly format: "text" | "json";
-  /** Takes precedence over remote and local syslog. */
-  readonly file: string | null;
-  /** An address in a form that `parseSyslogAddress` accepts. Takes precedence over local syslog. */
-  readonly remoteSyslog: string | null;
-  readonly syslog: boolean;
-  /** Bytes; 0 is no rotation. */
-  readonly sizeLimit: number;
-  /** How many log files are kept, the current one included; 0 is all. */
-  readonly maxFiles: number;
 }
 
 export interface Options {

@@ -1,7 +1,7 @@
 // Decodes the keys that the websocket and mqtt blocks share: the address, TLS and the authentication of their clients.
 
+import type { ClientListenerOptions } from "../options/listen-options.ts";
 import { defaultOptions } from "../options/options.ts";
-import type { WebsocketOptions } from "../options/websocket-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { aliases, type BlockKeys, field, readEntries, section } from "./block-keys.ts";
 import { entriesOf, portOf, stringOf, stringOrNull } from "./expect.ts";
@@ -9,10 +9,7 @@ import { decodeListen } from "./listen.ts";
 import { decodeTls } from "./tls.ts";
 
 /** While a block is decoded, the port is kept as written: 0 means none and -1 any free port. */
-type ClientListener = Pick<
-  WebsocketOptions,
-  "host" | "port" | "tls" | "user" | "password" | "token" | "noAuthUser" | "authTimeoutMillis"
->;
+type ClientListener = ClientListenerOptions;
 
 const loginKeys: BlockKeys<ClientListener> = {
   ...aliases("user username", field("user", stringOrNull)),

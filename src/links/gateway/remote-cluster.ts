@@ -12,6 +12,7 @@ import {
   Dialler,
   type DiallerDeps,
   dialError,
+  shuffled,
   slowRetryMillis,
   steadyRetryMillis,
 } from "../dialler.ts";
@@ -91,14 +92,14 @@ export class RemoteCluster implements Disposable {
   }
 
   dial(): void {
-    this.#urls = this.#mixed(this.#urls);
+    this.#urls = shuffled(this.#urls, this.#deps);
     this.#dialler.dial();
   }
 
   /** The connection ended. `isIncompatible`: the two clusters cannot be linked as they are configured now. */
   dialAgain(isIncompatible = false): void {
     this.#aliveMillis = this.#deps.clock.monotonicMillis();
-    this.#urls = this.#mixed(this.#urls);
+    this.#urls = shuffled(this.#urls, this.#deps);
     this.#dialler.redial(isIncompatible ? slowRetryMillis : 0);
   }
 
@@ -125,15 +126,6 @@ export class RemoteCluster implements Disposable {
 
   [Symbol.dispose](): void {
     this.#dialler[Symbol.dispose]();
-  }
-
-  #mixed(urls: readonly LinkUrl[]): readonly LinkUrl[] {
-    const left = [...urls];
-    const mixed: LinkUrl[] = [];
-    while (left.length > 0) {
-      mixed.push(...left.splice(this.#deps.random.below(left.length), 1));
-    }
-    return mixed;
   }
 
   #report(what: string, to: LinkUrl, round: number, why: string, level: "notice" | "error"): void {

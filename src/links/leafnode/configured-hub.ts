@@ -2,7 +2,6 @@
 // link closes.
 
 import type { Account } from "../../accounts/account.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
 import { decoratedValues } from "../../base/decorated-text.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { type NetworkError, ServerError } from "../../base/server-error.ts";
@@ -12,13 +11,19 @@ import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import type { CompressionOptions, LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
 import { hostAndPort } from "../../formats/address.ts";
-import { decodeNkeySeed, encodePublicNkey } from "../../formats/nkey.ts";
+import { signNonce } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { Network, Socket, SocketHandlers } from "../../ports/network.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { type DialSecurity, securedDialling } from "../../tls/dial-security.ts";
 import type { LinkCompression } from "../compression/link-compression.ts";
-import { Dialler, type DiallerDeps, stableMillis, steadyRetryMillis } from "../dialler.ts";
+import {
+  Dialler,
+  type DiallerDeps,
+  shuffled,
+  stableMillis,
+  steadyRetryMillis,
+} from "../dialler.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
@@ -314,15 +319,6 @@ function compressionOf(remote: LeafnodeRemote): CompressionOptions {
   return isByWebsocket(remote) ? uncompressed : remote.compression;
 }
 
-function shuffled(urls: readonly LinkUrl[], { random }: DiallerDeps): readonly LinkUrl[] {
-  const left = [...urls];
-  const mixed: LinkUrl[] = [];
-  while (left.length > 0) {
-    mixed.push(...left.splice(random.below(left.length), 1));
-  }
-  return mixed;
-}
-
 /**
  * Builds the credentials for connecting to a hub: a signature of its nonce from a credentials file or an nkey, and any user name
  * and password from the URL. The error message contains no secrets.
@@ -340,7 +336,7 @@ function hubCredentials(
   if (remote.nkey === null) {
     return accepted(login);
   }
-  const signed = signedBy(remote.nkey, nonce, deps.crypto);
+  const signed = signNonce(remote.nkey, nonce, deps.crypto);
   return signed === null
     ? refused("Remote nkey has malformed seed")
     : accepted({ ...login, nkey: signed.key, signature: signed.signature });
@@ -373,24 +369,8 @@ function byFile(
   if (jwt === undefined || seed === undefined) {
     return refused("Credentials file malformed");
   }
-  const signed = signedBy(seed, nonce, crypto);
+  const signed = signNonce(seed, nonce, crypto);
   return signed === null
     ? refused("Credentials file has malformed seed")
     : accepted({ ...login, jwt, signature: signed.signature });
-}
-
-function signedBy(
-  text: string,
-  nonce: string,
-  crypto: Crypto,
-): { readonly key: string; readonly signature: string } | null {
-  const decoded = decodeNkeySeed(text);
-  if (decoded === null) {
-    return null;
-  }
-  const signature = crypto.signEd25519(decoded.seed, utf8Bytes(nonce));
-  return {
-    key: encodePublicNkey(decoded.role, crypto.ed25519PublicKey(decoded.seed)),
-    signature: signature.toBase64({ alphabet: "base64url", omitPadding: true }),
-  };
 }

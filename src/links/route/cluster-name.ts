@@ -1,11 +1,9 @@
 // Holds the cluster name. A server without a configured name generates one, and gives it up for a peer's configured name or for a
 // generated one that sorts later. All servers therefore agree, in whatever order they connect.
 
+import { newNuid } from "../../base/ids.ts";
 import type { Options } from "../../config/options/options.ts";
 import type { Random } from "../../ports/random.ts";
-
-const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-const randomNameLength = 22;
 
 export class ClusterName {
   /** "" without a cluster. */
@@ -15,7 +13,7 @@ export class ClusterName {
 
   constructor(configured: string | null, hasCluster: boolean, random: Random) {
     this.isDynamic = hasCluster && configured === null;
-    this.text = configured ?? (hasCluster ? randomName(random) : "");
+    this.text = configured ?? (hasCluster ? newNuid(random) : "");
   }
 
   /** Whether this server adopts the peer's name. Otherwise the peer must adopt this one or be rejected. */
@@ -32,9 +30,4 @@ export function clusterOfLeafnode(
   const isStandaloneLeaf =
     cluster === null && clusterName === null && (leafnodes?.remotes ?? []).length > 0;
   return isStandaloneLeaf ? serverName : null;
-}
-
-function randomName(random: Random): string {
-  const pick = (): string => letters.charAt(random.below(letters.length));
-  return Array.from({ length: randomNameLength }, pick).join("");
 }

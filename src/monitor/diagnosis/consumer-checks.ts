@@ -1,6 +1,6 @@
 // Checks whether a consumer makes progress. The sample must come from the leader, because followers do not know its clients.
 
-import { nanosPerSecond } from "../../base/time-units.ts";
+import { millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { BusyKey, KeyOrderStatus } from "../../jetstream/consumer/order/order-status.ts";
 import type { Finding } from "./diagnostic.ts";
@@ -12,7 +12,6 @@ const idleMillis = 10 * 60 * 1000;
 /** A key counts as stuck when later messages have waited this long for the same message. */
 const stuckSeconds = 60;
 const keysNamed = 3;
-const millisPerSecond = 1000;
 
 export interface ConsumerSample {
   readonly name: string;

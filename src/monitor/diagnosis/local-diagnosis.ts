@@ -3,7 +3,7 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
-import { bigNanosPerMilli } from "../../base/time-units.ts";
+import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
@@ -11,7 +11,7 @@ import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts"
 import type { ClusterStatus, ReplicationProgress } from "../../jetstream/api/cluster-status.ts";
 import type { SourceStatus } from "../../jetstream/stream/source/source-reader.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { gradualHealthz, type HealthBody } from "../pages/healthz.ts";
+import { gradualHealthz, type HealthBody, plainHealthz } from "../pages/healthz.ts";
 import { varz } from "../pages/varz.ts";
 import type { ServerView, TlsListener } from "../server-view.ts";
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
@@ -41,7 +41,6 @@ import {
 const laggingEntries = 1000;
 const laggingMillis = 1000;
 const scanBatchSize = 50;
-const millisPerSecond = 1000;
 
 const certificates: readonly (readonly [TlsListener, string])[] = [
   ["clients", "certificate"],
@@ -51,18 +50,6 @@ const certificates: readonly (readonly [TlsListener, string])[] = [
   ["gateways", "gateway certificate"],
   ["leafnodes", "leaf node certificate"],
 ];
-
-const allHealthErrors = {
-  account: "",
-  stream: "",
-  consumer: "",
-  hasDetails: true,
-  isEnabledOnly: false,
-  isServerOnly: false,
-  isMetaOnly: false,
-  needsHubs: false,
-  needsOperator: false,
-};
 
 /** A commit index that some follower had not reached at that time. */
 interface AwaitedCommit {
@@ -86,7 +73,7 @@ export class LocalDiagnosis {
   }
 
   *run(onFinding: (finding: Finding) => void): Gradual<void> {
-    const health = yield* gradualHealthz(this.#view, allHealthErrors);
+    const health = yield* gradualHealthz(this.#view, { ...plainHealthz, hasDetails: true });
     let steps = 0;
     for (const finding of this.#findings(health.body)) {
       if (finding !== null) {

@@ -1,6 +1,7 @@
 // Formats metrics as text, in OpenMetrics 1.0 or the classic Prometheus format. It defines no metrics itself.
 
 import type { HistogramView } from "../../base/histogram.ts";
+import { maxOf } from "../../base/lists.ts";
 import { millisPerSecond } from "../../base/time-units.ts";
 
 export interface Family {
@@ -148,13 +149,18 @@ function boundText(bound: number): string {
 
 /** The Accept header's quality value for this type, from 0 to 1; 0 if the type is not listed. */
 function qualityOf(accept: string, type: string): number {
-  let best = 0;
-  for (const range of accept.toLowerCase().split(",")) {
-    const [name = "", ...parameters] = range.split(";").map((part) => part.trim());
+  const listed = preferencesIn(accept).filter(({ name }) => name === type);
+  return maxOf(
+    listed.map(({ quality }) => quality || 0),
+    0,
+  );
+}
+
+/** The entries of an Accept or Accept-Encoding header. */
+export function preferencesIn(header: string): readonly { name: string; quality: number }[] {
+  return header.split(",").map((entry) => {
+    const [name = "", ...parameters] = entry.split(";").map((part) => part.trim().toLowerCase());
     const quality = parameters.find((parameter) => parameter.startsWith("q="));
-    if (name === type) {
-      best = Math.max(best, quality === undefined ? 1 : Number(quality.slice(2)) || 0);
-    }
-  }
-  return best;
+    return { name, quality: quality === undefined ? 1 : Number(quality.slice(2)) };
+  });
 }

@@ -4,7 +4,7 @@ import { bigNanosPerMilli, nanosPerSecond } from "../../base/time-units.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { checkNames } from "../diagnosis/diagnostic.ts";
 import type { LocalDiagnosis } from "../diagnosis/local-diagnosis.ts";
-import { healthz } from "../pages/healthz.ts";
+import { type HealthzOptions, healthz, plainHealthz } from "../pages/healthz.ts";
 import { statsBody } from "../pages/subsz.ts";
 import { type RequestCounts, varz } from "../pages/varz.ts";
 import { windowOf } from "../pages/window.ts";
@@ -16,17 +16,6 @@ const unnameable = /\W/;
 const labelKeys: ReadonlySet<string> = new Set([
   ...["server_id", "server_name", "version", "domain", "leader", "name"],
 ]);
-const withoutDetails = {
-  account: "",
-  stream: "",
-  consumer: "",
-  hasDetails: false,
-  isEnabledOnly: false,
-  isServerOnly: false,
-  isMetaOnly: false,
-  needsHubs: false,
-  needsOperator: false,
-};
 
 export function* serverMetrics(scrape: Scrape, requests: RequestCounts): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
@@ -69,9 +58,9 @@ export function windowColumns(prefix: string): readonly Column<void>[] {
 function* healthMetrics(
   { view, core, exposition, serverLabel }: Scrape,
   check: string,
-  options: Partial<typeof withoutDetails>,
+  options: Partial<HealthzOptions>,
 ): Generator<string> {
-  const { status } = healthz(view, { ...withoutDetails, ...options }).body;
+  const { status } = healthz(view, { ...plainHealthz, ...options }).body;
   const isWell = status === "ok";
   const state: Column<void> = {
     name: `${core}_${check}_status`,

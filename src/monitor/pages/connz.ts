@@ -49,25 +49,24 @@ type Listed = ConnectionRecord | ClosedConnectionRecord;
 
 type Compare = (first: Listed, second: Listed) => number;
 
-type OrderAt = (nowNanos: bigint) => Compare;
-
 /** The sort orders. Ties are listed oldest first. */
-const orders: ReadonlyMap<string, OrderAt> = new Map([
-  ["cid", always(rising((one) => one.id))],
-  ["start", always(rising((one) => one.id))],
-  ["subs", always(falling((one) => one.subscriptions))],
-  ["pending", always(falling((one) => one.pendingBytes))],
-  ["msgs_to", always(falling((one) => one.sent.messages))],
-  ["msgs_from", always(falling((one) => one.received.messages))],
-  ["bytes_to", always(falling((one) => one.sent.bytes))],
-  ["bytes_from", always(falling((one) => one.received.bytes))],
-  ["last", always(falling((one) => one.lastActivityNanos))],
-  ["idle", always(rising((one) => one.lastActivityNanos))],
-  ["uptime", (now: bigint): Compare => rising((one) => endOf(one, now) - one.startNanos)],
-  ["stop", always(falling((one) => endOf(one, 0n)))],
-  ["reason", always(rising((one) => ("reason" in one ? one.reason : "")))],
-  ["rtt", always(falling((one) => one.rttNanos))],
-]);
+const ordersAt = (nowNanos: bigint): ReadonlyMap<string, Compare> =>
+  new Map([
+    ["cid", rising((one) => one.id)],
+    ["start", rising((one) => one.id)],
+    ["subs", falling((one) => one.subscriptions)],
+    ["pending", falling((one) => one.pendingBytes)],
+    ["msgs_to", falling((one) => one.sent.messages)],
+    ["msgs_from", falling((one) => one.received.messages)],
+    ["bytes_to", falling((one) => one.sent.bytes)],
+    ["bytes_from", falling((one) => one.received.bytes)],
+    ["last", falling((one) => one.lastActivityNanos)],
+    ["idle", rising((one) => one.lastActivityNanos)],
+    ["uptime", rising((one) => endOf(one, nowNanos) - one.startNanos)],
+    ["stop", falling((one) => endOf(one, 0n))],
+    ["reason", rising((one) => ("reason" in one ? one.reason : ""))],
+    ["rtt", falling((one) => one.rttNanos)],
+  ]);
 
 export function connz(view: ServerView, options: ConnzOptions): PageResult {
   const refusal = refusalOf(options);
@@ -90,7 +89,10 @@ function* pageOf(
   { offset, limit }: Window,
 ): Gradual<object> {
   const order = options.sort === "" ? defaultOrder : options.sort;
-  const first = new FirstInOrder(compareBy(order, now), offset + limit);
+  const first = new FirstInOrder(
+    ordersAt(now).get(order) ?? rising((one) => one.id),
+    offset + limit,
+  );
   /** Number of matching connections across all pages. */
   let total = 0;
   let looked = 0;
@@ -129,7 +131,7 @@ function windowFor({ offset, limit, connectionId }: ConnzOptions): Window {
 }
 
 function refusalOf({ sort, state, filterSubject, account }: ConnzOptions): string | null {
-  if (sort !== "" && !isOrder(sort)) {
+  if (sort !== "" && !ordersAt(0n).has(sort)) {
     return `invalid sorting option: ${sort}`;
   }
   if (needsClosedConnections(sort) && state !== "closed") {
@@ -309,22 +311,9 @@ function falling(key: (connection: Listed) => number | bigint | string): Compare
     key(first) === key(second) ? first.id - second.id : compare(second, first);
 }
 
-function always(compare: Compare): OrderAt {
-  return () => compare;
-}
-
 /** Whether this sort order applies only to closed connections. */
 function needsClosedConnections(order: string): boolean {
   return order === "stop" || order === "reason";
-}
-
-function isOrder(order: string): boolean {
-  return orders.has(order);
-}
-
-/** An unknown sort order leaves the connections unsorted. */
-function compareBy(order: string, nowNanos: bigint): Compare {
-  return orders.get(order)?.(nowNanos) ?? ((): number => 0);
 }
 
 function endOf(connection: Listed, nowNanos: bigint): bigint {

@@ -33,6 +33,19 @@ export interface HealthzOptions {
   readonly needsOperator: boolean;
 }
 
+/** The options of a request without parameters. */
+export const plainHealthz: HealthzOptions = {
+  account: "",
+  stream: "",
+  consumer: "",
+  hasDetails: false,
+  isEnabledOnly: false,
+  isServerOnly: false,
+  isMetaOnly: false,
+  needsHubs: false,
+  needsOperator: false,
+};
+
 export interface Health {
   readonly code: number;
   readonly body: HealthBody;
@@ -61,6 +74,25 @@ interface Problems {
 }
 
 const well: Health = { code: ok, body: { status: "ok" } };
+
+/** Reads the options of an HTTP or a system request, which have the same names. */
+export function healthzOptions(options: {
+  flag(name: string): boolean;
+  text(name: string): string;
+}): HealthzOptions {
+  const isDeprecatedUsed = options.flag("js-enabled");
+  return {
+    isEnabledOnly: options.flag("js-enabled-only") || isDeprecatedUsed,
+    isServerOnly: options.flag("js-server-only"),
+    isMetaOnly: options.flag("js-meta-only"),
+    account: options.text("account"),
+    stream: options.text("stream"),
+    consumer: options.text("consumer"),
+    hasDetails: options.flag("details"),
+    needsHubs: options.flag("leaf-remotes-connected"),
+    needsOperator: options.flag("operators-valid"),
+  };
+}
 
 export function healthz(view: ServerView, options: HealthzOptions): Health {
   return atOnce(gradualHealthz(view, options));

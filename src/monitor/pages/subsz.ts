@@ -8,7 +8,8 @@ import { goTime } from "../../formats/go-time.ts";
 import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
 import type { InterestStats } from "../../system/server-stats.ts";
-import type { ServerView, SublistStats } from "../server-view.ts";
+import type { InterestStatistics } from "../../wasm/fabric.ts";
+import type { ServerView } from "../server-view.ts";
 import { subscriptionBody } from "./connz.ts";
 import type { PageResult } from "./page-result.ts";
 import { sliceWindow, type Window, windowOf } from "./window.ts";
@@ -87,12 +88,12 @@ function* subscriptionsFound(
 }
 
 /** Only the subscription count is available per account; the other statistics are kept for the whole graph. */
-function statsOf(view: ServerView, accounts: readonly string[]): SublistStats {
+function statsOf(view: ServerView, accounts: readonly string[]): InterestStatistics {
   const counts = accounts.map((name) => view.accountTraffic(name)?.subscriptions ?? 0);
   return { ...noStats, subscriptions: counts.reduce((sum, count) => sum + count, 0) };
 }
 
-export const noStats: SublistStats = {
+export const noStats: InterestStatistics = {
   subscriptions: 0,
   cachedSubjects: 0,
   inserts: 0,
@@ -103,7 +104,7 @@ export const noStats: SublistStats = {
   averageFanout: 0,
 };
 
-export function statsBody(stats: SublistStats): object {
+export function statsBody(stats: InterestStatistics): object {
   return {
     num_subscriptions: stats.subscriptions,
     num_cache: stats.cachedSubjects,

@@ -16,7 +16,6 @@ import type {
   LeafnodeRecord,
   RouteRecord,
   ServerView,
-  SublistStats,
 } from "../../../src/monitor/server-view.ts";
 import type { JetStreamStats } from "../../../src/system/jetstream-stats.ts";
 import type {
@@ -27,6 +26,7 @@ import type {
   ServerIdentity,
   TrafficStats,
 } from "../../../src/system/server-stats.ts";
+import type { InterestStatistics } from "../../../src/wasm/fabric.ts";
 
 export const second: bigint = 1_000_000_000n;
 /** 2026-11-22T23:32:20Z */
@@ -65,7 +65,7 @@ export class FakeView implements ServerView {
   readonly accounts: Map<string, AccountDetail> = new Map();
   /** By account. */
   readonly interests: Map<string, readonly InterestStats[]> = new Map();
-  figures: SublistStats = noStats;
+  figures: InterestStatistics = noStats;
   problem: string | null = null;
   gatewaysShown: GatewaysView | null = null;
   missed: readonly LeafnodeRemote[] = [];
@@ -240,7 +240,7 @@ export class FakeView implements ServerView {
       : (this.subscriptions.get(connection.id) ?? []);
   }
 
-  interest(): SublistStats {
+  interest(): InterestStatistics {
     return this.figures;
   }
 

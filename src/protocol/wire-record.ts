@@ -1,4 +1,4 @@
-// Encodes and decodes the JSON records that servers exchange. One table gives each field's JSON name and its default value.
+// Encodes and decodes the JSON records of INFO and CONNECT. One table gives each field's JSON name and its default value.
 
 import { utf8Text } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
