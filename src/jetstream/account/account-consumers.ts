@@ -375,6 +375,7 @@ export class AccountConsumers implements ConsumerChanges {
     const { accountDeps, location, stream } = this.#deps;
     const consumer = new Consumer({
       ...accountDeps,
+      timers: stream.timers ?? accountDeps.timers,
       stream,
       config,
       name,

@@ -18,6 +18,7 @@ export function offlineStream(
     visibleSequence: 0,
     storedFor: () => 0,
     earliestFor: (_listener, from) => from,
+    guarded: (work) => work,
     listen: () => noSubscription,
     setAwake: () => undefined,
     acknowledged: () => undefined,

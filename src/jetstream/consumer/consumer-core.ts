@@ -106,7 +106,7 @@ export class ConsumerCore implements RemovalObserver {
   }
 
   writeLater(action: () => void): void {
-    this.deps.turns.addLater(action);
+    this.deps.turns.addLater(this.deps.stream.guarded(action));
   }
 
   /** Monotonic time in milliseconds. */

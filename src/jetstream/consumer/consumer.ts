@@ -1,6 +1,7 @@
 // Assembles a consumer from its components and manages its lifecycle. It uses its stream only through stream-access.ts.
 
 import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
+import type { Subscriber } from "../../broker/subscriber.ts";
 import { type ApiError, unreadableNow } from "../api-error.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -80,7 +81,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#filter = new SubjectFilter(filtersOf(deps.config));
     const core = new ConsumerCore(deps, this);
     this.#core = core;
-    this.#turn = (): void => this.#endTurn();
+    this.#turn = deps.stream.guarded(() => this.#endTurn());
     this.#pull = deps.config.deliverSubject === "" ? new PullReceiver(core) : null;
     this.#requests = new NextHandler(core, this.#pull);
     this.#acks = new AckHandler(core, this.#requests);
@@ -128,14 +129,13 @@ export class Consumer implements StreamListener, CoreOwner {
     }
     this.#order?.start();
     this.#order?.onConfigured();
-    const { accountClient } = stream;
     if (core.awaitsAcks) {
       for (const names of core.acceptedAckSubjects) {
-        const subscriber = this.#acks.subscriberFor(ackPrefix(names).length);
-        this.#owned.push(accountClient.subscribe(ackPattern(names), subscriber));
+        const { length } = ackPrefix(names);
+        this.#subscribe(ackPattern(names), (message) => this.#acks.deliver(message, length));
       }
     }
-    this.#owned.push(accountClient.subscribe(nextSubject(stream.name, name), this.#requests));
+    this.#subscribe(nextSubject(stream.name, name), (message) => this.#requests.deliver(message));
     this.#push?.start();
     this.#watchInactivity();
     this.#applyPause();
@@ -150,6 +150,11 @@ export class Consumer implements StreamListener, CoreOwner {
     } else {
       this.begin();
     }
+  }
+
+  #subscribe(subject: string, deliver: Subscriber["deliver"]): void {
+    const { stream } = this.#deps;
+    this.#owned.push(stream.accountClient.subscribe(subject, { deliver: stream.guarded(deliver) }));
   }
 
   /**
@@ -521,7 +526,9 @@ export class Consumer implements StreamListener, CoreOwner {
       core.stateStore.moved();
     } else {
       const { lastSequence } = store.state;
-      const isAhead = ledger.deliveredConsumer === 0 && config.optStartSequence > 0n;
+      // A replicated stream cannot have lost messages that its consumers' state refers to, so the position is that of a reset.
+      const mayBeAhead = config.optStartSequence > 0n || core.stateStore.lease !== undefined;
+      const isAhead = ledger.deliveredConsumer === 0 && mayBeAhead;
       if (ledger.nextInStream - 1 > lastSequence && !isAhead) {
         core.warn(
           `delivered sequence ${ledger.deliveredStream} past last stream sequence of ${lastSequence}`,

@@ -175,11 +175,16 @@ export class DeadLetters implements RemovalGuard {
   #schedule(): void {
     if (!this.#isScheduled) {
       this.#isScheduled = true;
-      this.#core.deps.turns.add(() => {
+      this.#atEndOfTurn(() => {
         this.#isScheduled = false;
         this.#sendDue();
       });
     }
+  }
+
+  #atEndOfTurn(action: () => void): void {
+    const { turns, stream } = this.#core.deps;
+    turns.add(stream.guarded(action));
   }
 
   /** A dead letter is sent only once the decision to give up is durable, so that the message is never delivered after it. */
@@ -203,7 +208,7 @@ export class DeadLetters implements RemovalGuard {
     // This also runs with nothing to send, to make the acknowledgements of stored dead letters durable.
     this.#core.stateStore.whenDurable((failure) => {
       if (taken.length > 0) {
-        this.#core.deps.turns.add(() => this.#sendAll(taken, failure));
+        this.#atEndOfTurn(() => this.#sendAll(taken, failure));
       }
     });
   }

@@ -42,7 +42,7 @@ export interface ExpiryDeps {
   readonly view: StoredView;
   readonly clock: MessageClock;
   readonly timers: Timers;
-  readonly longWork: TurnWork;
+  readonly longWork: Pick<TurnWork, "add">;
   readonly commit: (entry: StreamEntry, onCommitted: OnCommitted) => void;
   readonly committer: Committer;
   /** Admits and stores a subject delete marker. */

@@ -11,14 +11,14 @@ const maxUnappliedSteps = 16;
 type Step = () => boolean;
 
 export class GradualChanges {
-  readonly #work: TurnWork;
+  readonly #work: Pick<TurnWork, "add">;
   readonly #whenApplied: (onDone: () => void) => void;
   readonly #changes: Step[] = [];
   #isScheduled = false;
   #unappliedSteps = 0;
 
   /** `work` is shared with other streams. `whenApplied` is that of the stream's committer. */
-  constructor(work: TurnWork, whenApplied: (onDone: () => void) => void) {
+  constructor(work: Pick<TurnWork, "add">, whenApplied: (onDone: () => void) => void) {
     this.#work = work;
     this.#whenApplied = whenApplied;
   }

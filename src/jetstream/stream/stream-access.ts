@@ -1,5 +1,6 @@
 // Defines the interface through which consumers and the JetStream API use a stream. It is implemented in stream.ts.
 
+import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -25,6 +26,8 @@ export interface StreamAccess {
   /** For reading only. All writes go through stream/apply.ts. */
   readonly store: MessageStore;
   readonly accountClient: AccountClient;
+  /** Timers whose actions are `guarded`. Absent if the stream is offline. */
+  readonly timers?: Timers;
   /** Absent or null if the local store is always up to date. */
   readonly readGate?: ReadGate;
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
@@ -41,6 +44,8 @@ export interface StreamAccess {
    * none.
    */
   earliestFor(listener: StreamListener, from: number): number;
+  /** Wraps a callback so that an exception in it halts the stream instead of ending the process. */
+  guarded<Argument = void>(work: (argument: Argument) => unknown): (argument: Argument) => unknown;
   /** Registers a listener until the result is disposed. */
   listen(listener: StreamListener): Disposable;
   /** Sets whether the listener's `onStored` is called. A consumer with no waiting client turns it off and costs nothing. */

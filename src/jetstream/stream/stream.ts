@@ -4,6 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import { haltReason, traceUnlessFatal } from "../../base/input-guard.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
+import type { Step } from "../../base/turn-work.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
@@ -101,7 +102,9 @@ export class Stream implements StreamCore {
 
   /** Recovers the stored state. The stream accepts no messages until `start` is called. */
   constructor(deps: StreamDeps) {
-    const { config, store, timers, longWork } = deps;
+    const { config, store } = deps;
+    const timers = this.#guardedTimers(deps.timers);
+    const longWork = { add: (step: Step): void => deps.longWork.add(this.guarded(step)) };
     this.account = deps.location.account;
     this.name = deps.location.stream;
     this.createdNanos = deps.createdNanos;
@@ -121,12 +124,11 @@ export class Stream implements StreamCore {
     const clock = new MessageClock(deps.clock);
     const view = new StoredView(deps, clock);
     const visibility = new Visibility(store.state.lastSequence);
-    const groups = this.#groups;
     this.#view = view;
     this.#visibility = visibility;
     this.batches = new Batches(this, deps.batchTotals);
     this.origins = new Origins(this, deps);
-    this.#removal = new Removal(store, groups, view.gone, (entry) => this.#later.add(entry));
+    this.#removal = new Removal(store, this.#groups, view.gone, (entry) => this.#later.add(entry));
     this.#apply = this.#makeApply();
     this.#later = this.#makeLaterRemovals();
     const target = this.#commitTarget();
@@ -139,7 +141,7 @@ export class Stream implements StreamCore {
     const removing = { store, stored: view, changes: this.#changes, isAlive: () => this.isAlive };
     this.#retention = new Retention({
       ...removing,
-      groups,
+      groups: this.#groups,
       propose: commit,
       onUnreadable: (from) => this.#later.retryUnneeded(from),
     });
@@ -174,6 +176,14 @@ export class Stream implements StreamCore {
     this.direct = new DirectGet(this, this.#queue);
     this.#openSchedules();
     this.#recover();
+  }
+
+  #guardedTimers(timers: Timers): Timers {
+    return {
+      after: (millis, action) => timers.after(millis, this.guarded(action)),
+      every: (millis, action) => timers.every(millis, this.guarded(action)),
+      endOfTurn: (action) => timers.endOfTurn(this.guarded(action)),
+    };
   }
 
   #recover(): void {
@@ -250,7 +260,7 @@ export class Stream implements StreamCore {
       return;
     }
     this.#isRunning = true;
-    this.#guard(() => this.#start());
+    this.guarded(() => this.#start())();
   }
 
   #start(): void {
@@ -314,7 +324,7 @@ export class Stream implements StreamCore {
   /** After recovery of the consumers: removes what interest or work-queue retention would have removed. */
   reconcile(from = 1): void {
     if (this.config.retention !== "limits" && this.#groups.listenerCount > 0) {
-      this.#guard(() => this.#retention.removeUnneeded(from, null));
+      this.guarded(() => this.#retention.removeUnneeded(from, null))();
     }
   }
 
@@ -425,15 +435,17 @@ export class Stream implements StreamCore {
     this.timers.endOfTurn(() => this.#queue.release(0));
   }
 
-  #guard(work: () => void): void {
-    try {
-      work();
-    } catch (error) {
-      this.halt(error);
-    }
+  guarded<Argument = void>(work: (argument: Argument) => unknown): (argument: Argument) => unknown {
+    return (argument) => {
+      try {
+        return work(argument);
+      } catch (error) {
+        return this.halt(error);
+      }
+    };
   }
 
-  /** Does not use `#guard`, because a closure would be an object per message. */
+  /** Does not use `guarded`, because a closure would be an object per message. */
   #applyOrHalt(entry: StreamEntry): Removed {
     if (this.store.failure === haltReason) {
       return 0;
@@ -469,7 +481,7 @@ export class Stream implements StreamCore {
     if (entry.kind === "configure") {
       const former = this.#followed;
       this.#followed = entry.config;
-      this.#guard(() => this.#configured(former, entry.config));
+      this.guarded(() => this.#configured(former, entry.config))();
     }
   }
 

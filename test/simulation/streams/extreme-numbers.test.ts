@@ -271,3 +271,11 @@ describe.each([1, 3])("with %d servers", (replicas) => {
       await expectSameAfterRestart(stage, ["STREAM.INFO.S", "CONSUMER.INFO.S.C"]);
     }));
 });
+
+test("a replicated consumer that was reset beyond the end of its stream stays there after a restart", () =>
+  play(3, async (stage) => {
+    await stage.createStream("S", '"max_msgs":9');
+    await stage.createConsumer("S", "C");
+    expect(await stage.api("CONSUMER.RESET.S.C", '"seq":500')).toContain('"stream_seq":499');
+    await expectSameAfterRestart(stage, ["CONSUMER.INFO.S.C"]);
+  }));

@@ -5,7 +5,10 @@ import { AssertionError } from "../../../src/base/assert.ts";
 import { haltReason } from "../../../src/base/input-guard.ts";
 import { Fields } from "../../../src/formats/json-fields.ts";
 import { StreamHost } from "../../../src/jetstream/account/stream-host.ts";
+import { AckHandler } from "../../../src/jetstream/consumer/ack/ack-handler.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
+import { ConsumerCore } from "../../../src/jetstream/consumer/consumer-core.ts";
+import { PullReceiver } from "../../../src/jetstream/consumer/receive/pull-receiver.ts";
 import { ConsumerReplica } from "../../../src/jetstream/replica/consumer-replica.ts";
 import { StreamReplica } from "../../../src/jetstream/replica/stream-replica.ts";
 import { FilterGroups } from "../../../src/jetstream/stream/filter-groups.ts";
@@ -198,6 +201,30 @@ describe.each(["expectRecovery", "expectDeletion"] as const)("ending with %s", (
     }),
   );
 });
+
+test.each<[string, number, object, string]>([
+  ["a pull request", 1, PullReceiver.prototype, "take"],
+  ["an acknowledgement", 1, AckHandler.prototype, "acknowledge"],
+  ["a consumer's end of turn", 1, AckHandler.prototype, "settle"],
+  ["the ack wait timer", 1, ConsumerCore.prototype, "redeliver"],
+  ["the ack wait timer", 3, ConsumerCore.prototype, "redeliver"],
+])("an exception in %s halts the stream, with %d replicas", (_, servers, prototype, method) =>
+  play(servers, { num_replicas: servers }, async (stage) => {
+    const client = stage.cluster.client(0);
+    let calls = 0;
+    inject(prototype, method as never, () => ++calls === 1);
+    await client.request("$JS.API.CONSUMER.MSG.NEXT.BAD.BAD", "1");
+    client.publish("$JS.ACK.BAD.BAD.1.9.9.1.0", "+ACK", "inbox");
+    await stage.cluster.pause(31_000);
+    const { cluster } = stage;
+    const all = await Promise.all(cluster.alive.map((at) => healthOf(cluster, at)));
+    expect(all.join()).toContain(haltReason);
+    // The other replicas elect a leader and continue.
+    await stage.expectReply("BAD.later", "x", servers === 1 ? haltReason : '"seq":2}');
+    await stage.expectReply("GOOD.later", "x", '"seq":2}');
+    await stage.expectRecovery();
+  }),
+);
 
 test("a memory stream halts like a file stream", () =>
   play(1, { storage: "memory" }, async (stage) => {

@@ -30,6 +30,7 @@ export class FakeStream implements StreamAccess {
   });
   readonly accountClient: AccountClient;
   visibleSequence = 0;
+  readonly guarded: StreamAccess["guarded"] = (work) => work;
   readonly acknowledgements: number[] = [];
   readonly #listeners: Map<StreamListener, Listening> = new Map();
   readonly #view: MessageView = new MessageView();

@@ -6,7 +6,6 @@ import { utf8Text } from "../../../base/bytes.ts";
 import { containedError } from "../../../base/input-guard.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
-import type { Subscriber } from "../../../broker/subscriber.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseJsonObject } from "../../../formats/json-fields.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
@@ -51,15 +50,11 @@ export class AckHandler {
     this.#samplePercent = Number.isNaN(percent) ? 0 : percent;
   }
 
-  /** Returns a subscriber for acknowledgement subjects whose numeric tokens start after `prefixLength` bytes. */
-  subscriberFor(prefixLength: number): Subscriber {
-    return {
-      deliver: (message): void => {
-        if (!this.#acknowledgeRanges(message, prefixLength)) {
-          this.#onAck(message, prefixLength);
-        }
-      },
-    };
+  /** Handles an acknowledgement whose subject has its numeric tokens after `prefixLength` bytes. */
+  deliver(message: PassingMessage, prefixLength: number): void {
+    if (!this.#acknowledgeRanges(message, prefixLength)) {
+      this.#onAck(message, prefixLength);
+    }
   }
 
   /** Applies the plain acknowledgements in this row and the following ones as ranges. Returns false if this row is not one. */

@@ -295,7 +295,7 @@ export class SourceReader implements Subscriber {
     this.#lastSeenAt = this.#core.clock.monotonicMillis();
     this.#subscription = this.#core.accountClient.subscribe(
       named === null ? byteTextOf(consumer.deliverSubject) : named.deliverSubject,
-      this,
+      { deliver: this.#core.guarded((message) => this.deliver(message)) },
     );
     this.#health ??= this.#core.timers.every(checkMillis, () => this.#checkHealth());
     const { formerConsumerName } = this.#sink;
