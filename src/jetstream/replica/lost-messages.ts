@@ -129,15 +129,14 @@ export class LostMessageRepair {
       return;
     }
     const { sequence, timeMicros } = entry;
-    const messageId = entry.id.text;
     const isAbsent = sequence <= store.state.lastSequence && !store.isPresent(sequence);
     if (isAbsent && this.#unconfirmed.has(sequence)) {
       integrity.markLost(sequence, sequence);
     }
     if (store.restore?.(entry)) {
       this.#restored++;
-      if (messageId !== "" && ids.duplicates.find(messageId) < sequence) {
-        ids.duplicates.add(messageId, sequence, timeMicros);
+      if (entry.hasId) {
+        ids.duplicates.add(entry.id.text, sequence, timeMicros);
       }
     }
   }

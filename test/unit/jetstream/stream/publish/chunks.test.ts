@@ -74,17 +74,18 @@ test.each(seeds(150))("chunks and entries in flight are not observable: seed %i"
   limitStorage([single, chunked, replicated], random);
   const [ofSingle, ofChunked, ofReplicated] = [watch(single), watch(chunked), watch(replicated)];
   const publishes = randomPublishes(random, random.pick([60, 60, 300]));
-  for (const publish of publishes) {
-    single.askTogether([publish]);
-    single.time.turn();
-  }
   for (const chunk of randomChunks(random, publishes)) {
+    for (const publish of chunk) {
+      single.askTogether([publish]);
+      single.time.turn();
+    }
     for (const rig of [chunked, replicated]) {
       rig.askTogether(chunk);
       if (!random.isOne(3)) {
         rig.time.turn();
       }
     }
+    expect(chunked.sequences).toEqual(single.sequences);
     if (random.isOne(3)) {
       replicated.committer.committed(random.below(replicated.entries.length + 1));
     }
@@ -156,5 +157,12 @@ test.each([
   if (rig instanceof HeldRig) {
     rig.commit();
   }
+  expect(rig.sequences).toEqual([3]);
+});
+
+test("a large message pushes others out even if the next one in its chunk replaces it", () => {
+  const rig = new StreamRig({ maxBytes: 200, maxMessagesPerSubject: 1 });
+  rig.send("s.a");
+  rig.askTogether(["x".repeat(160), ""].map((body) => ({ subject: "s.b", body, reply: "" })));
   expect(rig.sequences).toEqual([3]);
 });
