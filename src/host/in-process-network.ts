@@ -2,21 +2,13 @@
 // `close`, no handler runs before the call that triggered it has returned.
 
 import { NetworkError } from "../base/server-error.ts";
-import type {
-  DialAddress,
-  ListenAddress,
-  Listener,
-  Network,
-  Pipe,
-  Socket,
-  SocketHandlers,
-} from "../ports/network.ts";
+import type { Pipe, Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
 
 type Accept = (socket: Socket) => SocketHandlers;
 
 /** The bytes that each direction buffers before writes become partial. */
-export const pipeCapacity: number = 256 * 1024;
+const pipeCapacity: number = 256 * 1024;
 
 const loopback = "127.0.0.1";
 const placeholderHandlers: SocketHandlers = { data() {}, drain() {}, close() {} };
@@ -206,70 +198,4 @@ export function openPipe(
   client.answer(dial);
   server.answer(accept);
   return client;
-}
-
-/** A network whose listeners only this program can reach. */
-export class InProcessNetwork implements Network {
-  readonly #timers: Timers;
-  readonly #capacity: number;
-  readonly #accepting: Map<number, Accept> = new Map();
-
-  constructor(timers: Timers, capacity: number = pipeCapacity) {
-    this.#timers = timers;
-    this.#capacity = capacity;
-  }
-
-  listen(wanted: ListenAddress, accept: Accept): Listener {
-    const port = wanted.port === 0 ? this.#freePort() : wanted.port;
-    if (this.#accepting.has(port)) {
-      const text = `listen tcp ${wanted.host}:${port}: bind: address already in use`;
-      throw new NetworkError("EADDRINUSE", text);
-    }
-    this.#accepting.set(port, accept);
-    const stop = (): void => {
-      if (this.#accepting.get(port) === accept) {
-        this.#accepting.delete(port);
-      }
-    };
-    return { host: wanted.host, port, stop, [Symbol.dispose]: stop };
-  }
-
-  /** Connecting takes no time, so the timeout is ignored. */
-  dial({ host, port }: DialAddress, open: Accept, fail: (error: NetworkError) => void): Disposable {
-    let isWanted = true;
-    this.#timers.endOfTurn(() => {
-      const accept = this.#accepting.get(port);
-      if (!isWanted) {
-        return;
-      }
-      if (accept === undefined) {
-        const text = `dial tcp ${host}:${port}: connect: connection refused`;
-        fail(new NetworkError("ECONNREFUSED", text));
-      } else {
-        openPipe(this.#timers, { accept, dial: open, capacity: this.#capacity }, port);
-      }
-    });
-    return {
-      [Symbol.dispose]: (): void => {
-        isWanted = false;
-      },
-    };
-  }
-
-  /** Every name resolves to the loopback address. */
-  resolve(_host: string, found: (addresses: readonly string[]) => void): Disposable {
-    return this.#timers.after(0, () => found([loopback]));
-  }
-
-  interfaceAddresses(): readonly string[] {
-    return [loopback];
-  }
-
-  #freePort(): number {
-    let port = 40_000;
-    while (this.#accepting.has(port)) {
-      port += 1;
-    }
-    return port;
-  }
 }

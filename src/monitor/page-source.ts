@@ -1,7 +1,6 @@
 // Serves the monitoring endpoints to the system account: parses the options of each request and renders the same data as over
 // HTTP.
 
-import { accepted } from "../base/result.ts";
 import { goDuration } from "../formats/go-time.ts";
 import type { OptionReader } from "../system/option-reader.ts";
 import type { PageName, PageReply, PageSource } from "../system/page-source.ts";
@@ -32,36 +31,31 @@ const longestProfileNanos = 15_000_000_000;
 type Render = (options: OptionReader, account: string | null) => PageReply;
 
 export class MonitorPages implements PageSource {
-  readonly #renderers: ReadonlyMap<PageName, Render>;
+  readonly #renderers: Readonly<Record<PageName, Render>>;
 
   constructor(view: ServerView, requests: () => RequestCounts) {
-    this.#renderers = new Map<PageName, Render>([
-      ["VARZ", (): PageReply => pageReply(varz(view, requests()))],
-      ["SUBSZ", (options, account): PageReply => of(renderSubsz(view, options, account))],
-      ["CONNZ", (options, account): PageReply => of(connz(view, connzOptions(options, account)))],
-      ["ROUTEZ", (options): PageReply => renderRoutez(view, options)],
-      ["GATEWAYZ", (options): PageReply => renderGatewayz(view, options)],
-      ["LEAFZ", (options): PageReply => renderLeafz(view, options)],
-      ["ACCOUNTZ", (options): PageReply => of(accountz(view, options.text("account")))],
-      ["JSZ", (options, account): PageReply => renderJsz(view, options, account)],
-      ["HEALTHZ", (options): PageReply => renderHealthz(view, options)],
-      ["PROFILEZ", (options): PageReply => pageReply(profilez(options))],
-      ["EXPVARZ", (): PageReply => pageReply(expvars(view))],
-      ["IPQUEUESZ", (): PageReply => pageReply(ipqueuesz())],
-      [
-        "RAFTZ",
-        (options): PageReply => {
-          const [account, group] = [options.text("account"), options.text("group")];
-          return pageReply(raftz(view, account, group) ?? {});
-        },
-      ],
-      ["INFO", (_options, account): PageReply => of(accountInfo(view, account ?? ""))],
-      ["STATZ", (options, account): PageReply => renderStatz(view, options, account)],
-    ]);
+    this.#renderers = {
+      VARZ: () => pageReply(varz(view, requests())),
+      SUBSZ: (options, account) => of(renderSubsz(view, options, account)),
+      CONNZ: (options, account) => of(connz(view, connzOptions(options, account))),
+      ROUTEZ: (options) => pageReply(routez(view, subscriptionsWanted(options))),
+      GATEWAYZ: (options) => renderGatewayz(view, options),
+      LEAFZ: (options) => renderLeafz(view, options),
+      ACCOUNTZ: (options) => of(accountz(view, options.text("account"))),
+      JSZ: (options, account) => renderJsz(view, options, account),
+      HEALTHZ: (options) => renderHealthz(view, options),
+      PROFILEZ: (options) => pageReply(profilez(options)),
+      EXPVARZ: () => pageReply(expvars(view)),
+      IPQUEUESZ: () => pageReply(ipqueuesz()),
+      RAFTZ: (options) =>
+        pageReply(raftz(view, options.text("account"), options.text("group")) ?? {}),
+      INFO: (_options, account) => of(accountInfo(view, account ?? "")),
+      STATZ: (options, account) => renderStatz(view, options, account),
+    };
   }
 
   render(page: PageName, options: OptionReader, account: string | null): PageReply {
-    return this.#renderers.get(page)?.(options, account) ?? { kind: "silent" };
+    return this.#renderers[page](options, account);
   }
 }
 
@@ -111,10 +105,6 @@ function subscriptionsWanted(options: OptionReader): SubscriptionListing {
 
 export function namesIf(hasNames: boolean): "names" | "none" {
   return hasNames ? "names" : "none";
-}
-
-function renderRoutez(view: ServerView, options: OptionReader): PageReply {
-  return pageReply(routez(view, subscriptionsWanted(options)));
 }
 
 function renderGatewayz(view: ServerView, options: OptionReader): PageReply {
@@ -179,5 +169,5 @@ function renderStatz(view: ServerView, options: OptionReader, account: string | 
   const includesUnused = options.flag("include_unused");
   const wanted = { accounts: account === null ? named : [account], includesUnused };
   const isSilent = !includesUnused && !hasAccstatz(view, wanted);
-  return isSilent ? { kind: "silent" } : of(accepted(accstatz(view, wanted)));
+  return isSilent ? { kind: "silent" } : pageReply(accstatz(view, wanted));
 }

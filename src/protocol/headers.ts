@@ -56,17 +56,6 @@ export function headerValue(block: Uint8Array, key: string): string | null {
   return null;
 }
 
-export function headerValues(block: Uint8Array, key: string): readonly string[] {
-  const wanted = utf8Bytes(key);
-  const values: string[] = [];
-  for (const line of headerLinesOf(block)) {
-    if (isLineOf(block, line, wanted)) {
-      values.push(valueIn(block, line, wanted.length));
-    }
-  }
-  return values;
-}
-
 /** All lines in order; a line without a colon is left out. */
 export function headerEntries(block: Uint8Array): readonly (readonly [string, string])[] {
   const entries: [string, string][] = [];

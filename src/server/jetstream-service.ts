@@ -2,12 +2,11 @@
 // stops the engine, at startup and shutdown or on a reload.
 
 import type { Account } from "../accounts/account.ts";
-import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
+import type { AccountChanges } from "../accounts/account-registry.ts";
 import { utf8Bytes } from "../base/bytes.ts";
 import { digestToken } from "../base/ids.ts";
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
-import type { Broker } from "../broker/broker.ts";
 import { type ClientInfo, clientInfo, type Requester } from "../broker/imports/request-info.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
@@ -28,7 +27,6 @@ import {
 import { noAccountLimits } from "../jetstream/resources.ts";
 import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
-import type { ClusterName } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
 import { serverVersion } from "../protocol/version.ts";
 import type { PeerId } from "../replication/replica-id.ts";
@@ -43,7 +41,7 @@ import {
   storeDirectoryOf,
 } from "./jetstream-settings.ts";
 import { clusterSealer, natsHashes, openClusterStorage, openStores } from "./jetstream-stores.ts";
-import type { Pending, Service, ServiceStatus } from "./service.ts";
+import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
 
 const hashLength = 8;
 /** Appended to the store directory's path to name the directory that holds the Raft state. */
@@ -86,12 +84,10 @@ export interface JetStreamPeers {
   readonly flushLinksTo: (serverName: string, onFlushed: () => void) => void;
 }
 
-export interface JetStreamServiceDeps extends JetStreamPeers {
-  readonly host: Host;
-  readonly broker: Broker;
-  readonly accounts: AccountRegistry;
+export interface JetStreamServiceDeps
+  extends JetStreamPeers,
+    Pick<ServerParts, "host" | "broker" | "accounts" | "clusterName"> {
   readonly serverName: string;
-  readonly clusterName: ClusterName;
   readonly serverId: string;
   readonly options: () => Options;
   /** Fetches an unknown account through the resolver. Returns null if there is nothing to wait for. */

@@ -2,12 +2,11 @@
 // trigger.
 
 import type { Account } from "../accounts/account.ts";
-import { type AccountRegistry, globalAccountName } from "../accounts/account-registry.ts";
+import { globalAccountName } from "../accounts/account-registry.ts";
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
 import { ServerError } from "../base/server-error.ts";
 import { TurnWork } from "../base/turn-work.ts";
-import type { Broker } from "../broker/broker.ts";
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
 import { closeExcessAccountClients } from "../broker/reloading.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
@@ -16,7 +15,6 @@ import { relayedRequests } from "../jetstream/api/api-router.ts";
 import { MonitorPages } from "../monitor/page-source.ts";
 import type { RequestCounts } from "../monitor/pages/varz.ts";
 import type { ServerView } from "../monitor/server-view.ts";
-import type { Host } from "../ports/host.ts";
 import { AccountCounts } from "../system/account-counts.ts";
 import { ClaimsExchange } from "../system/claims-exchange.ts";
 import { ClaimsRequests, type ClaimsStore } from "../system/claims-requests.ts";
@@ -33,14 +31,11 @@ import { addSystemImports } from "../system/system-imports.ts";
 import type { SystemControls } from "../system/system-view.ts";
 import { interestSource } from "../wasm/fabric.ts";
 import { maybeShared } from "./jetstream-settings.ts";
-import type { Service } from "./service.ts";
+import type { ServerParts, Service } from "./service.ts";
 
 const evaluationMillis = 5000;
 
-export interface SystemServiceDeps {
-  readonly host: Host;
-  readonly broker: Broker;
-  readonly accounts: AccountRegistry;
+export interface SystemServiceDeps extends Pick<ServerParts, "host" | "broker" | "accounts"> {
   readonly view: ServerView;
   /** Reloads the configuration. Rejects with ServerError if the new one is invalid. */
   readonly reload: () => Promise<void>;

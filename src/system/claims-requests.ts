@@ -4,7 +4,7 @@
 import { readableText } from "../base/byte-text.ts";
 import { utf8Text } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
-import type { Replies, Request } from "./replies.ts";
+import type { Replies } from "./replies.ts";
 import type { SystemChannel } from "./system-channel.ts";
 
 /** The result of a request. */
@@ -83,13 +83,8 @@ export class ClaimsRequests implements Disposable {
   }
 
   /** The reply is sent after the message's buffer is no longer valid, so the request is copied. */
-  #answer({ subject, reply }: PassingMessage, answer: Promise<ClaimsResponse>): void {
-    const request: Request = {
-      subject,
-      reply,
-      headers: new Uint8Array(0),
-      body: new Uint8Array(0),
-    };
+  #answer({ reply }: PassingMessage, answer: Promise<ClaimsResponse>): void {
+    const request = { reply, headers: new Uint8Array(0) };
     void answer.then(({ isDone, account, text }) => {
       const accountField = account === "" ? {} : { account };
       if (reply === "") {

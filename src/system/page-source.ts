@@ -2,23 +2,25 @@
 
 import type { OptionReader } from "./option-reader.ts";
 
-export type PageName =
-  | "VARZ"
-  | "SUBSZ"
-  | "CONNZ"
-  | "ROUTEZ"
-  | "GATEWAYZ"
-  | "LEAFZ"
-  | "ACCOUNTZ"
-  | "JSZ"
-  | "HEALTHZ"
-  | "PROFILEZ"
-  | "EXPVARZ"
-  | "IPQUEUESZ"
-  | "RAFTZ"
-  /** The following are specific to accounts. */
-  | "INFO"
-  | "STATZ";
+/** The endpoints that describe a server. Each name is the last token of a request's subject. */
+export const serverPages = [
+  "VARZ",
+  "SUBSZ",
+  "CONNZ",
+  "ROUTEZ",
+  "GATEWAYZ",
+  "LEAFZ",
+  "ACCOUNTZ",
+  "JSZ",
+  "HEALTHZ",
+  "PROFILEZ",
+  "EXPVARZ",
+  "IPQUEUESZ",
+  "RAFTZ",
+] as const;
+
+/** INFO and STATZ are specific to accounts. */
+export type PageName = (typeof serverPages)[number] | "INFO" | "STATZ";
 
 export type PageReply =
   | { readonly kind: "data"; readonly data: unknown }

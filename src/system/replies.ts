@@ -41,7 +41,7 @@ export class Replies {
     this.#work = work;
   }
 
-  send({ reply, headers }: Request, content: ReplyContent): void {
+  send({ reply, headers }: Pick<Request, "reply" | "headers">, content: ReplyContent): void {
     const encoding = content.error
       ? ""
       : (headerValue(headers, acceptEncoding) ?? "").toLowerCase();

@@ -7,7 +7,7 @@ import type { Subscriber } from "../broker/subscriber.ts";
 import { goJson } from "../formats/go-json.ts";
 import type { AccountCounts } from "./account-counts.ts";
 import { matchesServerFilter, OptionReader } from "./option-reader.ts";
-import type { PageName, PageReply, PageSource } from "./page-source.ts";
+import { type PageName, type PageReply, type PageSource, serverPages } from "./page-source.ts";
 import type { Replies, Request } from "./replies.ts";
 import type { ServerStatistics } from "./statistics.ts";
 import type { SystemChannel } from "./system-channel.ts";
@@ -19,31 +19,11 @@ const accountToken = 3;
 /** In $SYS.REQ.ACCOUNT.PING.STATZ, PING is not an account name: it selects all accounts. */
 const everyAccount = "PING";
 const filterType = "EventFilterOptions";
-
-/** Each endpoint's name, which is the last token of its subject, and the Go type name of its options for error messages. */
-const serverPages: readonly (readonly [PageName, string])[] = [
-  ["VARZ", "VarzEventOptions"],
-  ["SUBSZ", "SubszEventOptions"],
-  ["CONNZ", "ConnzEventOptions"],
-  ["ROUTEZ", "RoutezEventOptions"],
-  ["GATEWAYZ", "GatewayzEventOptions"],
-  ["LEAFZ", "LeafzEventOptions"],
-  ["ACCOUNTZ", "AccountzEventOptions"],
-  ["JSZ", "JszEventOptions"],
-  ["HEALTHZ", "HealthzEventOptions"],
-  ["PROFILEZ", "ProfilezEventOptions"],
-  ["EXPVARZ", "ExpvarzEventOptions"],
-  ["IPQUEUESZ", "IpqueueszEventOptions"],
-  ["RAFTZ", "RaftzEventOptions"],
-];
-const accountPages: readonly (readonly [PageName, string])[] = [
-  ["SUBSZ", "SubszEventOptions"],
-  ["CONNZ", "ConnzEventOptions"],
-  ["LEAFZ", "LeafzEventOptions"],
-  ["JSZ", "JszEventOptions"],
-  ["INFO", "AccInfoEventOptions"],
-];
-const accountStatistics = "AccountStatzEventOptions";
+const accountPages: readonly PageName[] = ["SUBSZ", "CONNZ", "LEAFZ", "JSZ", "INFO"];
+const irregularTypes: Partial<Record<PageName, string>> = {
+  INFO: "AccInfo",
+  STATZ: "AccountStatz",
+};
 
 export interface RequestDeps {
   readonly channel: SystemChannel;
@@ -76,25 +56,20 @@ export class SystemRequests implements Disposable {
     this.#on("$SYS.REQ.SERVER.PING", (message) => this.#deps.statistics.answer(message));
     this.#onServer("STATSZ", (message) => this.#deps.statistics.answer(message));
     this.#onServer("IDZ", (message) => this.#replyWithIdentity(message));
-    for (const [page, type] of serverPages) {
-      this.#onServer(page, (message) => this.#replyWithPage(message, page, type, null));
+    for (const page of serverPages) {
+      this.#onServer(page, (message) => this.#replyWithPage(message, page, null));
     }
   }
 
   #listenForAccounts(): void {
-    for (const [page, type] of accountPages) {
+    for (const page of accountPages) {
       this.#on(`$SYS.REQ.ACCOUNT.*.${page}`, (message) =>
-        this.#replyWithPage(message, page, type, accountOf(message)),
+        this.#replyWithPage(message, page, accountOf(message)),
       );
     }
     this.#on("$SYS.REQ.ACCOUNT.*.STATZ", (message) => {
       const account = accountOf(message);
-      this.#replyWithPage(
-        message,
-        "STATZ",
-        accountStatistics,
-        account === everyAccount ? null : account,
-      );
+      this.#replyWithPage(message, "STATZ", account === everyAccount ? null : account);
     });
     this.#on("$SYS.REQ.ACCOUNT.*.CONNS", (message) => this.#replyWithCounts(message));
   }
@@ -122,8 +97,10 @@ export class SystemRequests implements Disposable {
     this.#subscriptions.use(this.#deps.channel.subscribe(subject, subscriber));
   }
 
-  #replyWithPage(request: Request, page: PageName, type: string, account: string | null): void {
-    this.#answer(request, type, (options) => this.#deps.pages.render(page, options, account));
+  #replyWithPage(request: Request, page: PageName, account: string | null): void {
+    this.#answer(request, optionsTypeOf(page), (options) =>
+      this.#deps.pages.render(page, options, account),
+    );
   }
 
   #replyWithIdentity(request: Request): void {
@@ -196,4 +173,9 @@ function accountOf(request: Request): string {
 /** Returns null for an action that succeeded, whose reply has no data. */
 function outcomeOf(error: string | null): PageReply | null {
   return error === null ? null : { kind: "refused", description: error };
+}
+
+/** The Go type name of an endpoint's options, for error messages. */
+function optionsTypeOf(page: PageName): string {
+  return `${irregularTypes[page] ?? page.charAt(0) + page.slice(1).toLowerCase()}EventOptions`;
 }

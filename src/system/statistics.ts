@@ -62,10 +62,7 @@ export class ServerStatistics implements Disposable {
     const isBroadcast = request.reply === "";
     if (options.error !== null) {
       if (!isBroadcast) {
-        replies.send(
-          { ...plain(request), headers: new Uint8Array(0) },
-          { error: { code: badRequest, description: options.error } },
-        );
+        replies.send(request, { error: { code: badRequest, description: options.error } });
       }
     } else if (isConcerned && isBroadcast) {
       this.#lastMillis = null;
@@ -170,14 +167,4 @@ function gatewayBody({ cluster, outbound, inbound }: GatewayStatus): object {
 function withoutStoreDirectory(view: SystemView): JetStreamStats | null {
   const stats = view.jetStreamStats();
   return stats === null ? null : { ...stats, storeDirectory: "" };
-}
-
-/** The message's fields are getters over a handoff row, so spreading would not copy them. */
-function plain(request: Request): Request {
-  return {
-    subject: request.subject,
-    reply: request.reply,
-    headers: request.headers,
-    body: request.body,
-  };
 }

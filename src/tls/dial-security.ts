@@ -2,6 +2,7 @@
 // decides when the handshake starts.
 
 import { NetworkError } from "../base/server-error.ts";
+import { ignoringHandlers } from "../broker/connection/connection-opener.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
 import type { Tls, TlsSettings } from "../ports/tls.ts";
@@ -20,11 +21,6 @@ export const tlsError = "ETLS";
 type Open = (socket: Socket, session: TlsSession) => SocketHandlers;
 type Fail = (error: NetworkError) => void;
 
-const ignoringHandlers: SocketHandlers = {
-  data: (): void => undefined,
-  drain: (): void => undefined,
-  close: (): void => undefined,
-};
 const otherName = "ERR_TLS_CERT_ALTNAME_INVALID";
 
 /**

@@ -6,7 +6,6 @@ import {
   headerBlock,
   headerEntries,
   headerValue,
-  headerValues,
   statusOf,
   withHeader,
   withOnlyHeader,
@@ -39,7 +38,6 @@ test("no bytes break the reader or the editor", () => {
       statusOf(block);
       headerEntries(block);
       headerValue(block, name);
-      headerValues(block, name);
       withoutHeader(block, name);
       withHeader(block, name, "v");
       expect(block).toEqual(before);
@@ -77,3 +75,7 @@ test("a removed key is gone and nothing else is", () => {
     rounds,
   );
 });
+
+function headerValues(block: Uint8Array, wanted: string): readonly string[] {
+  return headerEntries(block).flatMap(([name, text]) => (name === wanted ? [text] : []));
+}

@@ -232,9 +232,7 @@ function readMappings(
       return destination;
     }),
   }));
-  if (all.problem !== null) {
-    diagnostics.error(all.problem);
-  }
+  diagnostics.error(all.problem);
   return mappings;
 }
 
@@ -323,9 +321,7 @@ function readJetStreamLimits(
     Object.keys(tiered).map((name) => [name, limitsIn(byName.object(name) ?? {}, diagnostics)]),
   );
   const problem = fields.problem ?? byName.problem;
-  if (problem !== null) {
-    diagnostics.error(problem);
-  }
+  diagnostics.error(problem);
   if (Object.keys(tiers).length === 0) {
     return isAnything(own) ? { ...own, clusterTraffic } : null;
   }
@@ -357,8 +353,6 @@ function limitsIn(object: JsonObject, diagnostics: ClaimDiagnostics): JetStreamL
     storeMaxStreamBytes: limitOf("disk_max_stream_bytes"),
     maxBytesRequired: fields.boolean("max_bytes_required", false),
   };
-  if (fields.problem !== null) {
-    diagnostics.error(fields.problem);
-  }
+  diagnostics.error(fields.problem);
   return options;
 }

@@ -11,8 +11,9 @@ export class ClaimDiagnostics {
   readonly errors: string[] = [];
   readonly unknown: Set<string> = new Set();
 
-  error(text: string): void {
-    if (this.errors.length < maxErrors) {
+  /** Null stands for a check that passed. */
+  error(text: string | null): void {
+    if (text !== null && this.errors.length < maxErrors) {
       this.errors.push(text);
     }
   }
@@ -28,9 +29,7 @@ export class ClaimDiagnostics {
 
   /** Records the type error found by `fields`, if any, and the field names that are not in `known`. */
   finish(object: JsonObject, fields: Fields, known: ReadonlySet<string>): void {
-    if (fields.problem !== null) {
-      this.error(fields.problem);
-    }
+    this.error(fields.problem);
     for (const name of Object.keys(object)) {
       if (!known.has(name.toLowerCase())) {
         this.unknown.add(name.slice(0, 64));
@@ -41,10 +40,7 @@ export class ClaimDiagnostics {
   /** With `takesQueues`, a subject may be followed by a queue group. */
   checkSubjects(subjects: readonly string[], takesQueues = false): void {
     for (const subject of subjects) {
-      const error = subjectError(subject, takesQueues);
-      if (error !== null) {
-        this.error(error);
-      }
+      this.error(subjectError(subject, takesQueues));
     }
   }
 }

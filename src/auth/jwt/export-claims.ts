@@ -48,10 +48,7 @@ export function readExport(object: JsonObject, diagnostics: ClaimDiagnostics): C
     readRevocations(fields.object("revocations"), diagnostics),
   );
   diagnostics.checkSubjects([subject]);
-  const error = exportError(option, responseType);
-  if (error !== null) {
-    diagnostics.error(error);
-  }
+  diagnostics.error(exportError(option, responseType));
   diagnostics.finish(object, fields, exportFields);
   return { option, needsActivation, revocations };
 }

@@ -44,10 +44,7 @@ export function readImport(object: JsonObject, context: ImportContext): ClaimedI
   };
   const text = fields.string("token", "");
   diagnostics.checkSubjects([subject]);
-  const error = importError(option, local !== "" && former !== "");
-  if (error !== null) {
-    diagnostics.error(error);
-  }
+  diagnostics.error(importError(option, local !== "" && former !== ""));
   diagnostics.finish(object, fields, importFields);
   const jwt = text === "" ? null : activationIn(text, option, context);
   return {

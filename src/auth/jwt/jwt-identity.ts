@@ -2,7 +2,11 @@
 
 import { maxOf } from "../../base/lists.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
-import type { ConnectionType, PermissionOptions } from "../../config/options/user-options.ts";
+import {
+  type ConnectionType,
+  connectionTypes,
+  type PermissionOptions,
+} from "../../config/options/user-options.ts";
 import { isInRange, parseAddressRange } from "../../formats/address-range.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type Claim, displayUser } from "../claim.ts";
@@ -23,16 +27,6 @@ export interface GrantedUser {
   readonly isByCallout: boolean;
   readonly proof: Proof;
 }
-
-const knownTypes: ReadonlySet<string> = new Set<ConnectionType>([
-  "STANDARD",
-  "WEBSOCKET",
-  "LEAFNODE",
-  "LEAFNODE_WS",
-  "MQTT",
-  "MQTT_WS",
-  "IN_PROCESS",
-]);
 
 const daySeconds = 24 * 60 * 60;
 const formats: Map<string, Intl.DateTimeFormat> = new Map();
@@ -96,7 +90,7 @@ function allowedTypes(named: readonly string[]): readonly ConnectionType[] | nul
 }
 
 function isConnectionType(name: string): name is ConnectionType {
-  return knownTypes.has(name);
+  return connectionTypes.some((type) => type === name);
 }
 
 /** A malformed entry, which only the template of a scoped signing key can still contain, allows no address. */

@@ -77,10 +77,7 @@ export function readGrants(
     needsProxy: fields.boolean("proxy_required", false),
     connectionTypes: fields.strings("allowed_connection_types"),
   };
-  const { problem } = fields;
-  if (problem !== null) {
-    diagnostics.error(problem);
-  }
+  diagnostics.error(fields.problem);
   return grants;
 }
 

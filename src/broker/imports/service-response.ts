@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { assert } from "../../base/assert.ts";
+import { base62, newToken } from "../../base/ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -23,8 +24,7 @@ export const maxPending: number = 1 << 19;
 const scanLimit = 16_384;
 const busyScanMillis = 100;
 
-const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-const base = digits.length;
+const base = base62.length;
 const prefixDigits = 6;
 /** A token has four base-62 digits for the table index and four random ones. */
 const pairCount = base * base;
@@ -36,7 +36,7 @@ const noDigit = 255;
 /** Digit values, by character code. */
 const digitValues: Uint8Array = new Uint8Array(256).fill(noDigit);
 for (let value = 0; value < base; value++) {
-  digitValues[digits.charCodeAt(value)] = value;
+  digitValues[base62.charCodeAt(value)] = value;
 }
 
 /** Why a pending response was dropped. */
@@ -165,11 +165,7 @@ export class PendingResponses {
 
   /** Returns a new prefix for the `_R_` subjects of one account, including the final dot. */
   makePrefix(): string {
-    let prefix = serviceReplyPrefix;
-    for (let i = 0; i < prefixDigits; i++) {
-      prefix += digits.charAt(this.#deps.random.below(base));
-    }
-    return `${prefix}.`;
+    return `${serviceReplyPrefix}${newToken(this.#deps.random, prefixDigits)}.`;
   }
 
   open(request: PendingRequest): PendingResponse {
@@ -204,8 +200,7 @@ export class PendingResponses {
 
   /** Returns a random token that is very unlikely to match any pending response. */
   unusedToken(): string {
-    const digit = (): string => digits.charAt(this.#deps.random.below(base));
-    return Array.from({ length: tokenLength }, digit).join("");
+    return newToken(this.#deps.random, tokenLength);
   }
 
   /** Returns the pending response for the token of `length` bytes at `start`, or null. */
@@ -355,7 +350,7 @@ export class PendingResponses {
 function makePairs(): readonly string[] {
   return Array.from(
     { length: pairCount },
-    (_, number) => digits.charAt(Math.floor(number / base)) + digits.charAt(number % base),
+    (_, number) => base62.charAt(Math.floor(number / base)) + base62.charAt(number % base),
   );
 }
 

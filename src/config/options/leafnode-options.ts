@@ -6,9 +6,9 @@ import {
   type CompressionOptions,
   type DialTlsOptions,
   defaultThresholdsMillis,
+  type LinkOptions,
   type LinkUrl,
 } from "./link-options.ts";
-import type { ListenOptions } from "./listen-options.ts";
 import type { TlsOptions } from "./tls-options.ts";
 import type { UserOptions } from "./user-options.ts";
 
@@ -92,9 +92,7 @@ export const defaultLeafnodeRemote: LeafnodeRemote = {
   ignoresDiscovered: false,
 };
 
-export interface LeafnodeOptions {
-  /** Null if there is no leaf node listener. */
-  readonly listen: ListenOptions | null;
+export interface LeafnodeOptions extends LinkOptions {
   /** If null, leaf nodes authenticate with the same users and accounts as clients. */
   readonly authorization: {
     /** A single user for all leaf nodes. If it is null, `users` has at least one entry. */
@@ -103,10 +101,7 @@ export interface LeafnodeOptions {
   } | null;
   /** An `account` without a user: leaf nodes join it if the server requires no credentials. Null is the global account. */
   readonly openAccount: string | null;
-  /** 0 selects the default. */
-  readonly authTimeoutMillis: number;
   readonly tls: TlsOptions | null;
-  readonly advertise: string | null;
   readonly noAdvertise: boolean;
   readonly reconnectMillis: number;
   /** 0 selects the default. */
@@ -115,11 +110,6 @@ export interface LeafnodeOptions {
   /** The minimum server version of a connecting leaf node; "" accepts any. */
   readonly minVersion: string;
   readonly isolatesInterest: boolean;
-  /** For this field and the next two, 0 selects the value used for clients. */
-  readonly pingIntervalMillis: number;
-  readonly pingMax: number;
-  readonly writeDeadlineMillis: number;
-  readonly writeTimeout: "default" | "close" | "retry";
   readonly remotes: readonly LeafnodeRemote[];
 }
 

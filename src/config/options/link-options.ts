@@ -48,28 +48,32 @@ export interface CompressionOptions {
 
 export const defaultThresholdsMillis: readonly number[] = [10, 50, 100];
 
-/** What routes and gateways have in common. */
-export interface MeshOptions {
+/** What routes, gateways and leaf nodes have in common. */
+export interface LinkOptions {
   /** Null if there is no listener. */
   readonly listen: ListenOptions | null;
-  readonly login: LinkLogin | null;
   /** 0 selects the default. */
   readonly authTimeoutMillis: number;
-  /** Applies to both incoming and outgoing connections. */
-  readonly tls: DialTlsOptions | null;
-  /** The certificate of a connecting server must also be valid for the host of a known URL. */
-  readonly tlsChecksKnownUrls: boolean;
   /** The "host:port" advertised to other servers. If null, the listen address is used. */
   readonly advertise: string | null;
-  /** The number of retries for a discovered (not configured) address before it is abandoned. */
-  readonly connectRetries: number;
-  /** Increase the delay between connection attempts. */
-  readonly connectBackoff: boolean;
-  /** For this field and the next two, 0 selects the value used for clients. The ping interval is also capped. */
+  /** For this field and the next two, 0 selects the value used for clients. Routes and gateways also cap the ping interval. */
   readonly pingIntervalMillis: number;
   readonly pingMax: number;
   readonly writeDeadlineMillis: number;
   readonly writeTimeout: "default" | "close" | "retry";
+}
+
+/** What routes and gateways have in common. */
+export interface MeshOptions extends LinkOptions {
+  readonly login: LinkLogin | null;
+  /** Applies to both incoming and outgoing connections. */
+  readonly tls: DialTlsOptions | null;
+  /** The certificate of a connecting server must also be valid for the host of a known URL. */
+  readonly tlsChecksKnownUrls: boolean;
+  /** The number of retries for a discovered (not configured) address before it is abandoned. */
+  readonly connectRetries: number;
+  /** Increase the delay between connection attempts. */
+  readonly connectBackoff: boolean;
 }
 
 export const defaultMeshOptions: MeshOptions = {

@@ -13,14 +13,17 @@ export interface SubjectLists {
   readonly deny: readonly string[];
 }
 
-export type ConnectionType =
-  | "STANDARD"
-  | "WEBSOCKET"
-  | "LEAFNODE"
-  | "LEAFNODE_WS"
-  | "MQTT"
-  | "MQTT_WS"
-  | "IN_PROCESS";
+export const connectionTypes = [
+  "STANDARD",
+  "WEBSOCKET",
+  "LEAFNODE",
+  "LEAFNODE_WS",
+  "MQTT",
+  "MQTT_WS",
+  "IN_PROCESS",
+] as const;
+
+export type ConnectionType = (typeof connectionTypes)[number];
 
 export interface UserOptions {
   /** Exactly one of name and nkey is given. */

@@ -1,17 +1,14 @@
 // Decodes the keys that the websocket and mqtt blocks share: the address, TLS and the authentication of their clients.
 
 import type { ClientListenerOptions } from "../options/listen-options.ts";
-import { defaultOptions } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { aliases, type BlockKeys, field, readEntries, section } from "./block-keys.ts";
 import { entriesOf, portOf, stringOf, stringOrNull } from "./expect.ts";
+import { listenOf } from "./links.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeTls } from "./tls.ts";
 
-/** While a block is decoded, the port is kept as written: 0 means none and -1 any free port. */
-type ClientListener = ClientListenerOptions;
-
-const loginKeys: BlockKeys<ClientListener> = {
+const loginKeys: BlockKeys<ClientListenerOptions> = {
   ...aliases("user username", field("user", stringOrNull)),
   ...aliases("pass password", field("password", stringOrNull)),
   token: field("token", stringOrNull),
@@ -25,7 +22,8 @@ function authTimeoutOf({ content }: ConfigNode): number {
     : 1000;
 }
 
-export const listenerKeys: BlockKeys<ClientListener> = {
+/** While a block is decoded, the port is kept as written: 0 means none and -1 any free port. */
+export const listenerKeys: BlockKeys<ClientListenerOptions> = {
   listen: (reading, node, diagnostics) => {
     const listen = decodeListen(node, diagnostics);
     if (listen !== null) {
@@ -43,9 +41,7 @@ export const listenerKeys: BlockKeys<ClientListener> = {
 };
 
 /** Completes the address of a decoded block. Returns null if it has no port. */
-export function listening<Block extends ClientListener>(options: Block): Block | null {
-  const host = options.host || defaultOptions.client.host;
-  return options.port === 0
-    ? null
-    : { ...options, host, port: options.port === -1 ? 0 : options.port };
+export function listening<Block extends ClientListenerOptions>(options: Block): Block | null {
+  const listen = listenOf(options);
+  return listen && { ...options, ...listen };
 }

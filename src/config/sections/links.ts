@@ -1,6 +1,6 @@
 // Decodes the settings common to the cluster, gateway and leafnodes blocks, such as the listen address and server URLs.
 
-import type { LinkUrl, MeshOptions } from "../options/link-options.ts";
+import type { LinkOptions, LinkUrl } from "../options/link-options.ts";
 import { parseLinkUrl, withoutLogin } from "../options/link-url.ts";
 import type { ListenOptions } from "../options/listen-options.ts";
 import { defaultOptions } from "../options/options.ts";
@@ -9,11 +9,6 @@ import { type BlockKey, type BlockKeys, duration, field, section } from "./block
 import type { Diagnostics } from "./diagnostics.ts";
 import { choiceOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
-
-type LinkOptions = Pick<
-  MeshOptions,
-  "listen" | "advertise" | "writeDeadlineMillis" | "writeTimeout"
->;
 
 /** While a block is decoded, its address is kept as written: port 0 means none and -1 any. `listenOf` converts it. */
 const nowhere: ListenOptions = { host: "", port: 0 };

@@ -1,18 +1,12 @@
 // Decodes a listen address, which is either a port or a "host:port" string.
 
-import { isPort } from "../options/listen-options.ts";
+import { isPort, type ListenOptions } from "../options/listen-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { portOf } from "./expect.ts";
 
-export interface HostPort {
-  /** Empty when only a port was given. */
-  readonly host: string;
-  readonly port: number;
-}
-
-/** Records an error and returns null if the address is invalid. */
-export function decodeListen(node: ConfigNode, diagnostics: Diagnostics): HostPort | null {
+/** The host is empty if only a port is given. Records an error and returns null if the address is invalid. */
+export function decodeListen(node: ConfigNode, diagnostics: Diagnostics): ListenOptions | null {
   if (node.content.kind === "integer") {
     return { host: "", port: portOf(node) };
   }

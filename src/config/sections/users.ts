@@ -1,7 +1,12 @@
 // Decodes the users of an account or of the authorization block. A user has either a name and password or an nkey.
 
 import type { Gradual } from "../../base/gradual.ts";
-import type { ConnectionType, PermissionOptions, UserOptions } from "../options/user-options.ts";
+import {
+  type ConnectionType,
+  connectionTypes,
+  type PermissionOptions,
+  type UserOptions,
+} from "../options/user-options.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
@@ -14,16 +19,6 @@ import {
 import type { Diagnostics } from "./diagnostics.ts";
 import { booleanOf, choiceOf, entriesOf, itemsOf, publicKeyOf, stringOf } from "./expect.ts";
 import { decodePermissions } from "./permissions.ts";
-
-const connectionTypes: readonly ConnectionType[] = [
-  "STANDARD",
-  "WEBSOCKET",
-  "LEAFNODE",
-  "LEAFNODE_WS",
-  "MQTT",
-  "MQTT_WS",
-  "IN_PROCESS",
-];
 
 /** Records an error and returns null if the list or any user in it is invalid. */
 export function* decodeUsers(

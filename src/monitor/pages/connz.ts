@@ -134,7 +134,7 @@ function refusalOf({ sort, state, filterSubject, account }: ConnzOptions): strin
   if (sort !== "" && !ordersAt(0n).has(sort)) {
     return `invalid sorting option: ${sort}`;
   }
-  if (needsClosedConnections(sort) && state !== "closed") {
+  if ((sort === "stop" || sort === "reason") && state !== "closed") {
     return `sort by ${sort} only valid on closed connections`;
   }
   if (filterSubject !== "" && filterSubject !== everySubject && account === "") {
@@ -309,11 +309,6 @@ function falling(key: (connection: Listed) => number | bigint | string): Compare
   const compare = rising(key);
   return (first, second) =>
     key(first) === key(second) ? first.id - second.id : compare(second, first);
-}
-
-/** Whether this sort order applies only to closed connections. */
-function needsClosedConnections(order: string): boolean {
-  return order === "stop" || order === "reason";
 }
 
 function endOf(connection: Listed, nowNanos: bigint): bigint {

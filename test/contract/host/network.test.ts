@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { BunTimers } from "../../../src/host/bun-clock.ts";
 import { BunNetwork } from "../../../src/host/bun-network.ts";
-import { InProcessNetwork } from "../../../src/host/in-process-network.ts";
+import { InProcessNetwork } from "./in-process-network.ts";
 import { networkContract } from "./network-contract.ts";
 
 networkContract("the network of Bun", () => new BunNetwork());

@@ -3,7 +3,6 @@ import {
   headerBlock,
   headerEntries,
   headerValue,
-  headerValues,
   statusOf,
   withHeader,
   withOnlyHeader,
@@ -21,7 +20,10 @@ describe("a header block", () => {
 
   test("is read by key, case and order kept", () => {
     expect(headerValue(block, "A")).toBe("1");
-    expect(headerValues(block, "A")).toEqual(["1", "3 "]);
+    expect(headerEntries(block).flatMap(([name, value]) => (name === "A" ? [value] : []))).toEqual([
+      "1",
+      "3 ",
+    ]);
     expect(headerValue(block, "b")).toBe("2");
     expect(headerValue(block, "B")).toBeNull();
     expect(headerValue(block, "AB")).toBe("4");
