@@ -4,7 +4,7 @@
 import { DiskError, failureOf } from "../base/server-error.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
-import { openStore } from "../jetstream/account/stream-host.ts";
+import { openStore } from "../jetstream/assets/stream-host.ts";
 import { decodeConsumerDescription } from "../jetstream/consumer/config/consumer-config-json.ts";
 import type { MessageStore } from "../jetstream/store/message-store.ts";
 import { MessageView } from "../jetstream/store/message-view.ts";

@@ -9,13 +9,13 @@ import type {
 } from "../broker/connection/connection-record.ts";
 import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
 import type { MappingOptions, Options } from "../config/options/options.ts";
-import type { AssetFailure } from "../jetstream/account/account-deps.ts";
 import type {
   ApiAccount,
   ApiConsumer,
   ApiContext,
   ApiStream,
 } from "../jetstream/api/api-context.ts";
+import type { AssetFailure } from "../jetstream/assets/account-deps.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
 import type { MissingLink } from "../links/missing-links.ts";
 import type { MqttAccountStatus } from "../mqtt/mqtt-broker.ts";

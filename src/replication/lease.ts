@@ -5,7 +5,7 @@ import type { ProposalRefusal } from "../raft/leadership.ts";
 
 /**
  * How long after a confirmed moment no other leader can be serving. It is below the 50 ms for which followers, also those of earlier
- * releases, keep a leader whose connection has closed (`nearGoneMillis` in jetstream/meta/system-transport.ts).
+ * releases, keep a leader whose connection has closed (`nearGoneMillis` in jetstream/meta-group/system-transport.ts).
  */
 const leaseMillis = 40;
 /** If a commit takes longer, this process may have been frozen while the responses waited, so they prove nothing about the present. */

@@ -13,17 +13,17 @@ import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import { formatDuration, friendlyBytes } from "../config/syntax/quantity.ts";
 import { goDuration } from "../formats/go-time.ts";
-import type { Tenant } from "../jetstream/account/account-deps.ts";
+import type { Tenant } from "../jetstream/assets/account-deps.ts";
 import { type AccountClient, nullAccountClient } from "../jetstream/client/account-client.ts";
-import type { ClusteredEngineDeps } from "../jetstream/cluster/cluster-deps.ts";
+import type { ClusteredEngineDeps } from "../jetstream/control/cluster-deps.ts";
 import { Engine } from "../jetstream/engine.ts";
 import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
-import { ClusterImport } from "../jetstream/import/cluster-import.ts";
 import {
   framesPrefix,
   messagesPrefix,
   SystemTransport,
-} from "../jetstream/meta/system-transport.ts";
+} from "../jetstream/meta-group/system-transport.ts";
+import { ClusterImport } from "../jetstream/migration/cluster-import.ts";
 import { noAccountLimits } from "../jetstream/resources.ts";
 import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
 import type { Stores } from "../jetstream/store/stores.ts";

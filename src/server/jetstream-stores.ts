@@ -2,7 +2,7 @@
 
 import { utf8Bytes } from "../base/bytes.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
-import type { NatsHashOf } from "../jetstream/api/backup/message-block.ts";
+import type { NatsHashOf } from "../jetstream/backup/message-block.ts";
 import { openFileStores } from "../jetstream/store/file-stores.ts";
 import { MemoryStores } from "../jetstream/store/memory-stores.ts";
 import type { Stores } from "../jetstream/store/stores.ts";

@@ -4,20 +4,20 @@
 import { failureOf, ServerError } from "../base/server-error.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
-import type { ImportProblem } from "../jetstream/import/import-problem.ts";
-import { inventoryCodec } from "../jetstream/import/inventory.ts";
-import { NatsCluster } from "../jetstream/import/nats-cluster.ts";
-import { NatsStore, reportOn } from "../jetstream/import/nats-store.ts";
-import { changesBetween, fingerprintOf } from "../jetstream/import/store-fingerprint.ts";
+import { encode } from "../jetstream/meta-group/codec.ts";
+import type { ImportProblem } from "../jetstream/migration/import-problem.ts";
+import { inventoryCodec } from "../jetstream/migration/inventory.ts";
+import { NatsCluster } from "../jetstream/migration/nats-cluster.ts";
+import { NatsStore, reportOn } from "../jetstream/migration/nats-store.ts";
+import { changesBetween, fingerprintOf } from "../jetstream/migration/store-fingerprint.ts";
 import {
   readStreams,
   type StoreReadingDeps,
   type StoreSurvey,
   type StreamSummary,
   survey,
-} from "../jetstream/import/store-reading.ts";
-import type { StreamWriterDeps } from "../jetstream/import/stream-writer.ts";
-import { encode } from "../jetstream/meta/codec.ts";
+} from "../jetstream/migration/store-reading.ts";
+import type { StreamWriterDeps } from "../jetstream/migration/stream-writer.ts";
 import { isNatsServerStore } from "../jetstream/store/nats-server-store.ts";
 import type { Host } from "../ports/host.ts";
 import { clusterImportFiles, readFingerprint, writeFingerprint } from "./import-directory.ts";

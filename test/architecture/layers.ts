@@ -303,12 +303,22 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
     stream: ["client", "store"],
     consumer: ["client", "store", "stream"],
     replica: ["store", "stream", "consumer"],
-    meta: ["store", "stream"],
-    api: ["client", "store", "stream", "consumer", "meta"],
-    account: ["client", "store", "stream", "consumer", "replica", "api"],
-    cluster: ["client", "store", "stream", "replica", "meta", "api", "account"],
-    import: ["client", "store", "stream", "consumer", "replica", "meta", "api", "account"],
-    catalog: ["stream", "meta", "api", "account", "cluster"],
+    "meta-group": ["store", "stream"],
+    backup: ["client", "store", "stream", "consumer"],
+    api: ["client", "store", "stream", "consumer", "meta-group", "backup"],
+    assets: ["client", "store", "stream", "consumer", "replica", "backup", "api"],
+    control: ["client", "store", "stream", "replica", "meta-group", "backup", "api", "assets"],
+    migration: [
+      "client",
+      "store",
+      "stream",
+      "consumer",
+      "replica",
+      "meta-group",
+      "backup",
+      "api",
+      "assets",
+    ],
   },
   mqtt: {
     packet: [],
@@ -324,4 +334,4 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
 };
 
 /** These files assemble JetStream from its directories, so no directory may import them. */
-export const jetStreamAssembly: readonly string[] = ["engine.ts", "engine-cluster.ts"];
+export const jetStreamAssembly: readonly string[] = ["engine.ts", "control/engine-cluster.ts"];

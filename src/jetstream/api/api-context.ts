@@ -13,6 +13,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
+import type { NatsHash } from "../backup/message-block.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
@@ -25,7 +26,6 @@ import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { SourceStatus } from "../stream/source/source-reader.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiWatch } from "./api-watch.ts";
-import type { NatsHash } from "./backup/message-block.ts";
 import type { ClusterAdmin } from "./cluster-admin.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 

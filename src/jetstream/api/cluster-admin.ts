@@ -2,7 +2,7 @@
 
 import type { Result } from "../../base/result.ts";
 import type { ApiError } from "../api-error.ts";
-import type { RescuedQuorum } from "../meta/rescue.ts";
+import type { RescuedQuorum } from "../meta-group/rescue.ts";
 import type { Placement } from "../stream/config/stream-config.ts";
 
 /** Identifies a server by its name, or by the short peer ID that info replies show. "" means not given. */

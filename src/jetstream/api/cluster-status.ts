@@ -1,7 +1,7 @@
 // Declares the JetStream cluster status that monitoring endpoints and info replies report.
 
 import type { Gradual } from "../../base/gradual.ts";
-import type { UnreadyStream } from "../meta/cluster-health.ts";
+import type { UnreadyStream } from "../meta-group/cluster-health.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 
 /** The identity that servers exchange before they establish a link. */

@@ -1,5 +1,5 @@
 // Declares how a request gets from the server that accepted it to the server that executes it. On a standalone server these are
-// the same; the implementation for clusters is cluster-dispatch.ts.
+// the same; the implementation for clusters is jetstream/control/cluster-dispatch.ts.
 
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 

@@ -7,9 +7,9 @@ import {
   ArchiveReader,
   archiveHead,
   archiveMagic,
-} from "../../../src/jetstream/api/backup/archive.ts";
+} from "../../../src/jetstream/backup/archive.ts";
 import type { SimulatedClient } from "../../simulation/host/simulated-client.ts";
-import { blockOf, compressed, tarOf } from "../../unit/jetstream/api/backup/old-backup.ts";
+import { blockOf, compressed, tarOf } from "../../unit/jetstream/backup/old-backup.ts";
 import { startStandalone } from "./server-workloads.ts";
 import type { World } from "./world.ts";
 

@@ -40,7 +40,7 @@ export const readers: readonly Reader[] = [
   { name: "jetstream", paths: jetStreamPaths, workload: jetStreamWorkload },
   {
     name: "backups",
-    paths: ["src/jetstream/api/backup/", ...jetStreamPaths],
+    paths: ["src/jetstream/backup/", ...jetStreamPaths],
     workload: backupWorkload,
   },
   { name: "system", paths: ["src/system/", "src/monitor/"], workload: systemRequestWorkload },

@@ -8,7 +8,7 @@ import {
   MetaBootstrap,
   notBootstrapped,
   type SavedBootstrap,
-} from "../../../src/jetstream/meta/bootstrap.ts";
+} from "../../../src/jetstream/meta-group/bootstrap.ts";
 import type { PeerId, ReplicaId } from "../../../src/replication/replica-id.ts";
 import { seeds } from "../../support/seeds.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";

@@ -1,9 +1,9 @@
 // Implements a simulated cluster server that runs the real meta group and replication code. A small key-value store takes the
 // place of a stream.
 
-import { ClusterService } from "../../../src/jetstream/meta/cluster-service.ts";
-import type { ReplicaHost } from "../../../src/jetstream/meta/placed-replicas.ts";
-import { isMetaGroup } from "../../../src/jetstream/meta/saved-bootstrap.ts";
+import { ClusterService } from "../../../src/jetstream/meta-group/cluster-service.ts";
+import type { ReplicaHost } from "../../../src/jetstream/meta-group/placed-replicas.ts";
+import { isMetaGroup } from "../../../src/jetstream/meta-group/saved-bootstrap.ts";
 import type { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import type { PeerId } from "../../../src/replication/replica-id.ts";
 import type { LogDeps } from "../../../src/storage/log/log-deps.ts";

@@ -2,9 +2,9 @@
 // exactly the replicas assigned to it.
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
-import type { MetaEntry } from "../../../src/jetstream/meta/meta-entry.ts";
-import { assignmentsIn, type MetaState } from "../../../src/jetstream/meta/meta-state.ts";
-import { type Candidate, choosePeers } from "../../../src/jetstream/meta/placement.ts";
+import type { MetaEntry } from "../../../src/jetstream/meta-group/meta-entry.ts";
+import { assignmentsIn, type MetaState } from "../../../src/jetstream/meta-group/meta-state.ts";
+import { type Candidate, choosePeers } from "../../../src/jetstream/meta-group/placement.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../src/replication/replica-id.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { Simulation } from "../host/simulation.ts";

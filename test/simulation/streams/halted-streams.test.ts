@@ -4,7 +4,7 @@ import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { AssertionError } from "../../../src/base/assert.ts";
 import { haltReason } from "../../../src/base/input-guard.ts";
 import { Fields } from "../../../src/formats/json-fields.ts";
-import { StreamHost } from "../../../src/jetstream/account/stream-host.ts";
+import { StreamHost } from "../../../src/jetstream/assets/stream-host.ts";
 import { AckHandler } from "../../../src/jetstream/consumer/ack/ack-handler.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import { ConsumerCore } from "../../../src/jetstream/consumer/consumer-core.ts";

@@ -6,7 +6,10 @@ import {
   type Options,
   unlimitedJetStream,
 } from "../../../src/config/options/options.ts";
-import { HeldPublishes, ReplicaRegistry } from "../../../src/jetstream/cluster/replica-registry.ts";
+import {
+  HeldPublishes,
+  ReplicaRegistry,
+} from "../../../src/jetstream/control/hosting/replica-registry.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 

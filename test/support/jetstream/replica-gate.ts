@@ -4,7 +4,7 @@
 
 import { onTestFinished } from "bun:test";
 import { TurnWork } from "../../../src/base/turn-work.ts";
-import type { AccountStream } from "../../../src/jetstream/account/account-stream.ts";
+import type { AccountStream } from "../../../src/jetstream/assets/account-stream.ts";
 import { nullAccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import type { ConsumerDeps } from "../../../src/jetstream/consumer/consumer-deps.ts";

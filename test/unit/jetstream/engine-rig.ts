@@ -5,15 +5,15 @@ import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../src/broker/message.ts";
 import { Router } from "../../../src/broker/router.ts";
-import type { AccountAssets } from "../../../src/jetstream/account/account-assets.ts";
-import type { Tenant } from "../../../src/jetstream/account/account-deps.ts";
-import type { AccountStream } from "../../../src/jetstream/account/account-stream.ts";
 import type {
   AccountUsageLimits,
   ApiConsumer,
   ConsumerAction,
 } from "../../../src/jetstream/api/api-context.ts";
 import type { ApiError } from "../../../src/jetstream/api-error.ts";
+import type { AccountAssets } from "../../../src/jetstream/assets/account-assets.ts";
+import type { Tenant } from "../../../src/jetstream/assets/account-deps.ts";
+import type { AccountStream } from "../../../src/jetstream/assets/account-stream.ts";
 import type { ConsumerConfig } from "../../../src/jetstream/consumer/config/consumer-config.ts";
 import { Engine } from "../../../src/jetstream/engine.ts";
 import type { EngineSettings } from "../../../src/jetstream/engine-settings.ts";

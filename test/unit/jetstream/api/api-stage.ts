@@ -17,10 +17,10 @@ import {
 import { ApiRouter } from "../../../../src/jetstream/api/api-router.ts";
 import { ApiWatch } from "../../../../src/jetstream/api/api-watch.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
-import { LocalCatalog } from "../../../../src/jetstream/catalog/local-catalog.ts";
 import { Advisories } from "../../../../src/jetstream/client/advisories.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import type { ConsumerStatus } from "../../../../src/jetstream/consumer/consumer-status.ts";
+import { LocalCatalog } from "../../../../src/jetstream/control/local-catalog.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import type { SourceStatus } from "../../../../src/jetstream/stream/source/source-reader.ts";
 import type { OnPurged, StreamAccess } from "../../../../src/jetstream/stream/stream-access.ts";

@@ -6,7 +6,7 @@ import { SequenceSet } from "../../../../../src/base/sequence-set.ts";
 import {
   consumerRecordJson,
   readConsumerRecord,
-} from "../../../../../src/jetstream/api/backup/consumer-record.ts";
+} from "../../../../../src/jetstream/backup/consumer-record.ts";
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { orderStatusMetadata } from "../../../../../src/jetstream/consumer/order/order-status.ts";
 import {

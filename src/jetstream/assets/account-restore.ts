@@ -1,0 +1,184 @@
+// Holds a stream while it is restored from a backup. Its name is taken, but it is neither served nor recorded on disk until all
+// of its messages are durable.
+
+import { trampoline } from "../../base/lists.ts";
+import { messageOf } from "../../base/server-error.ts";
+import type { OnStream, RestoredConsumer, StreamRestore } from "../api/api-context.ts";
+import { type ApiError, apiErrors } from "../api-error.ts";
+import type { NatsHash } from "../backup/message-block.ts";
+import { resourcesExceeded } from "../resources.ts";
+import type { MessageStore } from "../store/message-store.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
+import type { AccountDeps } from "./account-deps.ts";
+import type { AccountStream } from "./account-stream.ts";
+import type { HostAccount, StreamHost } from "./stream-host.ts";
+
+export interface RestoreOptions {
+  /** Selects the tier whose limits apply: a cluster restores one replica first and adds the others afterwards. */
+  readonly tierReplicas: number;
+  /** Called once, when the stream runs or nothing is left of it. */
+  readonly onEnd: (isRestored: boolean) => void;
+  /** What remains to be done with the running stream before the client gets its reply. */
+  readonly complete?: (local: AccountStream, onDone: OnStream) => void;
+}
+
+export class AccountRestore implements StreamRestore {
+  readonly config: StreamConfig;
+  readonly store: MessageStore;
+  readonly maxPayload: number;
+  createdNanos: bigint | null = null;
+  readonly consumers: RestoredConsumer[] = [];
+  readonly #account: HostAccount & { readonly host: StreamHost };
+  readonly #deps: AccountDeps;
+  readonly #options: RestoreOptions;
+  readonly #startNanos: bigint;
+  /** Null unless the restore was abandoned; then resolves when the store is closed. */
+  #abandoned: Promise<void> | null = null;
+  /** Set once the account lists the stream, which then owns the store. */
+  #isOpened = false;
+
+  constructor(
+    account: HostAccount & { readonly host: StreamHost },
+    deps: AccountDeps,
+    config: StreamConfig,
+    store: MessageStore,
+    options: RestoreOptions,
+  ) {
+    this.config = config;
+    this.store = store;
+    this.maxPayload = deps.settings.stream.maxPayload;
+    this.#account = account;
+    this.#deps = deps;
+    this.#options = options;
+    this.#startNanos = deps.clock.wallNanos();
+  }
+
+  addConsumer(consumer: RestoredConsumer): void {
+    this.consumers.push(consumer);
+  }
+
+  refusal(): ApiError | null {
+    const { config, store } = this;
+    const { resources } = this.#account;
+    if (this.#abandoned !== null) {
+      return apiErrors.streamNotFound;
+    }
+    const { storage } = config;
+    const { server } = resources;
+    const { bytes } = store.state;
+    const max = resources.maxOf(storage, this.#options.tierReplicas);
+    const isTooMuch =
+      (max >= 0 && resources.used[storage] + bytes > max) ||
+      server.used[storage] + bytes > server.max[storage];
+    if (store.failure !== null) {
+      return apiErrors.streamStoreFailed(store.failure);
+    }
+    return isTooMuch ? resourcesExceeded(storage) : null;
+  }
+
+  natsHashOf(name: string): NatsHash {
+    return this.#deps.natsHashOf(name);
+  }
+
+  finish(onDone: OnStream): void {
+    this.#whenDurable((failure) => {
+      const error = failure === null ? this.#open(onDone) : apiErrors.streamStoreFailed(failure);
+      if (error !== null) {
+        this.abandon();
+        onDone(error, null);
+      }
+    });
+  }
+
+  /** Opens the stream on the restored store. Either returns an error at once, or returns null and calls `onDone` later. */
+  #open(onDone: OnStream): ApiError | null {
+    const { host } = this.#account;
+    if (this.#abandoned !== null) {
+      return apiErrors.streamNotFound;
+    }
+    if (host.claims.overlaps(this.config)) {
+      return apiErrors.streamSubjectOverlap;
+    }
+    const createdNanos = this.createdNanos ?? this.#startNanos;
+    const description = { config: this.config, createdNanos };
+    let local: AccountStream;
+    try {
+      local = host.open(description, this.store);
+    } catch (failure) {
+      return apiErrors.streamStoreFailed(messageOf(failure));
+    }
+    this.#isOpened = true;
+    host.persist(description, (reason) =>
+      reason === null
+        ? this.#restoreConsumers(local, onDone)
+        : this.#fail(local, apiErrors.streamStoreFailed(reason), onDone),
+    );
+    return null;
+  }
+
+  abandon(): void {
+    if (!this.#isOpened) {
+      const location = { account: this.#account.name, stream: this.config.name };
+      const remove = (): void =>
+        this.#deps.stores.removeStream(location, () => this.#options.onEnd(false));
+      this.#abandoned ??= this.store.close().then(remove, remove);
+    }
+  }
+
+  /** Abandons an unfinished restore. A stream that the account already lists is closed with the account's other streams. */
+  async close(): Promise<void> {
+    this.abandon();
+    await this.#abandoned;
+  }
+
+  #whenDurable(onDone: (failure: string | null) => void): void {
+    const { store } = this;
+    const ticket = store.written;
+    const check = (): void => {
+      if (store.durable >= ticket || store.failure !== null) {
+        store.onDurable = ignore;
+        store.onFailed = ignore;
+        onDone(store.failure);
+      }
+    };
+    store.onDurable = check;
+    store.onFailed = check;
+    check();
+  }
+
+  #restoreConsumers(local: AccountStream, onDone: OnStream): void {
+    const restoreNext = trampoline(() => {
+      const consumer = this.consumers.shift();
+      if (consumer === undefined) {
+        this.#start(local, onDone);
+      } else {
+        local.consumerSet.restore(consumer, (error) =>
+          error === null ? restoreNext() : this.#fail(local, error, onDone),
+        );
+      }
+    });
+    restoreNext();
+  }
+
+  #start(local: AccountStream, onDone: OnStream): void {
+    local.stream?.reconcile();
+    if (this.store.state.lastSequence === 0) {
+      // This sets its first sequence to 1.
+      local.stream?.purgeNow({ filter: "", sequence: 0, keep: 0 });
+    }
+    local.start();
+    const { onEnd, complete } = this.#options;
+    this.#account.advisories.stream(local.name, "create");
+    onEnd(true);
+    complete === undefined ? onDone(null, local) : complete(local, onDone);
+  }
+
+  #fail(local: AccountStream, failure: ApiError, onDone: OnStream): void {
+    this.#account.host.erase(local, () => this.#options.onEnd(false));
+    onDone(failure, null);
+  }
+}
+
+function ignore(): void {
+  // The stream installs its own callbacks when it takes over the store.
+}

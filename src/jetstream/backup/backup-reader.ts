@@ -1,0 +1,183 @@
+// Reads a backup of either version, incrementally, into a stream that is being restored.
+
+import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
+import { equalBytes, utf8Text } from "../../base/bytes.ts";
+import { decodeText, integer, sequence, shape } from "../../formats/json-kinds.ts";
+import { S2Error } from "../../formats/s2-block.ts";
+import { S2StreamReader } from "../../formats/s2-stream.ts";
+import type { BackupRequest, StreamRestore } from "../api/api-context.ts";
+import { type ArchiveEntry, ArchiveReader, archiveMagic } from "./archive.ts";
+import { BackupError } from "./backup-error.ts";
+import { ByteQueue } from "./byte-queue.ts";
+import { readConsumerRecord } from "./consumer-record.ts";
+import { FileBackup } from "./file-backup.ts";
+import { RestoredMessages } from "./restored-messages.ts";
+
+const stateName = "state.json";
+const consumerPrefix = "consumers/";
+
+/** The interface of the readers for both backup versions. */
+interface FormatReader {
+  write(bytes: Uint8Array): void;
+  /** Throws BackupError if the backup is incomplete. */
+  end(): void;
+}
+
+export class BackupReader {
+  readonly #restore: StreamRestore;
+  readonly #wanted: BackupRequest;
+  readonly #stream: S2StreamReader = new S2StreamReader((bytes) => this.#take(bytes));
+  readonly #opening: ByteQueue = new ByteQueue();
+  #format: FormatReader | null = null;
+
+  constructor(restore: StreamRestore, wanted: BackupRequest) {
+    this.#restore = restore;
+    this.#wanted = wanted;
+  }
+
+  /** The bytes are retained, not copied. Throws BackupError. */
+  write(bytes: Uint8Array): void {
+    this.#check();
+    asBackupError(() => this.#stream.write(bytes));
+    this.#check();
+  }
+
+  /** Called after the last chunk. Throws BackupError if the backup is incomplete. */
+  end(): void {
+    this.#check();
+    asBackupError(() => this.#stream.end());
+    if (this.#format === null) {
+      throw new BackupError("unexpected EOF");
+    }
+    this.#format.end();
+  }
+
+  #check(): void {
+    const refusal = this.#restore.refusal();
+    if (refusal !== null) {
+      throw new BackupError(refusal.description);
+    }
+  }
+
+  #take(bytes: Uint8Array): void {
+    if (this.#format !== null) {
+      this.#format.write(bytes);
+      return;
+    }
+    this.#opening.add(bytes);
+    if (this.#opening.length >= archiveMagic.length) {
+      this.#format = equalBytes(this.#opening.peek(archiveMagic.length), archiveMagic)
+        ? new ArchiveBackup(this.#restore, this.#wanted)
+        : new FileBackup(this.#restore, this.#wanted);
+      this.#format.write(this.#opening.take(this.#opening.length));
+    }
+  }
+}
+
+function asBackupError(action: () => void): void {
+  try {
+    action();
+  } catch (failure) {
+    throw failure instanceof S2Error
+      ? new BackupError(failure.message, { cause: failure })
+      : failure;
+  }
+}
+
+const stateKind = shape("server.StreamState", {
+  first_seq: sequence,
+  last_seq: sequence,
+  consumer_count: integer,
+});
+
+/** Reads a version 2 backup: the stream state, the consumers, the messages and an end entry. */
+class ArchiveBackup implements FormatReader {
+  readonly #restore: StreamRestore;
+  readonly #reader: ArchiveReader = new ArchiveReader((entry) => this.#take(entry));
+  readonly #messages: RestoredMessages;
+  /** Null until the state entry has been read. */
+  #consumersLeft: number | null = null;
+  #lastSequence = 0;
+  #hasEnded = false;
+
+  constructor(restore: StreamRestore, wanted: BackupRequest) {
+    this.#restore = restore;
+    this.#messages = new RestoredMessages(restore, wanted.nowMicros);
+  }
+
+  write(bytes: Uint8Array): void {
+    this.#reader.write(bytes);
+  }
+
+  end(): void {
+    if (!this.#hasEnded) {
+      throw new BackupError("backup was truncated");
+    }
+    this.#restore.store.skipTo(this.#lastSequence + 1);
+  }
+
+  #take(entry: ArchiveEntry): void {
+    if (this.#hasEnded) {
+      return;
+    }
+    if (this.#consumersLeft === null) {
+      this.#takeState(entry);
+    } else if (this.#consumersLeft > 0) {
+      this.#takeConsumer(entry);
+      this.#consumersLeft--;
+    } else if (entry.sequence > 0) {
+      this.#takeMessage(entry);
+    } else if (entry.timeNanos === 0n && entry.content.length === 0) {
+      this.#hasEnded = true;
+    } else {
+      throw new BackupError("expected message sequence");
+    }
+  }
+
+  #takeState(entry: ArchiveEntry): void {
+    if (utf8Text(entry.name) !== stateName) {
+      throw new BackupError(`expected ${stateName} first`);
+    }
+    const state = decodeText(utf8Text(entry.content), stateKind);
+    if (!state.ok) {
+      throw new BackupError(`error in ${stateName}: ${state.refusal}`);
+    }
+    this.#consumersLeft = Math.max(0, state.value.consumer_count);
+    this.#lastSequence = state.value.last_seq;
+    this.#restore.store.skipTo(state.value.first_seq);
+  }
+
+  #takeConsumer(entry: ArchiveEntry): void {
+    const path = utf8Text(entry.name);
+    if (!path.startsWith(consumerPrefix)) {
+      throw new BackupError(`expected consumer, found "${path}"`);
+    }
+    const name = path.slice(consumerPrefix.length);
+    const record = readConsumerRecord(name, entry.content);
+    this.#restore.addConsumer({ name: byteTextOf(name), createdNanos: null, ...record });
+  }
+
+  #takeMessage(entry: ArchiveEntry): void {
+    const { sequence: at, headerLength, bodyLength, name, content } = entry;
+    const { store, config } = this.#restore;
+    const size = headerLength + bodyLength;
+    if (size > this.#restore.maxPayload) {
+      throw new BackupError(`message sequence ${at} exceeds maximum payload size`);
+    }
+    if (config.maxMessageSize >= 0 && size > config.maxMessageSize) {
+      throw new BackupError(`message sequence ${at} exceeds maximum message size`);
+    }
+    if (at <= store.state.lastSequence) {
+      throw new BackupError(`message sequence ${at} out of order`);
+    }
+    this.#messages.add(byteTextAt(name, 0, name.length), {
+      sequence: at,
+      timeNanos: entry.timeNanos,
+      bytes: content,
+      headerStart: 0,
+      headerLength,
+      bodyStart: headerLength,
+      bodyLength,
+    });
+  }
+}

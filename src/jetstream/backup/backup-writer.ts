@@ -1,0 +1,100 @@
+// Produces a stream's backup on demand, compressed with S2: the state, the consumers, the messages and an end entry. Messages
+// stored after the backup began are left out; messages removed meanwhile may be missing.
+
+import { readableText } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
+import { ServerError } from "../../base/server-error.ts";
+import { goJson } from "../../formats/go-json.ts";
+import { S2StreamWriter } from "../../formats/s2-stream.ts";
+import type { ApiConsumer, ApiStream } from "../api/api-context.ts";
+import { unreadableNow } from "../api-error.ts";
+import { readNext } from "../store/message-reads.ts";
+import { MessageView } from "../store/message-view.ts";
+import { SubjectFilter } from "../store/subject-filter.ts";
+import { type ArchiveHead, archiveHead, archiveMagic } from "./archive.ts";
+import { ByteQueue } from "./byte-queue.ts";
+import { consumerRecordJson } from "./consumer-record.ts";
+
+const noName: Uint8Array = new Uint8Array(0);
+const ending: ArchiveHead = { timeNanos: 0n, sequence: 0, headerLength: 0, bodyLength: 0 };
+
+export class BackupWriter {
+  readonly #stream: ApiStream;
+  readonly #lastSequence: number;
+  readonly #nowNanos: bigint;
+  readonly #ready: ByteQueue = new ByteQueue();
+  readonly #out: S2StreamWriter = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()));
+  readonly #view: MessageView = new MessageView();
+  readonly #consumers: ApiConsumer[];
+  #next = 0;
+  #hasEnded = false;
+
+  /** `state` is the stream's state when the backup was requested. Its consumer count is overwritten here. */
+  constructor(stream: ApiStream, state: object, hasConsumers: boolean, nowNanos: bigint) {
+    this.#stream = stream;
+    this.#nowNanos = nowNanos;
+    this.#lastSequence = stream.access.store.state.lastSequence;
+    this.#consumers = hasConsumers
+      ? [...stream.consumers()].filter(({ offlineReason }) => offlineReason === "")
+      : [];
+    this.#out.write(archiveMagic);
+    const counted = { ...state, consumer_count: this.#consumers.length };
+    this.#writeText("state.json", utf8Bytes(goJson(counted)));
+  }
+
+  /** Returns the next `length` bytes, producing them as needed. Fewer bytes mean the end of the backup. */
+  take(length: number): Uint8Array {
+    while (this.#ready.length < length && !this.#hasEnded) {
+      this.#makeMore();
+    }
+    return this.#ready.take(Math.min(length, this.#ready.length));
+  }
+
+  #makeMore(): void {
+    const consumer = this.#consumers.shift();
+    if (consumer !== undefined) {
+      this.#writeConsumer(consumer);
+    } else if (!this.#writeMessage()) {
+      this.#out.write(archiveHead(noName, ending));
+      this.#out.flush();
+      this.#hasEnded = true;
+    }
+  }
+
+  #writeConsumer(consumer: ApiConsumer): void {
+    const { name, config } = consumer;
+    const state = consumer.backup(this.#lastSequence);
+    // The configuration of an ephemeral consumer may have no name.
+    const named = config.name === "" ? { ...config, name } : config;
+    this.#writeText(
+      `consumers/${readableText(name)}`,
+      consumerRecordJson({ config: named, state }),
+    );
+  }
+
+  #writeText(name: string, content: Uint8Array): void {
+    const head = { ...ending, timeNanos: this.#nowNanos, bodyLength: content.length };
+    this.#out.write(archiveHead(utf8Bytes(name), head));
+    this.#out.write(content);
+  }
+
+  /** Returns false if there are no more messages. Throws ServerError if the next one cannot be read. */
+  #writeMessage(): boolean {
+    const view = this.#view;
+    const { store } = this.#stream.access;
+    const result = readNext(store, SubjectFilter.all, this.#next, view, this.#lastSequence);
+    if (result === "unavailable") {
+      throw new ServerError("read", unreadableNow);
+    }
+    if (result === "absent") {
+      return false;
+    }
+    this.#next = view.sequence + 1;
+    const { subjectStart, subjectLength, sequence, timeNanos, headerLength, bodyLength } = view;
+    const subject = view.bytes.subarray(subjectStart, subjectStart + subjectLength);
+    this.#out.write(archiveHead(subject, { timeNanos, sequence, headerLength, bodyLength }));
+    this.#out.write(view.headers);
+    this.#out.write(view.body);
+    return true;
+  }
+}

@@ -1,0 +1,217 @@
+// Converts a consumer's configuration and state to and from their backup formats: JSON in version 2 archives, and nats-server's
+// own files in version 1 backups.
+
+import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { SequenceSet } from "../../base/sequence-set.ts";
+import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
+import { exactInteger, parseJsonText } from "../../formats/exact-json.ts";
+import { goJson, omitEmpty } from "../../formats/go-json.ts";
+import {
+  bits64,
+  decodeText,
+  type Kind,
+  maybe,
+  plainText,
+  sequence,
+  shape,
+  timeNanos,
+} from "../../formats/json-kinds.ts";
+import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import { consumerConfigJson, consumerConfigKind } from "../consumer/config/consumer-config-json.ts";
+import type { BackedUpPending, ConsumerBackup } from "../consumer/state/consumer-backup.ts";
+import { maxHeldBackBytes } from "../consumer/state/order-state.ts";
+import { BackupError } from "./backup-error.ts";
+import type { FieldReader } from "./field-reader.ts";
+
+const stateMagic = 22;
+/** The most held-back messages that a backup lists as pending for nats-server. */
+const maxHeldBackAsPending = 10_000;
+
+export interface ConsumerRecord {
+  readonly config: ConsumerConfig;
+  readonly state: ConsumerBackup;
+}
+
+/**
+ * nats-server's format has no held-back messages. A consumer that has any gets an additional `midge_state` with the exact state,
+ * which nats-server ignores.
+ */
+export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Array {
+  const record = { config: consumerConfigJson(config), state: stateJson(withoutHeldBack(state)) };
+  const { heldBack } = state;
+  if (heldBack === undefined || heldBack.size === 0) {
+    return utf8Bytes(goJson(record));
+  }
+  const exact = { midge_state: stateJson(state), midge_held_back: heldBack.dump().toBase64() };
+  return utf8Bytes(goJson({ ...record, ...exact }));
+}
+
+/** Lists the held-back messages as pending. If there are too many, delivery restarts at the ack floor instead. */
+function withoutHeldBack(state: ConsumerBackup): ConsumerBackup {
+  const { heldBack, deliveredStream, deliveredConsumer, floorStream, floorConsumer } = state;
+  if (heldBack === undefined) {
+    return state;
+  }
+  if (heldBack.countBetween(0, deliveredStream) > maxHeldBackAsPending) {
+    const delivered = { deliveredStream: floorStream, deliveredConsumer: floorConsumer };
+    return { ...state, ...delivered, pending: [], redelivered: new Map() };
+  }
+  const pending = [...state.pending];
+  heldBack.eachRun((first, last) => {
+    for (let at = first; at <= Math.min(last, deliveredStream); at++) {
+      pending.push({ sequence: at, consumerSequence: deliveredConsumer, timeMillis: 0 });
+    }
+    return last < deliveredStream;
+  });
+  return { ...state, pending };
+}
+
+function stateJson(state: ConsumerBackup): object {
+  const pending = state.pending.map(({ sequence: at, consumerSequence, timeMillis }) => [
+    String(at),
+    {
+      Sequence: consumerSequence,
+      Timestamp: exactInteger(BigInt(timeMillis) * bigNanosPerMilli),
+    },
+  ]);
+  return {
+    delivered: pairJson(state.deliveredConsumer, state.deliveredStream),
+    ack_floor: pairJson(state.floorConsumer, state.floorStream),
+    pending: omitEmpty(Object.fromEntries(pending)),
+    redelivered: omitEmpty(Object.fromEntries(state.redelivered)),
+  };
+}
+
+function pairJson(consumer: number, stream: number): object {
+  return { consumer_seq: consumer, stream_seq: stream };
+}
+
+/** Decodes an object whose keys are sequences. */
+function bySequence<T>(kind: Kind<T>): Kind<readonly (readonly [number, T])[]> {
+  return {
+    zero: [],
+    typeName: `map[uint64]${kind.typeName}`,
+    read(value, state): readonly (readonly [number, T])[] {
+      if (!(value instanceof Map)) {
+        state.refuseType(value, this.typeName);
+        return [];
+      }
+      return [...value].map(([key, each]) => {
+        const at = Number(key);
+        if (!Number.isSafeInteger(at) || at <= 0) {
+          state.refuseType(key, "uint64");
+        }
+        return [at, kind.read(each, state)] as const;
+      });
+    },
+  };
+}
+
+const pairKind = shape("server.SequencePair", { consumer_seq: sequence, stream_seq: sequence });
+const stateKind = shape("server.ConsumerState", {
+  delivered: pairKind,
+  ack_floor: pairKind,
+  pending: bySequence(shape("server.Pending", { sequence, timestamp: bits64 })),
+  redelivered: bySequence(sequence),
+});
+const recordKind = shape("server.SnapshotConsumerState", {
+  config: consumerConfigKind,
+  state: stateKind,
+  midge_state: maybe(stateKind),
+  midge_held_back: plainText,
+});
+
+/** Throws BackupError. */
+export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRecord {
+  const text = utf8Text(bytes);
+  const decoded = decodeText(text, recordKind);
+  const [value] = parseJsonText(text).values;
+  if (!decoded.ok) {
+    throw new BackupError(`failed to decode consumer "${name}" state: ${decoded.refusal}`);
+  }
+  for (const part of ["config", "state"]) {
+    if (!(value instanceof Map) || !value.has(part)) {
+      throw new BackupError(`consumer "${name}" is missing ${part}`);
+    }
+  }
+  const { config, midge_state: exact, midge_held_back: heldBack } = decoded.value;
+  const state = exact ?? decoded.value.state;
+  return {
+    config,
+    state: {
+      deliveredConsumer: state.delivered.consumer_seq,
+      deliveredStream: state.delivered.stream_seq,
+      floorConsumer: state.ack_floor.consumer_seq,
+      floorStream: state.ack_floor.stream_seq,
+      pending: state.pending.map(([at, pending]) => ({
+        sequence: at,
+        consumerSequence: pending.sequence,
+        timeMillis: Number(pending.timestamp / bigNanosPerMilli),
+      })),
+      redelivered: new Map(state.redelivered),
+      ...(exact === null ? {} : { heldBack: readHeldBack(name, heldBack) }),
+    },
+  };
+}
+
+function readHeldBack(name: string, base64: string): SequenceSet {
+  let heldBack: SequenceSet | null = null;
+  try {
+    // A consumer measures its set only at intervals, so the set may be somewhat above the limit.
+    heldBack = SequenceSet.load(Uint8Array.fromBase64(base64), 2 * maxHeldBackBytes);
+  } catch {
+    // The text is not base64.
+  }
+  if (heldBack === null) {
+    throw new BackupError(`failed to decode consumer "${name}" state: invalid held-back messages`);
+  }
+  return heldBack;
+}
+
+const metaKind = shape("server.FileConsumerInfo", { created: timeNanos });
+
+/** Decodes a consumer's `meta.inf` file. Throws BackupError. */
+export function readConsumerMeta(
+  name: string,
+  bytes: Uint8Array,
+): { readonly config: ConsumerConfig; readonly createdNanos: bigint | null } {
+  const text = utf8Text(bytes);
+  const config = decodeText(text, consumerConfigKind);
+  const meta = decodeText(text, metaKind);
+  if (!config.ok || !meta.ok) {
+    throw new BackupError(`error restoring consumer ["${name}"]: its configuration cannot be read`);
+  }
+  return { config: config.value, createdNanos: meta.value.created };
+}
+
+/** Decodes a consumer's `o.dat` file. Throws the reader's error. */
+export function readConsumerState(reader: FieldReader): ConsumerBackup {
+  const [magic, version] = [reader.byte(), reader.byte()];
+  if (magic !== stateMagic || version < 1 || version > 2) {
+    throw reader.malformed();
+  }
+  // Version 1 of the file stores the next sequences to deliver, relative to the ack floor.
+  const isOld = version === 1;
+  const delivered = (floor: number): number =>
+    reader.exact(reader.number() + (isOld && floor > 1 ? floor - 1 : 0));
+  // Differences are stored modulo 2^64, because a sequence may be below the floor.
+  const relativeTo = (floor: number): number =>
+    reader.exact(Number(BigInt.asUintN(64, reader.wide() + BigInt(floor))));
+  const [floorConsumer, floorStream] = [reader.number(), reader.number()];
+  const [deliveredConsumer, deliveredStream] = [delivered(floorConsumer), delivered(floorStream)];
+  const pending: BackedUpPending[] = [];
+  const count = reader.number();
+  const base = count > 0 ? Number(reader.signed()) : 0;
+  while (pending.length < count) {
+    const at = relativeTo(floorStream);
+    const consumerSequence = isOld ? 0 : relativeTo(floorConsumer);
+    const seconds = Number(reader.signed());
+    const timeMillis = Math.max(0, (isOld ? base + seconds : base - seconds) * millisPerSecond);
+    pending.push({ sequence: at, consumerSequence, timeMillis });
+  }
+  const redelivered = new Map<number, number>();
+  for (let left = reader.number(); left > 0; left--) {
+    redelivered.set(relativeTo(floorStream), reader.number());
+  }
+  return { floorConsumer, floorStream, deliveredConsumer, deliveredStream, pending, redelivered };
+}

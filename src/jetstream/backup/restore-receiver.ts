@@ -1,0 +1,130 @@
+// Receives a backup chunk by chunk and acknowledges each. The last reply is the restored stream's info or an error. A failed
+// restore leaves nothing behind.
+
+import { containedError, withoutDetails } from "../../base/input-guard.ts";
+import type { PassingMessage } from "../../broker/message.ts";
+import type { Timers } from "../../ports/timers.ts";
+import type { ApiStream, BackupRequest, StreamRestore } from "../api/api-context.ts";
+import { type ApiError, apiErrors } from "../api-error.ts";
+import type { AccountClient } from "../client/account-client.ts";
+import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import { BackupError } from "./backup-error.ts";
+import { BackupReader } from "./backup-reader.ts";
+
+/** The restore fails if no chunk arrives for this long. */
+const stallMillis = 5000;
+
+export interface RestoreReceiverDeps {
+  readonly accountClient: AccountClient;
+  readonly timers: Timers;
+  readonly restore: StreamRestore;
+  readonly wanted: BackupRequest;
+  /** The subject on which chunks arrive. */
+  readonly subject: string;
+  /** Returns the reason why a consumer of the backup cannot be restored, or null. */
+  readonly consumerRefusal: (config: ConsumerConfig) => string | null;
+  /** Builds the final reply, as JSON, from the stream or the error. */
+  readonly replyOf: (error: ApiError | null, stream: ApiStream | null) => string;
+  readonly onEnd: (failure: string | null, bytes: number) => void;
+}
+
+export class RestoreReceiver {
+  readonly #deps: RestoreReceiverDeps;
+  readonly #reader: BackupReader;
+  #subscription: Disposable | null = null;
+  #timer: Disposable | null = null;
+  #bytes = 0;
+  #checkedConsumers = 0;
+
+  constructor(deps: RestoreReceiverDeps) {
+    this.#deps = deps;
+    this.#reader = new BackupReader(deps.restore, deps.wanted);
+  }
+
+  start(): void {
+    const { accountClient, subject } = this.#deps;
+    this.#subscription = accountClient.subscribe(subject, {
+      deliver: (message) => this.#take(message),
+    });
+    this.#awaitMore();
+  }
+
+  #take(message: PassingMessage): void {
+    if (this.#subscription === null) {
+      return;
+    }
+    const { reply } = message;
+    if (!message.hasReply) {
+      this.#fail("requires reply subject for each chunk", "");
+      return;
+    }
+    if (message.bodyLength === 0) {
+      this.#finish(reply);
+      return;
+    }
+    this.#bytes += message.bodyLength;
+    if (this.#attempt(() => this.#reader.write(message.body.slice()), reply)) {
+      this.#awaitMore();
+      this.#deps.accountClient.publish(reply, "");
+    }
+  }
+
+  #finish(reply: string): void {
+    if (!this.#attempt(() => this.#reader.end(), reply)) {
+      return;
+    }
+    this.#stop();
+    const { restore, accountClient, replyOf, onEnd } = this.#deps;
+    restore.finish((error, stream) => {
+      const refusal = error === null ? null : apiErrors.streamRestore(error.description);
+      accountClient.publish(reply, replyOf(refusal, stream));
+      onEnd(error?.description ?? null, this.#bytes);
+    });
+  }
+
+  /** Returns false if the backup is invalid. The error reply has then been sent. */
+  #attempt(action: () => void, reply: string): boolean {
+    try {
+      action();
+      this.#checkConsumers();
+      return true;
+    } catch (failure) {
+      // The stream is not visible yet and is discarded, so any exception ends only this restore.
+      this.#fail(failure instanceof BackupError ? failure.message : containedError(failure), reply);
+      return false;
+    }
+  }
+
+  /** Throws BackupError. A backup lists its consumers first, so a restore that must fail ends before its messages are sent. */
+  #checkConsumers(): void {
+    const { restore, consumerRefusal } = this.#deps;
+    for (const { config } of restore.consumers.slice(this.#checkedConsumers)) {
+      const reason = consumerRefusal(config);
+      if (reason !== null) {
+        throw new BackupError(reason);
+      }
+    }
+    this.#checkedConsumers = restore.consumers.length;
+  }
+
+  #fail(reason: string, reply: string): void {
+    this.#stop();
+    const { restore, accountClient, replyOf, onEnd } = this.#deps;
+    restore.abandon();
+    if (reply !== "") {
+      accountClient.publish(reply, replyOf(apiErrors.streamRestore(withoutDetails(reason)), null));
+    }
+    onEnd(reason, this.#bytes);
+  }
+
+  #awaitMore(): void {
+    this.#timer?.[Symbol.dispose]();
+    this.#timer = this.#deps.timers.after(stallMillis, () => this.#fail("is stalled", ""));
+  }
+
+  #stop(): void {
+    this.#timer?.[Symbol.dispose]();
+    this.#subscription?.[Symbol.dispose]();
+    this.#subscription = null;
+  }
+}

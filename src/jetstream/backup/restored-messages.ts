@@ -1,0 +1,88 @@
+// Stores the messages of a backup with their original sequences and times, and derives their tags and expiry from their headers.
+// The stream's admission rules and limits are not applied.
+
+import { bigNanosPerMicro } from "../../base/time-units.ts";
+import { maxSubjectLength } from "../../storage/log/record.ts";
+import type { StreamRestore } from "../api/api-context.ts";
+import {
+  emptyMessage,
+  type MessageStore,
+  messageTag,
+  type NewMessage,
+  runOfOne,
+} from "../store/message-store.ts";
+import { expiryOf, parseTtl } from "../stream/publish/message-ttl.ts";
+import { NatsHeaders, natsHeader } from "../stream/publish/nats-headers.ts";
+import { maxHeaderBytes } from "../stream/publish/rules/headers.ts";
+import { BackupError } from "./backup-error.ts";
+import type { BlockRecord } from "./message-block.ts";
+
+/** A message without its subject, with the positions of its headers and body in `bytes`. */
+type RestoredRecord = Omit<BlockRecord, "subjectStart" | "subjectLength">;
+
+export class RestoredMessages {
+  readonly #store: MessageStore;
+  readonly #hasTtl: boolean;
+  readonly #nowMicros: number;
+  readonly #headers: NatsHeaders = new NatsHeaders();
+  readonly #message: NewMessage = emptyMessage();
+
+  constructor({ store, config }: Pick<StreamRestore, "store" | "config">, nowMicros: number) {
+    this.#store = store;
+    this.#hasTtl = config.allowMessageTtl;
+    this.#nowMicros = nowMicros;
+  }
+
+  /**
+   * `subject` has one character per byte. Sequences must ascend, and a message that has expired leaves only its sequence. Throws
+   * BackupError if it cannot be stored.
+   */
+  add(subject: string, record: RestoredRecord): void {
+    if (subject.length > maxSubjectLength || record.headerLength > maxHeaderBytes) {
+      throw new BackupError(
+        `the subject or header of message sequence ${record.sequence} is too long`,
+      );
+    }
+    const message = this.#message;
+    const micros = record.timeNanos / bigNanosPerMicro;
+    message.sequence = record.sequence;
+    message.timeMicros = Number(micros);
+    message.restNanos = Number(record.timeNanos - micros * bigNanosPerMicro);
+    message.subject = subject;
+    message.headerBytes = record.bytes;
+    message.headerStart = record.headerStart;
+    message.headerLength = record.headerLength;
+    message.bodyBytes = record.bytes;
+    message.bodyStart = record.bodyStart;
+    message.bodyLength = record.bodyLength;
+    message.expiresMicros = 0;
+    message.tags = 0;
+    if (record.headerLength > 0) {
+      this.#readHeaders(record);
+    }
+    if (message.expiresMicros > 0 && message.expiresMicros <= this.#nowMicros) {
+      this.#store.skipTo(record.sequence + 1);
+    } else {
+      this.#store.append(runOfOne(message));
+    }
+  }
+
+  #readHeaders(record: RestoredRecord): void {
+    const headers = this.#headers;
+    const message = this.#message;
+    headers.read(record.bytes, record.headerStart, record.headerLength);
+    if (headers.hasValue(natsHeader.messageId)) {
+      message.tags |= messageTag.messageId;
+    }
+    if (headers.has(natsHeader.streamSource)) {
+      message.tags |= messageTag.sourced;
+    }
+    if (headers.hasValue(natsHeader.schedule)) {
+      message.tags |= messageTag.schedule;
+    }
+    if (this.#hasTtl && headers.has(natsHeader.ttl)) {
+      const seconds = parseTtl(headers.text(natsHeader.ttl)) ?? 0;
+      message.expiresMicros = expiryOf(message.timeMicros, seconds);
+    }
+  }
+}

@@ -1,0 +1,162 @@
+// Sends a backup to the requesting client in chunks, with a limited window of unacknowledged chunks, and ends with a message that
+// says whether it is complete.
+
+import { utf8Bytes } from "../../base/bytes.ts";
+import { messageOf } from "../../base/server-error.ts";
+import type { Timers } from "../../ports/timers.ts";
+import type { AccountClient } from "../client/account-client.ts";
+import type { BackupWriter } from "./backup-writer.ts";
+
+/** The backup fails if no acknowledgement arrives for this long. */
+const ackTimeoutMillis = 5000;
+/** How long the sender waits for the client to subscribe. */
+const interestTimeoutMillis = 2000;
+/** Clients subscribe as soon as they have the reply, so the checks are frequent at first and then back off. */
+const interestCheckMillis = { first: 1, max: 100 };
+/** The bytes produced and sent in one turn before yielding to other work. */
+const turnBytes = 1 << 20;
+
+const statusHeaders = {
+  complete: "NATS/1.0 204\r\n\r\n",
+  noInterest: "NATS/1.0 408 No Interest\r\n\r\n",
+  noFlow: "NATS/1.0 408 No Flow Response\r\n\r\n",
+} as const;
+
+export interface SnapshotSenderDeps {
+  readonly accountClient: AccountClient;
+  readonly timers: Timers;
+  readonly writer: Pick<BackupWriter, "take">;
+  readonly deliverSubject: string;
+  /** The prefix of the subjects on which acknowledgements arrive. */
+  readonly ackSubject: string;
+  readonly chunkBytes: number;
+  readonly windowBytes: number;
+  /** `failure` is null if the whole backup was sent. */
+  readonly onEnd: (failure: string | null) => void;
+}
+
+export class SnapshotSender {
+  readonly #deps: SnapshotSenderDeps;
+  readonly #maxInFlight: number;
+  #acks: Disposable | null = null;
+  #timer: Disposable | null = null;
+  #inFlight = 0;
+  #sent = 0;
+  #isWaiting = false;
+  /** The client subscribed to exactly the deliver subject. A wildcard subscription over its inboxes does not count. */
+  #wasSubscribed = false;
+  #hasEnded = false;
+
+  constructor(deps: SnapshotSenderDeps) {
+    this.#deps = deps;
+    this.#maxInFlight = Math.max(1, Math.floor(deps.windowBytes / deps.chunkBytes));
+  }
+
+  start(): void {
+    const { accountClient, ackSubject } = this.#deps;
+    this.#acks = accountClient.subscribe(`${ackSubject}.>`, {
+      deliver: () => {
+        this.#inFlight = Math.max(0, this.#inFlight - 1);
+        this.#pump();
+      },
+    });
+    this.#awaitInterest(interestTimeoutMillis, interestCheckMillis.first);
+  }
+
+  #awaitInterest(leftMillis: number, checkMillis: number): void {
+    const { accountClient, deliverSubject } = this.#deps;
+    this.#wasSubscribed = accountClient.hasListener(deliverSubject);
+    if (leftMillis <= 0 || this.#wasSubscribed) {
+      this.#pump();
+      return;
+    }
+    const next = Math.min(checkMillis * 2, interestCheckMillis.max);
+    this.#timer = this.#deps.timers.after(checkMillis, () =>
+      this.#awaitInterest(leftMillis - checkMillis, next),
+    );
+  }
+
+  get #hasInterest(): boolean {
+    const { accountClient, deliverSubject } = this.#deps;
+    return this.#wasSubscribed
+      ? accountClient.hasListener(deliverSubject)
+      : accountClient.hasInterest(deliverSubject);
+  }
+
+  #pump(): void {
+    if (this.#hasEnded || this.#isWaiting) {
+      return;
+    }
+    if (!this.#hasInterest) {
+      this.#end("no interest", statusHeaders.noInterest);
+      return;
+    }
+    const { timers, accountClient, chunkBytes } = this.#deps;
+    for (let bytes = 0; bytes < turnBytes && this.#inFlight < this.#maxInFlight; ) {
+      bytes += chunkBytes;
+      if (!this.#sendChunk()) {
+        return;
+      }
+      if (accountClient.mustWait(() => this.#resume())) {
+        this.#isWaiting = true;
+        return;
+      }
+    }
+    if (this.#inFlight < this.#maxInFlight) {
+      this.#isWaiting = true;
+      timers.endOfTurn(() => this.#resume());
+    }
+  }
+
+  #resume(): void {
+    this.#isWaiting = false;
+    this.#pump();
+  }
+
+  /** Returns false if the transfer has ended. */
+  #sendChunk(): boolean {
+    const { accountClient, writer, deliverSubject, ackSubject, chunkBytes } = this.#deps;
+    let chunk: Uint8Array;
+    try {
+      chunk = writer.take(chunkBytes);
+    } catch (failure) {
+      const reason = messageOf(failure);
+      this.#end(reason, `NATS/1.0 500 ${reason.replace(/[\r\n]+/g, " ")}\r\n\r\n`);
+      return false;
+    }
+    if (chunk.length < chunkBytes) {
+      if (chunk.length > 0) {
+        accountClient.publish(deliverSubject, chunk);
+      }
+      // A backup of less than one chunk ends without a status, as it does in nats-server.
+      this.#end(null, this.#sent > 0 ? statusHeaders.complete : "");
+      return false;
+    }
+    this.#sent++;
+    this.#inFlight++;
+    accountClient.publish(deliverSubject, chunk, {
+      reply: `${ackSubject}.${chunk.length}.${this.#sent}`,
+    });
+    this.#timer?.[Symbol.dispose]();
+    this.#timer = this.#deps.timers.after(ackTimeoutMillis, () =>
+      this.#end("no flow response", statusHeaders.noFlow),
+    );
+    return true;
+  }
+
+  #end(failure: string | null, headers: string): void {
+    if (this.#hasEnded) {
+      return;
+    }
+    this.#hasEnded = true;
+    this.#timer?.[Symbol.dispose]();
+    this.#acks?.[Symbol.dispose]();
+    const { accountClient, deliverSubject, onEnd } = this.#deps;
+    accountClient.publish(
+      deliverSubject,
+      "",
+      headers === "" ? {} : { headers: utf8Bytes(headers) },
+    );
+    onEnd(failure);
+  }
+}

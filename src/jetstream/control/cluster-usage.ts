@@ -1,0 +1,225 @@
+// Tracks each account's usage across the cluster. Every server periodically publishes the changes in its local usage, and adds
+// the other servers' usage to its own. Limits are enforced on these totals, so an account can exceed them by what it writes
+// between updates to streams that have no replica on this server.
+
+import type { PassingMessage } from "../../broker/message.ts";
+import { goJson } from "../../formats/go-json.ts";
+import { Fields, isJsonObject, parseJsonObject } from "../../formats/json-fields.ts";
+import type { Timers } from "../../ports/timers.ts";
+import type { PeerId } from "../../replication/replica-id.ts";
+import type { AccountUsage } from "../api/api-context.ts";
+import type { AccountAssets } from "../assets/account-assets.ts";
+import type { AccountClient } from "../client/account-client.ts";
+import type { MetaGroup } from "../meta-group/meta-group.ts";
+import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
+
+const subject = "$MIDGE.USAGE";
+const publishMillis = 1500;
+/** Every this many updates include unchanged accounts too, for servers that have joined since. */
+const wholeEvery = 10;
+
+/** The usage of the streams with one replica count, summed over all their replicas. */
+export interface TierUsage {
+  readonly memory: number;
+  readonly storage: number;
+  /** Consumers are counted only on their stream's leader. */
+  readonly consumers: number;
+}
+
+const noUsage: TierUsage = { memory: 0, storage: 0, consumers: 0 };
+
+/** Usage keyed by replica count. */
+type Usage = Readonly<Record<string, TierUsage>>;
+
+export interface ClusterUsageDeps {
+  readonly timers: Timers;
+  readonly self: PeerId;
+  readonly meta: MetaGroup;
+  readonly systemClient: AccountClient;
+  readonly accounts: () => Iterable<AccountAssets>;
+  readonly isLocalLeader: (account: string, stream: string) => boolean;
+}
+
+export class ClusterUsage implements Disposable {
+  readonly #deps: ClusterUsageDeps;
+  readonly #resources: DisposableStack = new DisposableStack();
+  /** The usage on other servers, keyed by server and then by account. */
+  readonly #elsewhere: Map<string, Map<string, Usage>> = new Map();
+  /** The usage last published for each account, as JSON. */
+  readonly #published: Map<string, string> = new Map();
+  #publishCount = 0;
+
+  constructor(deps: ClusterUsageDeps) {
+    this.#deps = deps;
+    const deliver = (message: PassingMessage): void => this.#onUsage(message.bodyText());
+    this.#resources.use(deps.systemClient.subscribe(subject, { deliver }));
+    this.#resources.use(deps.timers.every(publishMillis, () => this.#publishUsage()));
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+
+  /** The usage that the account information API reports. `streams` are all of the account's streams. */
+  of(account: AccountAssets, streams: readonly StreamConfig[]): AccountUsage {
+    const usage = this.#of(account);
+    const { granted } = account.resources;
+    const shown = (
+      tier: TierUsage,
+      some: readonly StreamConfig[],
+    ): Omit<AccountUsage, "limits"> => ({
+      ...tier,
+      reservedMemory: reservedOf(some, "memory"),
+      reservedStorage: reservedOf(some, "file"),
+      streams: some.length,
+    });
+    const byTier = new Map(
+      [...Object.keys(usage), ...streams.map((one) => `${one.replicas}`)].map((replicas) => {
+        const some = streams.filter((one) => `${one.replicas}` === replicas);
+        return [`R${replicas}`, shown(usage[replicas] ?? noUsage, some)];
+      }),
+    );
+    return { ...shown(totalOf(usage), streams), limits: granted, byTier };
+  }
+
+  /** Publishes the change at once, because a client that created a consumer may ask for the count next. */
+  consumersChanged(account: string, replicas: number, consumers: number): void {
+    const { self, systemClient } = this.#deps;
+    const change = { account, replicas, consumers };
+    systemClient.publish(subject, goJson({ peer: self, accounts: {}, change }));
+  }
+
+  #of(account: AccountAssets): Usage {
+    return sumOf([this.#here(account), ...this.#others(account.name)]);
+  }
+
+  #others(account: string): readonly Usage[] {
+    return [...this.#elsewhere.values()].map((accounts) => accounts.get(account) ?? {});
+  }
+
+  #here(account: AccountAssets): Usage {
+    const { isLocalLeader } = this.#deps;
+    const tiers: Record<string, TierUsage> = {};
+    for (const { access, consumerCount, budget } of account.streams()) {
+      const { storage, replicas } = access.config;
+      budget.setReplicas(replicas);
+      const { bytes } = access.store.state;
+      const isLeader = consumerCount > 0 && isLocalLeader(access.account, access.name);
+      const own = {
+        memory: storage === "memory" ? bytes : 0,
+        storage: storage === "file" ? bytes : 0,
+        consumers: isLeader ? consumerCount : 0,
+      };
+      tiers[replicas] = added(tiers[replicas], own);
+    }
+    return tiers;
+  }
+
+  #publishUsage(): void {
+    const { meta, self, systemClient, accounts } = this.#deps;
+    for (const peer of this.#elsewhere.keys()) {
+      if (meta.state?.servers.has(peer as PeerId) === false) {
+        this.#elsewhere.delete(peer);
+      }
+    }
+    const isWhole = this.#publishCount % wholeEvery === 0;
+    this.#publishCount++;
+    const changed: Record<string, Usage> = {};
+    for (const account of accounts()) {
+      const usage = this.#here(account);
+      const text = goJson(usage);
+      if (text !== (this.#published.get(account.name) ?? "{}") || (isWhole && text !== "{}")) {
+        this.#published.set(account.name, text);
+        changed[account.name] = usage;
+      }
+      this.#count(account);
+    }
+    if (Object.keys(changed).length > 0) {
+      systemClient.publish(subject, goJson({ peer: self, accounts: changed }));
+    }
+  }
+
+  /** Updates the account's usage on other servers, which limits what it may store here. */
+  #count(account: AccountAssets): void {
+    const tiers = Object.entries(sumOf(this.#others(account.name)));
+    account.resources.setElsewhere(
+      new Map(
+        tiers.map(([replicas, { memory, storage }]) => [
+          Number(replicas),
+          { memory, file: storage },
+        ]),
+      ),
+    );
+  }
+
+  #onUsage(text: string): void {
+    const parsed = parseJsonObject(text);
+    const { peer, accounts, change } = parsed.ok ? parsed.value : {};
+    const isOther = typeof peer === "string" && peer !== this.#deps.self;
+    if (
+      !isOther ||
+      !isJsonObject(accounts) ||
+      !this.#deps.meta.state?.servers.has(peer as PeerId)
+    ) {
+      return;
+    }
+    const known = this.#elsewhere.get(peer) ?? new Map<string, Usage>();
+    this.#elsewhere.set(peer, known);
+    for (const [account, usage] of Object.entries(accounts)) {
+      known.set(account, readUsage(usage));
+    }
+    if (isJsonObject(change)) {
+      const fields = new Fields(change);
+      const account = fields.string("account", "");
+      const more = readUsage({
+        [fields.integer("replicas", 0)]: { consumers: change["consumers"] },
+      });
+      if (fields.problem === null) {
+        known.set(account, sumOf([known.get(account) ?? {}, more]));
+      }
+    }
+  }
+}
+
+function totalOf(usage: Usage): TierUsage {
+  return Object.values(usage).reduce(added, noUsage);
+}
+
+function reservedOf(streams: readonly StreamConfig[], storage: Storage): number {
+  return streams
+    .filter((one) => one.storage === storage)
+    .reduce((sum, { maxBytes }) => sum + Math.max(maxBytes, 0), 0);
+}
+
+function readUsage(value: unknown): Usage {
+  const tiers: Record<string, TierUsage> = {};
+  for (const [replicas, tier] of isJsonObject(value) ? Object.entries(value) : []) {
+    const fields = new Fields(isJsonObject(tier) ? tier : {});
+    if (/^\d+$/.test(replicas)) {
+      tiers[replicas] = {
+        memory: fields.number("memory", 0),
+        storage: fields.number("storage", 0),
+        consumers: fields.number("consumers", 0),
+      };
+    }
+  }
+  return tiers;
+}
+
+function sumOf(usages: readonly Usage[]): Usage {
+  const tiers: Record<string, TierUsage> = {};
+  for (const usage of usages) {
+    for (const [replicas, tier] of Object.entries(usage)) {
+      tiers[replicas] = added(tiers[replicas], tier);
+    }
+  }
+  return tiers;
+}
+
+function added(one: TierUsage | undefined, other: TierUsage): TierUsage {
+  return {
+    memory: (one?.memory ?? 0) + other.memory,
+    storage: (one?.storage ?? 0) + other.storage,
+    consumers: (one?.consumers ?? 0) + other.consumers,
+  };
+}

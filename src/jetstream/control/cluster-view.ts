@@ -1,0 +1,368 @@
+// Reports the cluster as this server sees it, for API replies and monitoring: each group's leader and the lag of its replicas.
+// Only a leader knows the lag; a follower knows only which peers are reachable.
+
+import type { Gradual } from "../../base/gradual.ts";
+import { nanosPerMilli } from "../../base/time-units.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goDuration, goTime, zeroTime } from "../../formats/go-time.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import type {
+  AssignedStream,
+  ClusterIdentity,
+  ClusterMember,
+  ClusterStatus,
+  ReplicationProgress,
+} from "../api/cluster-status.ts";
+import {
+  type ClusterHealthDeps,
+  metaProblem,
+  type UnreadyStream,
+  unreadyStreams,
+} from "../meta-group/cluster-health.ts";
+import type { PlacedStream } from "../meta-group/meta-state.ts";
+import { decodeStreamDescription, placementJson } from "../stream/config/stream-config-json.ts";
+import type { DecodedStream } from "./cluster-streams.ts";
+
+/** The name by which NATS tools know the meta group. */
+const metaName = "_meta_";
+
+export interface ClusterViewDeps extends ClusterHealthDeps {
+  readonly clusterName: () => string;
+  /** The account that carries Raft traffic. */
+  readonly systemAccount: string;
+  readonly hashOf: (name: string) => string;
+  readonly streams: () => ReadonlyMap<string, DecodedStream>;
+  /** The numbers of queued API requests. */
+  readonly waiting: () => { readonly requests: number; readonly infos: number };
+}
+
+export class ClusterView implements ClusterStatus {
+  readonly #deps: ClusterViewDeps;
+
+  constructor(deps: ClusterViewDeps) {
+    this.#deps = deps;
+  }
+
+  get identity(): ClusterIdentity {
+    const { meta, replicator } = this.#deps;
+    return { peer: replicator.peer, group: meta.lastingGroup, presentGroup: meta.presentGroup };
+  }
+
+  get isLeading(): boolean {
+    return this.#deps.meta.isLeading;
+  }
+
+  get groupCount(): number {
+    return this.#deps.replicator.names.length;
+  }
+
+  // --- streams
+
+  clusterInfo(account: string, stream: string): object | undefined {
+    const { clusterName, serverName, isLocalUnreplicated } = this.#deps;
+    const known = this.#find(account, stream);
+    const group = this.#groupOf(known);
+    if (group === undefined || known === undefined) {
+      const isHere = isLocalUnreplicated(account, stream);
+      return isHere ? { name: clusterName(), leader: serverName } : undefined;
+    }
+    return {
+      name: clusterName(),
+      raft_group: group.name,
+      ...this.#leaderOf(group),
+      system_account: true,
+      traffic_account: this.#deps.systemAccount,
+      replicas: omitEmpty(this.#othersOf(group)),
+      desired: this.#desired(group, known.placed),
+    };
+  }
+
+  consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined {
+    const group = this.#groupOf(this.#find(account, stream));
+    return replicas > 1 || group === undefined
+      ? this.clusterInfo(account, stream)
+      : { name: this.#deps.clusterName(), ...this.#leaderOf(group, false) };
+  }
+
+  groupOf(account: string, stream: string): string | undefined {
+    return this.#find(account, stream)?.placed.stream.group;
+  }
+
+  leads(account: string, stream: string): boolean {
+    const group = this.#groupOf(this.#find(account, stream));
+    return group?.isLeading ?? this.#deps.isLocalUnreplicated(account, stream);
+  }
+
+  *assignedStreams(): Iterable<AssignedStream> {
+    for (const known of this.#deps.streams().values()) {
+      yield this.#assigned(known);
+    }
+  }
+
+  assignedStream(account: string, stream: string): AssignedStream | undefined {
+    const known = this.#find(account, stream);
+    return known && this.#assigned(known);
+  }
+
+  #assigned({ placed: { stream, replicas }, config }: DecodedStream): AssignedStream {
+    const { account, name } = stream;
+    return { account, name, config, servers: () => replicas.map((id) => this.nameOf(id)) };
+  }
+
+  progressOf(account: string, stream: string): ReplicationProgress | undefined {
+    const group = this.#groupOf(this.#find(account, stream));
+    return (
+      group && {
+        hasLeader: group.leader !== "",
+        committed: group.committed,
+        followers: (group.isLeading ? group.peers : []).map((id) => ({
+          name: this.nameOf(id),
+          isSilent: this.#deps.replicator.silenceOf(peerOf(id)).isSilent,
+          match: group.matchOf(id),
+        })),
+      }
+    );
+  }
+
+  #find(account: string, stream: string): DecodedStream | undefined {
+    return this.#deps.streams().get(`${account} ${stream}`);
+  }
+
+  #groupOf(known: DecodedStream | undefined): ReplicaGroup | undefined {
+    return known && this.#deps.replicator.group(known.placed.stream.group);
+  }
+
+  /** The desired placement while a move or scaling is in progress; otherwise undefined. */
+  #desired(group: ReplicaGroup, { replicas, origin }: PlacedStream): object | undefined {
+    if (origin === null) {
+      return undefined;
+    }
+    const before = decodeStreamDescription(origin.description);
+    const placement = before.ok ? before.value.config.placement : null;
+    const [first] = replicas;
+    return {
+      created: goTime(BigInt(origin.changedMillis) * BigInt(nanosPerMilli)),
+      name: first === undefined ? undefined : this.clusterOf(first),
+      replicas: replicas.map((id) => ({ name: this.nameOf(id), peer: this.peerHashOf(id) })),
+      origin: {
+        replicas: origin.replicas.length,
+        placement: placement === null ? undefined : placementJson(placement),
+      },
+      status: group.isLeading ? this.#waitingFor(group, replicas) : undefined,
+    };
+  }
+
+  /** Why the desired placement has not been reached yet, in the wording that tools expect. */
+  #waitingFor({ members }: ReplicaGroup, wanted: readonly ReplicaId[]): object {
+    const missing = wanted.filter((id) => !members.voters.includes(id));
+    if (missing.some((id) => this.#deps.replicator.silenceOf(peerOf(id)).isSilent)) {
+      return { description: "waiting for quorum to add peer", type: "quorum" };
+    }
+    return missing.length > 0
+      ? { description: "waiting for desired peers to catch up", type: "catchup" }
+      : { description: "waiting for membership change to commit", type: "membership" };
+  }
+
+  // --- groups
+
+  meta(): object {
+    const { meta, clusterName, waiting } = this.#deps;
+    const { group } = meta;
+    const { requests, infos } = waiting();
+    const voters = group?.members.voters ?? [];
+    return {
+      name: clusterName(),
+      ...(group === null ? {} : this.#leaderOf(group, false)),
+      peer: group === null || group.leader === "" ? undefined : this.peerHashOf(group.leader),
+      replicas: group === null ? undefined : omitEmpty(this.#othersOf(group)),
+      cluster_size: voters.length,
+      quorum_needed: group?.quorum ?? 1,
+      rescue: omitEmpty((group?.log.loweredQuorum ?? 0) > 0),
+      pending: requests + infos,
+      pending_requests: requests,
+      pending_infos: infos,
+      snapshot: {
+        pending_entries: group === null ? 0 : entriesIn(group),
+        pending_size: group?.log.bytes ?? 0,
+        last_time: meta.saved === null ? zeroTime : goTime(meta.saved.atNanos),
+        last_duration: omitEmpty(Math.round((meta.saved?.tookMillis ?? 0) * nanosPerMilli)),
+      },
+    };
+  }
+
+  groups(account: string): Readonly<Record<string, object>> {
+    const { replicator, meta, systemAccount } = this.#deps;
+    const shown = replicator.names.flatMap((name) => {
+      const group = replicator.group(name);
+      const isMeta = meta.group?.name === name;
+      const owner = isMeta ? systemAccount : meta.state?.streams.get(name)?.stream.account;
+      const isShown = group !== undefined && owner === account;
+      return isShown ? [[isMeta ? metaName : name, this.#body(group)] as const] : [];
+    });
+    return Object.fromEntries(shown);
+  }
+
+  #body(group: ReplicaGroup): object {
+    const { log, members, leader, error } = group;
+    const lastState = group.isLeading ? "LEADER" : "FOLLOWER";
+    const state = leader === "" ? "CANDIDATE" : lastState;
+    const vote = group.vote === "" ? undefined : this.peerHashOf(group.vote);
+    return {
+      id: this.peerHashOf(group.id),
+      state: error === null ? state : "CLOSED",
+      size: members.voters.length,
+      quorum_needed: group.quorum,
+      observer: omitEmpty(!members.voters.includes(group.id)),
+      overrun: omitEmpty(group.refusal === "full"),
+      committed: group.committed,
+      applied: group.applied,
+      catching_up: omitEmpty(!group.isUpToDate),
+      leader: leader === "" ? undefined : this.peerHashOf(leader),
+      leader_since: sinceOf(group),
+      ever_had_leader: group.term > 0,
+      term: group.term,
+      voted_for: vote,
+      pterm: log.lastTerm,
+      pindex: log.lastIndex,
+      system_account: true,
+      traffic_account: this.#deps.systemAccount,
+      ipq_proposal_len: 0,
+      ipq_entry_len: 0,
+      ipq_resp_len: 0,
+      ipq_apply_len: 0,
+      wal: {
+        messages: entriesIn(group),
+        bytes: log.bytes,
+        first_seq: log.marker.index + 1,
+        first_ts: zeroTime,
+        last_seq: log.lastIndex,
+        last_ts: zeroTime,
+        consumer_count: 0,
+      },
+      wal_error: error ?? undefined,
+      peers: Object.fromEntries(
+        group.peers.map((id) => [this.peerHashOf(id), this.#peer(group, id)]),
+      ),
+    };
+  }
+
+  #peer(group: ReplicaGroup, id: ReplicaId): object {
+    const { millis } = this.#deps.replicator.silenceOf(peerOf(id));
+    return {
+      name: this.nameOf(id),
+      known: group.members.voters.includes(id),
+      last_replicated_index: omitEmpty(group.matchOf(id)),
+      last_seen: goDuration(Math.round(millis * nanosPerMilli)),
+    };
+  }
+
+  #leaderOf(group: ReplicaGroup, isTimed = true): object {
+    return {
+      leader: group.leader === "" ? undefined : this.nameOf(group.leader),
+      leader_since: isTimed ? sinceOf(group) : undefined,
+    };
+  }
+
+  /** The members other than this server. Without a leader, this server is listed too. */
+  #othersOf(group: ReplicaGroup): readonly object[] {
+    return group.leader === ""
+      ? this.membersOf(group)
+      : group.peers.map((id) => this.#memberOf(group, id));
+  }
+
+  /** All members, this server first. */
+  membersOf(group: ReplicaGroup): readonly object[] {
+    return [group.id, ...group.peers].map((id) => this.#memberOf(group, id));
+  }
+
+  #memberOf(group: ReplicaGroup, id: ReplicaId): object {
+    const { millis, isSilent } = this.#deps.replicator.silenceOf(peerOf(id));
+    const isHere = id === group.id;
+    // A learner does not count towards the quorum yet, so it is not reported as current.
+    const isPending = group.members.learners.includes(id) && !this.#isObserver(group, id);
+    const lag = group.isLeading && !isHere ? Math.max(0, group.committed - group.matchOf(id)) : 0;
+    return {
+      name: this.nameOf(id),
+      current: isHere || (lag === 0 && !isSilent && !isPending),
+      offline: omitEmpty(isSilent && !isHere),
+      // At least 1 ms, because 0 would mean that the peer was never seen.
+      active: isHere ? 0 : Math.round(Math.max(millis, 1) * nanosPerMilli),
+      lag: omitEmpty(lag),
+      peer: this.peerHashOf(id),
+      pending: omitEmpty(isPending),
+    };
+  }
+
+  /** Whether this meta group member is a leaf node: no server of its cluster is a voter, so it is not waiting to become one. */
+  #isObserver(group: ReplicaGroup, id: ReplicaId): boolean {
+    const { meta } = this.#deps;
+    const cluster = this.clusterOf(id);
+    return (
+      group === meta.group && !group.members.voters.some((one) => this.clusterOf(one) === cluster)
+    );
+  }
+
+  nameOf(id: ReplicaId): string {
+    const { meta } = this.#deps;
+    const short = id.slice(0, id.indexOf("-"));
+    const name = meta.state?.servers.get(peerOf(id))?.name;
+    return name ?? `Server name unknown at this time (peerID: ${short})`;
+  }
+
+  clusterOf(id: ReplicaId): string {
+    const { meta, clusterName } = this.#deps;
+    return meta.state?.servers.get(peerOf(id))?.cluster ?? clusterName();
+  }
+
+  peerHashOf(id: ReplicaId): string {
+    return this.#deps.hashOf(this.nameOf(id));
+  }
+
+  serversBelow(level: number): readonly string[] | null {
+    const { meta, replicator } = this.#deps;
+    const names = new Set<string>();
+    for (const id of meta.group?.peers ?? []) {
+      const reported = peerOf(id) === replicator.peer ? level : replicator.levelOf(id);
+      if (reported === null && !replicator.silenceOf(peerOf(id)).isSilent) {
+        return null;
+      }
+      if ((reported ?? 0) < level) {
+        names.add(this.nameOf(id));
+      }
+    }
+    return [...names].sort();
+  }
+
+  serversKnownBelow(level: number): readonly string[] {
+    const { meta, replicator } = this.#deps;
+    const older = meta.group?.peers.filter((id) => (replicator.levelOf(id) ?? level) < level) ?? [];
+    return [...new Set(older.map((id) => this.nameOf(id)))].sort();
+  }
+
+  // --- health
+
+  members(): readonly ClusterMember[] {
+    const { meta, replicator } = this.#deps;
+    return Array.from(meta.state?.servers.values() ?? [], ({ peer, name, cluster }) => {
+      const { millis, isSilent } = replicator.silenceOf(peer);
+      return { name, cluster, silentMillis: isSilent ? millis : null };
+    });
+  }
+
+  problem(): string | null {
+    return metaProblem(this.#deps);
+  }
+
+  lagging(): Gradual<readonly UnreadyStream[]> {
+    return unreadyStreams(this.#deps);
+  }
+}
+
+function sinceOf({ isLeading, leaderSinceNanos }: ReplicaGroup): string | undefined {
+  return isLeading && leaderSinceNanos !== null ? goTime(leaderSinceNanos) : undefined;
+}
+
+function entriesIn({ log }: ReplicaGroup): number {
+  return log.lastIndex - log.marker.index;
+}

@@ -1,0 +1,321 @@
+// Assembles the JetStream parts of a clustered server: the meta group, the local replicas, the stream catalog and request dispatch.
+
+import type { ApiContext } from "../api/api-context.ts";
+import type { ApiOperation, Execute } from "../api/request-dispatch.ts";
+import type { AccountAssets } from "../assets/account-assets.ts";
+import type { AccountDeps, AssetFailure } from "../assets/account-deps.ts";
+import type { AccountStream } from "../assets/account-stream.ts";
+import type { ConfigIndex } from "../assets/config-index.ts";
+import type { AccountClient } from "../client/account-client.ts";
+import type { Advisories } from "../client/advisories.ts";
+import { ClusterService } from "../meta-group/cluster-service.ts";
+import { StoredReplicas } from "../meta-group/stored-replicas.ts";
+import type { FoundStream } from "../store/stores.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
+import { ClusterAdministration } from "./cluster-administration.ts";
+import { ClusterAdvisories } from "./cluster-advisories.ts";
+import type { ClusteredEngineDeps } from "./cluster-deps.ts";
+import { ClusterDispatch } from "./cluster-dispatch.ts";
+import { ClusterRestores } from "./cluster-restores.ts";
+import { type DecodedStream, StreamIndex } from "./cluster-streams.ts";
+import { ClusterUsage } from "./cluster-usage.ts";
+import { ClusterView } from "./cluster-view.ts";
+import { AssignmentReads } from "./hosting/assignment-reads.ts";
+import { LeadershipTransfer } from "./hosting/leadership-transfer.ts";
+import { LocalReplicas } from "./hosting/local-replicas.ts";
+import { ReplicaMarkers } from "./hosting/replica-markers.ts";
+import { MetaCatalog } from "./meta-catalog.ts";
+import { RequestRouting } from "./request-routing.ts";
+import { StreamPlacement } from "./stream-placement.ts";
+
+const maintenanceMillis = 1000;
+/** A server that is alone in its cluster waits at most this long to become the meta leader before it reports ready. */
+const readyMillis = 2000;
+
+export interface EngineClusterDeps extends ClusteredEngineDeps {
+  readonly serverName: string;
+  readonly serverId: string;
+  readonly accountDeps: AccountDeps;
+  readonly account: (name: string) => AccountAssets | null;
+  readonly accounts: () => Iterable<AccountAssets>;
+  readonly systemClient: AccountClient;
+  readonly systemAdvisories: Advisories;
+  readonly context: () => ApiContext;
+  readonly execute: Execute<ApiOperation>;
+  readonly wantTurnEnd: () => void;
+  /** The numbers of queued API requests. */
+  readonly waiting: () => { readonly requests: number; readonly infos: number };
+}
+
+export class EngineCluster {
+  readonly status: ClusterView;
+  readonly catalog: MetaCatalog;
+  readonly dispatch: ClusterDispatch;
+  readonly assignments: AssignmentReads;
+  readonly #deps: EngineClusterDeps;
+  readonly #service: ClusterService;
+  readonly #markers: ReplicaMarkers;
+  readonly #stored: StoredReplicas;
+  readonly #replicas: LocalReplicas;
+  readonly #transfer: LeadershipTransfer;
+  readonly #advisories: ClusterAdvisories;
+  readonly #administration: ClusterAdministration;
+  /** Disposed of when the server begins to stop. */
+  readonly #timedServices: DisposableStack = new DisposableStack();
+  #onReady: (() => void) | null = null;
+  readonly #streams: StreamIndex = new StreamIndex();
+  #isReconcileDue = false;
+  #missingServers = "";
+
+  /** Throws ServerError when its files cannot be read. */
+  constructor(deps: EngineClusterDeps) {
+    const { storage, accountDeps } = deps;
+    this.#deps = deps;
+    this.#markers = new ReplicaMarkers(accountDeps.stores);
+    this.#transfer = new LeadershipTransfer(storage.clock, storage.timers);
+    this.#replicas = new LocalReplicas({
+      ...deps,
+      markers: this.#markers,
+      service: () => this.#service,
+      onLead: () => this.#scheduleReconcile(),
+      onChanged: () => {
+        this.#service.scheduleReconcile();
+        this.#scheduleReconcile();
+      },
+    });
+    this.#service = new ClusterService({
+      ...deps,
+      host: this.#replicas,
+      describeServer: () => ({
+        name: deps.serverName,
+        cluster: deps.clusterName(),
+        tags: deps.tags(),
+        fileBytes: accountDeps.settings.maxStore,
+        memoryBytes: accountDeps.settings.maxMemory,
+      }),
+      onLeading: () => storage.timers.endOfTurn(() => this.#onChanged()),
+      onChanged: () => this.#onChanged(),
+      onDismissed: () => {
+        this.#advisories.removed();
+        deps.onDismissed();
+      },
+    });
+    const { meta, replicator } = this.#service;
+    const streams = (): ReadonlyMap<string, DecodedStream> => this.#streams.all(meta.state);
+    const isLocalUnreplicated = (account: string, stream: string): boolean =>
+      this.#replicas.unreplicated(account, stream) !== null;
+    const shared = {
+      ...deps,
+      ...accountDeps,
+      meta,
+      replicator,
+      streams,
+      isLocalUnreplicated,
+      rules: deps.placementRules,
+    };
+    this.#stored = new StoredReplicas({ ...shared, markers: this.#markers });
+    const placement = new StreamPlacement(shared);
+    this.status = new ClusterView(shared);
+    this.assignments = new AssignmentReads(meta, this.#replicas, storage);
+    this.#administration = this.#timedServices.use(
+      new ClusterAdministration({
+        ...shared,
+        placement,
+        transferLeadership: (id, to) => {
+          const replica = this.#replicas.withGroup(id);
+          return replica !== null && this.#transfer.begin(replica, to);
+        },
+        onRescued: (quorum) => this.#advisories.rescued(quorum),
+      }),
+    );
+    this.#advisories = this.#timedServices.use(
+      new ClusterAdvisories({
+        ...shared,
+        domain: () => accountDeps.settings.domain,
+        view: this.status,
+        system: deps.systemAdvisories,
+        ofAccount: (name) => deps.account(name)?.advisories ?? null,
+        replicas: () => this.#replicas.replicated(),
+      }),
+    );
+    const routing = new RequestRouting({
+      ...shared,
+      isInTransition: (account, stream) => this.#replicas.isInTransition(account, stream),
+    });
+    this.dispatch = this.#makeDispatch(routing);
+    this.catalog = this.#makeCatalog(routing, placement);
+  }
+
+  #makeDispatch(routing: RequestRouting): ClusterDispatch {
+    const { storage, accountDeps, execute } = this.#deps;
+    return new ClusterDispatch({
+      ...this.#deps,
+      clock: storage.clock,
+      timers: storage.timers,
+      self: this.#service.replicator.peer,
+      tokenOf: (name) => accountDeps.hashOf(`${accountDeps.settings.domain} ${name}`),
+      routing,
+      execute: ({ operation, ...request }, execution) =>
+        operation.kind === "api"
+          ? execute({ ...request, operation }, execution)
+          : this.catalog.execute({ ...request, operation }, execution),
+    });
+  }
+
+  #makeCatalog(routing: RequestRouting, placement: StreamPlacement): MetaCatalog {
+    const { meta, replicator } = this.#service;
+    const shared = { ...this.#deps, timers: this.#deps.storage.timers, meta };
+    const isLocalLeader = (account: string, stream: string): boolean =>
+      this.status.leads(account, stream);
+    return new MetaCatalog({
+      ...shared,
+      streams: () => this.#streams.all(meta.state),
+      streamsOf: (account) => this.#streams.ofAccount(meta.state, account),
+      local: this.#replicas,
+      placement,
+      restores: new ClusterRestores({
+        ...shared,
+        clusterFor: (config, near) => placement.clusterFor(config, near),
+        isFree: (name, stream) => this.#replicas.isFree(name, stream),
+        adopt: (assets, local) => this.adopt(assets, local),
+      }),
+      admin: this.#administration,
+      view: this.status,
+      usage: this.#timedServices.use(
+        new ClusterUsage({ ...shared, self: replicator.peer, isLocalLeader }),
+      ),
+      advisories: this.#advisories,
+      routing,
+      dispatch: this.dispatch,
+      isGathering: () =>
+        shared.others()?.some((peer) => meta.state?.servers.has(peer) !== true) === true,
+    });
+  }
+
+  /** Streams that are not served because of a conflict with the cluster. */
+  get failures(): readonly AssetFailure[] {
+    return this.#replicas.unassigned.failures;
+  }
+
+  /** Returns the stored streams that run without a Raft log. The caller recovers and adopts them. */
+  found(found: readonly FoundStream[]): readonly FoundStream[] {
+    return this.#markers.found(this.#stored.repair(found));
+  }
+
+  configOf(account: string, stream: string): StreamConfig | null {
+    return this.configsOf(account).configs.get(stream) ?? null;
+  }
+
+  configsOf(account: string): ConfigIndex {
+    return this.#streams.ofAccount(this.#service.meta.state, account);
+  }
+
+  leave(account: AccountAssets): void {
+    this.#replicas.haltAll(account);
+  }
+
+  transferLeadershipsOf(account: string): void {
+    for (const replica of this.#replicas.replicated()) {
+      if (replica.local.access.account === account) {
+        this.#transfer.beginUnlessRecent(replica);
+      }
+    }
+  }
+
+  adopt(account: AccountAssets, local: AccountStream): void {
+    this.#replicas.unassigned.adopt(account, local);
+  }
+
+  /** Calls `onReady` when the server can accept clients. */
+  start(onReady: () => void): void {
+    const { timers } = this.#deps.storage;
+    this.#onReady = onReady;
+    this.dispatch.start();
+    this.#service.start();
+    this.#timedServices.use(timers.every(maintenanceMillis, () => this.#maintain()));
+    const isAlone = this.#deps.others()?.length === 0 && !this.#service.meta.isOfOthers;
+    if (isAlone) {
+      timers.after(readyMillis, () => this.#becomeReady());
+    } else {
+      this.#becomeReady();
+    }
+  }
+
+  #maintain(): void {
+    this.#replicas.maintain();
+    this.#stored.sweep();
+    for (const replica of this.#replicas.replicated()) {
+      const { replicated, local } = replica;
+      if (replicated.isLeading && this.#deps.account(local.access.account)?.isEnabled === false) {
+        this.#transfer.begin(replica);
+      }
+    }
+    this.#logMissingServers();
+    this.#scheduleReconcile();
+  }
+
+  /** Logs the servers that the bootstrap waits for. It needs all of them, or two halves could form two separate clusters. */
+  #logMissingServers(): void {
+    const { storage, unanswered } = this.#deps;
+    const missing = this.#service.meta.group === null ? unanswered().join(", ") : "";
+    if (missing !== "" && missing !== this.#missingServers) {
+      const what = `is waiting for the servers at ${missing} before it creates its first streams`;
+      storage.log.notice(`JetStream cluster ${what}; existing local streams remain available`);
+    }
+    this.#missingServers = missing;
+  }
+
+  #becomeReady(): void {
+    const onReady = this.#onReady;
+    this.#onReady = null;
+    onReady?.();
+  }
+
+  /** Transfers this server's leaderships where possible. Nothing more is written once the promise resolves. */
+  async stop(): Promise<void> {
+    this.#timedServices.dispose();
+    await this.#transfer.all(this.#replicas.replicated(), this.#service.meta.group);
+    for (const { replicated } of this.#replicas.replicated()) {
+      replicated.stopLeading();
+    }
+    this.#deps.frames[Symbol.dispose]();
+    this.#deps.messages[Symbol.dispose]();
+    this.dispatch[Symbol.dispose]();
+    await this.#service.stop();
+    this.#replicas.stopped();
+  }
+
+  turnEnded(): void {
+    this.#service.replicator.endTurn(() => this.#replicas.turnEnded());
+  }
+
+  // --- changes of the meta state
+
+  #onChanged(): void {
+    this.#replicas.assignmentsChanged(this.#streams.noteChanges(this.#service.meta.state));
+    this.#administration.changed();
+    this.#scheduleReconcile();
+  }
+
+  /** Defers the work to the end of the turn, so that it never runs inside a Raft group's callback. */
+  #scheduleReconcile(): void {
+    if (!this.#isReconcileDue) {
+      this.#isReconcileDue = true;
+      this.#deps.storage.timers.endOfTurn(() => {
+        this.#isReconcileDue = false;
+        this.#reconcile();
+      });
+    }
+  }
+
+  #reconcile(): void {
+    const { meta, replicator } = this.#service;
+    this.#advisories.announceLeaders(this.#replicas.followAssignments());
+    this.#replicas.unassigned.reconcile();
+    if (meta.isLeading && meta.state?.servers.has(replicator.peer)) {
+      this.#becomeReady();
+    }
+    this.catalog.metaChanged();
+    this.dispatch.retryNow();
+  }
+}

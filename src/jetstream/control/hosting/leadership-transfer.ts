@@ -1,0 +1,72 @@
+// Transfers the leadership of local replicas to other servers without dropping the publishes that are on their way.
+
+import type { Clock } from "../../../ports/clock.ts";
+import type { Timers } from "../../../ports/timers.ts";
+import type { ReplicaGroup } from "../../../replication/replica-group.ts";
+import type { ReplicaId } from "../../../replication/replica-id.ts";
+import type { LocalReplica } from "../../assets/local-replica.ts";
+
+/** The time allowed for publishes that other servers forwarded before they learned that this server is no longer interested. */
+const drainMillis = 60;
+/** A transfer that has not completed after this long has failed. */
+const transferMillis = 1500;
+const pollMillis = 20;
+/** If the leadership returns to this server, it is kept this long, because the other servers may be no better placed. */
+const keepMillis = 30_000;
+
+export class LeadershipTransfer {
+  readonly #clock: Clock;
+  readonly #timers: Timers;
+  readonly #keptUntil: WeakMap<object, number> = new WeakMap();
+
+  constructor(clock: Clock, timers: Timers) {
+    this.#clock = clock;
+    this.#timers = timers;
+  }
+
+  /** Prefers `to`. Returns false if no other member can lead. */
+  begin({ replicated, local: { stream } }: LocalReplica, to?: ReplicaId): boolean {
+    const { group } = replicated;
+    const transferee = to !== undefined && group?.canTransferLeadership(to) ? to : undefined;
+    if (group === null || stream === null || !group.canTransferLeadership(transferee)) {
+      return false;
+    }
+    stream.ingest.listenHere(stream.accountClient);
+    this.#timers.after(drainMillis, () => group.transferLeadership(transferee));
+    this.#timers.after(transferMillis, () => {
+      if (replicated.isLeading) {
+        // No member took over, so the subjects are advertised again.
+        stream.ingest.listenTo(stream.accountClient, []);
+        stream.ingest.listenTo(stream.accountClient, stream.config.subjects);
+      }
+    });
+    return true;
+  }
+
+  /** Like `begin`, but at most once per `keepMillis`, for a caller that asks repeatedly while this server is a poor leader. */
+  beginUnlessRecent(replica: LocalReplica): void {
+    const { replicated } = replica;
+    const now = this.#clock.monotonicMillis();
+    if (
+      replicated.isLeading &&
+      now >= (this.#keptUntil.get(replicated) ?? 0) &&
+      this.begin(replica)
+    ) {
+      this.#keptUntil.set(replicated, now + keepMillis);
+    }
+  }
+
+  /** Resolves when other servers lead all of these groups, or after a timeout. */
+  async all(replicas: Iterable<LocalReplica>, meta: ReplicaGroup | null): Promise<void> {
+    const groups = [...replicas]
+      .filter((one) => this.begin(one))
+      .map((one) => one.replicated.group);
+    if (meta?.transferLeadership()) {
+      groups.push(meta);
+    }
+    const isAnyLeft = (): boolean => groups.some((group) => group?.isLeading);
+    for (let waited = 0; isAnyLeft() && waited < transferMillis; waited += pollMillis) {
+      await new Promise<void>((resolve) => this.#timers.after(pollMillis, resolve));
+    }
+  }
+}

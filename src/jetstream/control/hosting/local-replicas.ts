@@ -1,0 +1,364 @@
+// Manages the stream replicas on a clustered server. It turns the meta group's assignments into the transitions of
+// jetstream/control/hosting/replica-state.ts. A stream with one replica runs without a Raft group, as on a standalone server.
+
+import { equalBytes } from "../../../base/bytes.ts";
+import { failureOf } from "../../../base/server-error.ts";
+import type { ReplicaGroup } from "../../../replication/replica-group.ts";
+import type { ReplicaId } from "../../../replication/replica-id.ts";
+import type { ReplicatedState } from "../../../replication/replicated-state.ts";
+import type { AccountAssets } from "../../assets/account-assets.ts";
+import { sameStreamConfig } from "../../assets/account-checks.ts";
+import type { AccountStream } from "../../assets/account-stream.ts";
+import type { LocalReplica } from "../../assets/local-replica.ts";
+import type { MetaStream } from "../../meta-group/meta-entry.ts";
+import type { ReplicaHost } from "../../meta-group/placed-replicas.ts";
+import type { OnDone } from "../../store/stores.ts";
+import { type DecodedStream, descriptionOf } from "../cluster-streams.ts";
+import { createStandalone, filesOf, openReplicated, replicasDirectory } from "./replica-opening.ts";
+import { type LocalReplicasDeps, ReplicaRegistry } from "./replica-registry.ts";
+import { demote, openDemoted, promote } from "./replica-scaling.ts";
+import {
+  isClosed,
+  isIdle,
+  type Recovered,
+  type Replica,
+  type Standalone,
+} from "./replica-state.ts";
+import { UnassignedStreams } from "./unassigned-streams.ts";
+
+/** The time that the other initial members get to open their replicas before the first one campaigns. */
+const campaignDelayMillis = 40;
+
+export class LocalReplicas implements ReplicaHost {
+  readonly unassigned: UnassignedStreams;
+  readonly #deps: LocalReplicasDeps;
+  readonly #registry: ReplicaRegistry;
+
+  constructor(deps: LocalReplicasDeps) {
+    this.#deps = deps;
+    this.#registry = new ReplicaRegistry(deps);
+    this.unassigned = new UnassignedStreams(this.#registry);
+  }
+
+  // --- lookups
+
+  /** The replicas that have a Raft group. */
+  *replicated(): Iterable<LocalReplica> {
+    for (const { state } of this.#registry.all.values()) {
+      if ("replicated" in state) {
+        yield state;
+      }
+    }
+  }
+
+  withGroup(id: ReplicaId | undefined): LocalReplica | null {
+    const state = id === undefined ? undefined : this.#registry.all.get(id)?.state;
+    return state !== undefined && "replicated" in state ? state : null;
+  }
+
+  /** The stream, if it takes messages here without a Raft group. */
+  unreplicated(account: string, stream: string): AccountStream | null {
+    const replica = this.#registry.named({ account, stream });
+    const state = replica?.state.kind === "updating" ? replica.state.from : replica?.state;
+    const isDeleted = replica && this.#deps.service().meta.state?.erasing.has(replica.id);
+    return state?.kind === "standalone" && !isDeleted ? state.local : null;
+  }
+
+  isInTransition(account: string, stream: string): boolean {
+    const kind = this.#registry.named({ account, stream })?.state.kind;
+    return kind === "opening" || kind === "promoting" || kind === "demoting";
+  }
+
+  /** The stream, if this server leads it and has applied this assignment. */
+  configured({ placed: { stream }, config }: DecodedStream): AccountStream | null {
+    const state = this.#registry.named({ account: stream.account, stream: stream.name })?.state;
+    if (state?.kind === "standalone") {
+      return state.description === stream.description ? state.local : null;
+    }
+    const isLeader = state?.kind === "replicated" && state.replicated.isLeading;
+    return isLeader && sameStreamConfig(state.local.access.config, config) ? state.local : null;
+  }
+
+  /** No stream has this name here, and no files of one are left. */
+  isFree(account: string, stream: string): boolean {
+    const location = { account, stream };
+    const isListed = (this.#deps.account(account)?.stream(stream) ?? null) !== null;
+    return (
+      !isListed &&
+      this.#registry.named(location) === null &&
+      this.#deps.markers.at(location) === null
+    );
+  }
+
+  // --- assignments with one replica
+
+  serve(id: ReplicaId, stream: MetaStream, hasGroup: boolean): boolean {
+    const { markers, service } = this.#deps;
+    const replica = this.#registry.get(id);
+    if (replica !== null) {
+      const { state } = replica;
+      // The stored configuration may be newer than a meta state that is not current.
+      if (isIdle(state) && service().meta.isCurrent) {
+        this.#reconfigure(replica, state, stream);
+      }
+      return "local" in state ? !("replicated" in state) : !hasGroup;
+    }
+    const account = this.#deps.account(stream.account);
+    const location = { account: stream.account, stream: stream.name };
+    const marker = markers.at(location);
+    const hadGroup = marker?.id === id && marker.isShared;
+    if (hasGroup || (hadGroup && stream.isInMemory)) {
+      return false;
+    }
+    if (account?.isEnabled && this.#registry.named(location) === null && service().meta.isCurrent) {
+      if (hadGroup) {
+        void openDemoted(
+          this.#registry,
+          this.#registry.add(id, account, stream.name, { kind: "opening" }),
+          stream,
+        );
+      } else if (this.isFree(stream.account, stream.name)) {
+        createStandalone(this.#registry, id, account, stream);
+      }
+    }
+    return true;
+  }
+
+  isSettled(id: ReplicaId, { description }: MetaStream): boolean {
+    const state = this.#registry.get(id)?.state;
+    return state?.kind === "standalone" && state.description === description;
+  }
+
+  #reconfigure(replica: Replica, state: Standalone | Recovered, stream: MetaStream): void {
+    const { local } = state;
+    const config = descriptionOf(stream)?.config;
+    if (state.description === stream.description || config === undefined) {
+      return;
+    }
+    this.#registry.update(replica, { ...state, description: stream.description }, (settle) => {
+      const done = (): void => {
+        settle();
+        if (state.kind === "recovered") {
+          this.unassigned.recheck();
+        }
+      };
+      if (local.stream === null || sameStreamConfig(local.access.config, config)) {
+        done();
+        return;
+      }
+      replica.account.host.reconfigure(local, config, (error) => {
+        if (error !== null) {
+          this.#registry.logError(replica.location, error.description);
+        }
+        done();
+      });
+    });
+  }
+
+  // --- assignments with several replicas
+
+  open(id: ReplicaId, stream: MetaStream): ReplicatedState | null {
+    const replica = this.#registry.get(id);
+    if (replica !== null) {
+      const { state } = replica;
+      // A stream that could not be opened has no consumer state to start its group with. It is promoted after a restart.
+      const { isCurrent } = this.#deps.service().meta;
+      if (isCurrent && isIdle(state) && state.local.stream !== null) {
+        void promote(this.#registry, replica, state.local, stream);
+      }
+      return state.kind === "replicated" && state.replicated.group === null
+        ? state.replicated
+        : null;
+    }
+    const account = this.#deps.account(stream.account);
+    const isNameFree =
+      account?.stream(stream.name) === null &&
+      this.#registry.named({ account: stream.account, stream: stream.name }) === null;
+    const opened =
+      account?.isEnabled && isNameFree ? openReplicated(this.#registry, id, account, stream) : null;
+    if (account !== null && opened !== null) {
+      this.#registry.add(id, account, stream.name, opened);
+    }
+    return opened?.replicated ?? null;
+  }
+
+  placed(group: ReplicaGroup): void {
+    const replica = this.withGroup(group.id);
+    const { stream } = this.#deps.service().meta.state?.streams.get(group.name) ?? {};
+    const { voters } = group.members;
+    if (replica !== null) {
+      replica.replicated.group = group;
+    }
+    if (voters.length === 1 && voters[0] === group.id) {
+      group.withNode((node) => node.campaign());
+    } else if (stream?.initialMembers[0] === group.id && group.term === 0) {
+      this.#deps.storage.timers.after(campaignDelayMillis, () => {
+        if (group.leader.length === 0) {
+          group.withNode((node) => node.campaign());
+        }
+      });
+    }
+  }
+
+  /** The assignments of these groups changed; null is all groups. */
+  assignmentsChanged(groups: Iterable<string> | null): void {
+    const { meta, replicator } = this.#deps.service();
+    const ids =
+      groups === null
+        ? this.#registry.all.keys()
+        : [...groups].flatMap((group) => replicator.replicaOf(group) ?? []);
+    for (const id of ids) {
+      this.#registry.changed.add(id);
+    }
+    // A deleted stream stops taking messages at once, because another stream may soon have its subjects.
+    for (const id of meta.state?.erasingAt(replicator.peer) ?? []) {
+      const state = this.#registry.all.get(id)?.state;
+      if (state !== undefined && "local" in state) {
+        state.local.stream?.stop();
+      }
+    }
+  }
+
+  /** Has each leader apply its assignment. Returns the replicas that became leader or whose assignment changed. */
+  followAssignments(): readonly LocalReplica[] {
+    const { meta } = this.#deps.service();
+    const news = [...this.#registry.changed].flatMap((id) => this.#registry.all.get(id) ?? []);
+    this.#registry.changed.clear();
+    return news.flatMap(({ id, account, state }) => {
+      if (state.kind !== "replicated") {
+        return [];
+      }
+      const { local, replicated, followed } = state;
+      const { group, isLeading } = replicated;
+      const stream = group === null ? undefined : meta.state?.streams.get(group.name)?.stream;
+      if (isLeading && group !== null && stream !== undefined) {
+        const isDone =
+          followed?.term === group.term && equalBytes(followed.description, stream.description);
+        const config = isDone ? undefined : descriptionOf(stream)?.config;
+        const differs = config !== undefined && !sameStreamConfig(local.latestConfig, config);
+        if (differs && !meta.isCurrentFor(group)) {
+          this.#registry.changed.add(id);
+          return state;
+        }
+        state.followed = { description: stream.description, term: group.term };
+        if (differs) {
+          account.host.reconfigure(local, config, () => this.#deps.onLead());
+        }
+      }
+      return state;
+    });
+  }
+
+  turnEnded(): void {
+    for (const id of this.#registry.active) {
+      this.withGroup(id)?.replicated.turnEnded();
+    }
+    this.#registry.active.clear();
+  }
+
+  /** A memory stream keeps its group of one, because its messages are in the group's files. */
+  separate(id: ReplicaId, onReady: () => void): void {
+    const replica = this.#registry.get(id);
+    const state = replica?.state;
+    const isOnDisk = state?.kind === "replicated" && state.local.access.config.storage === "file";
+    if (replica !== null && isOnDisk && this.#deps.markers.canBeUnreplicated(id)) {
+      void demote(this.#registry, replica, state, onReady);
+    }
+  }
+
+  // --- halting and erasing
+
+  /** Call about once a second. */
+  maintain(): void {
+    const { replicator } = this.#deps.service();
+    this.unassigned.recheck();
+    this.#registry.expireHolds();
+    for (const replica of this.#registry.all.values()) {
+      const { state, location } = replica;
+      if (state.kind === "replicated") {
+        isClosed(replica) ? this.#halt(replica, state) : state.replicated.maintain();
+      } else if (state.kind === "halted" && state.group !== null) {
+        if (this.#deps.account(location.account)?.isEnabled && replicator.putBack(state.group)) {
+          this.#registry.remove(replica);
+        }
+      }
+    }
+  }
+
+  /** The account is about to be removed from this server. The other replicas continue without it. */
+  haltAll(account: AccountAssets): void {
+    this.#registry.dropHolds(account.name);
+    for (const replica of this.#registry.all.values()) {
+      if (replica.account === account && "replicated" in replica.state) {
+        this.#halt(replica, replica.state);
+      }
+    }
+  }
+
+  /** JetStream has stopped, so no stream will take the publishes that are held for it. */
+  stopped(): void {
+    this.#registry.dropHolds(null);
+  }
+
+  #halt(replica: Replica, { replicated: { group } }: LocalReplica): void {
+    if (group === null) {
+      this.#registry.remove(replica);
+    } else {
+      replica.state = { kind: "halted", group: group.name };
+      group.halt(
+        "JetStream is not enabled for its account on this server; the replica resumes when it is enabled again",
+      );
+    }
+  }
+
+  /** Deletes a stream that the meta group does not know. False if there is none. */
+  eraseUnassigned(account: string, stream: string, onDone: () => void): boolean {
+    const replica = this.unreplicated(account, stream) && this.#registry.named({ account, stream });
+    if (replica !== null) {
+      this.erase(replica.id, onDone);
+    }
+    return replica !== null;
+  }
+
+  erase(id: ReplicaId, onDone: () => void): void {
+    eraseReplica(this.#registry, id, onDone);
+  }
+}
+
+/**
+ * Erases a local replica in any state: its stream, its files, its progress file and its marker. Waits for a transition in
+ * progress. Calls `onDone` when no data is left, and not at all if some cannot be removed.
+ */
+function eraseReplica(registry: ReplicaRegistry, id: ReplicaId, onDone: () => void): void {
+  const { storage, directory, accountDeps, markers } = registry.deps;
+  registry.endHold(id, null);
+  const replica = registry.get(id);
+  const state = replica?.state;
+  if (replica !== null && state?.kind !== "halted" && !("local" in replica.state)) {
+    replica.onSettled = (): void => eraseReplica(registry, id, onDone);
+    return;
+  }
+  const isUnreplicated =
+    replica !== null && "local" in replica.state && !("replicated" in replica.state);
+  const files = isUnreplicated ? replica.location : (markers.locationOf(id) ?? filesOf(id));
+  const onRemoved: OnDone = (kept) => {
+    const path = `${directory}/${replicasDirectory}/${id}`;
+    const reason =
+      kept ?? failureOf(() => storage.disk.exists(path) && storage.disk.remove(path))?.message;
+    if (reason === undefined) {
+      markers.forget(files);
+      onDone();
+    } else {
+      storage.log.error(`JetStream: files of a replica cannot be removed: ${reason}`);
+    }
+    replica === null ? registry.deps.onChanged() : registry.settle(replica, null);
+  };
+  if (replica !== null) {
+    replica.state = { kind: "erasing" };
+  }
+  if (replica !== null && state !== undefined && "local" in state) {
+    replica.account.host.erase(state.local, onRemoved, files);
+  } else {
+    accountDeps.stores.removeStream(files, onRemoved);
+  }
+}

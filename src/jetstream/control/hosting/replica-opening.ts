@@ -1,0 +1,164 @@
+// Opens the stream of a local replica: a new or stored one without a Raft group, or one that a group will drive.
+
+import { equalBytes } from "../../../base/bytes.ts";
+import { traceUnlessFatal } from "../../../base/input-guard.ts";
+import { ServerError } from "../../../base/server-error.ts";
+import type { ReplicaId } from "../../../replication/replica-id.ts";
+import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
+import type { AccountAssets } from "../../assets/account-assets.ts";
+import { recoverStream } from "../../assets/account-recovery.ts";
+import { hostReplica } from "../../assets/local-replica.ts";
+import type { MetaStream } from "../../meta-group/meta-entry.ts";
+import { readEntry } from "../../replica/entry-reader.ts";
+import { readProgress, type SavedProgress } from "../../replica/replicated-stream.ts";
+import { replicaFiles, type StreamLocation } from "../../store/stores.ts";
+import { encodeStreamDescription } from "../../stream/config/stream-config-json.ts";
+import { descriptionOf } from "../cluster-streams.ts";
+import type { ReplicaRegistry } from "./replica-registry.ts";
+import type { Replica, Replicated } from "./replica-state.ts";
+
+/** Holds the progress file of each replica that has a Raft group. */
+export const replicasDirectory = "replicas";
+
+export function createStandalone(
+  registry: ReplicaRegistry,
+  id: ReplicaId,
+  account: AccountAssets,
+  stream: MetaStream,
+): void {
+  const { markers } = registry.deps;
+  const wanted = descriptionOf(stream);
+  if (wanted === null) {
+    return;
+  }
+  const replica = registry.add(id, account, stream.name, { kind: "opening" });
+  if (!stream.isInMemory) {
+    markers.begin(replica.location, { id, isShared: false });
+  }
+  account.host.create(wanted, (local) => {
+    if (local === null) {
+      // The next periodic pass tries again.
+      markers.forget(replica.location);
+      registry.remove(replica);
+      replica.onSettled?.();
+    } else {
+      account.advisories.created(stream.name, wanted.createdNanos);
+      registry.settle(replica, { kind: "standalone", local, description: stream.description });
+    }
+  });
+}
+
+export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): void {
+  const { account, location } = replica;
+  const { accountDeps } = registry.deps;
+  const found = accountDeps.stores
+    .find(account.name)
+    .find((one) => one.location.stream === location.stream);
+  const local = found && account.isEnabled ? recoverStream(account, found, accountDeps) : null;
+  local?.start();
+  registry.endHold(replica.id, local?.offlineReason === "" ? local.stream : null);
+  registry.settle(replica, local && { kind: "standalone", local, description: null });
+}
+
+/**
+ * The replica gets the configuration that it saved with its log position, because the meta state may be older after a restart.
+ * Returns null if it cannot be opened yet.
+ */
+export function openReplicated(
+  registry: ReplicaRegistry,
+  id: ReplicaId,
+  account: AccountAssets,
+  stream: MetaStream,
+): Replicated | null {
+  const { storage, accountDeps, markers } = registry.deps;
+  const assigned = descriptionOf(stream);
+  if (assigned === null) {
+    return null;
+  }
+  const location = { account: stream.account, stream: stream.name };
+  let opened: Replicated | null = null;
+  const open = (): void => {
+    const saved = savedProgress(registry, id);
+    const entry = saved?.configuration ? readEntry(saved.configuration) : null;
+    // Earlier releases saved no configuration. Only a current meta state has the last update that their log has dropped.
+    if (saved !== null && entry === null && !registry.deps.service().meta.isProvenCurrent) {
+      return;
+    }
+    const { createdNanos } = assigned;
+    const config = entry?.kind === "configure" ? entry.config : assigned.config;
+    const files = markers.claim(id, stream) ?? filesOf(id);
+    let described = encodeStreamDescription({ config, createdNanos });
+    const describe = (): void =>
+      accountDeps.stores.describeStream(files, described, () => undefined);
+    const isNew = !markers.isDescribed(files, described);
+    const local = hostReplica(account, accountDeps, {
+      description: { config, createdNanos },
+      files,
+      isNew,
+      copyBytes: storage.copyBytes,
+      openFile: (content) => progressFile(registry, id, content),
+      saved,
+      // `doctor` and a standalone server read the configuration from the stream's directory.
+      onConfigured: () => {
+        const before = described;
+        described = encodeStreamDescription({ config: local.local.access.config, createdNanos });
+        if (!equalBytes(before, described)) {
+          describe();
+        }
+      },
+      onLead: () => {
+        registry.changed.add(id);
+        registry.deps.onLead();
+      },
+      onTurnEnded: () => registry.active.add(id),
+      onHalted: (reason) => registry.logError(location, reason),
+    });
+    local.replicated.onStarted = (): void => registry.endHold(id, local.replicated.stream);
+    opened = { kind: "replicated", followed: null, ...local };
+    if (isNew) {
+      describe();
+    }
+  };
+  try {
+    open();
+  } catch (error) {
+    reportOpenFailure(registry, id, account, location, error);
+  }
+  return opened;
+}
+
+export function savedProgress(registry: ReplicaRegistry, id: ReplicaId): SavedProgress | null {
+  const bytes = progressFile(registry, id, () => new Uint8Array(0)).read();
+  return bytes && readProgress(bytes);
+}
+
+/** The caller retries after a disk failure. Any other exception would repeat, so it halts the replica. */
+function reportOpenFailure(
+  registry: ReplicaRegistry,
+  id: ReplicaId,
+  account: AccountAssets,
+  location: StreamLocation,
+  error: unknown,
+): void {
+  if (error instanceof ServerError) {
+    registry.logError(location, `its replica cannot be opened: ${error.message}`);
+  } else {
+    const reason = `halted by an internal error: ${traceUnlessFatal(error)}`;
+    registry.fail(registry.add(id, account, location.stream, { kind: "opening" }), reason);
+  }
+}
+
+/** Records a replica's log position, its configuration and its consumers. */
+export function progressFile(
+  registry: ReplicaRegistry,
+  id: ReplicaId,
+  content: () => Uint8Array,
+): ReplacedFile {
+  const { storage, directory, sealer } = registry.deps;
+  return new ReplacedFile(storage, `${directory}/${replicasDirectory}`, id, content, sealer);
+}
+
+/** Where a replica's files go if its stream's own directory is taken. */
+export function filesOf(replica: ReplicaId): StreamLocation {
+  return { account: replicaFiles, stream: replica };
+}

@@ -1,0 +1,215 @@
+// Lists the stream replicas on a clustered server by id and by name, and records their transitions between the states of
+// jetstream/control/hosting/replica-state.ts.
+
+import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
+import type { Subscriber } from "../../../broker/subscriber.ts";
+import type { ReplicaId } from "../../../replication/replica-id.ts";
+import type { Sealer } from "../../../storage/crypto/sealing.ts";
+import type { LogDeps } from "../../../storage/log/log-deps.ts";
+import type { AccountAssets } from "../../assets/account-assets.ts";
+import type { AccountDeps } from "../../assets/account-deps.ts";
+import type { ClusterService } from "../../meta-group/cluster-service.ts";
+import type { StreamLocation } from "../../store/stores.ts";
+import type { Stream } from "../../stream/stream.ts";
+import type { StreamSettings } from "../../stream/stream-deps.ts";
+import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
+import {
+  isClosed,
+  type Recovered,
+  type Replica,
+  type ReplicaState,
+  type Standalone,
+} from "./replica-state.ts";
+
+export interface LocalReplicasDeps {
+  readonly storage: LogDeps;
+  readonly directory: string;
+  readonly sealer: Sealer | null;
+  readonly accountDeps: AccountDeps;
+  readonly account: (name: string) => AccountAssets | null;
+  readonly service: () => ClusterService;
+  readonly markers: ReplicaMarkers;
+  /** A replica became its group's leader. */
+  readonly onLead: () => void;
+  /** A transition ended, which assignments and requests may be waiting for. */
+  readonly onChanged: () => void;
+}
+
+/** If the stream has not reopened by then, the publishers have timed out, and their messages are dropped. */
+const maxHoldTicks = 30;
+
+export class ReplicaRegistry {
+  readonly deps: LocalReplicasDeps;
+  /** Replicas that have just become leader, or whose assignment changed. */
+  readonly changed: Set<ReplicaId> = new Set();
+  /** Replicas whose consumers did something in this turn. */
+  readonly active: Set<ReplicaId> = new Set();
+  readonly #byId: Map<ReplicaId, Replica> = new Map();
+  /** A name belongs to one replica until its state is gone, files included. */
+  readonly #byName: Map<string, Replica> = new Map();
+  /** A hold outlasts its replica's entry, which is removed and added again in the middle of a promotion or demotion. */
+  readonly #held: Map<ReplicaId, HeldPublishes> = new Map();
+
+  constructor(deps: LocalReplicasDeps) {
+    this.deps = deps;
+  }
+
+  /** Unlike `get`, this includes replicas whose account has closed their stream. */
+  get all(): ReadonlyMap<ReplicaId, Replica> {
+    return this.#byId;
+  }
+
+  get(id: ReplicaId): Replica | null {
+    return this.#ifOpen(this.#byId.get(id));
+  }
+
+  named(location: StreamLocation): Replica | null {
+    return this.#ifOpen(this.#byName.get(keyOf(location)));
+  }
+
+  /** Disabling or removing an account closes its unreplicated streams without notice. */
+  #ifOpen(replica: Replica | undefined): Replica | null {
+    if (replica !== undefined && !("replicated" in replica.state) && isClosed(replica)) {
+      this.remove(replica);
+      return null;
+    }
+    return replica ?? null;
+  }
+
+  // --- transitions
+
+  add(id: ReplicaId, account: AccountAssets, stream: string, state: ReplicaState): Replica {
+    const location = { account: account.name, stream };
+    const former = this.#byName.get(keyOf(location));
+    if (former !== undefined) {
+      this.remove(former);
+    }
+    const replica = { id, account, location, state, nameClashes: 0, onSettled: null };
+    this.#byId.set(id, replica);
+    this.#byName.set(keyOf(location), replica);
+    return replica;
+  }
+
+  remove(replica: Replica): void {
+    if (this.#byId.get(replica.id) === replica) {
+      this.#byId.delete(replica.id);
+      this.#byName.delete(keyOf(replica.location));
+    }
+  }
+
+  /** Gives the replica another id, unless it has been removed. */
+  rename(replica: Replica, id: ReplicaId): void {
+    if (this.#byId.delete(replica.id)) {
+      replica.id = id;
+      this.#byId.set(id, replica);
+    }
+  }
+
+  /** Ends a transition. Null: the replica is closed, and what is left of it is on disk. */
+  settle(replica: Replica, state: ReplicaState | null): void {
+    const { onSettled } = replica;
+    replica.onSettled = null;
+    if (state === null) {
+      this.remove(replica);
+    } else {
+      replica.state = state;
+    }
+    onSettled?.();
+    this.deps.onChanged();
+  }
+
+  /** Stops the stream, and holds its publishes until `endHold`. */
+  stopAndHold(id: ReplicaId, stream: Stream | null): void {
+    if (stream !== null && !this.#held.has(id)) {
+      this.#held.set(id, new HeldPublishes(stream));
+    }
+    stream?.stop();
+  }
+
+  /** Passes the held publishes to the stream, which must have been started in this same step. Null drops them. */
+  endHold(id: ReplicaId, stream: Stream | null): void {
+    const messages = this.#held.get(id)?.take() ?? [];
+    this.#held.delete(id);
+    for (const message of messages) {
+      stream?.ingest.publishKept(message);
+    }
+  }
+
+  /** Drops the holds of one account, or of all if it is null. Their subscriptions must end before the broker closes the account. */
+  dropHolds(account: string | null): void {
+    for (const [id, held] of this.#held) {
+      if (account === null || held.account === account) {
+        this.endHold(id, null);
+      }
+    }
+  }
+
+  /** Called once a second. */
+  expireHolds(): void {
+    for (const [id, held] of this.#held) {
+      if (!held.tick()) {
+        this.endHold(id, null);
+      }
+    }
+  }
+
+  fail(replica: Replica, reason: string): void {
+    this.endHold(replica.id, null);
+    this.logError(replica.location, `${reason}; it is not served until this server restarts`);
+    this.settle(replica, { kind: "halted", group: null });
+  }
+
+  logError({ account, stream }: StreamLocation, text: string): void {
+    this.deps.storage.log.error(`JetStream stream '${account} > ${stream}': ${text}`);
+  }
+
+  /** Runs a write during which the stream keeps working. The replica may be erased meanwhile. */
+  update(replica: Replica, from: Standalone | Recovered, write: (done: () => void) => void): void {
+    const state = { kind: "updating", local: from.local, from } as const;
+    replica.state = state;
+    write(() => replica.state === state && this.settle(replica, from));
+  }
+}
+
+/**
+ * Holds the publishes that arrive while a stream is reopened to scale it from or to one replica. The stream's subjects keep their
+ * subscription interest, so publishers get a late acknowledgement instead of "no responders".
+ */
+export class HeldPublishes implements Subscriber {
+  readonly account: string;
+  readonly #settings: StreamSettings;
+  readonly #subscriptions: DisposableStack = new DisposableStack();
+  readonly #messages: KeptMessage[] = [];
+  #bytes = 0;
+  #ticks = 0;
+
+  /** Takes over the subjects of a stream that is about to stop. */
+  constructor({ account, accountClient, config, settings }: Stream) {
+    this.account = account;
+    this.#settings = settings;
+    for (const subject of config.subjects) {
+      this.#subscriptions.use(accountClient.subscribe(subject, this));
+    }
+  }
+
+  /** At the stream's own buffering limits the subjects are given up, so that further publishers get an error at once. */
+  deliver(message: PassingMessage): void {
+    const { maxBufferedMessages, maxBufferedBytes } = this.#settings;
+    this.#messages.push(message.keep());
+    this.#bytes += message.subjectLength + message.headerLength + message.bodyLength;
+    if (this.#messages.length >= maxBufferedMessages || this.#bytes >= maxBufferedBytes) {
+      this.#subscriptions.dispose();
+    }
+  }
+
+  /** Called once a second. Returns false when the hold has lasted too long. */
+  tick(): boolean {
+    return ++this.#ticks <= maxHoldTicks;
+  }
+
+  /** Ends the hold, and returns the messages in the order of their arrival. */
+  take(): readonly KeptMessage[] {
+    this.#subscriptions.dispose();
+    return this.#messages;
+  }
+}

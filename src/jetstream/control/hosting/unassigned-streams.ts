@@ -1,0 +1,225 @@
+// Reconciles the unreplicated streams that were recovered or restored on this server with the meta group. It starts those that are
+// still assigned, reports unknown ones to the meta leader, and sets aside those whose name another stream has.
+
+import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
+import type { AccountAssets } from "../../assets/account-assets.ts";
+import { sameStreamConfig } from "../../assets/account-checks.ts";
+import type { AssetFailure } from "../../assets/account-deps.ts";
+import type { AccountStream } from "../../assets/account-stream.ts";
+import type { MetaStream } from "../../meta-group/meta-entry.ts";
+import type { PlacedStream } from "../../meta-group/meta-state.ts";
+import {
+  decodeStreamDescription,
+  encodeStreamDescription,
+} from "../../stream/config/stream-config-json.ts";
+import { descriptionOf } from "../cluster-streams.ts";
+import type { LocalReplicasDeps, ReplicaRegistry } from "./replica-registry.ts";
+import { isIdle, type Recovered, type Replica, type Standalone } from "./replica-state.ts";
+
+/** Without a meta leader to confirm that it still exists, a recovered stream starts after this long, unless its configuration is in doubt. */
+const confirmationWaitMillis = 5000;
+/** The most unassigned streams that are reported to the meta leader in one pass. */
+const maxReportsPerPass = 1000;
+/** A local stream is set aside after this many passes in which the cluster has a different stream of its name. */
+const maxNameClashes = 3;
+const groupSuffixLength = 8;
+
+export class UnassignedStreams {
+  /** Streams that are not served because another stream has their name. */
+  readonly failures: AssetFailure[] = [];
+  readonly #registry: ReplicaRegistry;
+  readonly #deps: LocalReplicasDeps;
+  readonly #startMillis: number;
+  /** Some unreplicated stream may be unknown to the meta group, or waiting for it. */
+  #hasUnassigned = true;
+  /** The last assignment of each replica in this server's meta log, committed or not. It is read once, when first needed. */
+  #logged: ReadonlyMap<ReplicaId, MetaStream> | null = null;
+
+  constructor(registry: ReplicaRegistry) {
+    this.#registry = registry;
+    this.#deps = registry.deps;
+    this.#startMillis = registry.deps.storage.clock.monotonicMillis();
+  }
+
+  /** Makes the next `reconcile` check every stream. */
+  recheck(): void {
+    this.#hasUnassigned = true;
+  }
+
+  /** Takes over a stream that is open. One that the cluster has never known starts at once. */
+  adopt(account: AccountAssets, local: AccountStream): void {
+    const { replicator } = this.#deps.service();
+    const id = this.#deps.markers.at({ account: account.name, stream: local.name })?.id as
+      | ReplicaId
+      | undefined;
+    this.#hasUnassigned = true;
+    if (id !== undefined && peerOf(id) === replicator.peer) {
+      this.#registry.add(id, account, local.name, { kind: "recovered", local, description: null });
+    } else {
+      this.#registry.add(replicator.newReplica(), account, local.name, {
+        kind: "standalone",
+        local,
+        description: null,
+      });
+      local.start();
+    }
+  }
+
+  /** Starts recovered streams that are still assigned, and reports unassigned streams to the meta leader. */
+  reconcile(): void {
+    if (!this.#hasUnassigned) {
+      return;
+    }
+    const { meta, replicator } = this.#deps.service();
+    const mayReport = meta.isCurrent && meta.state?.servers.has(replicator.peer) === true;
+    let reports = 0;
+    this.#hasUnassigned = false;
+    for (const replica of [...this.#registry.all.values()]) {
+      const { id, location } = replica;
+      if (
+        this.#registry.get(id) === null ||
+        !isIdle(replica.state) ||
+        meta.state?.erasing.has(id)
+      ) {
+        continue;
+      }
+      const placed = meta.state?.find(location.account, location.stream);
+      const isAssigned =
+        placed !== undefined && [...placed.replicas, ...placed.leaving].includes(id);
+      // A stream enforces its limits when it starts, so it gets the assigned configuration first.
+      const { description, local } = replica.state;
+      const isWanted = isAssigned
+        ? description === placed.stream.description || local.stream === null
+        : placed === undefined;
+      const state = this.#startIfWanted(replica, replica.state, isWanted);
+      this.#hasUnassigned ||= !isAssigned || state.kind === "recovered";
+      if (isAssigned || !mayReport) {
+        continue;
+      }
+      if (placed !== undefined) {
+        this.#resolveClash(replica, state, placed);
+      } else if (reports++ < maxReportsPerPass) {
+        this.#report(replica, state);
+      }
+    }
+  }
+
+  #startIfWanted(
+    replica: Replica,
+    state: Standalone | Recovered,
+    isWanted: boolean,
+  ): Standalone | Recovered {
+    const waited = this.#deps.storage.clock.monotonicMillis() - this.#startMillis;
+    const mayStart = (): boolean =>
+      this.#deps.service().meta.isCurrent
+        ? isWanted
+        : waited > confirmationWaitMillis && !this.#mayBeOutdated(replica.id, state.local);
+    if (state.kind === "standalone" || !mayStart()) {
+      return state;
+    }
+    const started: Standalone = { ...state, kind: "standalone" };
+    state.local.start();
+    this.#registry.settle(replica, started);
+    return started;
+  }
+
+  /** Whether the meta log ends with another configuration than the stored one, whose limits might then remove too much. */
+  #mayBeOutdated(id: ReplicaId, { access }: AccountStream): boolean {
+    this.#logged ??= new Map(
+      (this.#deps.service().meta.history()?.streams ?? []).flatMap(({ stream, replicas }) =>
+        replicas.map((replica) => [replica, stream] as const),
+      ),
+    );
+    const logged = this.#logged.get(id);
+    const config = logged && descriptionOf(logged)?.config;
+    return config !== undefined && !sameStreamConfig(config, access.config);
+  }
+
+  #report(replica: Replica, state: Standalone | Recovered): void {
+    const { id } = replica;
+    const { account, name, config, createdNanos } = state.local.access;
+    const isInMemory = config.storage === "memory";
+    const description = encodeStreamDescription({ config, createdNanos });
+    if (!isInMemory && this.#deps.markers.locationOf(id) === null) {
+      this.#writeMarker(replica, state, id);
+    } else if (decodeStreamDescription(description).ok) {
+      const group = `S-R1${isInMemory ? "M" : "F"}-${id.slice(-groupSuffixLength)}`;
+      const maxBytes = Math.max(config.maxBytes, 0);
+      const stream = {
+        group,
+        account,
+        name,
+        initialMembers: [id],
+        isInMemory,
+        maxBytes,
+        description,
+      };
+      this.#deps.service().meta.report({ kind: "brought", stream });
+    }
+  }
+
+  /** Records in the stream's directory that it is this replica. */
+  #writeMarker(replica: Replica, state: Standalone | Recovered, id: ReplicaId): void {
+    this.#registry.update(replica, state, (done) =>
+      this.#deps.markers.write(replica.location, { id, isShared: false }, (failure) => {
+        if (failure !== null) {
+          // The next periodic pass tries again.
+          replica.state = replica.state.kind === "updating" ? state : replica.state;
+          return;
+        }
+        this.#registry.rename(replica, id);
+        this.#hasUnassigned = true;
+        done();
+      }),
+    );
+  }
+
+  /** The cluster has a stream of this name. It is the same stream if this server has only lost its replica id. */
+  #resolveClash(
+    replica: Replica,
+    state: Standalone | Recovered,
+    { stream, replicas }: PlacedStream,
+  ): void {
+    const { replicator } = this.#deps.service();
+    const isSame = descriptionOf(stream)?.createdNanos === state.local.access.createdNanos;
+    const [first = replica.id] = replicas;
+    if (isSame && replicas.length === 1 && peerOf(first) === replicator.peer) {
+      this.#writeMarker(replica, state, first);
+    } else if (
+      (!isSame || replicator.isActive(peerOf(first))) &&
+      ++replica.nameClashes >= maxNameClashes
+    ) {
+      void this.#setAside(replica, state.local);
+    }
+  }
+
+  /** Stops serving the stream, and keeps its files where a standalone server can open them. */
+  async #setAside(replica: Replica, local: AccountStream): Promise<void> {
+    const { accountDeps, markers } = this.#deps;
+    const { log, stores } = accountDeps;
+    const { id, account, location } = replica;
+    const directory = `${this.#deps.directory}/aside/${id}`;
+    replica.state = { kind: "erasing" };
+    await account.host.close(local, "shutdown");
+    let reason = "the cluster has a different stream with the same name";
+    if (local.access.config.storage === "memory") {
+      reason += ", and the local stream was in memory";
+    } else {
+      const failure = await new Promise<string | null>((done) =>
+        stores.setAside(location, `${directory}/jetstream`, done),
+      );
+      if (failure === null) {
+        markers.forget(location);
+      }
+      reason +=
+        failure === null
+          ? `; the local data was moved to ${directory}, which a standalone server can open with --store_dir`
+          : `; its files could not be moved: ${failure}`;
+    }
+    log.error(
+      `JetStream stream '${location.account} > ${location.stream}' is not served: ${reason}`,
+    );
+    this.failures.push({ ...location, consumer: "", reason, isOfName: true });
+    this.#registry.settle(replica, null);
+  }
+}

@@ -1,0 +1,595 @@
+// Implements the stream catalog of a cluster, which is kept in the meta group's log. The meta leader validates a change against
+// the applied state and its own proposals in flight, proposes it, and after the commit asks the stream's leader for the info to
+// reply with. Changes to one stream run serially.
+
+import { readableText } from "../../base/byte-text.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import { type Result, refused } from "../../base/result.ts";
+import { goJson, omitEmpty } from "../../formats/go-json.ts";
+import type { Timers } from "../../ports/timers.ts";
+import { errorJson } from "../api/api-call.ts";
+import {
+  type AccountUsage,
+  type ApiAccount,
+  type ApiContext,
+  type ApiStream,
+  type ChangeResult,
+  type OnChange,
+  resultOf,
+  type StreamAlternate,
+  type StreamCatalog,
+  type StreamChange,
+  type StreamPage,
+  type StreamRestore,
+} from "../api/api-context.ts";
+import type { ClusterAdmin } from "../api/cluster-admin.ts";
+import type { ClusterStatus } from "../api/cluster-status.ts";
+import { errorIn, objectIn, requestInfo } from "../api/internal-request.ts";
+import type {
+  CatalogOperation,
+  DispatchResult,
+  Execution,
+  RequestDispatch,
+  RoutedRequest,
+} from "../api/request-dispatch.ts";
+import { streamInfoJson } from "../api/stream-info.ts";
+import { type ApiError, apiErrors } from "../api-error.ts";
+import { withoutReplyKeys } from "../asset-level.ts";
+import type { AccountAssets } from "../assets/account-assets.ts";
+import {
+  changesConsumerLimits,
+  consumerLimitError,
+  missingStreamError,
+  sameStreamConfig,
+  type ValidationScope,
+  validateCreate,
+  validateUpdate,
+} from "../assets/account-checks.ts";
+import type { ConfigIndex } from "../assets/config-index.ts";
+import { KeyedQueue } from "../assets/keyed-queue.ts";
+import type { MetaGroup } from "../meta-group/meta-group.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
+import type { ClusterAdvisories } from "./cluster-advisories.ts";
+import type { ClusterRestores } from "./cluster-restores.ts";
+import { alternatesOf, type DecodedStream, decodedStream } from "./cluster-streams.ts";
+import type { ClusterUsage } from "./cluster-usage.ts";
+import type { LocalReplicas } from "./hosting/local-replicas.ts";
+import { namesWithSubject } from "./local-catalog.ts";
+import type { RequestRouting } from "./request-routing.ts";
+import type { StreamPlacement } from "./stream-placement.ts";
+
+/** A change that waits for a stream without a quorum holds up the next change to that stream for this long. */
+const maxHoldMillis = 2000;
+/** How long a create waits for servers that are connected and about to join the meta group. */
+const gatherMillis = 4000;
+const gatherRetryMillis = 50;
+/** How long consumers cannot be created while an update with new consumer limits is on its way. */
+const consumerHoldMillis = 1000;
+
+export interface MetaCatalogDeps {
+  readonly context: () => ApiContext;
+  readonly account: (name: string) => AccountAssets | null;
+  readonly timers: Timers;
+  readonly meta: MetaGroup;
+  /** Keyed by account and stream name, separated by a space. */
+  readonly streams: () => ReadonlyMap<string, DecodedStream>;
+  readonly streamsOf: (account: string) => ConfigIndex;
+  readonly local: LocalReplicas;
+  readonly placement: StreamPlacement;
+  readonly restores: ClusterRestores;
+  readonly admin: ClusterAdmin;
+  readonly view: ClusterStatus;
+  readonly usage: ClusterUsage;
+  readonly advisories: ClusterAdvisories;
+  readonly routing: RequestRouting;
+  readonly dispatch: RequestDispatch;
+  /** Whether some connected servers have not joined the meta group yet. */
+  readonly isGathering: () => boolean;
+}
+
+type Form = "create" | "update";
+
+/** How long a wait lasts on a server that is not the meta leader. */
+const followerWaitMillis = 4000;
+/** A follower that hangs delays a reply by at most `appliedCheckMillis * maxAppliedChecks`. */
+const appliedCheckMillis = 2;
+const maxAppliedChecks = 250;
+
+/** "discarded": another leader's entry took its place in the log, so it will never be applied. */
+type ProposalOutcome = "committed" | "discarded" | "unknown";
+
+interface Wait {
+  readonly isMet: () => boolean;
+  readonly end: (isMet: boolean) => void;
+}
+
+export class MetaCatalog implements StreamCatalog {
+  readonly allowsReplicas = true;
+  readonly #deps: MetaCatalogDeps;
+  readonly #queue: KeyedQueue = new KeyedQueue();
+  readonly #waits: MetaWaits;
+  /** Streams led here whose consumers were checked against new limits, with the configuration that they had then. */
+  readonly #checked: WeakMap<ApiStream, { config: StreamConfig; untilMillis: number }> =
+    new WeakMap();
+
+  constructor(deps: MetaCatalogDeps) {
+    this.#deps = deps;
+    this.#waits = new MetaWaits(deps.meta, deps.timers);
+  }
+
+  get admin(): ClusterAdmin {
+    return this.#deps.admin;
+  }
+
+  /** The meta group applied entries, or changed its leader. */
+  metaChanged(): void {
+    this.#waits.check();
+  }
+
+  // --- changes, on the meta leader
+
+  create(change: StreamChange, onDone: OnChange<string>): void {
+    if (change.isObserved) {
+      this.#observe(change, "create", onDone);
+    } else {
+      const { account, config } = change;
+      this.#inOrder(account.name, config.name, onDone, (done) => this.#create(change, 0, done));
+    }
+  }
+
+  #create(change: StreamChange, waitedMillis: number, onDone: OnChange<string>): void {
+    const { placement, restores, isGathering, timers } = this.#deps;
+    const { name: account } = change.account;
+    const checked = this.#validate(change, null, null);
+    if (!this.#mayPropose) {
+      onDone({ kind: "retry" });
+    } else if (!checked.ok || restores.isRestoring(account, change.config.name)) {
+      onDone(resultOf(checked.ok ? apiErrors.streamNameExist : checked.refusal, ""));
+    } else if (this.#find(account, change.config.name) !== null) {
+      this.#confirm(account, change.config.name, "create", onDone);
+    } else {
+      const mayWait = isGathering() && waitedMillis < gatherMillis;
+      const error = placement.place(account, checked.value, change.near, mayWait);
+      if (error !== null && mayWait) {
+        const again = (): void => this.#create(change, waitedMillis + gatherRetryMillis, onDone);
+        timers.after(gatherRetryMillis, again);
+      } else {
+        this.#afterCommit(error, onDone, () =>
+          this.#confirm(account, change.config.name, "create", onDone),
+        );
+      }
+    }
+  }
+
+  update(change: StreamChange, onDone: OnChange<string>): void {
+    if (change.isObserved) {
+      this.#observe(change, "update", onDone);
+      return;
+    }
+    const { account, config } = change;
+    this.#inOrder(account.name, config.name, onDone, (done) => {
+      const known = this.#find(account.name, config.name);
+      if (known === null || !changesConsumerLimits(known.config, config)) {
+        this.#update(change, null, done);
+        return;
+      }
+      const { inactiveThresholdNanos, maxAckPending } = config.consumerLimits;
+      const inactiveNanos = String(inactiveThresholdNanos);
+      const operation = { kind: "checkConsumers", inactiveNanos, maxAckPending } as const;
+      this.#askLeader(account.name, config.name, operation, (result) =>
+        this.#update(change, result.kind === "refused" ? result.error : null, done),
+      );
+    });
+  }
+
+  #update(change: StreamChange, consumerError: ApiError | null, onDone: OnChange<string>): void {
+    const { placement, routing } = this.#deps;
+    const [account, stream] = [change.account.name, change.config.name];
+    const known = this.#find(account, stream);
+    if (!this.#mayPropose) {
+      onDone({ kind: "retry" });
+    } else if (known === null) {
+      const scope = this.#scopeOf(account);
+      const error = scope && missingStreamError(scope, change.config, change.isPedantic);
+      onDone(resultOf(error ?? apiErrors.streamNotFound, ""));
+    } else if (routing.isOffline(known.placed)) {
+      onDone(resultOf(apiErrors.streamOffline, ""));
+    } else {
+      const checked = this.#validate(change, known, consumerError);
+      const error = checked.ok ? placement.change(known, checked.value) : checked.refusal;
+      this.#afterCommit(error, onDone, () => this.#confirm(account, stream, "update", onDone));
+    }
+  }
+
+  delete(account: string, stream: string, onDone: OnChange<null>): void {
+    const { meta, local } = this.#deps;
+    this.#inOrder(account, stream, onDone, (done) => {
+      const placed = meta.state?.find(account, stream);
+      const succeed = (): void => done(resultOf(null, null));
+      if (placed === undefined && local.eraseUnassigned(account, stream, succeed)) {
+        return;
+      }
+      if (!this.#mayPropose) {
+        done({ kind: "retry" });
+      } else if (placed === undefined) {
+        done(resultOf(apiErrors.streamNotFound, null));
+      } else {
+        const isProposed = meta.propose({ kind: "streamGone", group: placed.stream.group });
+        this.#afterCommit(isProposed ? null : apiErrors.clusterNotAvail, done, () =>
+          // No server should still take messages for a stream whose deletion was confirmed.
+          this.#waits.whenAppliedEverywhere(() => {
+            this.#deps.account(account)?.advisories.stream(stream, "delete");
+            succeed();
+          }),
+        );
+      }
+    });
+  }
+
+  restore(change: StreamChange, onReady: OnChange<StreamRestore>): void {
+    const { restores, local } = this.#deps;
+    const [account, stream] = [change.account.name, change.config.name];
+    this.#inOrder(account, stream, onReady, (done) => {
+      const exists = (this.#find(account, stream) ?? local.unreplicated(account, stream)) !== null;
+      const checked =
+        exists || restores.isRestoring(account, stream)
+          ? refused(apiErrors.streamNameExistRestoreFailed)
+          : this.#validate(change, null, null);
+      if (checked.ok) {
+        restores.begin(account, checked.value, change.near, done);
+      } else {
+        done({ kind: "refused", error: checked.refusal });
+      }
+    });
+  }
+
+  get #mayPropose(): boolean {
+    const { isLeading, group } = this.#deps.meta;
+    return isLeading && group?.refusal === null;
+  }
+
+  #inOrder<T>(
+    account: string,
+    stream: string,
+    onDone: OnChange<T>,
+    change: (onDone: OnChange<T>) => void,
+  ): void {
+    const { placement, timers } = this.#deps;
+    this.#queue.run(`${account} ${stream}`, (leave) => {
+      const timer = timers.every(maxHoldMillis, () => {
+        if (!this.#waits.hasUncommitted && placement.proposed.length === 0) {
+          leave();
+        }
+      });
+      change((result) => {
+        timer[Symbol.dispose]();
+        onDone(result);
+        leave();
+      });
+    });
+  }
+
+  /** `error` is the result of proposing a change. */
+  #afterCommit<T>(error: ApiError | null, onDone: OnChange<T>, onCommitted: () => void): void {
+    if (error !== null) {
+      onDone({ kind: "refused", error });
+      return;
+    }
+    this.#waits.whenDecided((outcome) => {
+      if (outcome === "committed") {
+        onCommitted();
+      } else if (outcome === "discarded") {
+        onDone({ kind: "retry" });
+      } else {
+        onDone({ kind: "refused", error: apiErrors.clusterNotAvail });
+      }
+    });
+  }
+
+  #validate(
+    { account: { name }, config, isPedantic }: StreamChange,
+    known: DecodedStream | null,
+    consumerError: ApiError | null,
+  ): Result<StreamConfig, ApiError> {
+    const scope = this.#scopeOf(name);
+    if (scope === null) {
+      return refused(apiErrors.notEnabledForAccount);
+    }
+    return known === null
+      ? validateCreate(scope, config, isPedantic)
+      : validateUpdate(scope, known.config, config, isPedantic, consumerError);
+  }
+
+  /** The account's streams, including those that are proposed or being restored. Null if it has no JetStream. */
+  #scopeOf(name: string): ValidationScope | null {
+    const { account, placement, restores, streamsOf } = this.#deps;
+    const assets = account(name);
+    if (assets === null) {
+      return null;
+    }
+    const proposed = placement.proposed.filter(({ stream }) => stream.account === name);
+    const pending = [...proposed.map((one) => one.config), ...restores.configs(name)];
+    const applied = streamsOf(name);
+    return {
+      ...assets.validationScope,
+      isClustered: true,
+      configOf: (stream) =>
+        pending.find((one) => one.name === stream) ?? applied.configs.get(stream) ?? null,
+      existing: applied,
+      pending,
+    };
+  }
+
+  /** A meta leader of the previous release leaves the reply to a successful change to the stream's leader. */
+  #observe(change: StreamChange, form: Form, onDone: OnChange<string>): void {
+    const [account, stream] = [change.account.name, change.config.name];
+    const isApplied = (): boolean => {
+      const known = this.#find(account, stream);
+      const checked = known && this.#validate(change, form === "update" ? known : null, null);
+      return (
+        known !== null && checked?.ok === true && sameStreamConfig(checked.value, known.config)
+      );
+    };
+    this.#waits.when(isApplied, (isMet) =>
+      isMet ? this.#confirm(account, stream, form, onDone) : onDone({ kind: "none" }),
+    );
+  }
+
+  #confirm(account: string, stream: string, form: Form, onDone: OnChange<string>): void {
+    const index = this.#waits.appliedIndex;
+    this.#askLeader(account, stream, { kind: "confirm", form, index }, onDone);
+  }
+
+  #askLeader(
+    account: string,
+    stream: string,
+    operation: CatalogOperation,
+    onDone: OnChange<string>,
+  ): void {
+    const request = { scope: "stream", account, stream, isReadOnly: true, operation } as const;
+    this.#deps.dispatch.send(request, (result) => onDone(changeResultOf(result)));
+  }
+
+  // --- on the stream's leader
+
+  execute(
+    { account, stream, operation }: RoutedRequest<CatalogOperation>,
+    execution: Execution,
+  ): void {
+    const reply = (body: object): void =>
+      execution.finish({ kind: "reply", json: goJson(body), headers: [] });
+    const finish = (error: ApiError | null): void =>
+      reply(error === null ? {} : { error: errorJson(error) });
+    const known = this.#find(account, stream);
+    const local = known && this.#deps.local.configured(known);
+    if (known === null) {
+      // It was deleted under a later meta leader, so its info is no longer available.
+      finish(apiErrors.clusterNotAvail);
+    } else if (local === null) {
+      execution.finish({ kind: "retry" });
+    } else if (local.offlineReason !== "") {
+      finish(apiErrors.streamOfflineReason(local.offlineReason));
+    } else if (operation.kind === "checkConsumers") {
+      const { inactiveNanos, maxAckPending } = operation;
+      const limits = { inactiveThresholdNanos: BigInt(inactiveNanos), maxAckPending };
+      const error = consumerLimitError(local.consumerSet.all, limits);
+      if (error === null) {
+        const untilMillis = this.#deps.context().clock.monotonicMillis() + consumerHoldMillis;
+        this.#checked.set(local, { config: local.access.config, untilMillis });
+      }
+      finish(error);
+    } else {
+      local.whenConfigured((error) => {
+        if (!execution.isCurrent()) {
+          execution.finish({ kind: "retry" });
+        } else if (error === null) {
+          reply(streamInfoJson(this.#deps.context(), local, { form: operation.form }));
+        } else {
+          finish(error);
+        }
+      });
+    }
+  }
+
+  awaitsConsumerLimits(stream: ApiStream): boolean {
+    const checked = this.#checked.get(stream);
+    return (
+      checked?.config === stream.access.config &&
+      this.#deps.context().clock.monotonicMillis() < checked.untilMillis
+    );
+  }
+
+  // --- reads
+
+  find(account: ApiAccount, stream: string): ApiStream | null {
+    // A stream that was deleted stays among the account's streams until its files are erased.
+    const known =
+      this.#find(account.name, stream) ?? this.#deps.local.unreplicated(account.name, stream);
+    return known && account.stream(stream);
+  }
+
+  configs(name: string): readonly StreamConfig[] {
+    const { meta, account, streamsOf } = this.#deps;
+    if (meta.group === null) {
+      return [...(account(name)?.streams() ?? [])].map(({ access }) => access.config);
+    }
+    return [...streamsOf(name).configs.values()];
+  }
+
+  names(account: ApiAccount, subject: string): Gradual<readonly string[]> {
+    return namesWithSubject(this.configs(account.name), subject);
+  }
+
+  list(
+    { name: account }: ApiAccount,
+    all: readonly string[],
+    limit: number,
+    onPage: (page: StreamPage) => void,
+  ): void {
+    const names = all.slice(0, limit);
+    const infos: (object | null)[] = names.map(() => null);
+    let waiting = 1;
+    const received = (): void => {
+      if (--waiting === 0) {
+        const missing = names.filter((_, at) => infos[at] === null).map(readableText);
+        onPage({ streams: infos.filter((info) => info !== null), missing, offline: {} });
+      }
+    };
+    for (const [at, name] of names.entries()) {
+      const known = this.#find(account, name);
+      if (known === null || !this.#deps.routing.isOffline(known.placed)) {
+        waiting++;
+        requestInfo(this.#deps.context(), account, `STREAM.INFO.${name}`, (info) => {
+          infos[at] = info && withoutServerMetadata(info);
+          received();
+        });
+      }
+    }
+    received();
+  }
+
+  usage(account: ApiAccount): AccountUsage {
+    const assets = this.#deps.account(account.name);
+    return assets === null
+      ? account.usage()
+      : this.#deps.usage.of(assets, this.configs(account.name));
+  }
+
+  consumersChanged({ access }: ApiStream, change: number, consumer: string): void {
+    const { account, name, config } = access;
+    this.#deps.usage.consumersChanged(account, config.replicas, change);
+    if (change > 0) {
+      this.#deps.advisories.consumerCreated(account, name, consumer);
+    }
+  }
+
+  clusterInfo(account: string, stream: string): object | undefined {
+    return this.#deps.view.clusterInfo(account, stream);
+  }
+
+  consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined {
+    return this.#deps.view.consumerClusterInfo(account, stream, replicas);
+  }
+
+  alternates(account: string, stream: string): readonly StreamAlternate[] {
+    const { meta, streams } = this.#deps;
+    return alternatesOf(meta.state, streams().values(), account, stream);
+  }
+
+  #find(account: string, stream: string): DecodedStream | null {
+    const placed = this.#deps.meta.state?.find(account, stream);
+    return placed === undefined ? null : decodedStream(placed);
+  }
+}
+
+function changeResultOf(result: DispatchResult): ChangeResult<string> {
+  if (result.kind === "legacy" || result.kind === "none") {
+    return { kind: "none" };
+  }
+  if (result.kind !== "reply") {
+    const isOffline = result.kind === "offline";
+    return resultOf(isOffline ? apiErrors.streamOffline : apiErrors.clusterNotAvail, "");
+  }
+  return resultOf(errorIn(objectIn(result.json)), result.json);
+}
+
+/** A list omits the metadata that an info adds about the server. */
+function withoutServerMetadata(info: Readonly<Record<string, unknown>>): object {
+  const config = info["config"] as { readonly metadata?: Readonly<Record<string, string>> };
+  return {
+    ...info,
+    config: { ...config, metadata: omitEmpty(withoutReplyKeys(config.metadata ?? {})) },
+  };
+}
+
+/**
+ * Waits for things to happen in the meta group: for a proposal to be committed or discarded, and for the applied state to meet a
+ * condition. Every wait ends.
+ */
+class MetaWaits {
+  readonly #meta: MetaGroup;
+  readonly #timers: Timers;
+  readonly #waits: Set<Wait> = new Set();
+  #uncommitted = 0;
+
+  constructor(meta: MetaGroup, timers: Timers) {
+    this.#meta = meta;
+    this.#timers = timers;
+  }
+
+  get appliedIndex(): number {
+    return this.#meta.group?.applied ?? 0;
+  }
+
+  get hasUncommitted(): boolean {
+    return this.#uncommitted > 0;
+  }
+
+  /** Call after the meta group applied entries. */
+  check(): void {
+    for (const wait of [...this.#waits]) {
+      if (this.#waits.has(wait) && wait.isMet()) {
+        wait.end(true);
+      }
+    }
+  }
+
+  /** `onDone` gets false after a timeout, which does not expire while `mayExtend` holds. */
+  when(
+    isMet: () => boolean,
+    onDone: (isMet: boolean) => void,
+    mayExtend = (): boolean => false,
+  ): void {
+    if (isMet()) {
+      onDone(true);
+      return;
+    }
+    const timer = this.#timers.every(followerWaitMillis, () => mayExtend() || wait.end(isMet()));
+    const end = (result: boolean): void => {
+      this.#waits.delete(wait);
+      timer[Symbol.dispose]();
+      onDone(result);
+    };
+    const wait: Wait = { isMet, end };
+    this.#waits.add(wait);
+  }
+
+  /** Waits for the entry that this server proposed last. */
+  whenDecided(onDone: (outcome: ProposalOutcome) => void): void {
+    const { group } = this.#meta;
+    if (group === null) {
+      onDone("unknown");
+      return;
+    }
+    const { term } = group;
+    const index = group.log.lastIndex;
+    // Once an entry of a later term is applied, no entry of this term can follow it.
+    const isDecided = (): boolean =>
+      group.applied >= index || group.log.termAt(group.applied) > term;
+    this.#uncommitted++;
+    const decided = (isMet: boolean): void => {
+      this.#uncommitted--;
+      const found = group.applied >= index ? group.log.termAt(index) : term + 1;
+      if (!isMet || (found < 0 && group.term !== term)) {
+        onDone("unknown");
+      } else {
+        onDone(found === term || found < 0 ? "committed" : "discarded");
+      }
+    };
+    this.when(isDecided, decided, () => group.isLeading && group.term === term);
+  }
+
+  /** Waits, briefly, until every live server has applied what this one has. */
+  whenAppliedEverywhere(onDone: () => void): void {
+    const index = this.appliedIndex;
+    const check = (checksLeft: number): void => {
+      const { group } = this.#meta;
+      if (checksLeft === 0 || group?.isLeading !== true || group.isAppliedByAll(index)) {
+        onDone();
+      } else {
+        this.#timers.after(appliedCheckMillis, () => check(checksLeft - 1));
+      }
+    };
+    check(maxAppliedChecks);
+  }
+}

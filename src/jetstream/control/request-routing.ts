@@ -1,0 +1,144 @@
+// Decides which server should execute a request, from what this server knows now: the stream's leader for requests about one
+// stream, and the meta leader for all others. The knowledge may be stale; the chosen server checks again and may decline.
+
+import { haltReason } from "../../base/input-guard.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import type { Replicator } from "../../replication/replicator.ts";
+import type { RoutedRequest } from "../api/request-dispatch.ts";
+import type { MetaGroup } from "../meta-group/meta-group.ts";
+import type { PlacedStream } from "../meta-group/meta-state.ts";
+
+/** After this many ticks without a leader, and without a quorum to elect one, requests fail without waiting. */
+const giveUpTicks = 40;
+
+export type Destination =
+  /** `epoch` identifies the leadership under which the request runs. */
+  | { readonly kind: "here"; readonly epoch: string }
+  /** The likeliest server is first. `isProbe`: there is no reason to believe that any of them leads. */
+  | { readonly kind: "peers"; readonly peers: readonly PeerId[]; readonly isProbe: boolean }
+  | { readonly kind: "wait" | "unavailable" | "offline" };
+
+export interface RequestRoutingDeps {
+  readonly meta: MetaGroup;
+  readonly replicator: Replicator;
+  /** The other JetStream servers that are connected now. */
+  readonly linked: () => readonly PeerId[];
+  /** Whether the stream runs here without a Raft group. */
+  readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
+  /** Whether the stream's replica here is being opened, promoted or demoted. */
+  readonly isInTransition: (account: string, stream: string) => boolean;
+  readonly holdsRequests?: () => boolean;
+}
+
+export class RequestRouting {
+  readonly #deps: RequestRoutingDeps;
+  /** The server that replied last, for streams that have no replica here. */
+  readonly #leaders: WeakMap<PlacedStream, PeerId> = new WeakMap();
+
+  constructor(deps: RequestRoutingDeps) {
+    this.#deps = deps;
+  }
+
+  /** `isLate`: the request has waited for a leader as long as it can. */
+  destinationOf(request: RoutedRequest, isLate: boolean): Destination {
+    const { meta, isLocalUnreplicated, linked } = this.#deps;
+    const { scope, account, stream, operation } = request;
+    const isOfStream = scope === "stream" || scope === "show";
+    if (operation.kind === "confirm" && (meta.group?.applied ?? 0) < operation.index) {
+      return { kind: "wait" };
+    }
+    if (this.#deps.holdsRequests?.() === true) {
+      return { kind: isLate ? "unavailable" : "wait" };
+    }
+    // A server that has not joined its cluster yet still serves the streams that it had when it was standalone.
+    if ((isOfStream || meta.group === null) && isLocalUnreplicated(account, stream)) {
+      return { kind: "here", epoch: "" };
+    }
+    const placed = isOfStream ? meta.state?.find(account, stream) : undefined;
+    if (placed !== undefined) {
+      const found = this.#forStream(placed, scope === "show", isLate);
+      // The group still has this server as its leader while the stream is closed for a demotion.
+      const isClosed = found.kind === "here" && this.#deps.isInTransition(account, stream);
+      return isClosed ? { kind: isLate ? "unavailable" : "wait" } : found;
+    }
+    const destination = this.#leaderOf(meta.group, isLate);
+    if (destination.kind !== "wait" || meta.isCurrent) {
+      return destination;
+    }
+    // This server is still joining. Others may know the leader, or have the stream from before the cluster was formed.
+    return {
+      kind: "peers",
+      peers: linked().filter((peer) => this.isReachable(peer)),
+      isProbe: true,
+    };
+  }
+
+  servedBy({ scope, account, stream }: RoutedRequest, peer: PeerId): void {
+    const placed = this.#deps.meta.state?.find(account, stream);
+    if (placed !== undefined && (scope === "stream" || scope === "show")) {
+      this.#leaders.set(placed, peer);
+    }
+  }
+
+  isReachable(peer: PeerId): boolean {
+    const { replicator, linked } = this.#deps;
+    return linked().includes(peer) && !replicator.silenceOf(peer).isSilent;
+  }
+
+  /** Whether every server with a replica of the stream is down. */
+  isOffline({ replicas, leaving }: PlacedStream): boolean {
+    return ![...replicas, ...leaving].some((id) => this.#isAlive(id));
+  }
+
+  #forStream(placed: PlacedStream, isShown: boolean, isLate: boolean): Destination {
+    const { meta, replicator } = this.#deps;
+    if (this.isOffline(placed)) {
+      // Only the meta leader can tell a stream that is down from a server that is cut off.
+      const destination = this.#leaderOf(meta.group, isLate);
+      return destination.kind === "here" ? { kind: "offline" } : destination;
+    }
+    const group = replicator.group(placed.stream.group);
+    const destination = group === undefined ? null : this.#leaderOf(group, isLate);
+    // A halted replica is offline, so it rejects the request with the reason.
+    if (destination?.kind === "unavailable" && (isShown || group?.error === haltReason)) {
+      return { kind: "here", epoch: "" };
+    }
+    // A replica that is halted, or has not been added to the group yet, does not learn who leads.
+    const isInformed = group?.error === null && group.members.voters.includes(group.id);
+    if (destination !== null && (destination.kind !== "wait" || isInformed)) {
+      return destination;
+    }
+    const last = this.#leaders.get(placed);
+    const holders = [...placed.replicas, ...placed.leaving].map(peerOf);
+    const peers = holders
+      .filter((peer) => this.isReachable(peer))
+      .sort((one, other) => Number(other === last) - Number(one === last));
+    return peers.length === 0 ? { kind: "wait" } : { kind: "peers", peers, isProbe: false };
+  }
+
+  #leaderOf(group: ReplicaGroup | null, isLate: boolean): Destination {
+    if (group?.isServed && group.leader === group.id) {
+      // What is proposed during a leadership transfer may be lost, so the request waits for the next leader.
+      const isTransferring = group.refusal === "transferring";
+      return isTransferring
+        ? { kind: "wait" }
+        : { kind: "here", epoch: `${group.name} ${group.term}` };
+    }
+    if (group?.isServed && this.isReachable(peerOf(group.leader))) {
+      return { kind: "peers", peers: [peerOf(group.leader)], isProbe: false };
+    }
+    const isHopeless =
+      group !== null && group.leaderlessTicks > giveUpTicks && !this.#hasQuorum(group);
+    return { kind: isHopeless || isLate ? "unavailable" : "wait" };
+  }
+
+  #hasQuorum({ members: { voters } }: ReplicaGroup): boolean {
+    return voters.filter((id) => this.#isAlive(id)).length * 2 > voters.length;
+  }
+
+  #isAlive(id: ReplicaId): boolean {
+    const { replicator } = this.#deps;
+    return peerOf(id) === replicator.peer || !replicator.silenceOf(peerOf(id)).isSilent;
+  }
+}

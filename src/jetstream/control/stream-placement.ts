@@ -1,0 +1,295 @@
+// Creates, updates and moves streams on the meta leader: it chooses the servers and proposes the assignments to the meta group.
+
+import { newToken } from "../../base/ids.ts";
+import { accepted, type Result, refused } from "../../base/result.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import type { Replicator } from "../../replication/replicator.ts";
+import type { LogDeps } from "../../storage/log/log-deps.ts";
+import { type ApiError, apiErrors } from "../api-error.ts";
+import type { MetaServer, MetaStream } from "../meta-group/meta-entry.ts";
+import type { MetaGroup } from "../meta-group/meta-group.ts";
+import type { MetaState, PlacedStream } from "../meta-group/meta-state.ts";
+import { choosePeers, hasTag } from "../meta-group/placement.ts";
+import { ServerLoads } from "../meta-group/server-loads.ts";
+import { resourcesExceeded } from "../resources.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
+import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
+import type { DecodedStream } from "./cluster-streams.ts";
+
+const idLength = 8;
+
+/** Placement rules for all streams, from the meta leader's configuration. */
+export interface PlacementRules {
+  /** No two replicas of a stream are on servers that share a tag with this prefix; "" disables the rule. */
+  readonly uniqueTag: string;
+  /** The most replicated streams that one server may have; 0 means no limit. */
+  readonly maxReplicatedStreams: number;
+}
+
+export interface StreamPlacementDeps {
+  readonly storage: LogDeps;
+  readonly meta: MetaGroup;
+  readonly replicator: Replicator;
+  readonly clusterName: () => string;
+  readonly rules: () => PlacementRules;
+}
+
+/** Constraints for reassigning the replicas of an existing stream. */
+export interface Relocation {
+  /** Servers that keep their replica. If there are too many, the first ones are kept. */
+  readonly staying: readonly PeerId[];
+  /** Servers that must not get a replica. */
+  readonly excluded: readonly PeerId[];
+  /** Tags required in addition to the configured ones, for this relocation only. */
+  readonly tags?: readonly string[];
+  /** The fewest replicas to accept if there are not enough servers. Defaults to the configured number. */
+  readonly min?: number;
+}
+
+/** Candidate clusters for a new stream whose placement names none, the nearest to the requester first. */
+export type NearClusters = readonly string[];
+
+/** A new or changed stream that this server has proposed as meta leader. */
+export interface ProposedStream {
+  readonly stream: MetaStream;
+  readonly config: StreamConfig;
+  readonly replicas: readonly ReplicaId[];
+  readonly index: number;
+  readonly term: number;
+}
+
+export class StreamPlacement {
+  readonly #deps: StreamPlacementDeps;
+  #proposed: ProposedStream[] = [];
+
+  constructor(deps: StreamPlacementDeps) {
+    this.#deps = deps;
+  }
+
+  /** The proposals that are not applied yet, the newest first. */
+  get proposed(): readonly ProposedStream[] {
+    const { group } = this.#deps.meta;
+    this.#proposed = this.#proposed.filter(
+      ({ index, term }) => term === group?.term && index > group.applied,
+    );
+    return this.#proposed;
+  }
+
+  #propose(
+    stream: MetaStream,
+    config: StreamConfig,
+    replicas: readonly ReplicaId[],
+  ): ApiError | null {
+    const { meta } = this.#deps;
+    if (meta.group === null || !meta.propose({ kind: "stream", stream })) {
+      return apiErrors.clusterNotAvail;
+    }
+    const { log, term } = meta.group;
+    this.#proposed.unshift({ stream, config, replicas, index: log.lastIndex, term });
+    return null;
+  }
+
+  /** Returns the cluster in which a stream with this configuration would be placed. */
+  clusterFor(config: StreamConfig, near: NearClusters): Result<string, ApiError> {
+    const chosen = this.#choose("", config, { staying: [], excluded: [] }, near);
+    return chosen.ok
+      ? accepted(this.#clusterOf({ replicas: chosen.value, leaving: [] }))
+      : refused(apiErrors.clusterNoPeers(chosen.refusal));
+  }
+
+  /**
+   * Proposes a new stream with a validated configuration. Null means that it will be created, unless this server loses the meta
+   * leadership. While servers are still joining (`isGathering`), only the nearest cluster is considered.
+   */
+  place(
+    account: string,
+    config: StreamConfig,
+    near: NearClusters,
+    isGathering: boolean,
+  ): ApiError | null {
+    const { storage } = this.#deps;
+    const [nearest] = near;
+    if (isGathering && nearest !== undefined && !this.#hasServers(nearest)) {
+      return apiErrors.clusterNotAvail;
+    }
+    const isInMemory = config.storage === "memory";
+    const kind = `R${config.replicas}${isInMemory ? "M" : "F"}`;
+    const group = `S-${kind}-${newToken(storage.random, idLength)}`;
+    const clusters = isGathering ? near.slice(0, 1) : near;
+    const initialMembers = this.#choose(group, config, { staying: [], excluded: [] }, clusters);
+    if (!initialMembers.ok) {
+      return apiErrors.clusterNoPeers(initialMembers.refusal);
+    }
+    const createdNanos = storage.clock.wallNanos();
+    const description = encodeStreamDescription({ config, createdNanos });
+    const maxBytes = Math.max(config.maxBytes, 0);
+    const stream = {
+      group,
+      account,
+      name: config.name,
+      initialMembers: initialMembers.value,
+      description,
+      isInMemory,
+      maxBytes,
+    };
+    return this.#propose(stream, config, initialMembers.value);
+  }
+
+  /** Like `place`, for updating an existing stream. A new replica count or placement adds or removes replicas. */
+  change(known: DecodedStream, config: StreamConfig): ApiError | null {
+    const staying = this.#fitting(known, config);
+    if (!this.#hasCapacity(known, config, staying.slice(0, config.replicas))) {
+      return resourcesExceeded(config.storage);
+    }
+    if (staying.length !== config.replicas || config.replicas !== known.config.replicas) {
+      const failure = this.relocate({ ...known, config }, { staying, excluded: [] });
+      if (failure !== null) {
+        return failure;
+      }
+    }
+    return this.describe(known, config);
+  }
+
+  /** Whether these servers can reserve the bytes by which `max_bytes` grows. */
+  #hasCapacity({ placed }: DecodedStream, config: StreamConfig, peers: readonly PeerId[]): boolean {
+    const { state } = this.#deps.meta;
+    const { isInMemory, maxBytes } = placed.stream;
+    const growth = config.maxBytes - maxBytes;
+    if (growth <= 0 || state === null) {
+      return true;
+    }
+    const loads = loadsIn(state, this.proposed);
+    return peers.every((peer) => {
+      const server = state.servers.get(peer);
+      return server === undefined || growth <= availableOn(server, loads, isInMemory);
+    });
+  }
+
+  /** Proposes a new configuration for the stream without moving its replicas. */
+  describe({ placed, createdNanos }: DecodedStream, config: StreamConfig): ApiError | null {
+    const description = encodeStreamDescription({ config, createdNanos });
+    const maxBytes = Math.max(config.maxBytes, 0);
+    const stream = { ...placed.stream, description, maxBytes };
+    return this.#propose(stream, config, placed.replicas);
+  }
+
+  /** Proposes a new set of replicas. Returns null if the proposal was made. */
+  relocate({ placed, config }: DecodedStream, request: Relocation): ApiError | null {
+    const { meta } = this.#deps;
+    const { group } = placed.stream;
+    const min = Math.max(request.min ?? config.replicas, 1);
+    let refusal = "";
+    for (let replicas = config.replicas; replicas >= min; replicas--) {
+      const chosen = this.#choose(group, { ...config, replicas }, request, [
+        this.#clusterOf(placed),
+      ]);
+      if (chosen.ok) {
+        const avoided = replicas < config.replicas ? request.excluded : [];
+        const entry = { kind: "replicas", group, replicas: chosen.value, avoided } as const;
+        return meta.propose(entry) ? null : apiErrors.clusterNotAvail;
+      }
+      refusal ||= chosen.refusal;
+    }
+    return apiErrors.clusterNoPeers(refusal);
+  }
+
+  /** The stream's current servers that satisfy the new placement: the leader first, then reachable servers, then the rest. */
+  #fitting({ placed }: DecodedStream, config: StreamConfig): readonly PeerId[] {
+    const { meta, replicator } = this.#deps;
+    const leader = replicator.group(placed.stream.group)?.leader;
+    const rank = (replica: ReplicaId): number =>
+      replica === leader ? 0 : replicator.silenceOf(peerOf(replica)).isSilent ? 2 : 1;
+    return placed.replicas
+      .toSorted((one, other) => rank(one) - rank(other))
+      .map(peerOf)
+      .filter((peer) => mayKeep(meta.state?.servers.get(peer), config));
+  }
+
+  #hasServers(cluster: string): boolean {
+    const servers = this.#deps.meta.state?.servers.values() ?? [];
+    return [...servers].some((server) => server.cluster === cluster);
+  }
+
+  /** Keeps only clusters with JetStream servers. The requester may be in a cluster without any, or on a leaf node. */
+  #clustersNear(near: NearClusters): NearClusters {
+    const known = near.filter((cluster) => this.#hasServers(cluster));
+    return known.length > 0 ? known : [this.#deps.clusterName()];
+  }
+
+  /** The cluster that holds the stream's assigned replicas, or else its leaving ones. */
+  #clusterOf({ replicas, leaving }: Pick<PlacedStream, "replicas" | "leaving">): string {
+    const { meta, clusterName } = this.#deps;
+    const [known] = [...replicas, ...leaving].flatMap(
+      (replica) => meta.state?.servers.get(peerOf(replica)) ?? [],
+    );
+    return known?.cluster ?? clusterName();
+  }
+
+  #choose(
+    group: string,
+    { replicas, maxBytes, placement, storage: kind }: StreamConfig,
+    { staying, excluded, tags = [] }: Relocation,
+    near: NearClusters,
+  ): Result<readonly ReplicaId[], string> {
+    const { meta, replicator, storage, rules } = this.#deps;
+    const { state } = meta;
+    if (state === null) {
+      return refused("no servers are known");
+    }
+    const loads = loadsIn(state, this.proposed);
+    const candidates = [...state.servers.values()].map((server) => {
+      const { peer, cluster, tags: ownTags } = server;
+      const { streams, replicated } = loads.of(peer);
+      const availableBytes = availableOn(server, loads, kind === "memory");
+      const isOnline = !replicator.silenceOf(peer).isSilent;
+      return { peer, cluster, tags: ownTags, isOnline, availableBytes, streams, replicated };
+    });
+    const chosen = choosePeers(
+      candidates,
+      {
+        replicas,
+        staying,
+        ...rules(),
+        excluded: [...excluded, ...state.leaving],
+        clusters: placement?.cluster ? [placement.cluster] : this.#clustersNear(near),
+        tags: [...(placement?.tags ?? []), ...tags],
+        maxBytes: Math.max(maxBytes, 0),
+      },
+      storage.random,
+    );
+    return chosen.ok ? accepted(state.replicasAt(group, chosen.value, storage.random)) : chosen;
+  }
+}
+
+/** The load of each server once the proposals, which are listed newest first, are applied. */
+function loadsIn(state: MetaState, proposed: readonly ProposedStream[]): ServerLoads {
+  const loads = new ServerLoads(state.loads);
+  for (const [group, newest] of new Map(
+    proposed.toReversed().map((one) => [one.stream.group, one]),
+  )) {
+    loads.replace(state.streams.get(group), newest);
+  }
+  return loads;
+}
+
+/** The bytes of one storage type that streams have not reserved on the server. */
+function availableOn(server: MetaServer, loads: ServerLoads, isInMemory: boolean): number {
+  const { reservedMemoryBytes, reservedFileBytes } = loads.of(server.peer);
+  return isInMemory
+    ? server.memoryBytes - reservedMemoryBytes
+    : server.fileBytes - reservedFileBytes;
+}
+
+/** Whether the server satisfies the stream's placement. An unknown server is down, and keeps its replica. */
+function mayKeep(server: MetaServer | undefined, { placement }: StreamConfig): boolean {
+  if (server === undefined || placement === null) {
+    return true;
+  }
+  const isThere = placement.cluster === "" || placement.cluster === server.cluster;
+  return (
+    isThere &&
+    placement.tags.every((tag) =>
+      tag.startsWith("!") ? !hasTag(server.tags, tag.slice(1)) : hasTag(server.tags, tag),
+    )
+  );
+}

@@ -1,0 +1,267 @@
+// Reads a whole nats-server store and checks it. Given a target, it also copies each stream there. `import --check` and the import
+// itself both use it, so they find the same problems.
+
+import { readableText } from "../../base/byte-text.ts";
+import { ServerError } from "../../base/server-error.ts";
+import { headerValue } from "../../protocol/headers.ts";
+import type { BlockRecord } from "../backup/message-block.ts";
+import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
+import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
+import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
+import { maxHeaderBytes } from "../stream/publish/rules/headers.ts";
+import type { Report } from "./import-problem.ts";
+import type { HeldConsumer, HeldStream } from "./inventory.ts";
+import type { NatsCluster } from "./nats-cluster.ts";
+import {
+  type NatsConsumer,
+  type NatsStore,
+  type NatsStream,
+  type NatsStreamName,
+  type OnProblem,
+  reportOn,
+  streamLabel,
+} from "./nats-store.ts";
+import { forEachConcurrently, StreamWriter, type StreamWriterDeps } from "./stream-writer.ts";
+
+/** Streams are copied concurrently, because a small one spends most of its time waiting for syncs. */
+const maxConcurrentStreams = 4;
+/** A record of this server is about this much longer than one of nats-server. */
+const extraRecordBytes = 24;
+/** The bytes of a nats-server record before its subject and after its body. */
+const recordFrameBytes = 30;
+/** The file system's blocks for the directories and small files of a stream or consumer. */
+const assetBytes = 24 * 1024;
+
+export interface StoreReadingDeps {
+  readonly store: NatsStore;
+  /** Null for the store of a standalone server. */
+  readonly cluster: NatsCluster | null;
+  readonly wallMillis: () => number;
+  readonly nextTurn: () => Promise<void>;
+  /** Returns null to read the next stream without copying it. */
+  readonly target: () => StreamWriterDeps | null;
+  readonly onProblem: OnProblem;
+  /** Called with each further amount of `StoreSurvey.fileBytes` that has been read. */
+  readonly onProgress: (bytes: number) => void;
+  readonly onStream: (stream: StreamSummary) => void;
+}
+
+export interface StoreSurvey {
+  readonly streams: readonly NatsStreamName[];
+  /** The size of all message blocks. */
+  readonly fileBytes: number;
+  /** An estimate of the disk space that the imported store takes. */
+  readonly neededBytes: number;
+}
+
+export interface StreamSummary extends NatsStreamName {
+  readonly messages: number;
+  /** As the stream's state reports them. */
+  readonly bytes: number;
+  readonly firstSequence: number;
+  readonly lastSequence: number;
+  readonly consumers: number;
+  readonly replicas: number;
+}
+
+/** Finds the sizes without reading the messages. Problems of single streams are left to `readStreams`. Throws DiskError. */
+export async function survey({
+  store,
+  nextTurn,
+  onProblem,
+}: StoreReadingDeps): Promise<StoreSurvey> {
+  const streams = store.list(onProblem);
+  let fileBytes = 0;
+  let neededBytes = 0;
+  for (const name of streams) {
+    const stream = store.open(name, () => undefined);
+    fileBytes += stream?.messages.fileBytes ?? 0;
+    neededBytes += stream === null ? 0 : spaceFor(stream);
+    await nextTurn();
+  }
+  return { streams, fileBytes, neededBytes: Math.ceil(neededBytes) };
+}
+
+/** Compressed streams grow more, because this server compresses smaller blocks. */
+function spaceFor({ messages: { index, fileBytes }, consumers, description }: NatsStream): number {
+  const isCompressed = description.config.compression !== "none";
+  const byFiles = fileBytes * (isCompressed ? 2 : 1.5);
+  const byIndex = index === null ? byFiles : index.bytes + index.messages * extraRecordBytes;
+  return (
+    (isCompressed ? Math.min(byFiles, byIndex) : byIndex) + (1 + consumers.length) * assetBytes
+  );
+}
+
+/** Returns what the other servers of a cluster need to know about these streams. Throws ServerError if the target fails. */
+export async function readStreams(
+  deps: StoreReadingDeps,
+  names: readonly NatsStreamName[],
+): Promise<readonly HeldStream[]> {
+  const held: HeldStream[] = [];
+  await forEachConcurrently(names, maxConcurrentStreams, async (name) => {
+    let isDamaged = false;
+    const onProblem: OnProblem = (problem) => {
+      isDamaged ||= problem.severity === "error" && problem.subject === streamLabel(name);
+      deps.onProblem(problem);
+    };
+    const stream = deps.store.open(name, onProblem);
+    if (stream === null) {
+      return;
+    }
+    const consumers = stream.consumers.map((one) => encodeConsumer(deps, stream, one));
+    const summary = await readStream(
+      deps,
+      stream,
+      consumers,
+      reportOn(streamLabel(name), onProblem),
+    ).catch((failure: unknown) => {
+      throw failure instanceof ServerError
+        ? new ServerError(failure.code, `${streamLabel(name)}: ${failure.message}`, failure)
+        : failure;
+    });
+    deps.onStream(summary);
+    if (deps.cluster !== null) {
+      const { account, lastSequence, messages } = summary;
+      const description = encodeStreamDescription(stream.description);
+      held.push({
+        account,
+        name: stream.description.config.name,
+        description,
+        lastSequence,
+        messages,
+        isDamaged,
+        consumers,
+      });
+    }
+  });
+  return held;
+}
+
+async function readStream(
+  deps: StoreReadingDeps,
+  stream: NatsStream,
+  consumers: readonly HeldConsumer[],
+  report: Report,
+): Promise<StreamSummary> {
+  const { account, name, description, messages, sourcePositions } = stream;
+  const target = deps.target();
+  // In a cluster, the server whose replica is chosen restores the replica count.
+  const unreplicated = { ...description, config: { ...description.config, replicas: 1 } };
+  const writer = target && (await StreamWriter.create(target, account, unreplicated));
+  const tally = new Tally(stream);
+  try {
+    const visit = (record: BlockRecord): unknown => tally.accepts(record) && writer?.add(record);
+    for (const bytes of messages.read(visit, report)) {
+      deps.onProgress(bytes);
+      await deps.nextTurn();
+      await writer?.endBlock();
+    }
+    writer?.endMessages(messages.lastSequence, messages.lastTimeNanos);
+    if (sourcePositions !== null) {
+      await writer?.writeSourcePositions(sourcePositions);
+    }
+    await writer?.writeConsumers(consumers);
+  } finally {
+    await writer?.close();
+  }
+  await writer?.verify();
+  tally.check(report);
+  deps.cluster?.checkLog(stream, report);
+  const { lastSequence } = messages;
+  return {
+    account,
+    name,
+    messages: tally.messages,
+    bytes: tally.bytes,
+    firstSequence: tally.firstSequence || lastSequence + 1,
+    lastSequence,
+    consumers: consumers.length,
+    replicas: description.config.replicas,
+  };
+}
+
+function encodeConsumer(
+  { cluster, wallMillis }: StoreReadingDeps,
+  stream: NatsStream,
+  { description, state }: NatsConsumer,
+): HeldConsumer {
+  return {
+    name: description.name,
+    description: encodeConsumerDescription(description),
+    snapshot: state && snapshotOfBackup(state, wallMillis()),
+    logIndex: cluster?.logIndexOf(stream, readableText(description.name)) ?? 0,
+    deliveries: state?.deliveredConsumer ?? 0,
+    deliveredSequence: state?.deliveredStream ?? 0,
+    pending: state?.pending.length ?? 0,
+  };
+}
+
+/** Counts a stream's messages, and compares the result with what nats-server recorded. */
+class Tally {
+  messages = 0;
+  bytes = 0;
+  firstSequence = 0;
+  readonly #stream: NatsStream;
+  #unstorable = 0;
+  #endsInBatch = false;
+
+  constructor(stream: NatsStream) {
+    this.#stream = stream;
+  }
+
+  accepts(record: BlockRecord): boolean {
+    const { sequence, subjectStart, subjectLength, headerStart, headerLength } = record;
+    if (sequence < this.#stream.description.config.firstSequence) {
+      return false;
+    }
+    if (subjectLength === 0 || headerLength > maxHeaderBytes) {
+      this.#unstorable++;
+      return false;
+    }
+    this.messages++;
+    this.bytes += recordFrameBytes + record.bodyStart + record.bodyLength - subjectStart;
+    this.firstSequence ||= sequence;
+    if (this.#stream.hasOpenBatches) {
+      const headers = record.bytes.subarray(headerStart, headerStart + headerLength);
+      this.#endsInBatch =
+        headerValue(headers, "Nats-Batch-Id") !== null &&
+        headerValue(headers, "Nats-Batch-Commit") === null;
+    }
+    return true;
+  }
+
+  check(report: Report): void {
+    const { index, indexProblem, missingBlocks } = this.#stream.messages;
+    const { maxAgeNanos, allowMessageTtl, retention } = this.#stream.description.config;
+    const remedy = "start nats-server once and stop it cleanly";
+    if (index !== null && index.messages !== this.messages) {
+      const severity = index.messages > this.messages ? "error" : "warning";
+      report(
+        severity,
+        `its index counts ${index.messages} messages, but its blocks hold ${this.messages}`,
+      );
+    }
+    if (
+      missingBlocks.length > 0 &&
+      maxAgeNanos === 0n &&
+      !allowMessageTtl &&
+      retention === "limits"
+    ) {
+      report("error", `its index lists blocks that are missing: ${missingBlocks.join(", ")}`);
+    } else if (indexProblem !== "") {
+      report(
+        "warning",
+        `${indexProblem}, so some removed messages may reappear, as they would when nats-server restarts`,
+      );
+    }
+    if (this.#unstorable > 0) {
+      report(
+        "error",
+        `${this.#unstorable} messages have no subject, or headers above ${maxHeaderBytes} bytes`,
+      );
+    }
+    if (this.#endsInBatch) {
+      report("error", `it ends inside an atomic batch: to complete the batch, ${remedy}`);
+    }
+  }
+}

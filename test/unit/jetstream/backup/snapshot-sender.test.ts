@@ -1,0 +1,48 @@
+import { describe, expect, test } from "bun:test";
+import { SnapshotSender } from "../../../../src/jetstream/backup/snapshot-sender.ts";
+import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
+import { StageAccountClient } from "../api/stage-account-client.ts";
+
+const deliverSubject = "_INBOX.backup";
+
+function sending(): {
+  accountClient: StageAccountClient;
+  time: SimulatedTime;
+  ends: (string | null)[];
+} {
+  const accountClient = new StageAccountClient();
+  const time = new SimulatedTime();
+  const ends: (string | null)[] = [];
+  new SnapshotSender({
+    accountClient,
+    timers: time,
+    writer: { take: () => new TextEncoder().encode("all of it") },
+    deliverSubject,
+    ackSubject: "$JS.SNAPSHOT.ACK.S.x",
+    chunkBytes: 1024,
+    windowBytes: 1024,
+    onEnd: (failure) => ends.push(failure),
+  }).start();
+  return { accountClient, time, ends };
+}
+
+describe("a backup waits for the requester to subscribe", () => {
+  test("and starts within milliseconds of the subscription", () => {
+    const { accountClient, time, ends } = sending();
+    time.advance(2);
+    expect(accountClient.published).toEqual([]);
+    accountClient.interest.add(deliverSubject);
+    time.advance(5);
+    expect(accountClient.published.map(({ body }) => body)).toEqual(["all of it", ""]);
+    expect(ends).toEqual([null]);
+  });
+
+  test("but not longer than two seconds", () => {
+    const { accountClient, time, ends } = sending();
+    time.advance(1900);
+    expect(ends).toEqual([]);
+    time.advance(200);
+    expect(ends).toEqual(["no interest"]);
+    expect(accountClient.published.map(({ subject }) => subject)).toEqual([deliverSubject]);
+  });
+});

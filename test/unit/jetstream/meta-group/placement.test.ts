@@ -1,0 +1,105 @@
+import { expect, test } from "bun:test";
+import {
+  type Candidate,
+  choosePeers,
+  type PlacementRequest,
+} from "../../../../src/jetstream/meta-group/placement.ts";
+import type { PeerId } from "../../../../src/replication/replica-id.ts";
+import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
+
+const server = (name: string, facts: Partial<Candidate> = {}): Candidate => ({
+  peer: name as PeerId,
+  cluster: "C",
+  tags: [],
+  isOnline: true,
+  availableBytes: 1000,
+  streams: 0,
+  replicated: 0,
+  ...facts,
+});
+
+const wish = (facts: Partial<PlacementRequest> = {}): PlacementRequest => ({
+  replicas: 3,
+  clusters: ["C"],
+  tags: [],
+  maxBytes: 0,
+  uniqueTag: "",
+  maxReplicatedStreams: 0,
+  staying: [],
+  excluded: [],
+  ...facts,
+});
+
+function chosen(
+  candidates: readonly Candidate[],
+  wanted: PlacementRequest,
+): readonly string[] | string {
+  const result = choosePeers(candidates, wanted, new SimulatedRandom(1));
+  return result.ok ? [...result.value].sort() : result.refusal;
+}
+
+test("the servers with the fewest replicated streams are chosen", () => {
+  const servers = [
+    server("a", { replicated: 3 }),
+    server("b"),
+    server("c", { replicated: 1 }),
+    server("d", { replicated: 2 }),
+  ];
+  expect(chosen(servers, wish())).toEqual(["b", "c", "d"]);
+});
+
+test("a single replica is placed on the server with the most free space", () => {
+  const servers = [server("a"), server("b", { availableBytes: 2000, replicated: 9 })];
+  expect(chosen(servers, wish({ replicas: 1 }))).toEqual(["b"]);
+});
+
+test("existing servers are kept, and the remaining replicas are placed on others", () => {
+  const servers = ["a", "b", "c"].map((name) => server(name));
+  const staying = ["c" as PeerId];
+  expect(chosen(servers, wish({ replicas: 2, staying, excluded: ["a" as PeerId] }))).toEqual([
+    "b",
+    "c",
+  ]);
+});
+
+test("required and excluded tags apply, and no two servers share a unique tag", () => {
+  const servers = [
+    server("a", { tags: ["ssd", "az:1"] }),
+    server("b", { tags: ["ssd", "az:1"] }),
+    server("c", { tags: ["ssd", "az:2"] }),
+    server("d", { tags: ["ssd", "old", "az:3"] }),
+  ];
+  const tags = ["SSD", "!Old"];
+  const two = chosen(servers, wish({ replicas: 2, tags, uniqueTag: "az:" }));
+  expect(two).toContain("c");
+  expect(two).not.toContain("d");
+  expect(chosen(servers, wish({ tags, uniqueTag: "az:" }))).toBe(
+    "no suitable peers for placement, server tag not unique, tags excluded ['Old']",
+  );
+});
+
+test("a placement error lists its reasons", () => {
+  const servers = [
+    server("a", { isOnline: false }),
+    server("b", { availableBytes: 5 }),
+    server("c", { tags: ["!jetstream"] }),
+    server("d", { cluster: "D" }),
+  ];
+  expect(chosen(servers, wish({ maxBytes: 10 }))).toBe(
+    "no suitable peers for placement, peer offline, exclude tag set, insufficient storage",
+  );
+  expect(chosen([], wish())).toBe(
+    "no suitable peers for placement, jetstream not enabled in cluster",
+  );
+});
+
+test("the next cluster is used if the nearest one has too few servers", () => {
+  const servers = ["a", "b", "c", "d"].map((peer) =>
+    server(peer, { cluster: peer < "c" ? "near" : "far" }),
+  );
+  expect(chosen(servers, wish({ replicas: 2, clusters: ["near", "far"] }))).toEqual(["a", "b"]);
+  expect(chosen(servers.slice(1), wish({ replicas: 2, clusters: ["near", "far"] }))).toEqual([
+    "c",
+    "d",
+  ]);
+});

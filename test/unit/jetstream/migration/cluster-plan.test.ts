@@ -1,0 +1,150 @@
+import { expect, test } from "bun:test";
+import {
+  consumerConfigKind,
+  encodeConsumerDescription,
+} from "../../../../src/jetstream/consumer/config/consumer-config-json.ts";
+import {
+  planCluster,
+  type ServerInventory,
+} from "../../../../src/jetstream/migration/cluster-plan.ts";
+import type {
+  Assignments,
+  HeldConsumer,
+  HeldStream,
+} from "../../../../src/jetstream/migration/inventory.ts";
+import {
+  encodeStreamDescription,
+  streamConfigKind,
+} from "../../../../src/jetstream/stream/config/stream-config-json.ts";
+
+const peers: readonly string[] = ["a", "b", "c"];
+const description = encodeStreamDescription({
+  config: { ...streamConfigKind.zero, name: "S" },
+  createdNanos: 1n,
+});
+const ofConsumer = encodeConsumerDescription({
+  name: "C",
+  config: { ...consumerConfigKind.zero, durable: "C" },
+  createdNanos: 1n,
+});
+
+function assigned(
+  index: number,
+  members = peers,
+  created = "1",
+  consumerCreated = created,
+): Assignments {
+  const consumers = [
+    { name: "C", description: ofConsumer, created: consumerCreated, peers: members },
+  ];
+  return {
+    index,
+    streams: [{ account: "A", name: "S", description, created, peers: members, consumers }],
+  };
+}
+
+function server(
+  peer: string,
+  held: Partial<HeldStream> | null,
+  assignments = assigned(1),
+): ServerInventory {
+  const stream = {
+    account: "A",
+    name: "S",
+    description,
+    lastSequence: 10,
+    messages: 10,
+    isDamaged: false,
+    consumers: [],
+  };
+  return {
+    peer,
+    serverName: peer,
+    peers,
+    assignments,
+    streams: held === null ? [] : [{ ...stream, ...held }],
+  };
+}
+
+function consumer(deliveries: number, pending: number, logIndex = 0): HeldConsumer {
+  return {
+    name: "C",
+    description: ofConsumer,
+    snapshot: Uint8Array.of(deliveries, pending),
+    logIndex,
+    deliveries,
+    deliveredSequence: deliveries,
+    pending,
+  };
+}
+
+function chosen(...servers: readonly ServerInventory[]): {
+  peer: string | undefined;
+  problems: string;
+} {
+  const problems: string[] = [];
+  const plan = planCluster(servers, ({ severity, text }) => problems.push(`${severity}: ${text}`));
+  expect(planCluster(servers.toReversed(), () => undefined)).toEqual(plan);
+  return { peer: plan[0]?.server?.peer, problems: problems.join() };
+}
+
+test("the replica with the highest sequence is chosen, with a warning", () => {
+  expect(chosen(server("a", {}), server("b", { lastSequence: 11, messages: 11 }))).toEqual({
+    peer: "b",
+    problems: expect.stringContaining("its replicas differ"),
+  });
+});
+
+test("at the same sequence, the intact replica that has applied most removals is chosen", () => {
+  const damaged = server("a", { messages: 1, isDamaged: true });
+  expect(chosen(damaged, server("b", {}), server("c", { messages: 5 })).peer).toBe("c");
+});
+
+test("a server that was no longer a member is ignored", () => {
+  const stale = server("a", { lastSequence: 99 });
+  expect(chosen(stale, server("b", {}, assigned(2, ["b", "c"])))).toEqual({
+    peer: "b",
+    problems: "",
+  });
+});
+
+test("a stream that was deleted while a server was down does not return", () => {
+  expect(chosen(server("a", {}), server("b", null, { index: 2, streams: [] }))).toEqual({
+    peer: undefined,
+    problems: expect.stringContaining("had deleted it"),
+  });
+});
+
+test("a stream without any files is an error", () => {
+  expect(chosen(server("a", null)).problems).toStartWith("error: no server has its files");
+});
+
+test("a consumer has its most advanced state, even from another server than the messages", () => {
+  const servers = [
+    server("a", { lastSequence: 11, consumers: [consumer(3, 0)] }),
+    server("b", { consumers: [consumer(4, 1)] }),
+    server("c", { consumers: [consumer(4, 2)] }),
+  ];
+  expect(planCluster(servers, () => undefined)[0]?.consumers[0]?.snapshot).toEqual(
+    Uint8Array.of(4, 1),
+  );
+});
+
+test("a stream that was deleted and created again while a server was down has its new messages", () => {
+  const stale = server("a", { lastSequence: 99 });
+  const recreated = assigned(3, peers, "2");
+  expect(chosen(stale, server("b", {}, recreated))).toEqual({ peer: "b", problems: "" });
+  // A repeated create request may also change the time, so an only replica is kept.
+  expect(chosen(stale, server("b", null, recreated)).peer).toBe("a");
+});
+
+test.each([
+  ["deleted and created again", consumer(1, 0, 2), assigned(3, peers, "1", "2")],
+  ["reset", consumer(1, 0, 21), assigned(1)],
+])("a consumer that was %s while a server was down has its new state", (_, state, assignments) => {
+  const servers = [
+    server("a", { consumers: [consumer(8, 0, 20)] }),
+    server("b", { consumers: [state] }, assignments),
+  ];
+  expect(planCluster(servers, () => undefined)[0]?.consumers[0]?.snapshot).toEqual(state.snapshot);
+});
