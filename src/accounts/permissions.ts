@@ -1,7 +1,11 @@
 // Compiles the publish and subscribe permissions of one identity. Subscriptions are checked here; for publishes it produces the
 // lists that the fast path enforces.
 
-import type { PermissionOptions, SubjectLists } from "../config/options/user-options.ts";
+import {
+  allPermissions,
+  type PermissionOptions,
+  type SubjectLists,
+} from "../config/options/user-options.ts";
 import { matches } from "../subjects/overlap.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { parseQueuePattern, SubscribeRules } from "../subjects/subscribe-rules.ts";
@@ -66,18 +70,12 @@ export class Permissions {
   }
 }
 
-const everything: PermissionOptions = {
-  publish: { allow: null, deny: [] },
-  subscribe: { allow: null, deny: [] },
-  responses: null,
-};
-
 /** Adds entries to the deny lists. Null options allow everything. Returns the same object if it has all of the entries already. */
 export function withDenied(
   options: PermissionOptions | null,
   denied: { readonly publish: readonly string[]; readonly subscribe: readonly string[] },
 ): PermissionOptions {
-  const old = options ?? everything;
+  const old = options ?? allPermissions;
   const publish = denying(old.publish, denied.publish);
   const subscribe = denying(old.subscribe, denied.subscribe);
   return publish === old.publish && subscribe === old.subscribe

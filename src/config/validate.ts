@@ -158,7 +158,7 @@ function permissionsError(permissions: PermissionOptions | null): string | null 
 
 function listError(what: string, subjects: readonly string[], takesQueues: boolean): string | null {
   for (const subject of subjects) {
-    const error = isValidSubject(subject) ? null : subjectError(subject, takesQueues);
+    const error = subjectError(subject, takesQueues);
     if (error !== null) {
       return `${what}: ${error}`;
     }

@@ -242,13 +242,8 @@ export class Cluster {
     return port === this.port && (isLoopback(address) || own.includes(address));
   }
 
-  /** Stops accepting routes. Existing ones stay open. */
-  stopListening(): void {
-    this.#listener.stop();
-  }
-
   stop(): void {
-    this.stopListening();
+    this.#listener.stop();
     this.mesh[Symbol.dispose]();
     this.#missingLog[Symbol.dispose]();
   }

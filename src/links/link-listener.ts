@@ -4,7 +4,7 @@
 import type { Broker } from "../broker/broker.ts";
 import type { WriteLimits } from "../broker/connection/slow-consumer.ts";
 import { loginTimeoutMillis } from "../config/options/auth-timeout.ts";
-import type { MeshOptions } from "../config/options/link-options.ts";
+import type { LinkOptions } from "../config/options/link-options.ts";
 import { parseLinkUrl } from "../config/options/link-url.ts";
 import type { ListenOptions } from "../config/options/listen-options.ts";
 import type { Options } from "../config/options/options.ts";
@@ -41,17 +41,7 @@ const kinds: Readonly<
 };
 
 /** The keys that the `cluster`, `gateway` and `leafnodes` blocks share. Zero or "default" falls back to the top-level key. */
-export interface LinkListenerOptions
-  extends Pick<
-    MeshOptions,
-    | "listen"
-    | "advertise"
-    | "authTimeoutMillis"
-    | "pingIntervalMillis"
-    | "pingMax"
-    | "writeDeadlineMillis"
-    | "writeTimeout"
-  > {
+export interface LinkListenerOptions extends LinkOptions {
   readonly tls: TlsOptions | null;
 }
 

@@ -13,6 +13,14 @@ export interface SubjectLists {
   readonly deny: readonly string[];
 }
 
+export const allSubjects: SubjectLists = { allow: null, deny: [] };
+
+export const allPermissions: PermissionOptions = {
+  publish: allSubjects,
+  subscribe: allSubjects,
+  responses: null,
+};
+
 export const connectionTypes = [
   "STANDARD",
   "WEBSOCKET",

@@ -2,7 +2,12 @@
 
 import { goQuote } from "../../formats/go-quote.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
-import type { PermissionOptions, SubjectLists } from "../options/user-options.ts";
+import {
+  allPermissions,
+  allSubjects,
+  type PermissionOptions,
+  type SubjectLists,
+} from "../options/user-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
@@ -17,7 +22,6 @@ import { entriesOf, exactDurationOf, integerOf, stringsOf } from "./expect.ts";
 
 type Responses = NonNullable<PermissionOptions["responses"]>;
 
-const everything: SubjectLists = { allow: null, deny: [] };
 const defaultResponses: Responses = { max: 1, millis: 2 * 60 * 1000 };
 
 const unknownReason = (key: string): string => `Unknown field ${goQuote(key)} parsing permissions`;
@@ -45,11 +49,7 @@ export function decodePermissions(
   if (entries === null) {
     return null;
   }
-  const reading: Writable<PermissionOptions> = {
-    publish: everything,
-    subscribe: everything,
-    responses: null,
-  };
+  const reading: Writable<PermissionOptions> = { ...allPermissions };
   readEntries(entries, keys, reading, diagnostics, unknownReason);
   // With allow_responses and no publish allow list, the user may publish only responses.
   if (reading.responses !== null && reading.publish.allow === null) {
@@ -81,7 +81,7 @@ function decodeLists(
   if (node.content.kind !== "map") {
     return { allow: allowOf(decodeSubjects(node, takesQueues, diagnostics)), deny: [] };
   }
-  const lists: Writable<SubjectLists> = { ...everything };
+  const lists: Writable<SubjectLists> = { ...allSubjects };
   readEntries(
     node.content.entries,
     takesQueues ? subscribeKeys : publishKeys,

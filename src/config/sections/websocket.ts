@@ -16,9 +16,6 @@ import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
 import { booleanOf, secondsOf, stringOrNull, stringsOf, textsOf } from "./expect.ts";
 
-/** While the block is decoded, the port is kept as written: 0 means none and -1 any free port. */
-type Reading = Writable<WebsocketOptions>;
-
 const readers: BlockKeys<WebsocketOptions> = {
   ...listenerKeys,
   advertise: field("advertise", stringOrNull),
@@ -40,7 +37,7 @@ const readers: BlockKeys<WebsocketOptions> = {
 
 /** As in nats-server, there is no listener without a port, regardless of the other keys. */
 export function readWebsocket(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  const options: Reading = { ...defaultWebsocketOptions };
+  const options: Writable<WebsocketOptions> = { ...defaultWebsocketOptions };
   readBlock(node, readers, options, diagnostics);
   draft.websocket = listening(options);
 }

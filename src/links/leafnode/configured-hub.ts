@@ -219,7 +219,6 @@ export class ConfiguredHub implements Disposable {
       barred: () => {
         this.#isBarred = true;
       },
-      joined: () => undefined,
       ended: (pauseMillis, isOutdated) => {
         this.#lostMillis = this.isJoined
           ? this.#deps.sessions.clock.monotonicMillis()

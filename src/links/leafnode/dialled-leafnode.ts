@@ -47,7 +47,6 @@ export interface DialledContext {
   extension(): Extension;
   /** Called if the hub's side of the link cannot carry the traffic of a shared JetStream. */
   barred(): void;
-  joined(): void;
   /**
    * `pauseMillis` is the minimum delay before reconnecting; with 0, the usual delay applies. `isOutdated` means that this side
    * closed the link in order to send a new CONNECT.
@@ -239,7 +238,6 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       protocol: this.#hub?.protocol ?? 0,
       isIsolated: remote.isLocalIsolated,
     });
-    this.#context.joined();
   }
 
   /**

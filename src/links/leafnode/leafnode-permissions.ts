@@ -2,17 +2,16 @@
 // and fixed denials. The fabric enforces them for messages.
 
 import { byteTextOf } from "../../base/byte-text.ts";
-import type { PermissionOptions } from "../../config/options/user-options.ts";
+import {
+  allSubjects,
+  type PermissionOptions,
+  type SubjectLists,
+} from "../../config/options/user-options.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { collide, isSubset, matches } from "../../subjects/overlap.ts";
 import { parseQueuePattern } from "../../subjects/subscribe-rules.ts";
 import type { PermissionsSpec } from "../../wasm/fabric.ts";
-
-export interface SubjectLists {
-  /** Null allows everything that is not denied. */
-  readonly allow: readonly string[] | null;
-  readonly deny: readonly string[];
-}
+import { subjectListsJson } from "../link-info.ts";
 
 export interface LeafnodePermissions {
   /** The subjects that the peer may send, and on which interest may be advertised to it. */
@@ -23,11 +22,9 @@ export interface LeafnodePermissions {
   readonly responses: PermissionOptions["responses"];
 }
 
-const everything: SubjectLists = { allow: null, deny: [] };
-
 export const unrestricted: LeafnodePermissions = {
-  incoming: everything,
-  outgoing: everything,
+  incoming: allSubjects,
+  outgoing: allSubjects,
   responses: null,
 };
 
@@ -43,15 +40,13 @@ export function permissionsOfUser(options: PermissionOptions | null): LeafnodePe
 }
 
 /** Encodes the lists for the INFO sent to a leaf node. */
-export function subjectListsForInfo({ allow, deny }: SubjectLists): JsonObject | null {
-  return allow === null && deny.length === 0
-    ? null
-    : { ...(allow === null ? {} : { allow }), ...(deny.length === 0 ? {} : { deny }) };
+export function subjectListsForInfo(lists: SubjectLists): JsonObject | null {
+  return lists.allow === null && lists.deny.length === 0 ? null : subjectListsJson(lists);
 }
 
 export function parseSubjectLists(advertised: JsonObject | null): SubjectLists {
   if (advertised === null) {
-    return everything;
+    return allSubjects;
   }
   const fields = new Fields(advertised);
   const allow = fields.strings("allow");

@@ -322,12 +322,12 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     }
   }
 
-  /** The link itself is reported as the requester, because the peer's claims about the requester are not trusted. */
   /** Whether this server dialled the link and reached nats-server. */
   get isHubNatsServer(): boolean {
     return false;
   }
 
+  /** The link itself is reported as the requester, because the peer's claims about the requester are not trusted. */
   override get requester(): Requester | null {
     const { account, connection } = this;
     const { roundTripMillis } = connection;
