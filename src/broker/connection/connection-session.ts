@@ -7,7 +7,7 @@ import type { Outcome, PendingOp, SlotIndex } from "../../wasm/fabric.ts";
 
 /** Tells the connection how to proceed after the session has handled an operation. */
 export const opResult = {
-  /** Stop: the session closed the connection, or holds it until it calls goOn(). */
+  /** Stop: the session closed the connection, or holds it until it calls resumeInput(). */
   stop: 0,
   /** Continue with the rest of the input. */
   resume: 1,

@@ -105,7 +105,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   readonly #deps: ConnectionDeps;
   #decoder: Decoder;
   #session: ConnectionSession | null = null;
-  /** While held, input stays in the slot or in `#waiting` until goOn(). */
+  /** While held, input stays in the slot or in `#waiting` until resumeInput(). */
   #isHeld = false;
   #isDeferred = false;
   #isPaused = false;
@@ -252,7 +252,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   // --- bytes in
 
-  /** Stops processing input until goOn(), because an operation awaits a decision or a receiver is full. */
+  /** Stops processing input until resumeInput(), because an operation awaits a decision or a receiver is full. */
   hold(): void {
     this.#decoder.hold(this.slot);
     this.#isHeld = true;

@@ -203,7 +203,7 @@ export class SlowConsumers {
   }
 
   /**
-   * Whether a publisher must stall for this receiver, which was just flushed. If so, the caller holds the publisher until goOn().
+   * Whether a publisher must stall for this receiver, which was just flushed. If so, the caller holds the publisher until resumeInput().
    */
   mustWait(receiver: Receiver): boolean {
     const blockedState = receiver.blockedState;

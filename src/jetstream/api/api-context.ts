@@ -13,7 +13,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
-import type { NatsHash } from "../backup/message-block.ts";
+import type { RestoreTarget } from "../backup/restored-messages.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
@@ -21,7 +21,6 @@ import type { DeleteReason } from "../consumer/consumer.ts";
 import type { ConsumerStatus } from "../consumer/consumer-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { EngineSettings } from "../engine-settings.ts";
-import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { SourceStatus } from "../stream/source/source-reader.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -192,38 +191,12 @@ export interface AccountUsage extends AccountBytes {
   readonly byTier?: ReadonlyMap<string, Omit<AccountUsage, "limits">>;
 }
 
-export interface RestoredConsumer {
-  readonly name: string;
-  readonly config: ConsumerConfig;
-  readonly createdNanos: bigint | null;
-  readonly state: ConsumerBackup;
-}
-
-/** The target of a restore: a stream that stays invisible until the restore has finished. */
-export interface StreamRestore {
-  readonly config: StreamConfig;
-  readonly store: MessageStore;
-  /** The limit on a message's headers and body together. */
-  readonly maxPayload: number;
-  /** The stream's creation time, if the backup records it. */
-  createdNanos: bigint | null;
-  /** The consumers that were added, until `finish` is called. */
-  readonly consumers: readonly RestoredConsumer[];
-  addConsumer(consumer: RestoredConsumer): void;
-  /** Returns an error if the restore must stop, for example at a storage limit. Called periodically while messages are stored. */
-  refusal(): ApiError | null;
-  natsHashOf(name: string): NatsHash;
+/** A stream that stays invisible until its restore has finished. */
+export interface StreamRestore extends RestoreTarget {
   /** Starts the stream and calls `onDone` once all of it is durable. A failure leaves nothing behind. */
   finish(onDone: OnStream): void;
   /** Cancels the restore and removes everything stored so far. */
   abandon(): void;
-}
-
-export interface BackupRequest {
-  /** The sequence range from the restore request, which is the stream's state when the backup was taken. */
-  readonly firstSequence: number;
-  readonly lastSequence: number;
-  readonly nowMicros: number;
 }
 
 export interface StreamChange {

@@ -20,17 +20,17 @@ import {
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { BackupWriter } from "../backup/backup-writer.ts";
-import { RestoreReceiver } from "../backup/restore-receiver.ts";
-import { SnapshotSender } from "../backup/snapshot-sender.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { streamConfigJson, streamConfigKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
 import type { ApiContext, ApiStream, StreamRestore } from "./api-context.ts";
+import { RestoreReceiver } from "./restore-receiver.ts";
 import {
   isStreamSupported,
   readsRefusalForOlderServers,
   restoredConsumerRefusal,
 } from "./server-support.ts";
+import { SnapshotSender } from "./snapshot-sender.ts";
 import { stateJson, streamInfoJson } from "./stream-info.ts";
 import { changeOf, pathSeparators } from "./streams.ts";
 

@@ -9,9 +9,9 @@ import type {
   ConsumerChanges,
   OnApiDone,
   OnConsumer,
-  RestoredConsumer,
 } from "../api/api-context.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
+import type { RestoredConsumer } from "../backup/restored-messages.ts";
 import type { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import {

@@ -3,9 +3,10 @@
 
 import { trampoline } from "../../base/lists.ts";
 import { messageOf } from "../../base/server-error.ts";
-import type { OnStream, RestoredConsumer, StreamRestore } from "../api/api-context.ts";
+import type { OnStream, StreamRestore } from "../api/api-context.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { NatsHash } from "../backup/message-block.ts";
+import type { RestoredConsumer } from "../backup/restored-messages.ts";
 import { resourcesExceeded } from "../resources.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";

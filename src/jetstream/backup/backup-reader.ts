@@ -5,13 +5,12 @@ import { equalBytes, utf8Text } from "../../base/bytes.ts";
 import { decodeText, integer, sequence, shape } from "../../formats/json-kinds.ts";
 import { S2Error } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
-import type { BackupRequest, StreamRestore } from "../api/api-context.ts";
 import { type ArchiveEntry, ArchiveReader, archiveMagic } from "./archive.ts";
 import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import { readConsumerRecord } from "./consumer-record.ts";
 import { FileBackup } from "./file-backup.ts";
-import { RestoredMessages } from "./restored-messages.ts";
+import { type BackupRequest, RestoredMessages, type RestoreTarget } from "./restored-messages.ts";
 
 const stateName = "state.json";
 const consumerPrefix = "consumers/";
@@ -24,13 +23,13 @@ interface FormatReader {
 }
 
 export class BackupReader {
-  readonly #restore: StreamRestore;
+  readonly #restore: RestoreTarget;
   readonly #wanted: BackupRequest;
   readonly #stream: S2StreamReader = new S2StreamReader((bytes) => this.#take(bytes));
   readonly #opening: ByteQueue = new ByteQueue();
   #format: FormatReader | null = null;
 
-  constructor(restore: StreamRestore, wanted: BackupRequest) {
+  constructor(restore: RestoreTarget, wanted: BackupRequest) {
     this.#restore = restore;
     this.#wanted = wanted;
   }
@@ -92,7 +91,7 @@ const stateKind = shape("server.StreamState", {
 
 /** Reads a version 2 backup: the stream state, the consumers, the messages and an end entry. */
 class ArchiveBackup implements FormatReader {
-  readonly #restore: StreamRestore;
+  readonly #restore: RestoreTarget;
   readonly #reader: ArchiveReader = new ArchiveReader((entry) => this.#take(entry));
   readonly #messages: RestoredMessages;
   /** Null until the state entry has been read. */
@@ -100,7 +99,7 @@ class ArchiveBackup implements FormatReader {
   #lastSequence = 0;
   #hasEnded = false;
 
-  constructor(restore: StreamRestore, wanted: BackupRequest) {
+  constructor(restore: RestoreTarget, wanted: BackupRequest) {
     this.#restore = restore;
     this.#messages = new RestoredMessages(restore, wanted.nowMicros);
   }

@@ -6,31 +6,46 @@ import { utf8Bytes } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { S2StreamWriter } from "../../formats/s2-stream.ts";
-import type { ApiConsumer, ApiStream } from "../api/api-context.ts";
 import { unreadableNow } from "../api-error.ts";
+import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import { readNext } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import type { StreamAccess } from "../stream/stream-access.ts";
 import { type ArchiveHead, archiveHead, archiveMagic } from "./archive.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import { consumerRecordJson } from "./consumer-record.ts";
+
+interface BackedUpStream {
+  readonly access: StreamAccess;
+  consumers(): Iterable<BackedUpConsumer>;
+}
+
+interface BackedUpConsumer {
+  readonly name: string;
+  readonly config: ConsumerConfig;
+  readonly createdNanos: bigint;
+  readonly offlineReason: string;
+  backup(lastSequence: number): ConsumerBackup;
+}
 
 const noName: Uint8Array = new Uint8Array(0);
 const ending: ArchiveHead = { timeNanos: 0n, sequence: 0, headerLength: 0, bodyLength: 0 };
 
 export class BackupWriter {
-  readonly #stream: ApiStream;
+  readonly #stream: BackedUpStream;
   readonly #lastSequence: number;
   readonly #nowNanos: bigint;
   readonly #ready: ByteQueue = new ByteQueue();
   readonly #out: S2StreamWriter = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()));
   readonly #view: MessageView = new MessageView();
-  readonly #consumers: ApiConsumer[];
+  readonly #consumers: BackedUpConsumer[];
   #next = 0;
   #hasEnded = false;
 
   /** `state` is the stream's state when the backup was requested. Its consumer count is overwritten here. */
-  constructor(stream: ApiStream, state: object, hasConsumers: boolean, nowNanos: bigint) {
+  constructor(stream: BackedUpStream, state: object, hasConsumers: boolean, nowNanos: bigint) {
     this.#stream = stream;
     this.#nowNanos = nowNanos;
     this.#lastSequence = stream.access.store.state.lastSequence;
@@ -61,7 +76,7 @@ export class BackupWriter {
     }
   }
 
-  #writeConsumer(consumer: ApiConsumer): void {
+  #writeConsumer(consumer: BackedUpConsumer): void {
     const { name, config } = consumer;
     const state = consumer.backup(this.#lastSequence);
     // The configuration of an ephemeral consumer may have no name.

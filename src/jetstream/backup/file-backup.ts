@@ -4,12 +4,16 @@
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { decodeText, shape, subjectText, timeNanos } from "../../formats/json-kinds.ts";
-import type { BackupRequest, RestoredConsumer, StreamRestore } from "../api/api-context.ts";
 import { BackupError } from "./backup-error.ts";
 import { readConsumerMeta, readConsumerState } from "./consumer-record.ts";
 import { FieldReader } from "./field-reader.ts";
 import { type BlockRecord, readMessageBlock } from "./message-block.ts";
-import { RestoredMessages } from "./restored-messages.ts";
+import {
+  type BackupRequest,
+  type RestoredConsumer,
+  RestoredMessages,
+  type RestoreTarget,
+} from "./restored-messages.ts";
 import { TarReader } from "./tar-reader.ts";
 
 const streamMeta = "meta.inf";
@@ -19,7 +23,7 @@ const consumerFile = /^obs\/([^/]+)\/(meta\.inf|o\.dat)$/;
 const metaKind = shape("server.FileStreamInfo", { created: timeNanos, name: subjectText });
 
 export class FileBackup {
-  readonly #restore: StreamRestore;
+  readonly #restore: RestoreTarget;
   readonly #wanted: BackupRequest;
   readonly #reader: TarReader = new TarReader((name, content) => this.#take(name, content));
   readonly #messages: RestoredMessages;
@@ -27,7 +31,7 @@ export class FileBackup {
   readonly #consumers: Map<string, Omit<RestoredConsumer, "state" | "name">> = new Map();
   #hasMeta = false;
 
-  constructor(restore: StreamRestore, wanted: BackupRequest) {
+  constructor(restore: RestoreTarget, wanted: BackupRequest) {
     this.#restore = restore;
     this.#wanted = wanted;
     this.#messages = new RestoredMessages(restore, wanted.nowMicros);

@@ -3,7 +3,9 @@
 
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { maxSubjectLength } from "../../storage/log/record.ts";
-import type { StreamRestore } from "../api/api-context.ts";
+import type { ApiError } from "../api-error.ts";
+import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import {
   emptyMessage,
   type MessageStore,
@@ -11,11 +13,42 @@ import {
   type NewMessage,
   runOfOne,
 } from "../store/message-store.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { expiryOf, parseTtl } from "../stream/publish/message-ttl.ts";
 import { NatsHeaders, natsHeader } from "../stream/publish/nats-headers.ts";
 import { maxHeaderBytes } from "../stream/publish/rules/headers.ts";
 import { BackupError } from "./backup-error.ts";
-import type { BlockRecord } from "./message-block.ts";
+import type { BlockRecord, NatsHash } from "./message-block.ts";
+
+export interface RestoredConsumer {
+  readonly name: string;
+  readonly config: ConsumerConfig;
+  readonly createdNanos: bigint | null;
+  readonly state: ConsumerBackup;
+}
+
+/** The stream that a backup is read into. */
+export interface RestoreTarget {
+  readonly config: StreamConfig;
+  readonly store: MessageStore;
+  /** The limit on a message's headers and body together. */
+  readonly maxPayload: number;
+  /** The stream's creation time, if the backup records it. */
+  createdNanos: bigint | null;
+  /** The consumers that were added, until the restore is finished. */
+  readonly consumers: readonly RestoredConsumer[];
+  addConsumer(consumer: RestoredConsumer): void;
+  /** Returns an error if the restore must stop, for example at a storage limit. Called periodically while messages are stored. */
+  refusal(): ApiError | null;
+  natsHashOf(name: string): NatsHash;
+}
+
+export interface BackupRequest {
+  /** The sequence range from the restore request, which is the stream's state when the backup was taken. */
+  readonly firstSequence: number;
+  readonly lastSequence: number;
+  readonly nowMicros: number;
+}
 
 /** A message without its subject, with the positions of its headers and body in `bytes`. */
 type RestoredRecord = Omit<BlockRecord, "subjectStart" | "subjectLength">;
@@ -27,7 +60,7 @@ export class RestoredMessages {
   readonly #headers: NatsHeaders = new NatsHeaders();
   readonly #message: NewMessage = emptyMessage();
 
-  constructor({ store, config }: Pick<StreamRestore, "store" | "config">, nowMicros: number) {
+  constructor({ store, config }: Pick<RestoreTarget, "store" | "config">, nowMicros: number) {
     this.#store = store;
     this.#hasTtl = config.allowMessageTtl;
     this.#nowMicros = nowMicros;

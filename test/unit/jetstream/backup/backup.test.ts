@@ -2,13 +2,13 @@ import { describe, expect, test } from "bun:test";
 import type {
   ApiConsumer,
   ApiStream,
-  RestoredConsumer,
   StreamRestore,
 } from "../../../../src/jetstream/api/api-context.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
 import { archiveHead, archiveMagic } from "../../../../src/jetstream/backup/archive.ts";
 import { BackupReader } from "../../../../src/jetstream/backup/backup-reader.ts";
 import { BackupWriter } from "../../../../src/jetstream/backup/backup-writer.ts";
+import type { RestoredConsumer } from "../../../../src/jetstream/backup/restored-messages.ts";
 import type { ConsumerBackup } from "../../../../src/jetstream/consumer/state/consumer-backup.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import { messageTag, runOfOne } from "../../../../src/jetstream/store/message-store.ts";

@@ -4,8 +4,8 @@
 import { utf8Bytes } from "../../base/bytes.ts";
 import { messageOf } from "../../base/server-error.ts";
 import type { Timers } from "../../ports/timers.ts";
+import type { BackupWriter } from "../backup/backup-writer.ts";
 import type { AccountClient } from "../client/account-client.ts";
-import type { BackupWriter } from "./backup-writer.ts";
 
 /** The backup fails if no acknowledgement arrives for this long. */
 const ackTimeoutMillis = 5000;

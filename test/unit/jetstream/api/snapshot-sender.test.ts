@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { SnapshotSender } from "../../../../src/jetstream/backup/snapshot-sender.ts";
+import { SnapshotSender } from "../../../../src/jetstream/api/snapshot-sender.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
-import { StageAccountClient } from "../api/stage-account-client.ts";
+import { StageAccountClient } from "./stage-account-client.ts";
 
 const deliverSubject = "_INBOX.backup";
 

@@ -4,12 +4,13 @@
 import { containedError, withoutDetails } from "../../base/input-guard.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Timers } from "../../ports/timers.ts";
-import type { ApiStream, BackupRequest, StreamRestore } from "../api/api-context.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
+import { BackupError } from "../backup/backup-error.ts";
+import { BackupReader } from "../backup/backup-reader.ts";
+import type { BackupRequest } from "../backup/restored-messages.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
-import { BackupError } from "./backup-error.ts";
-import { BackupReader } from "./backup-reader.ts";
+import type { ApiStream, StreamRestore } from "./api-context.ts";
 
 /** The restore fails if no chunk arrives for this long. */
 const stallMillis = 5000;
