@@ -1,6 +1,6 @@
 // Tests MQTT 3.1.1 and the exchange with NATS clients, byte for byte, on one server, in a cluster and on leaf nodes.
 
-import { beforeAll, describe, expect, test } from "bun:test";
+import { beforeEach, describe, expect, test } from "bun:test";
 import {
   packet,
   publishPacket as publish,
@@ -20,7 +20,7 @@ const repeated = (sent: string): string =>
 
 describe.each([...shapes])("on %s", (shape) => {
   let world: MqttWorld;
-  beforeAll(async () => {
+  beforeEach(async () => {
     world = await MqttWorld.start(shape);
   });
 

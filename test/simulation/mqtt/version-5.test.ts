@@ -1,6 +1,6 @@
 // Tests what MQTT 5 adds, byte for byte, on one server and in a cluster.
 
-import { beforeAll, describe, expect, test } from "bun:test";
+import { beforeEach, describe, expect, test } from "bun:test";
 import {
   field,
   type PublishFields,
@@ -38,7 +38,7 @@ describe.each(["one server", "a cluster"] as const)("on %s", (shape) => {
     await world.say(device, disconnect);
     return device.connack[2] === "\x01";
   };
-  beforeAll(async () => {
+  beforeEach(async () => {
     const users =
       'authorization { users: [{ user: a, password: a, permissions { publish { deny: "no" }, subscribe { deny: "no" } } }] }\nno_auth_user: a';
     world = await MqttWorld.start(shape, "max_keepalive: 600", users);

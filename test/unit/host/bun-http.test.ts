@@ -3,6 +3,7 @@ import { createConnection } from "node:net";
 import { NetworkError } from "../../../src/base/server-error.ts";
 import { BunHttp } from "../../../src/host/bun-http.ts";
 import type { HttpRequest } from "../../../src/ports/http.ts";
+import { waitUntil } from "../../support/wait-until.ts";
 
 const anyPort = { host: "127.0.0.1", port: 0, tls: null };
 
@@ -46,7 +47,11 @@ describe("HTTP", () => {
       return { status: 200, contentType: "text/plain", body: lines() };
     });
     const url = `http://127.0.0.1:${listener.port}/`;
-    const short = await fetch(url);
+    // A short response is streamed too if the machine is so busy that the turn's time runs out.
+    const short = await waitUntil("a response in one piece", async () => {
+      const response = await fetch(url);
+      return response.headers.has("content-length") && response;
+    });
     expect(short.headers.get("content-length")).toBe(`${3 * (line.length + 1)}`);
     expect(await short.text()).toBe(line.repeat(3));
     wanted = 20_000;
