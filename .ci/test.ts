@@ -1,8 +1,9 @@
 // Runs one tier of the tests: bun .ci/test.ts fast|full|rest [arguments of bun test]. If the arguments select tests by path or
 // by name, it runs those tests instead, in one process and with all of their seeds.
 
+import { writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { fastScale, filesOfTier, isTier, usesRealProcesses } from "../test/support/tiers.ts";
 import { debugModulesDirectory } from "./modules.ts";
 
@@ -11,15 +12,25 @@ const root: string = resolve(import.meta.dir, "..");
 const maxWorkers = 4;
 
 const bunTest: readonly string[] = [process.execPath, "test", "--timeout=180000"];
-/** Isolating the files would load and JIT-compile the server again for each of them. */
-const inParallel: readonly string[] = [
-  `--parallel=${Math.min(availableParallelism(), maxWorkers)}`,
-  "--no-isolate",
-];
 const env: Record<string, string | undefined> = {
   BUN_JSC_maxNumWasmFastMemories: "256",
   ...process.env,
 };
+
+/**
+ * Returns the options that run the files in several workers. The files are not isolated, because each would then load and
+ * JIT-compile the server again. The tests of the fabric start first: they cause many garbage collections, which are three times
+ * cheaper while a worker's heap is small.
+ */
+function inParallel(paths: readonly string[]): readonly string[] {
+  const isEarly = (path: string): boolean =>
+    /^test\/(?:contract\/fabric\/|fuzz\/delivery)/.test(path);
+  const files = Object.fromEntries(paths.map((path) => [path, isEarly(path) ? 2 : 1]));
+  const order = join(root, "build", "test-order.json");
+  writeFileSync(order, JSON.stringify({ version: 1, files }));
+  const workers = Math.min(availableParallelism(), maxWorkers);
+  return [`--parallel=${workers}`, "--no-isolate", `--timings=${order}`];
+}
 
 /** Copies whole lines, so that the output of two commands is never mixed within a line. */
 async function copyLines(from: ReadableStream<Uint8Array>, to: NodeJS.WriteStream): Promise<void> {
@@ -69,14 +80,14 @@ function commandsFor([tier = "", ...flags]: readonly string[]): string[][] {
   ];
   if (tier === "fast") {
     env["MIDGE_SCALE"] ??= String(fastScale);
-    return [[...bunTest, ...inParallel, ...argumentsFor(files)]];
+    return [[...bunTest, ...inParallel(files), ...argumentsFor(files)]];
   }
   // Tests of real processes restart servers on fixed ports and wait in real time, so they run one at a time. The other tests
   // use the remaining CPU time, at a lower priority.
   const others = files.filter((path) => !usesRealProcesses(path));
   return [
     [...bunTest, ...argumentsFor(files.filter(usesRealProcesses))],
-    ["nice", "-n", "5", ...bunTest, ...inParallel, ...argumentsFor(others)],
+    ["nice", "-n", "5", ...bunTest, ...inParallel(others), ...argumentsFor(others)],
   ];
 }
 
