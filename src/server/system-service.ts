@@ -23,7 +23,7 @@ import { EventIds } from "../system/event-id.ts";
 import { SystemEvents } from "../system/events.ts";
 import { InfoRequests } from "../system/info-requests.ts";
 import { type OtherServer, OtherServers } from "../system/other-servers.ts";
-import { Replies } from "../system/replies.ts";
+import { Replies, type SystemParts } from "../system/replies.ts";
 import { SystemRequests } from "../system/requests.ts";
 import { ServerStatistics } from "../system/statistics.ts";
 import type { SystemChannel } from "../system/system-channel.ts";
@@ -120,34 +120,25 @@ export class SystemService implements Service {
     const ids = new EventIds(host.random);
     const work = new TurnWork(clock, (run) => timers.endOfTurn(run));
     const replies = new Replies(channel, stamps, host.compression, work);
-    const counts = new AccountCounts({ channel, stamps, ids, view, clock, timers });
+    const parts = { channel, stamps, replies, ids, view, clock, timers };
+    const counts = new AccountCounts(parts);
     this.counts = counts;
     const othersCount = (): number => this.#others?.count ?? 0;
-    const common = { channel, stamps, replies, view, clock, timers };
-    const statistics = new ServerStatistics({ ...common, othersCount });
+    const statistics = new ServerStatistics({ ...parts, othersCount });
     this.#statistics = statistics;
     const pages = new MonitorPages(view, deps.requestCounts);
-    this.events = new SystemEvents({
-      channel,
-      stamps,
-      ids,
-      counts,
-      clock,
-      serverId: view.identity().id,
-    });
+    this.events = new SystemEvents({ ...parts, counts, serverId: view.identity().id });
     this.#resources.use(counts);
     this.#resources.use(statistics);
     const controls = controlsOf(deps);
-    this.#resources.use(
-      new SystemRequests({ channel, replies, view, controls, pages, statistics, counts }),
-    );
+    this.#resources.use(new SystemRequests({ ...parts, controls, pages, statistics, counts }));
     const systemAccount = view.systemAccount() ?? "";
     this.#claims = this.#shareClaims(channel, replies);
-    this.#resources.use(new InfoRequests({ channel, replies, view, systemAccount }));
+    this.#resources.use(new InfoRequests({ ...parts, systemAccount }));
     broker.listen(this.events);
     const { cluster, gateway, leafnodes } = view.options();
     if (cluster !== null || gateway !== null || leafnodes !== null) {
-      this.#others = this.#trackOtherServers(channel, stamps);
+      this.#others = this.#trackOtherServers(parts);
     }
     broker.traces.accountClient = {
       stamp: () => stamps.next(),
@@ -173,14 +164,11 @@ export class SystemService implements Service {
       : null;
   }
 
-  #trackOtherServers(channel: SystemChannel, stamps: Stamps): OtherServers {
+  #trackOtherServers(parts: SystemParts): OtherServers {
     const { host, broker, accounts, view } = this.#deps;
-    const { clock, timers, log } = host;
+    const { timers, log } = host;
     const others = new OtherServers({
-      channel,
-      stamps,
-      clock,
-      timers,
+      ...parts,
       log,
       serverId: view.identity().id,
       accounts: {

@@ -6,25 +6,13 @@ import { byteTextOf } from "../base/byte-text.ts";
 import type { MessageCount } from "../broker/connection/connection-record.ts";
 import { goJson } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Timers } from "../ports/timers.ts";
-import type { Stamps } from "./envelope.ts";
-import type { EventIds } from "./event-id.ts";
+import type { SystemParts } from "./replies.ts";
 import type { AccountTraffic } from "./server-stats.ts";
-import type { SystemChannel } from "./system-channel.ts";
-import type { SystemView } from "./system-view.ts";
 
 const heartbeatMillis = 30_000;
 const eventType = "io.nats.server.advisory.v1.account_connections";
 
-export interface AccountCountDeps {
-  readonly channel: SystemChannel;
-  readonly stamps: Stamps;
-  readonly ids: EventIds;
-  readonly view: SystemView;
-  readonly clock: Clock;
-  readonly timers: Timers;
-}
+export type AccountCountDeps = Omit<SystemParts, "replies">;
 
 export class AccountCounts implements Disposable {
   readonly #deps: AccountCountDeps;

@@ -4,8 +4,7 @@
 import { readableText } from "../base/byte-text.ts";
 import { utf8Text } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
-import type { Replies } from "./replies.ts";
-import type { SystemChannel } from "./system-channel.ts";
+import type { SystemParts } from "./replies.ts";
 
 /** The result of a request. */
 export interface ClaimsResponse {
@@ -35,9 +34,7 @@ export interface ClaimsStore {
   merge(account: string, token: string): void;
 }
 
-export interface ClaimsRequestDeps {
-  readonly channel: SystemChannel;
-  readonly replies: Replies;
+export interface ClaimsRequestDeps extends Pick<SystemParts, "channel" | "replies"> {
   readonly store: ClaimsStore;
 }
 

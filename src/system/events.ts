@@ -9,22 +9,15 @@ import type {
 import type { ConnectionListener } from "../broker/connection/connection-registry.ts";
 import { goJson, omitEmpty } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
-import type { Clock } from "../ports/clock.ts";
 import { type AccountCounts, countOf } from "./account-counts.ts";
-import type { Stamps } from "./envelope.ts";
-import type { EventIds } from "./event-id.ts";
+import type { SystemParts } from "./replies.ts";
 import { roundedRttNanos } from "./round-trip.ts";
-import type { SystemChannel } from "./system-channel.ts";
 
 const connectType = "io.nats.server.advisory.v1.client_connect";
 const disconnectType = "io.nats.server.advisory.v1.client_disconnect";
 
-export interface EventDeps {
-  readonly channel: SystemChannel;
-  readonly stamps: Stamps;
-  readonly ids: EventIds;
+export interface EventDeps extends Pick<SystemParts, "channel" | "stamps" | "ids" | "clock"> {
   readonly counts: AccountCounts;
-  readonly clock: Clock;
   readonly serverId: string;
 }
 

@@ -10,9 +10,8 @@ import { headerValue } from "../protocol/headers.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { hasWildcard } from "../subjects/subject.ts";
 import { OptionReader } from "./option-reader.ts";
-import type { Replies, Request } from "./replies.ts";
+import type { Request, SystemParts } from "./replies.ts";
 import type { InterestStats, RequesterDetails } from "./server-stats.ts";
-import type { SystemChannel } from "./system-channel.ts";
 import type { SystemView } from "./system-view.ts";
 
 const requestInfo = "Nats-Request-Info";
@@ -21,10 +20,7 @@ const accountToken = 3;
 const badRequest = 400;
 const noOrigin = 0;
 
-export interface InfoRequestDeps {
-  readonly channel: SystemChannel;
-  readonly replies: Replies;
-  readonly view: SystemView;
+export interface InfoRequestDeps extends Pick<SystemParts, "channel" | "replies" | "view"> {
   readonly systemAccount: string;
 }
 

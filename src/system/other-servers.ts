@@ -5,11 +5,8 @@ import { utf8Text } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import { goJson } from "../formats/go-json.ts";
 import { Fields, isJsonObject, parseJsonObject } from "../formats/json-fields.ts";
-import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
-import type { Timers } from "../ports/timers.ts";
-import type { Stamps } from "./envelope.ts";
-import type { SystemChannel } from "./system-channel.ts";
+import type { SystemParts } from "./replies.ts";
 
 const sweepMillis = 90_000;
 const maxSilenceMillis = 150_000;
@@ -41,11 +38,8 @@ export interface RemoteAccountCounts {
   count(account: string, serverId: string, clients: number, leafnodes: number): void;
 }
 
-export interface OtherServersDeps {
-  readonly channel: SystemChannel;
-  readonly stamps: Stamps;
-  readonly clock: Clock;
-  readonly timers: Timers;
+export interface OtherServersDeps
+  extends Pick<SystemParts, "channel" | "stamps" | "clock" | "timers"> {
   readonly log: Log;
   readonly serverId: string;
   readonly accounts: RemoteAccountCounts;

@@ -6,10 +6,14 @@ import type { TurnWork } from "../base/turn-work.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import { goJson } from "../formats/go-json.ts";
 import { isGradual, jsonPieces } from "../formats/gradual-json.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { Compression } from "../ports/compression.ts";
+import type { Timers } from "../ports/timers.ts";
 import { headerBlock, headerValue } from "../protocol/headers.ts";
 import type { ReplyError, Stamps } from "./envelope.ts";
+import type { EventIds } from "./event-id.ts";
 import type { SystemChannel } from "./system-channel.ts";
+import type { SystemView } from "./system-view.ts";
 
 const noHeaders = new Uint8Array(0);
 const acceptEncoding = "Accept-Encoding";
@@ -22,6 +26,17 @@ export interface ReplyContent {
 
 /** The part of a request that its reply depends on. */
 export type Request = Pick<PassingMessage, "subject" | "reply" | "headers" | "body">;
+
+/** What the publishers of events and the handlers of requests share. Each picks the parts that it uses. */
+export interface SystemParts {
+  readonly channel: SystemChannel;
+  readonly stamps: Stamps;
+  readonly replies: Replies;
+  readonly ids: EventIds;
+  readonly view: SystemView;
+  readonly clock: Clock;
+  readonly timers: Timers;
+}
 
 export class Replies {
   readonly #channel: SystemChannel;

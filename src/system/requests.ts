@@ -8,10 +8,9 @@ import { goJson } from "../formats/go-json.ts";
 import type { AccountCounts } from "./account-counts.ts";
 import { matchesServerFilter, OptionReader } from "./option-reader.ts";
 import { type PageName, type PageReply, type PageSource, serverPages } from "./page-source.ts";
-import type { Replies, Request } from "./replies.ts";
+import type { Request, SystemParts } from "./replies.ts";
 import type { ServerStatistics } from "./statistics.ts";
-import type { SystemChannel } from "./system-channel.ts";
-import type { SystemControls, SystemView } from "./system-view.ts";
+import type { SystemControls } from "./system-view.ts";
 
 const badRequest = 400;
 const failed = 500;
@@ -25,10 +24,7 @@ const irregularTypes: Partial<Record<PageName, string>> = {
   STATZ: "AccountStatz",
 };
 
-export interface RequestDeps {
-  readonly channel: SystemChannel;
-  readonly replies: Replies;
-  readonly view: SystemView;
+export interface RequestDeps extends Pick<SystemParts, "channel" | "replies" | "view"> {
   readonly controls: SystemControls;
   readonly pages: PageSource;
   readonly statistics: ServerStatistics;

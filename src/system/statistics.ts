@@ -3,15 +3,12 @@
 import type { ConnectionRecord, MessageCount } from "../broker/connection/connection-record.ts";
 import { goJson, omitEmpty } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Timers } from "../ports/timers.ts";
 import { countOf } from "./account-counts.ts";
-import type { ServerStamp, Stamps } from "./envelope.ts";
+import type { ServerStamp } from "./envelope.ts";
 import { type JetStreamStats, jetStreamBody } from "./jetstream-stats.ts";
 import { matchesServerFilter, OptionReader } from "./option-reader.ts";
-import type { Replies, Request } from "./replies.ts";
+import type { Request, SystemParts } from "./replies.ts";
 import { roundedPercent } from "./server-stats.ts";
-import type { SystemChannel } from "./system-channel.ts";
 import type { GatewayStatus, SystemView } from "./system-view.ts";
 import { clientTraffic, countsByKind } from "./traffic-by-kind.ts";
 
@@ -21,13 +18,7 @@ const longestMillis = 10_000;
 const shortestMillis = 1000;
 const badRequest = 400;
 
-export interface StatisticsDeps {
-  readonly channel: SystemChannel;
-  readonly stamps: Stamps;
-  readonly replies: Replies;
-  readonly view: SystemView;
-  readonly clock: Clock;
-  readonly timers: Timers;
+export interface StatisticsDeps extends Omit<SystemParts, "ids"> {
   /** Number of other known servers. */
   readonly othersCount: () => number;
 }

@@ -7,9 +7,8 @@ import { utf8Bytes } from "../../base/bytes.ts";
 import { newNuid } from "../../base/ids.ts";
 import type { LatencyOptions } from "../../config/options/options.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Random } from "../../ports/random.ts";
-import { type Fabric, noSlot, type SlotIndex } from "../../wasm/fabric.ts";
-import type { Router } from "../router.ts";
+import { noSlot, type SlotIndex } from "../../wasm/fabric.ts";
+import type { InternalDelivery } from "../internal-client.ts";
 import {
   type ClientInfo,
   clientInfo,
@@ -42,14 +41,10 @@ export interface Measurement {
   readonly requestedAtNanos: bigint;
 }
 
-export interface LatencyDeps {
-  readonly fabric: Fabric;
-  readonly router: Router;
+export interface LatencyDeps extends InternalDelivery {
   readonly clock: Clock;
-  readonly random: Random;
   readonly requesters: Requesters;
   readonly names: ServerNames;
-  readonly wantFlush: () => void;
 }
 
 export class LatencyReporter {

@@ -5,7 +5,6 @@ import type { Account } from "../../accounts/account.ts";
 import { defaultResponseThresholdMillis, type ServiceExport } from "../../accounts/exports.ts";
 import { compileSystemServiceImport, type ServiceImport } from "../../accounts/imports.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
-import type { Clock } from "../../ports/clock.ts";
 import {
   type Fabric,
   interestSource,
@@ -13,11 +12,10 @@ import {
   type SlotIndex,
   type SubscriptionRef,
 } from "../../wasm/fabric.ts";
-import type { InternalDelivery } from "../internal-client.ts";
 import type { Subscriber } from "../subscriber.ts";
-import { LatencyReporter } from "./latency-reporter.ts";
+import { type LatencyDeps, LatencyReporter } from "./latency-reporter.ts";
 import { PullReplies } from "./pull-replies.ts";
-import { type Publisher, type Requesters, RequestInfo, type ServerNames } from "./request-info.ts";
+import { type Publisher, RequestInfo } from "./request-info.ts";
 import {
   type Hop,
   type HopStart,
@@ -35,10 +33,7 @@ import {
   ResponseQueue,
 } from "./service-response.ts";
 
-export interface ServiceDeps extends InternalDelivery {
-  readonly clock: Clock;
-  readonly requesters: Requesters;
-  readonly names: ServerNames;
+export interface ServiceDeps extends LatencyDeps {
   accountNamed(name: string): Account | null;
   isSystem(account: Account): boolean;
 }

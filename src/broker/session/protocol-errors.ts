@@ -43,12 +43,8 @@ export function closeWithProtocolError(
   }
 }
 
-function violationOf(op: PendingOp): string {
-  return goQuoteBytes(op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength));
-}
-
 /** Returns the payload size declared by an oversized publish. */
 export function announcedSize(op: PendingOp): string {
-  const offence = violationOf(op);
+  const offence = goQuoteBytes(op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength));
   return offence.match(/\d+/g)?.at(-1) ?? offence;
 }

@@ -15,7 +15,6 @@ import {
 } from "../../wasm/fabric.ts";
 import {
   type ImportTrace,
-  type Passage,
   ReplyForwarder,
   type ServiceImportForwarder,
   type TracedStep,
@@ -127,11 +126,7 @@ export class DeliveryTrace implements ImportTrace {
     return this.#watch({ account, subject, groups: null, isImported: true, passed: [] }, send);
   }
 
-  pass(step: TracedStep, headers: Uint8Array): Passage {
-    return this.#pass(step, headers);
-  }
-
-  #pass(
+  pass(
     step: TracedStep,
     headers: Uint8Array,
   ): { readonly headers: Uint8Array; readonly trace: DeliveryTrace | null } {
@@ -328,7 +323,7 @@ export class DeliveryTrace implements ImportTrace {
     }
     const step = forwarder.stepFor(leg.subject, target);
     const { headers, reply } = this.#message;
-    const { trace } = this.#pass(step, forwarder.headersAfter(this.#origin, headers, reply));
+    const { trace } = this.pass(step, forwarder.headersAfter(this.#origin, headers, reply));
     if (trace === null) {
       return false;
     }
