@@ -235,11 +235,14 @@ export class ClusterFaults {
   /** The Raft log is compacted first, so that replaying it cannot repeat the removals. */
   async damagedRemovals(): Promise<void> {
     await this.idle();
+    // Damage after the last sync marker would pass for a torn write. The next write adds a marker.
+    await this.#run(600);
     await this.#end(this.#badDisk);
     const { disk } = this.#cluster.machine(this.#badDisk);
-    this.note(`${this.#badDisk}: ${damageRemovals(disk, this.#cluster.simulation.random)}`);
+    this.note(`${this.#badDisk}: ${damageRemovals(disk)}`);
     await this.#start(this.#badDisk);
-    await this.#run(3000);
+    this.#load.burst(2500);
+    await this.#cluster.pause(2500);
   }
 
   /** One replica lags, another is damaged, and the only complete one may be down for a while. */

@@ -11,8 +11,8 @@ const targets: readonly RegExp[] = [segments, /\/journal\//, /./, /./];
 const segmentHeaderBytes = 128;
 const removalKinds: readonly number[] = [2, 3];
 
-/** Flips a bit in about half of the records that say that messages were removed. They are too small for random damage to hit. */
-export function damageRemovals(disk: SimulatedDisk, random: SimulatedRandom): string {
+/** Flips a bit in every record of a removal. These records are too small for random damage to hit. */
+export function damageRemovals(disk: SimulatedDisk): string {
   let count = 0;
   for (const [path, bytes] of disk.files()) {
     if (!segments.test(path)) {
@@ -23,7 +23,7 @@ export function damageRemovals(disk: SimulatedDisk, random: SimulatedRandom): st
     for (let at = segmentHeaderBytes; at + 5 <= bytes.length && view.getUint32(at, true) > 0; ) {
       const kind = view.getUint8(at + 4);
       at += view.getUint32(at, true);
-      if (removalKinds.includes(kind) && at <= bytes.length && random.isOne(2)) {
+      if (removalKinds.includes(kind) && at <= bytes.length) {
         file.write(Uint8Array.of(view.getUint8(at - 1) ^ 1), 0, 1, at - 1);
         count++;
       }

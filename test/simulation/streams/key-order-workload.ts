@@ -173,7 +173,8 @@ export class KeyOrderWorkload implements Workload {
       // A request to a leader that is gone never ends, so the worker does not wait much longer than it asked for.
       await Promise.race([pulled, this.#cluster.pause(350)]);
       // A worker that stays away for a while leaves messages for a leader that is being replaced.
-      await this.#cluster.pause(this.#isDraining ? 0 : this.#random.pick([0, 0, 0, 20, 400]));
+      const isAway = !this.#isDraining && this.#random.isOne(worker === this.#load.unaware ? 1 : 6);
+      await this.#cluster.pause(isAway ? this.#random.below(900) : 0);
     }
   }
 

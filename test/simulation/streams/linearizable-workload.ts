@@ -12,7 +12,7 @@ const incarnationSequences = 1_000_000;
 /** The guarantee begins this long after the update that switches it on. */
 const activationMillis = 3000;
 /** Values are large enough for an idle replica to compact its log. */
-const value = "v".repeat(600);
+const value = "v".repeat(2000);
 
 /** Returns the sequence of the key's value, 0 if the key has none, or null if the get failed. */
 type Read = (client: SimulatedClient, key: string) => Promise<number | null>;
@@ -148,7 +148,7 @@ export class LinearizableWorkload implements Workload {
     const { cluster } = this.#load;
     const client = cluster.client(at);
     while (await this.#load.next(150)) {
-      const isPurged = cluster.simulation.random.isOne(6);
+      const isPurged = cluster.simulation.random.isOne(4);
       const [key, known] = isPurged
         ? this.#add(`s.${this.#keys.size}`)
         : this.#anyKey(hotKeys.length);
