@@ -108,7 +108,7 @@ export function consumerLimitError(
   const names = [...consumers].filter(exceeds).map(({ name }) => name);
   return names.length === 0
     ? null
-    : apiErrors.streamUpdate(`change to limits violates consumers: ${names.join(", ")}`);
+    : apiErrors.streamUpdate(`change to limits violates consumers: ${names.sort().join(", ")}`);
 }
 
 function contextOf(

@@ -239,10 +239,11 @@ describe("consumers of a stream", () => {
     const rig = new EngineRig().start();
     rig.create({});
     rig.addConsumer("S", { maxAckPending: 500 });
+    rig.addConsumer("S", { durable: "B", name: "B", maxAckPending: 500 });
     const consumerLimits = { inactiveThresholdNanos: 0n, maxAckPending: 100 };
     expect(rig.update("S", { consumerLimits }).failure).toMatchObject({
       errCode: 10069,
-      description: "change to limits violates consumers: C",
+      description: "change to limits violates consumers: B, C",
     });
   });
 
