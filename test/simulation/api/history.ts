@@ -126,7 +126,7 @@ export class HistoryGenerator {
     const plain = { subjects: ["A.>"], duplicate_window: windowNanos(scope), allow_direct: true };
     const config = {
       ...plain,
-      ...this.#draw("A", streamLimits(scope), this.#random.below(2)),
+      ...this.#draw("A", streamLimits(scope), 1),
       ...this.#draw("A", streamSettings(scope), this.#random.below(5)),
     };
     return [config, plain].map((one) => ({ kind: "create", stream: "A", config: one }));
@@ -142,9 +142,9 @@ export class HistoryGenerator {
     return { kind: "follow", request: { kind: "update", stream: "B", patch } };
   }
 
-  /** Deleting a stream makes its servers save a snapshot of the meta state, which later edits then postdate. */
+  /** Deleting a stream makes its servers save a snapshot of the meta state, which then lacks the later edits. */
   #otherStream(): HistoryStep[] {
-    return [{ kind: "create", stream: "D", config: {} }, request("STREAM.DELETE.D")];
+    return [request("STREAM.CREATE.D", { name: "D", num_replicas: 3 }), request("STREAM.DELETE.D")];
   }
 
   #anyConsumer(): string {

@@ -218,7 +218,7 @@ class HistoryRun {
       await this.#returnBySnapshot(this.#down);
       return;
     }
-    if (random.isOne(cluster.alive.length > 1 ? 2 : 4)) {
+    if (random.below(3) < (isReplicated ? 2 : 1)) {
       await this.#faults.idle();
     }
     if (isReplicated && next?.needsOnlyQuorum && random.isOne(2)) {
@@ -233,12 +233,29 @@ class HistoryRun {
       this.#faults.note("scale there and back");
       await this.#player.play([{ kind: "scale", stream: "A" }]);
     } else {
-      await this.#faults[fault]();
+      await this.#watchingConfigs(() => this.#faults[fault]());
     }
     await this.#faults.untilHealthy();
     if (isReplicated && random.isOne(2)) {
       await this.#faults.stepdown();
     }
+  }
+
+  /** An unreplicated stream has no log to replay, so it must never run with an earlier configuration, even for a moment. */
+  async #watchingConfigs(disturb: () => Promise<void>): Promise<void> {
+    const configs = (): readonly unknown[] =>
+      [...localReplicas(this.#cluster, "A").values()].map(configOf);
+    const [before] = configs();
+    const paths = new Set<string>();
+    using _watch = this.#cluster.simulation.time.every(2 * pollMillis, () => {
+      for (const config of this.#scope.replicas === 1 ? configs() : []) {
+        for (const path of differingPaths(before, config, "A")) {
+          paths.add(path);
+        }
+      }
+    });
+    await disturb();
+    throwIfAny("the configuration changed during the disturbance", [...paths]);
   }
 
   /** A stream in memory survives only while one of its replicas keeps running. */
@@ -305,8 +322,7 @@ class HistoryRun {
       const messages = messagesOf(replica).map(({ sequence, subject, headers, body }) => {
         return [sequence, `${subject} ${body.slice(0, 20)} ${body.length} ${headers}`];
       });
-      const config = streamConfigJson(replica.config);
-      return comparable({ config, messages: Object.fromEntries(messages) });
+      return comparable({ config: configOf(replica), messages: Object.fromEntries(messages) });
     };
     return streamNames.map((name) => ({
       name,
@@ -332,6 +348,10 @@ class HistoryRun {
       await this.#cluster.pause(Math.min(firstMillis * (1 + polls), 2 * pollMillis));
     }
   }
+}
+
+function configOf({ config }: Stream): unknown {
+  return comparable(streamConfigJson(config));
 }
 
 function firstOf(stores: Stores): Json {
