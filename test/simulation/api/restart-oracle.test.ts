@@ -12,7 +12,7 @@ import {
   decodeStreamRequest,
   streamConfigJson,
 } from "../../../src/jetstream/stream/config/stream-config-json.ts";
-import { seeds } from "../../support/seeds.ts";
+import { pickedSeeds } from "../../support/seeds.ts";
 import { runWithHistory } from "../streams/stories.ts";
 import type { Json } from "./api-script.ts";
 import { deployments, RestartOracle } from "./restart-oracle.ts";
@@ -75,8 +75,9 @@ test("the histories use every midge.* metadata setting", () => {
   expect(keys.filter((key) => !used.includes(key))).toEqual([]);
 });
 
+// Seeds 7 and 9 with one replica, and 10 with three, restart a server whose meta snapshot predates an edit.
 for (const deployment of deployments) {
-  test.each(seeds(3))(
+  test.each(pickedSeeds([7, 9, 10]))(
     `${deployment}: disturbances do not change the result of a history (seed %i)`,
     async (seed) => {
       await runWithHistory(new RestartOracle(seed, deployment));

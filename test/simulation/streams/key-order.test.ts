@@ -1,12 +1,16 @@
 // Runs the workload of ordering per key on a standalone server and on a cluster.
 
 import { expect, test } from "bun:test";
-import { seeds } from "../../support/seeds.ts";
+import { pickedSeeds } from "../../support/seeds.ts";
 import { runOf, runWithHistory } from "./stories.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
-for (const story of ["keys-standalone", "keys"] as const) {
-  test.each(seeds(3))(
+// With these seeds, a server once ignored a confirmed acknowledgement, or delivered after it had been replaced as the leader.
+for (const [story, picked] of [
+  ["keys-standalone", [4, 5, 6]],
+  ["keys", [1, 2, 5]],
+] as const) {
+  test.each(pickedSeeds(picked))(
     `${story}: no message is overtaken, lost or repeated after its acknowledgement (seed %d)`,
     (seed) => runWithHistory(runOf(seed, story)),
     120_000,

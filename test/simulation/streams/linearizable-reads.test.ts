@@ -2,7 +2,7 @@
 // the get began.
 
 import { expect, test } from "bun:test";
-import { seeds } from "../../support/seeds.ts";
+import { pickedSeeds } from "../../support/seeds.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { LinearizableWorkload, reads } from "./linearizable-workload.ts";
 import { runOf, runWithHistory } from "./stories.ts";
@@ -16,8 +16,12 @@ const servers = [0, 1, 2];
 const success = ({ body }: Received): string | null =>
   body === "" || body.includes('"error"') ? null : body;
 
-for (const story of ["reads", "reads-unreplicated"] as const) {
-  test.each(seeds(3))(
+// These seeds read through an isolated mirror, a replica with damaged removal records, and the old copy of a re-created bucket.
+for (const [story, picked] of [
+  ["reads", [4, 9]],
+  ["reads-unreplicated", [1, 2]],
+] as const) {
+  test.each(pickedSeeds(picked))(
     `${story}: no read is stale under faults (seed %d)`,
     (seed) => runWithHistory(runOf(seed, story)),
     120_000,
