@@ -219,7 +219,6 @@ const updates: readonly ApiRequest[] = [
   update("S", '"subjects":["s.>"],"mirror":{"name":"O"}'),
   update("S", '"subjects":["s.>"],"allow_msg_counter":true'),
   update("S", '"subjects":["s.>"],"persist_mode":"async"'),
-  update("S", '"subjects":["s.>"],"first_seq":5'),
   update("S", '"subjects":["s.>","wq"]'),
   update("S", '"subjects":["s.>"],"template_owner":"x"'),
   update("TTL", ""),

@@ -62,8 +62,8 @@ export class ScriptGenerator {
   readonly #isPortable: boolean;
 
   /**
-   * A portable script avoids three things in which Midge differs from nats-server on purpose (docs/compatibility.md): a change of a
-   * consumer's filter, a change to interest retention, and rollups, which meet limits in another order.
+   * A portable script avoids four things in which Midge differs from nats-server on purpose (docs/compatibility.md): a change of a
+   * consumer's filter, a higher `first_seq`, a change to interest retention, and rollups, which meet limits in another order.
    */
   constructor(seed: number, isPortable: boolean = false) {
     this.#isPortable = isPortable;
@@ -206,7 +206,7 @@ export class ScriptGenerator {
       storage: ["file", "memory"],
       duplicate_window: [hour, 2 * hour],
       compression: ["none", "s2"],
-      first_seq: [0, 10],
+      first_seq: [0, this.#isPortable ? 0 : 10],
       subject_transform: [null, { src: `${stream}.0`, dest: `${stream}.1` }],
       republish: [null, { src: `${stream}.>`, dest: `again.${stream}.>` }],
       allow_direct: flag,

@@ -295,7 +295,9 @@ export function checkStreamUpdate(
   if (!checked.ok) {
     return checked;
   }
-  const config = checked.value;
+  // A new replica starts its store at this sequence, so raising it would make that replica drop the messages below it.
+  const firstSequence = Math.min(former.firstSequence, checked.value.firstSequence);
+  const config = { ...checked.value, firstSequence };
   const refusal = changeRefusal(former, config, context.isClustered === true);
   if (refusal !== null) {
     return refused(refusal);
