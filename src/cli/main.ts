@@ -29,8 +29,11 @@ const program: string = host.process.executableName;
 /** The exit code for an internal error. Every other failure exits with 1. */
 const errorExitCode = 2;
 
+/** The result of the last write. A pipe takes a long text in parts, and exiting drops the rest. */
+let printed: Promise<NodeJS.ErrnoException | null | undefined> = Promise.resolve(null);
+
 function print(text: string): 0 {
-  process.stdout.write(text);
+  printed = new Promise((resolve) => process.stdout.write(text, resolve));
   return 0;
 }
 
@@ -228,4 +231,9 @@ function traceOf(error: unknown): string {
 
 process.on("uncaughtException", stopBecauseOf);
 process.on("unhandledRejection", stopBecauseOf);
-process.exit(await main());
+process.stdout.on("error", () => undefined);
+const exitCode: number = await main();
+const unprinted: Awaited<typeof printed> = await printed;
+// A reader such as `head` may close the pipe early.
+const isPrinted: boolean = !unprinted || unprinted.code === "EPIPE";
+process.exit(isPrinted ? exitCode : fail(`cannot write the output: ${unprinted?.message}`));
