@@ -36,6 +36,8 @@ import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
 import {
   type ConsumerLog,
+  isShortLived,
+  LazyLogConsumerStore,
   LogConsumerStore,
   type LoggedConsumer,
   noConsumerStore,
@@ -45,6 +47,7 @@ import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.t
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
 import { type AccountResources, zeroLimits } from "../resources.ts";
 import type { StreamLocation } from "../store/stores.ts";
+import { readModeOf } from "../stream/config/read-config.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
@@ -415,7 +418,15 @@ export class AccountConsumers implements ConsumerChanges {
   }
 
   #storeOf(name: string, config: ConsumerConfig, snapshot: Uint8Array | null): OpenConsumerStore {
-    const { accountDeps, location, log } = this.#deps;
+    const { accountDeps, location, log, stream } = this.#deps;
+    if (log !== undefined && isShortLived(config) && stream.config.retention === "limits") {
+      // Without a commit, only the lease confirms the start position, and linearizable reads trust no clock.
+      const postponesCreation =
+        config.memoryStorage && snapshot === null && readModeOf(stream.config) !== "linearizable";
+      const mayLag = (): boolean => stream.config.retention === "limits";
+      return (consumer) =>
+        new LazyLogConsumerStore(log, snapshot, consumer, { postponesCreation, mayLag });
+    }
     if (log !== undefined) {
       return (consumer) => new LogConsumerStore(log, snapshot, consumer);
     }

@@ -165,6 +165,14 @@ class LeadershipLog implements ConsumerLog {
     this.#log?.ended(name);
   }
 
+  postpone(write: () => void): void {
+    this.#log?.postpone(write);
+  }
+
+  catchUp(write: () => void): void {
+    this.#log?.catchUp(write);
+  }
+
   turnEnded(): void {
     if (this.#log !== null) {
       this.#onTurnEnded();

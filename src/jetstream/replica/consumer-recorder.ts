@@ -21,6 +21,7 @@ export class ConsumerRecorder implements ConsumerLog {
   readonly #whenCommitted: WhenCommitted;
   readonly #share: ShareEntry;
   readonly #changes: Map<string, ChangeWriter> = new Map();
+  readonly #postponed: Set<() => void> = new Set();
 
   constructor(
     keep: (entry: Uint8Array) => void,
@@ -84,6 +85,25 @@ export class ConsumerRecorder implements ConsumerLog {
   /** Drops all consumers and their buffered changes, because this server is no longer their leader. */
   forget(): void {
     this.#changes.clear();
+    this.#postponed.clear();
+  }
+
+  postpone(write: () => void): void {
+    this.#postponed.add(write);
+  }
+
+  catchUp(write: () => void): void {
+    if (this.#postponed.delete(write)) {
+      write();
+    }
+  }
+
+  /** Writes all postponed and buffered changes, so that another leader can continue from them. */
+  handOver(): void {
+    for (const write of this.#postponed) {
+      this.catchUp(write);
+    }
+    this.flush();
   }
 
   whenCommitted(onDone: () => void, name?: string): void {

@@ -172,6 +172,12 @@ export class ReplicatedStream implements ReplicatedState {
   // --- the log
 
   flush(mayWait: boolean): boolean {
+    const group = this.#isLeading ? this.group : null;
+    // A membership change may remove this leader, which then steps down without a transfer.
+    if (group !== null && (group.refusal === "transferring" || group.members.leaving.length > 0)) {
+      this.#committer.consumers.handOver();
+      return this.#committer.appendChanges();
+    }
     return this.#committer.appendChanges(mayWait);
   }
 

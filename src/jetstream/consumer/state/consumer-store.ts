@@ -43,6 +43,9 @@ export type OpenConsumerStore = (consumer: StoredConsumer) => ConsumerStore;
 
 const ignore = (): void => {};
 
+/** How long the position of a short-lived consumer may be missing from the log. */
+const maxLagMillis = 1000;
+
 /** A store that persists nothing. It is used for direct consumers, which their clients recreate after a restart. */
 export const noConsumerStore: ConsumerStore = {
   failure: null,
@@ -84,6 +87,10 @@ export interface ConsumerLog {
   turnEnded(): void;
   /** Calls back when the changes so far, of the named consumer or of all, are committed. */
   whenCommitted(onDone: () => void, name?: string): void;
+  /** Keeps a function that logs postponed changes. It is called before a leadership transfer, and dropped if the leadership is lost. */
+  postpone(write: () => void): void;
+  /** Calls the function now if it is still kept, and drops it. */
+  catchUp(write: () => void): void;
 }
 
 /** Loads a snapshot into the ledger, as `ConsumerStore.recover` does. */
@@ -149,5 +156,120 @@ export class LogConsumerStore implements ConsumerStore {
   close(): Promise<void> {
     this.#consumer.ledger.recorder = null;
     return Promise.resolve();
+  }
+}
+
+/** Whether this is the kind of consumer that clients create for watches, key listings, object reads and ordered consumers. */
+export function isShortLived({ durable, ackPolicy, replicas, direct }: ConsumerConfig): boolean {
+  return durable === "" && ackPolicy === "none" && replicas === 1 && !direct;
+}
+
+export interface LazyStoreOptions {
+  /** Whether a new consumer is logged only once it has outlived `writeLater`. Until then, it is lost with its leader. */
+  readonly postponesCreation: boolean;
+  /** False if the stream depends on the consumer's position. Its retention policy can change. */
+  readonly mayLag: () => boolean;
+}
+
+/**
+ * Logs the position of a short-lived consumer periodically instead of after every delivery, and before a planned leader change.
+ * After an unplanned one the consumer repeats its last messages with their consumer sequences, which ordered consumers detect.
+ */
+export class LazyLogConsumerStore extends LogConsumerStore {
+  readonly #log: ConsumerLog;
+  readonly #consumer: StoredConsumer;
+  readonly #options: LazyStoreOptions;
+  readonly #write = (): void => this.#writeState();
+  #isRunning = false;
+  /** Null until the consumer's creation is logged. */
+  #recorder: LedgerRecorder | null = null;
+  /** The last consumer sequence in the log. */
+  #logged = 0;
+  /** When postponed changes must be logged, or null if no `writeLater` is pending. */
+  #dueMillis: number | null = null;
+
+  constructor(
+    log: ConsumerLog,
+    snapshot: Uint8Array | null,
+    consumer: StoredConsumer,
+    options: LazyStoreOptions,
+  ) {
+    super(log, snapshot, consumer);
+    this.#log = log;
+    this.#consumer = consumer;
+    this.#options = options;
+  }
+
+  override started(): void {
+    this.#isRunning = true;
+    this.#postpone(this.#options.postponesCreation ? 0 : null);
+  }
+
+  override moved(): void {
+    if (this.#isRunning) {
+      this.#postpone(null);
+      super.moved();
+    }
+  }
+
+  override configured(): void {
+    this.#postpone(null);
+    super.configured();
+  }
+
+  override deleted(): void {
+    this.#isRunning = false;
+    this.#log.catchUp(this.#write);
+    if (this.#recorder !== null) {
+      super.deleted();
+    }
+  }
+
+  override settle(): void {
+    if (this.#consumer.ledger.deliveredConsumer !== this.#logged) {
+      this.#postpone(maxLagMillis);
+    }
+  }
+
+  override close(): Promise<void> {
+    this.#postpone(null);
+    this.#isRunning = false;
+    return super.close();
+  }
+
+  /** Logs the state within about this time, or at once if it is null. */
+  #postpone(millis: number | null): void {
+    this.#log.postpone(this.#write);
+    if (millis === null || this.lease?.isLeaving === true || !this.#options.mayLag()) {
+      this.#log.catchUp(this.#write);
+    } else if (this.#dueMillis === null) {
+      this.#dueMillis = this.#consumer.now + millis;
+      this.#awaitDue();
+    }
+  }
+
+  #awaitDue(): void {
+    this.#consumer.writeLater(() => {
+      if (this.#isRunning && this.#consumer.now < (this.#dueMillis ?? 0)) {
+        this.#awaitDue();
+      } else {
+        this.#dueMillis = null;
+        this.#log.catchUp(this.#write);
+      }
+    });
+  }
+
+  #writeState(): void {
+    if (!this.#isRunning) {
+      return;
+    }
+    const { deliveredConsumer } = this.#consumer.ledger;
+    if (this.#recorder === null) {
+      this.#recorder = this.#log.began(this.#consumer.logged);
+    } else if (deliveredConsumer !== this.#logged) {
+      this.#recorder.moved();
+      this.#log.turnEnded();
+    }
+    this.#logged = deliveredConsumer;
   }
 }

@@ -1,0 +1,134 @@
+// Counts the port calls and turns that everyday operations cost all servers together. The bounds are the current counts: lower them
+// after an improvement, and raise them only for work that the protocol needs.
+
+import { afterEach, expect, mock, spyOn, test } from "bun:test";
+import { SimulatedSocket } from "../host/simulated-socket.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+import { createBucket, success, Watcher } from "./watcher.ts";
+
+interface Costs {
+  /** Each buffer of a vectored write counts. */
+  diskWrites: number;
+  syncs: number;
+  socketWrites: number;
+  /** The turns that left a server with work for their end. */
+  turns: number;
+}
+
+const kinds = ["diskWrites", "syncs", "socketWrites", "turns"] as const;
+
+afterEach(() => mock.restore());
+
+/** Returns counters that keep running. Syncs and the network take no time from now on. */
+function count(cluster: StreamCluster): Costs {
+  const costs = { diskWrites: 0, syncs: 0, socketWrites: 0, turns: 0 };
+  const { time } = cluster.simulation;
+  const addresses = cluster.alive.map((at) => cluster.machine(at).address);
+  cluster.limitSyncs(1);
+  for (const at of cluster.alive) {
+    cluster.machine(at).disk.fault = (action) => {
+      costs.diskWrites += action === "write" ? 1 : 0;
+      costs.syncs += action === "sync" ? 1 : 0;
+      return null;
+    };
+  }
+  const { write } = SimulatedSocket.prototype;
+  spyOn(SimulatedSocket.prototype, "write").mockImplementation(function (
+    this: SimulatedSocket,
+    ...args
+  ) {
+    costs.socketWrites += addresses.includes(this.localAddress) ? 1 : 0;
+    return write.apply(this, args);
+  });
+  const [endOfTurn, turn] = [time.endOfTurn.bind(time), time.turn.bind(time)];
+  let hasWork = false;
+  time.endOfTurn = (action) => {
+    hasWork = true;
+    endOfTurn(action);
+  };
+  time.turn = () => {
+    turn();
+    costs.turns += hasWork ? 1 : 0;
+    hasWork = false;
+  };
+  return costs;
+}
+
+/** The median of several runs on quiet servers, so that a heartbeat which falls into one of them does not count. */
+async function costsOf(cluster: StreamCluster, operation: () => Promise<unknown>): Promise<Costs> {
+  const costs = count(cluster);
+  const runs: Costs[] = [];
+  for (let run = 0; run < 7; run++) {
+    await cluster.pause(70.3);
+    Object.assign(costs, { diskWrites: 0, syncs: 0, socketWrites: 0, turns: 0 });
+    await operation();
+    await cluster.pause(0.1);
+    runs.push({ ...costs });
+  }
+  const median = { ...costs };
+  for (const kind of kinds) {
+    median[kind] = runs.map((run) => run[kind]).sort((a, b) => a - b)[3] ?? Number.NaN;
+  }
+  return median;
+}
+
+function expectWithin(costs: Costs, bounds: Costs): void {
+  expect(costs.socketWrites * costs.turns).toBeGreaterThan(0);
+  for (const kind of kinds) {
+    expect(costs[kind], kind).toBeLessThanOrEqual(bounds[kind]);
+  }
+}
+
+function clusterFor(replicas: number): StreamCluster {
+  return replicas === 1 ? StreamCluster.standalone(1) : new StreamCluster(1);
+}
+
+test.each([
+  [1, { diskWrites: 1, syncs: 1, socketWrites: 1, turns: 2 }],
+  [3, { diskWrites: 6, syncs: 3, socketWrites: 9, turns: 12 }],
+])("one publish with %d replicas", async (replicas, bounds) => {
+  const cluster = clusterFor(replicas);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: replicas });
+    const costs = await costsOf(cluster, () =>
+      cluster.ask(leader, "k.a", "x".repeat(1024), success),
+    );
+    expectWithin(costs, bounds);
+    expect(costs.syncs).toBeGreaterThanOrEqual(replicas === 1 ? 1 : 2);
+  });
+});
+
+test.each([
+  [1, "memory", { diskWrites: 0, syncs: 0, socketWrites: 2, turns: 5 }],
+  [3, "memory", { diskWrites: 0, syncs: 0, socketWrites: 20, turns: 23 }],
+  [3, "file", { diskWrites: 12, syncs: 6, socketWrites: 26, turns: 34 }],
+])("with %d replicas, a watch in %s that reads 100 keys", async (replicas, storage, bounds) => {
+  const cluster = clusterFor(replicas);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: replicas });
+    const keys = Array.from({ length: 100 }, (_, key) => `k.${key}`);
+    await Promise.all(keys.map((key) => cluster.ask(leader, key, "value", success)));
+    await cluster.pause(3000);
+    const costs = await costsOf(cluster, async () => {
+      const watcher = new Watcher(cluster, leader);
+      await watcher.open({ mem_storage: storage === "memory" });
+      await cluster.pause(0.1);
+      expect(watcher.deliveries).toHaveLength(100);
+      await watcher.close();
+    });
+    expectWithin(costs, bounds);
+  });
+});
+
+test("an open watch adds no sync to a replicated publish", async () => {
+  const cluster = clusterFor(3);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: 3 });
+    const watcher = new Watcher(cluster, leader);
+    await watcher.open();
+    await cluster.pause(500);
+    const costs = await costsOf(cluster, () => cluster.ask(leader, "k.a", "value", success));
+    expect(watcher.deliveries).toHaveLength(7);
+    expectWithin(costs, { diskWrites: 6, syncs: 3, socketWrites: 9, turns: 12 });
+  });
+});

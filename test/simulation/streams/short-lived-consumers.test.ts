@@ -1,0 +1,136 @@
+// Tests that the consumers of watches, whose state is logged lazily, continue after every kind of leader change.
+
+import { expect, test } from "bun:test";
+import { StreamCluster } from "./stream-cluster.ts";
+import { createBucket, success, Watcher } from "./watcher.ts";
+
+interface Scene {
+  readonly cluster: StreamCluster;
+  readonly leader: number;
+  /** The server of the client, which is not the leader. */
+  readonly at: number;
+  readonly watcher: Watcher;
+  put(key: string): Promise<unknown>;
+  names(): Promise<string[]>;
+}
+
+/** Opens a watch on a stream with one message, and plays the story as soon as that message has arrived. */
+function play(
+  { stream = {}, consumer = {} }: { stream?: object; consumer?: object },
+  story: (scene: Scene) => Promise<void>,
+): Promise<void> {
+  const cluster = new StreamCluster(1);
+  return cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: 3, ...stream });
+    cluster.limitSyncs(2);
+    const at = (leader + 1) % 3;
+    const put = (key: string): Promise<unknown> => cluster.ask(at, `k.${key}`, "value", success);
+    const names = async (): Promise<string[]> =>
+      JSON.parse(await cluster.ask(at, "$JS.API.CONSUMER.NAMES.S", "", success)).consumers;
+    const watcher = new Watcher(cluster, at);
+    await watcher.open(consumer);
+    await put("a");
+    await cluster.pause(10);
+    await story({ cluster, leader, at, watcher, put, names });
+  });
+}
+
+const linearizable = { allow_direct: true, metadata: { "midge.reads": "linearizable" } };
+
+function inOrder(count: number): [number, number][] {
+  return Array.from({ length: count }, (_, at) => [at + 1, at + 1]);
+}
+
+const plannedChanges: Record<string, (scene: Scene) => Promise<unknown>> = {
+  "a step-down": ({ cluster, at }) =>
+    cluster.ask(at, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", success),
+  "a shutdown": ({ cluster, leader }) => cluster.stop(leader),
+  "scaling down": ({ cluster, at }) => {
+    const config = { name: "S", subjects: ["k.*"], num_replicas: 1 };
+    return cluster.ask(at, "$JS.API.STREAM.UPDATE.S", config, success);
+  },
+};
+
+for (const [name, change] of Object.entries(plannedChanges)) {
+  test.each([0, 2000])(`a watch that is %d ms old continues exactly after ${name}`, (age) =>
+    play({}, async (scene) => {
+      const { cluster, watcher, put, names } = scene;
+      await cluster.pause(age);
+      await put("b");
+      await change(scene);
+      await cluster.pause(2000);
+      await put("c");
+      await cluster.pause(100);
+      expect(watcher.deliveries).toEqual(inOrder(3));
+      expect(await names()).toEqual(["W"]);
+    }),
+  );
+}
+
+test("after a crash, a watch that was idle continues exactly", () =>
+  play({}, async ({ cluster, leader, watcher, put }) => {
+    await cluster.pause(200);
+    await put("b");
+    await cluster.pause(1200);
+    cluster.kill(leader);
+    await put("c");
+    await cluster.pause(100);
+    expect(watcher.deliveries).toEqual(inOrder(3));
+  }));
+
+test("after a crash, a busy watch repeats its last messages with their consumer sequences", () =>
+  play({}, async ({ cluster, leader, watcher, put }) => {
+    await cluster.pause(200);
+    await put("b");
+    await cluster.pause(10);
+    cluster.kill(leader);
+    await put("c");
+    await cluster.pause(100);
+    expect(watcher.deliveries).toEqual([...inOrder(2), ...inOrder(3).slice(1)]);
+  }));
+
+test.each([
+  ["a consumer with file storage", { consumer: { mem_storage: false } }, ["W"]],
+  ["a durable consumer", { consumer: { durable_name: "W" } }, ["W"]],
+  ["a consumer with acknowledgements", { consumer: { ack_policy: "explicit" } }, ["W"]],
+  ["a consumer of a linearizable stream", { stream: linearizable }, ["W"]],
+  ["a consumer in memory", {}, []],
+])("a crash right after creating %s", (_name, configs, expected) =>
+  play(configs, async ({ cluster, leader, names }) => {
+    expect(await names()).toEqual(["W"]);
+    cluster.kill(leader);
+    await cluster.pause(3000);
+    expect(await names()).toEqual(expected);
+  }),
+);
+
+test.each([0, 2000])("a watch that is deleted after %d ms does not return", (age) =>
+  play({}, async ({ cluster, leader, watcher, put, names }) => {
+    await cluster.pause(age);
+    await put("b");
+    await watcher.close();
+    await cluster.pause(2000);
+    cluster.kill(leader);
+    await cluster.pause(3000);
+    expect(await names()).toEqual([]);
+  }),
+);
+
+test("an update is committed before its reply", () =>
+  play({}, async ({ cluster, leader, at, watcher }) => {
+    await watcher.open({ description: "changed" });
+    cluster.kill(leader);
+    await cluster.pause(3000);
+    const info = await cluster.ask(at, "$JS.API.CONSUMER.INFO.S.W", "", success);
+    expect(JSON.parse(info).config.description).toBe("changed");
+  }));
+
+test("a leader that has lost its quorum does not open a watch", () =>
+  play({}, async ({ cluster, leader }) => {
+    cluster.cutOffUnaware(leader);
+    await cluster.pause(50);
+    const config = { name: "X", ack_policy: "none", num_replicas: 1, mem_storage: true };
+    const body = JSON.stringify({ stream_name: "S", config });
+    const reply = await cluster.client(leader).request("$JS.API.CONSUMER.CREATE.S.X", body);
+    expect(reply && success(reply)).toBeNull();
+  }));
