@@ -4,6 +4,7 @@
 import {
   compareNames,
   domainText,
+  formerText,
   parseName,
   standardText,
 } from "../formats/distinguished-name.ts";
@@ -46,7 +47,9 @@ function userOfSubject<User extends Named>(
     reordered ??= likeness === "reordered" ? user : null;
   }
   const text = standardText(subject);
-  return reordered ?? users.get(`${text},${domainText(subject)}`) ?? users.get(text) ?? null;
+  const named = (name: string): User | undefined =>
+    users.get(`${name},${domainText(subject)}`) ?? users.get(name);
+  return reordered ?? named(text) ?? named(formerText(text)) ?? null;
 }
 
 /** Parses a list such as "DNS:a.example, email:ann@example.com". A name with special characters is quoted as a JSON string. */

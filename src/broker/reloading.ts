@@ -96,7 +96,7 @@ export function closeUnpinned(broker: ReloadingDeps): number {
 /** Closes the clients in excess of max_connections, newest first. */
 export function closeExcessClients(broker: ReloadingDeps): void {
   const { maxConnections } = broker.limits;
-  const surplus = maxConnections > 0 ? broker.connections.clientCount - maxConnections : 0;
+  const surplus = maxConnections >= 0 ? broker.connections.clientCount - maxConnections : 0;
   if (surplus > 0) {
     for (const { connection } of [...broker.connections.clients].slice(-surplus)) {
       connection.sendViolation(violation.maxConnections);

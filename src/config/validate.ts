@@ -213,12 +213,12 @@ function operatorModeError(options: Options): string | null {
 
 /** The callout's accounts must exist, and so must its `auth_users`, which connect without the callout. */
 function calloutError(options: Options): string | null {
-  const { callout } = options.authorization;
+  const { callout, user } = options.authorization;
   if (callout === null || options.operatorMode !== null) {
     return null;
   }
   const accounts = new Set(["$G", "$SYS", ...options.accounts.map(({ name }) => name)]);
-  const users = allUsers(options).map(({ name, nkey }) => nkey ?? name);
+  const users = [user, ...allUsers(options).map(({ name, nkey }) => nkey ?? name)];
   const unknownAccount = [callout.account, ...callout.accounts].find((name) => !accounts.has(name));
   if (unknownAccount !== undefined) {
     return `auth_callout account ${goQuote(unknownAccount)} not found in configured accounts`;

@@ -12,12 +12,12 @@ type Part = readonly Attribute[];
 const standing: readonly (readonly string[])[] = [
   ["SERIALNUMBER"],
   ["CN"],
-  ["POSTALCODE"],
-  ["STREET"],
-  ["ST", "S"],
-  ["L"],
   ["OU"],
   ["O"],
+  ["POSTALCODE"],
+  ["STREET"],
+  ["L"],
+  ["ST", "S"],
   ["C"],
 ];
 
@@ -52,6 +52,13 @@ export function standardText(subject: readonly string[]): string {
     .join(",");
 }
 
+/** Reorders a `standardText` as earlier releases wrote it, so that user names in that order keep working. */
+export function formerText(text: string): string {
+  const order = ["SERIALNUMBER", "CN", "POSTALCODE", "STREET", "ST", "L", "OU", "O", "C"];
+  const parts = split(text, ",");
+  return order.flatMap((type) => parts.filter((part) => part.startsWith(`${type}=`))).join(",");
+}
+
 /** Formats the domain components, "DC=example,DC=com", which some user names append to the subject. "" if there are none. */
 export function domainText(subject: readonly string[]): string {
   return subject
@@ -69,9 +76,10 @@ export function parseName(text: string): readonly Part[] | null {
 
 export type NameMatch = "same" | "reordered" | "other";
 
+/** A name is written with its RDNs in the reverse of the certificate's order (RFC 2253). */
 export function compareNames(one: readonly Part[], subject: readonly string[]): NameMatch {
   const mine = one.map(keyOf);
-  const theirs = subject.map((text) => keyOf(partOf(text)));
+  const theirs = subject.map((text) => keyOf(partOf(text))).reverse();
   if (mine.length !== theirs.length) {
     return "other";
   }

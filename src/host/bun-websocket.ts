@@ -48,7 +48,7 @@ const headEnd = "\r\n\r\n";
 interface UpgradeHead {
   readonly method: string;
   readonly path: string;
-  /** Keyed by lower-case name. Repeated headers are joined into one value. */
+  /** Keyed by lower-case name. Repeated headers, except X-Forwarded-For, are joined into one value. */
   readonly headers: ReadonlyMap<string, string>;
   /** The bytes received after the headers. */
   readonly rest: Uint8Array;
@@ -319,6 +319,10 @@ function headOf(text: string, rest: Uint8Array): UpgradeHead | null {
     }
     const key = name.toLowerCase();
     const before = headers.get(key);
+    if (before !== undefined && key === "x-forwarded-for") {
+      // The first line names the client. Later ones name proxies.
+      continue;
+    }
     const between = key === "cookie" ? "; " : ", ";
     headers.set(key, (before === undefined ? "" : before + between) + trim(value, " \t"));
   }

@@ -28,7 +28,7 @@ import {
   subjectListsJson,
 } from "./link-info.ts";
 import { LinkListener } from "./link-listener.ts";
-import { authenticateServer } from "./mesh-login.ts";
+import { authenticateServer, type MeshLoginRules, reauthenticateServer } from "./mesh-login.ts";
 import { MissingLinkLog } from "./missing-links.ts";
 import type { ClusterName } from "./route/cluster-name.ts";
 import { isLoopback } from "./route/gossip.ts";
@@ -88,6 +88,7 @@ export class Cluster {
   readonly #listener: LinkListener;
   /** Whether the URLs of other servers have ever been advertised to clients. */
   #hasAdvertisedPeers = false;
+  #isStopped = false;
 
   constructor(deps: ClusterDeps) {
     const { host, broker, accounts, name } = deps;
@@ -135,11 +136,7 @@ export class Cluster {
       slotOptions: () => this.#slotOptions(),
       wantAccount: deps.wantAccount,
       isWelcome: (connect, certificate) =>
-        authenticateServer(connect, certificate, {
-          options: this.#options,
-          urls: this.#options.routes,
-          crypto: host.crypto,
-        }),
+        authenticateServer(connect, certificate, this.#loginRules),
       onServersChanged: () => this.#onServersChanged(),
       hashOf: (serverId) => deps.gateways.hashOf(serverId),
       knownClusters: () => deps.gateways.knownClusters(),
@@ -154,6 +151,10 @@ export class Cluster {
       throw new Error("routes require a cluster configuration");
     }
     return cluster;
+  }
+
+  get #loginRules(): MeshLoginRules {
+    return { options: this.#options, urls: this.#options.routes, crypto: this.#deps.host.crypto };
   }
 
   /** The route listener's port; 0 if there is none. */
@@ -224,12 +225,22 @@ export class Cluster {
     if (hasOtherPermissions) {
       this.#permissionSets.release(former);
     }
+    this.#reauthenticate();
     this.#deps.onChanged();
   }
 
   applyRoutes(added: readonly LinkUrl[], removed: readonly LinkUrl[]): void {
     this.mesh.forget(removed);
     this.#dials.configure(added);
+    this.#reauthenticate();
+  }
+
+  #reauthenticate(): void {
+    for (const { session } of [...this.#deps.broker.connections.links]) {
+      if (session instanceof RouteSession) {
+        reauthenticateServer(session, this.#loginRules);
+      }
+    }
   }
 
   #isOwnListener(address: string, port: number): boolean {
@@ -243,6 +254,7 @@ export class Cluster {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#listener.stop();
     this.mesh[Symbol.dispose]();
     this.#missingLog[Symbol.dispose]();
@@ -339,6 +351,10 @@ export class Cluster {
   }
 
   #onServersChanged(): void {
+    // A stopping server loses its routes, but its clients, leaf nodes and gateways need the other servers' URLs to fail over.
+    if (this.#isStopped) {
+      return;
+    }
     this.#deps.gateways.neighboursChanged();
     this.#deps.onServersChanged();
     if (!this.#options.noAdvertise) {

@@ -23,7 +23,7 @@ import { type GatewayDialTarget, GatewaySession } from "./gateway/gateway-sessio
 import type { RemoteCluster } from "./gateway/remote-cluster.ts";
 import { emptyLinkInfo, type JetStreamInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
 import { LinkListener } from "./link-listener.ts";
-import { authenticateServer } from "./mesh-login.ts";
+import { authenticateServer, type MeshLoginRules, reauthenticateServer } from "./mesh-login.ts";
 import { UndecidedInterest } from "./undecided-interest.ts";
 
 /** The parts of the server that gateways use. `options` and `cluster` are read on each use. */
@@ -73,11 +73,7 @@ export class Gateways implements GatewayGossip, Disposable {
       options: () => this.#options,
       ownInfo: () => this.#info(),
       isWelcome: ({ connection }, connect) =>
-        authenticateServer(connect, connection.tls?.peerCertificate ?? null, {
-          options: this.#options,
-          urls: this.#options.gateways.flatMap(({ urls }) => urls),
-          crypto: host.crypto,
-        }),
+        authenticateServer(connect, connection.tls?.peerCertificate ?? null, this.#loginRules),
       isOwnName: (name) => this.#isOwnName(name),
       interest: new UndecidedInterest({
         fabric: broker.fabric,
@@ -91,6 +87,20 @@ export class Gateways implements GatewayGossip, Disposable {
 
   get #options(): GatewayOptions {
     return this.#server.options.gateway ?? defaultGatewayOptions;
+  }
+
+  get #loginRules(): MeshLoginRules {
+    const urls = this.#options.gateways.flatMap((gateway) => gateway.urls);
+    return { options: this.#options, urls, crypto: this.#server.host.crypto };
+  }
+
+  /** Applies reloaded TLS settings, which can change how certificates authenticate, to the accepted gateways. */
+  reauthenticate(): void {
+    for (const { session } of [...this.#server.broker.connections.links]) {
+      if (session instanceof GatewaySession) {
+        reauthenticateServer(session, this.#loginRules);
+      }
+    }
   }
 
   get #isOn(): boolean {

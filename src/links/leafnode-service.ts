@@ -204,9 +204,14 @@ export class LeafnodeService {
     return [...new Set([...this.#ownUrls, ...others])];
   }
 
+  get #allWebsocketUrls(): readonly string[] {
+    const { websockets } = this.#server.cluster.connectUrls(false);
+    return [...new Set([...this.#server.websocketUrls(), ...websockets])];
+  }
+
   /** Called when servers join or leave the cluster. Resends INFO to leaf nodes if the addresses changed. */
   advertiseUrls(): void {
-    const urls = this.#allUrls.join();
+    const urls = [...this.#allUrls, ...this.#allWebsocketUrls].join();
     if (urls === this.#lastUrls) {
       return;
     }
@@ -422,7 +427,7 @@ export class LeafnodeService {
       infoOnConnect: true,
       negotiatesImports: true,
       leafnodeUrls: this.#allUrls,
-      websocketConnectUrls: this.#server.websocketUrls(),
+      websocketConnectUrls: this.#allWebsocketUrls,
     };
   }
 }

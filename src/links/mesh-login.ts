@@ -2,6 +2,7 @@
 
 import { alternativeNames, userOfCertificate } from "../auth/certificate-user.ts";
 import { isSameText, Password } from "../auth/password.ts";
+import type { Connection } from "../broker/connection/connection.ts";
 import type { LinkUrl, MeshOptions } from "../config/options/link-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { PeerCertificate } from "../ports/tls-session.ts";
@@ -30,6 +31,26 @@ export function authenticateServer(
   return typeof matches === "boolean"
     ? isUser && matches
     : matches.then((isRight) => isUser && isRight);
+}
+
+/** Closes an accepted route or gateway if its credentials are no longer valid after a reload. */
+export function reauthenticateServer(
+  link: { readonly connection: Connection; readonly connect: LinkConnect | null; refuse(): void },
+  rules: MeshLoginRules,
+): void {
+  const { connection, connect } = link;
+  const decide = (isValid: boolean): void => {
+    if (!isValid && !connection.isClosed) {
+      link.refuse();
+    }
+  };
+  const certificate = connection.tls?.peerCertificate ?? null;
+  const result = connect === null || authenticateServer(connect, certificate, rules);
+  if (typeof result === "boolean") {
+    decide(result);
+  } else {
+    result.then(decide, () => decide(false));
+  }
 }
 
 /**

@@ -42,6 +42,8 @@ interface KnownAccount extends TrustedAccount {
   readonly number: number;
 }
 
+const accountMissing = "account missing";
+
 type Lookup = Result<TrustedAccount, string>;
 
 export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
@@ -183,6 +185,11 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.directory?.open();
     const name = this.#systemAccount;
     const system = name === "" || this.#known.has(name) ? null : await this.#load(name);
+    if (system?.ok === false && system.refusal === accountMissing && this.directory !== null) {
+      // The account stays empty, and admits no user, until its JWT arrives.
+      this.#host.log.notice("Using bootstrapping system account");
+      return null;
+    }
     return system?.ok === false ? `error resolving system account: ${system.refusal}` : null;
   }
 
@@ -282,7 +289,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     keep: () => Promise<void>,
   ): Promise<string | null> {
     const former = this.#known.get(publicKey);
-    const taken = former === undefined ? null : await this.#take(publicKey, text);
+    const isInUse = former !== undefined || publicKey === this.#systemAccount;
+    const taken = isInUse ? await this.#take(publicKey, text) : null;
     if (taken?.ok === false) {
       return taken.refusal;
     }
@@ -325,7 +333,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       this.#host.log.warn(`Account fetch failed: ${why}`);
       return refused(why);
     }
-    return text === null ? refused("account missing") : this.#take(publicKey, text);
+    return text === null ? refused(accountMissing) : this.#take(publicKey, text);
   }
 
   async #take(publicKey: string, text: string): Promise<Lookup> {
@@ -480,10 +488,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       return null;
     }
     const text = this.#jwts.fetch(name);
-    if (text instanceof Promise) {
+    if (text instanceof Promise || (text === null && this.directory !== null)) {
       return null;
     }
-    const claims = text === null ? refused("account missing") : this.#read(name, text);
+    const claims = text === null ? refused(accountMissing) : this.#read(name, text);
     if (!claims.ok) {
       return claims.refusal;
     }

@@ -37,6 +37,7 @@ import { abandonClusterImport, clusterImportFiles } from "./import-directory.ts"
 import {
   accountLimitsOf,
   engineSettingsOf,
+  maxStoreOf,
   ownDirectoryOf,
   storeDirectoryOf,
 } from "./jetstream-settings.ts";
@@ -275,12 +276,11 @@ export class JetStreamService implements Service {
     if (engine !== null) {
       const { options, host } = this.#deps;
       const { maxMemory, maxStore } = engine.settings;
-      const next = engineSettingsOf(options(), this.#storeDirectory, host);
+      const next = engineSettingsOf(options(), maxStore, host);
       const { jetStream } = options();
       engine.applySettings({
         ...next,
         maxMemory: jetStream.maxMemory ?? maxMemory,
-        maxStore: jetStream.maxStore ?? maxStore,
       });
     }
   }
@@ -410,7 +410,7 @@ export class JetStreamService implements Service {
     } else if (this.#storeDirectory !== "" && !disk.isDirectory(directory.path)) {
       throw new JetStreamError("storage", "storage directory is not a directory");
     }
-    const settings = engineSettingsOf(all, directory.path, host);
+    const settings = engineSettingsOf(all, maxStoreOf(all.jetStream, directory.path, host), host);
     this.#announce(settings, all);
     return settings;
   }

@@ -19,6 +19,8 @@ import type { Host } from "../ports/host.ts";
 export const importedName = "midge-data";
 const defaultRequestQueueLimit = 10_000;
 const ownNameLength = 16;
+/** No file of a store is nested deeper than this. */
+const maxStoreDepth = 8;
 /** Default limits, as a fraction of the machine's memory and free disk space. */
 const shareOfMachine = 0.75;
 
@@ -74,15 +76,15 @@ export function ownDirectoryOf(shared: string, serverId: string): string {
   return `${shared.slice(0, shared.lastIndexOf("/"))}/server-${serverId.slice(0, ownNameLength)}`;
 }
 
-/** The directory must exist, unless everything is kept in memory. */
-export function engineSettingsOf(options: Options, directory: string, host: Host): EngineSettings {
+/** `maxStore` is the storage limit that applies if none is configured. */
+export function engineSettingsOf(options: Options, maxStore: number, host: Host): EngineSettings {
   const { jetStream, maxPayload, maxPending, featureFlags } = options;
   const { limits } = jetStream;
   const requestQueueLimit = positive(jetStream.requestQueueLimit, defaultRequestQueueLimit);
   const { batches, fastBatches } = defaultStreamSettings;
   return {
     maxMemory: jetStream.maxMemory ?? Math.floor(host.process.memoryBytes * shareOfMachine),
-    maxStore: jetStream.maxStore ?? defaultMaxStore(availableBytes(jetStream, directory, host)),
+    maxStore: jetStream.maxStore ?? maxStore,
     domain: jetStream.domain ?? "",
     isStrict: jetStream.isStrict,
     requestQueueLimit,
@@ -147,8 +149,33 @@ function usageLimitsOf(options: JetStreamLimitOptions): AccountUsageLimits {
   return { ...same, maxStorage: maxStore, storageMaxStreamBytes: storeMaxStreamBytes };
 }
 
-function availableBytes({ isInMemory }: JetStreamOptions, directory: string, host: Host): number {
-  return isInMemory ? host.process.memoryBytes : host.disk.space(directory).free;
+/**
+ * The storage limit at startup. The default counts the server's own files as usable space, so that it does not shrink as streams
+ * grow. The directory must exist, unless everything is kept in memory.
+ */
+export function maxStoreOf(options: JetStreamOptions, directory: string, host: Host): number {
+  const { disk, process } = host;
+  return (
+    options.maxStore ??
+    defaultMaxStore(
+      options.isInMemory
+        ? process.memoryBytes
+        : disk.space(directory).free + bytesIn(disk, directory, maxStoreDepth),
+    )
+  );
+}
+
+function bytesIn(disk: Host["disk"], path: string, depth: number): number {
+  try {
+    if (!disk.isDirectory(path)) {
+      return disk.size(path);
+    }
+    const names = depth > 0 ? disk.list(path) : [];
+    return names.reduce((sum, name) => sum + bytesIn(disk, `${path}/${name}`, depth - 1), 0);
+  } catch {
+    // Recovery reports the files that cannot be read.
+    return 0;
+  }
 }
 
 function positive(value: number, otherwise: number): number {

@@ -118,5 +118,13 @@ export function routeService(cluster: Cluster): Service {
 }
 
 export function gatewayService(gateways: Gateways): Service {
-  return { start: () => gateways.start(), stop: () => gateways[Symbol.dispose]() };
+  return {
+    start: () => gateways.start(),
+    reload: ({ kind }) => {
+      if (kind === "gateway-tls") {
+        gateways.reauthenticate();
+      }
+    },
+    stop: () => gateways[Symbol.dispose](),
+  };
 }

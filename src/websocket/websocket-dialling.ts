@@ -12,7 +12,7 @@ const leafnodePath = "leafnode";
 export function websocketDialling(
   network: Pick<Network, "dial">,
   websockets: Websockets,
-  { urls, compressesWebsocket, noMasking }: LeafnodeRemote,
+  { urls, compressesWebsocket, noMasking, firstInfoTimeoutMillis }: LeafnodeRemote,
   maxCompressedBytes: () => number,
 ): Pick<Network, "dial"> {
   return {
@@ -30,7 +30,7 @@ export function websocketDialling(
             compresses: compressesWebsocket,
             isUnmasked: noMasking,
             maxCompressedBytes,
-            timeoutMillis: address.timeoutMillis,
+            timeoutMillis: Math.max(address.timeoutMillis, firstInfoTimeoutMillis),
           };
           return websockets.ask(
             socket,

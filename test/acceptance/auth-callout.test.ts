@@ -113,6 +113,15 @@ describe("an auth callout in the configuration", () => {
     }
   }
 
+  test("can have the single user of the authorization block as its service", async () => {
+    const callout = `auth_callout { issuer: ${issuer.getPublicKey()}, auth_users: [ auth ] }`;
+    await using server = await ServerProcess.start({
+      config: `authorization { user: auth, password: a, ${callout} }`,
+    });
+    expect(await attempt(server, { user: "auth", pass: "a" })).toBe("in");
+    expect(await attempt(server, { user: "ann", pass: "a" })).toMatch(refused);
+  });
+
   test("accepts only the clients that the service approves, as the user it names", async () => {
     await using server = await ServerProcess.start({ config: config() });
     expect(await attempt(server, { user: "ann", pass: "right" })).toMatch(refused);

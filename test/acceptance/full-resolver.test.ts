@@ -235,3 +235,15 @@ test("startup fails with an error if the directory cannot be created", async () 
   const config = new TestOperator().config({}, `{ type: full, dir: "${file}/jwt" }`);
   await expect(ServerProcess.start({ config })).rejects.toThrow(/mkdir .*file\/jwt/);
 });
+
+test("a server starts without the system account's JWT, and uses it once it is in the directory", async () => {
+  const operator = new TestOperator();
+  const directory = join(home, "empty");
+  const config = `operator: ${operator.token()}\nresolver { type: full, dir: "${directory}" }`;
+  await using server = await ServerProcess.start({ config });
+  await expect(login(server, operator.system.credentials())).rejects.toThrow(/authorization/i);
+  writeFileSync(join(directory, `${operator.system.id}.jwt`), operator.system.token());
+  const system = await login(server, operator.system.credentials());
+  expect((await push(system, operator.account("A").token())).data?.code).toBe(200);
+  await system.close();
+});

@@ -300,9 +300,9 @@ describe("a connection request", () => {
     expect(peer.head).toContain("set-cookie: a\r\n");
   });
 
-  test("can come through a proxy that names the client, which the log then shows", async () => {
+  test("can come through proxies, the first of which names the client, which the log then shows", async () => {
     await using server = await start({ options: { flags: ["-D"] } });
-    const forwarded = handshake({ "x-forwarded-for": "10.1.2.3" });
+    const forwarded = handshake({ "x-forwarded-for": "10.1.2.3", "X-Forwarded-For": "10.4.5.6" });
     using peer = await RawWebsocket.request(server.websocketPort, forwarded);
     await peer.until("INFO");
     expect(server.log()).toMatch(

@@ -96,7 +96,7 @@ export class ClientSessions {
       : this.#sessions,
   ): SocketHandlers {
     const { limits, connections } = this.#broker;
-    const isFull = limits.maxConnections > 0 && connections.clientCount >= limits.maxConnections;
+    const isFull = limits.maxConnections >= 0 && connections.clientCount >= limits.maxConnections;
     const connection = this.#opener.open(socket, sessions, origin);
     if (connection !== null && isFull) {
       if (this.#throttle.allows(violation.maxConnections.text)) {

@@ -68,10 +68,15 @@ export const limitKeys: BlockKeys<Draft> = {
   max_control_line: size("maxControlLine"),
   max_payload: size("maxPayload"),
   max_pending: count("maxPending", sizeForm),
-  ...aliases(
-    "max_connections max_conn",
-    field("maxConnections", (node) => integerOf(node) || -1),
-  ),
+  ...aliases("max_connections max_conn", (draft, node, diagnostics) => {
+    draft.maxConnections = integerOf(node);
+    if (draft.maxConnections < 0) {
+      diagnostics.noEffect(
+        node,
+        "a negative value is unlimited, whereas nats-server admits no client",
+      );
+    }
+  }),
   ...aliases("max_subscriptions max_subs", count("maxSubscriptions")),
   ...aliases(
     "max_sub_tokens max_subscription_tokens",

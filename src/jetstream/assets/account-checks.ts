@@ -80,9 +80,7 @@ export function missingStreamError(
   isPedantic: boolean,
 ): ApiError {
   const checked = checkStreamConfig(wanted, contextOf(scope, wanted, isPedantic));
-  return checked.ok
-    ? (overlapError(scope, checked.value) ?? apiErrors.streamNotFound)
-    : checked.refusal;
+  return checked.ok ? apiErrors.streamNotFound : checked.refusal;
 }
 
 export function sameStreamConfig(one: StreamConfig, other: StreamConfig): boolean {

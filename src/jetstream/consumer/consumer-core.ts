@@ -124,10 +124,10 @@ export class ConsumerCore implements RemovalObserver {
     return `'${account} > ${name} > ${this.deps.name}'`;
   }
 
-  /** The accepted forms of the acknowledgement subject. The short form is always accepted, for messages delivered earlier. */
+  /** The accepted forms of the acknowledgement subject. Both are accepted, because another server or run may have delivered a message. */
   get acceptedAckSubjects(): readonly AckSubjectNames[] {
     const { ackNames } = this;
-    return ackNames.namesDomain ? [{ ...ackNames, namesDomain: false }, ackNames] : [ackNames];
+    return [false, true].map((namesDomain) => ({ ...ackNames, namesDomain }));
   }
 
   /** Whether the client acknowledges messages on their reply subjects, within the ack wait. */

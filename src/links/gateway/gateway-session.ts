@@ -46,7 +46,8 @@ export class GatewaySession extends LinkSession {
   info: LinkInfo = emptyLinkInfo;
   /** The two sides cannot be linked as configured, so redialling soon is pointless. */
   isIncompatible = false;
-  #isIntroduced: boolean;
+  /** The CONNECT of an accepted connection, kept to authenticate it again after a reload. */
+  connect: LinkConnect | null = null;
   readonly #manager: GatewayManager;
 
   constructor(
@@ -59,7 +60,10 @@ export class GatewaySession extends LinkSession {
     super(deps, connection, dialTarget !== null, timing);
     this.#manager = manager;
     this.dialTarget = dialTarget;
-    this.#isIntroduced = dialTarget !== null;
+  }
+
+  get #isIntroduced(): boolean {
+    return this.dialTarget !== null || this.connect !== null;
   }
 
   /** The other cluster's name, "" while it is not known. */
@@ -132,7 +136,7 @@ export class GatewaySession extends LinkSession {
       this.end(violation.unknownOperation);
       return;
     }
-    this.#isIntroduced = true;
+    this.connect = connect;
     this.#manager.introduced(this, connect);
   }
 

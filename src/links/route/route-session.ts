@@ -61,7 +61,8 @@ export class RouteSession extends LinkSession {
   poolSlot: RoutePoolSlot | null = null;
   /** When the other server first answered a PING, which shows that it has admitted the connection too. */
   provenMillis: number | null = null;
-  #isIntroduced: boolean;
+  /** The CONNECT of an accepted connection, kept to authenticate it again after a reload. */
+  connect: LinkConnect | null = null;
   #isCheckingLiveness = false;
   readonly #manager: RouteManager;
 
@@ -75,7 +76,10 @@ export class RouteSession extends LinkSession {
     super(deps, connection, dialTarget !== null, timing);
     this.#manager = manager;
     this.dialTarget = dialTarget;
-    this.#isIntroduced = dialTarget !== null;
+  }
+
+  get #isIntroduced(): boolean {
+    return this.dialTarget !== null || this.connect !== null;
   }
 
   get isProven(): boolean {
@@ -143,7 +147,7 @@ export class RouteSession extends LinkSession {
       this.end(violation.unknownOperation);
       return;
     }
-    this.#isIntroduced = true;
+    this.connect = connect;
     this.#manager.introduced(this, connect);
   }
 

@@ -43,7 +43,7 @@ function general(view: ServerView): object {
 function limits(view: ServerView): object {
   const options = view.options();
   return {
-    max_connections: options.maxConnections,
+    max_connections: options.maxConnections || -1,
     max_subscriptions: omitEmpty(options.maxSubscriptions),
     ping_interval: options.pingIntervalMillis * nanosPerMilli,
     ping_max: options.pingMax,

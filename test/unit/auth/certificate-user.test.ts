@@ -25,8 +25,20 @@ test("a user is matched by email address first, then host name, then URI, then s
   expect(userAmong(...all.slice(0, 1))).toBe("CN=ann,O=Midge");
 });
 
-test("a subject name in the certificate's attribute order is preferred to another order", () => {
-  expect(userAmong("CN=ann,O=Midge", "O=Midge,CN=ann")).toBe("O=Midge,CN=ann");
+test("a subject name in RFC 2253 order is preferred to another order", () => {
+  expect(userAmong("O=Midge,CN=ann", "CN=ann,O=Midge")).toBe("CN=ann,O=Midge");
+});
+
+test("a name without the non-standard attributes matches in nats-server's order, or else in that of earlier releases", () => {
+  const subject = ["C=CH", "ST=BE", "L=Bern", "O=Shop", "OU=Sales", "CN=ann", "UID=7"];
+  const usual = "CN=ann,OU=Sales,O=Shop,L=Bern,ST=BE,C=CH";
+  const former = "CN=ann,ST=BE,L=Bern,OU=Sales,O=Shop,C=CH";
+  const among = (...names: string[]): string | undefined =>
+    userOfCertificate({ ...certificate, subject }, new Map(names.map((name) => [name, { name }])))
+      ?.name;
+  expect(among(former, usual)).toBe(usual);
+  expect(among(former)).toBe(former);
+  expect(among("C=CH,ST=BE,L=Bern,O=Shop,OU=Sales,CN=ann")).toBeUndefined();
 });
 
 test("a certificate that matches no user yields no user", () => {

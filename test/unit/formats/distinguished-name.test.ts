@@ -25,7 +25,7 @@ test("attributes without a short name are written as OIDs", () => {
 test("names are compared by their parts", () => {
   const likeness = (text: string): string => {
     const name = parseName(text);
-    return name === null ? "none" : compareNames(name, ["O=Midge", "CN=ann"]);
+    return name === null ? "none" : compareNames(name, ["CN=ann", "O=Midge"]);
   };
   expect(likeness("O=Midge,CN=ann")).toBe("same");
   expect(likeness("o=Midge, cn=ann")).toBe("same");

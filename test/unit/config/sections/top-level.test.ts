@@ -61,7 +61,7 @@ describe("limits", () => {
     });
   });
 
-  test("of zero select the defaults, and max_connections 0 is stored as -1", () => {
+  test("of zero select the defaults, except for max_connections", () => {
     const options = optionsOf(
       'max_payload: 0, max_pending: 0, ping_interval: "0", ping_max: 0, max_connections: 0',
     );
@@ -69,7 +69,7 @@ describe("limits", () => {
     expect(options.maxPending).toBe(defaultOptions.maxPending);
     expect(options.pingIntervalMillis).toBe(defaultOptions.pingIntervalMillis);
     expect(options.pingMax).toBe(defaultOptions.pingMax);
-    expect(options.maxConnections).toBe(-1);
+    expect(options.maxConnections).toBe(0);
   });
 
   test("a number of seconds is taken with a warning", () => {

@@ -1,0 +1,105 @@
+// Tests what keeps working, and what is rejected, after a start, a reload or the shutdown of another server.
+
+import { expect, test } from "bun:test";
+import type { Received } from "../host/simulated-client.ts";
+import { ConfiguredServers, ip } from "./configured-servers.ts";
+
+type Request = (subject: string, body?: string) => Promise<Received | null>;
+
+const cluster = (more: string): string => `cluster { name: c, port: 6222\n${more} }\n`;
+const routeTo = (login: string): string => cluster(`routes: ["nats://${login}${ip(0)}:6222"]`);
+
+test("a reload that adds a cluster password closes only the routes that do not have it", async () => {
+  const servers = new ConfiguredServers();
+  servers.start(0, cluster(""));
+  servers.start(1, routeTo("peer:secret@"));
+  await servers.run(1000);
+  const routes = servers.at(0).cluster.mesh.routes.filter(({ dialTarget }) => dialTarget === null);
+  const closed = (): unknown => new Set(routes.map(({ connection }) => connection.isClosed));
+  servers.reload(0, cluster("authorization { user: peer, password: secret }"));
+  await servers.run(100);
+  expect(closed()).toEqual(new Set([false]));
+  servers.reload(0, cluster("authorization { user: peer, password: other }"));
+  await servers.run(3000);
+  expect(closed()).toEqual(new Set([true]));
+  expect(servers.at(0).cluster.mesh.routes).toEqual([]);
+});
+
+test("a leaf node with one URL moves to another hub server when its own shuts down", async () => {
+  const servers = new ConfiguredServers();
+  const listener = (index: number): string => `leafnodes { listen: "${ip(index)}:7422" }`;
+  servers.start(0, cluster("") + listener(0));
+  servers.start(1, routeTo("") + listener(1));
+  servers.start(2, `leafnodes { remotes: [{ url: "nats://${ip(0)}:7422" }] }`);
+  await servers.run(3000);
+  await servers.finish(servers.at(0).stop());
+  await servers.run(5000);
+  expect([...servers.at(1).leafnodes.leafnodes.joined]).toHaveLength(1);
+});
+
+test("max_connections 0 closes and rejects all clients, and a negative value is unlimited", async () => {
+  const servers = new ConfiguredServers();
+  const { connections } = servers.start(0, "max_connections: -1").broker;
+  servers.client(0);
+  await servers.run(100);
+  expect(connections.clientCount).toBe(1);
+  servers.reload(0, "max_connections: 0");
+  await servers.run(100);
+  servers.client(0);
+  await servers.run(100);
+  expect(connections.clientCount).toBe(0);
+});
+
+test("the default storage limit counts the files that are already in the store", async () => {
+  const limitWith = async (bytes: number): Promise<number> => {
+    const servers = new ConfiguredServers();
+    const { disk } = servers.start(0, "").host;
+    disk.makeDirectory("/data/jetstream/old");
+    disk.writeText("/data/jetstream/old/file", "x".repeat(bytes));
+    const { free } = disk.space("/data");
+    servers.reload(0, "jetstream { store_dir: /data }");
+    await servers.run(100);
+    return (servers.at(0).jetStream.engine?.settings.maxStore ?? 0) - free * 0.75;
+  };
+  expect((await limitWith(400_000)) - (await limitWith(0))).toBeCloseTo(300_000, -2);
+});
+
+async function withStream(config: string): Promise<[ConfiguredServers, Request]> {
+  const servers = new ConfiguredServers();
+  servers.start(0, config);
+  const client = servers.client(0);
+  await servers.run(100);
+  const request: Request = (subject, body = "") => servers.finish(client.request(subject, body));
+  await request("$JS.API.STREAM.CREATE.S", '{"name":"S","subjects":["s"]}');
+  return [servers, request];
+}
+
+const consumer = '{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}';
+
+test("an update of a missing stream reports that, even if its subjects belong to another stream", async () => {
+  const [, request] = await withStream("jetstream { store_dir: /data }");
+  const reply = await request("$JS.API.STREAM.UPDATE.T", '{"name":"T","subjects":["s"]}');
+  expect(reply?.body).toContain('"err_code":10059');
+});
+
+test("the long form of an acknowledgement subject is accepted after js_ack_fc_v2 was turned off", async () => {
+  const config = "jetstream { store_dir: /data }\n";
+  const [servers, request] = await withStream(`${config}feature_flags { js_ack_fc_v2: true }`);
+  await request("s", "1");
+  await request("$JS.API.CONSUMER.CREATE.S.C", consumer);
+  const client = servers.client(0);
+  await servers.run(100);
+  const received: Received[] = [];
+  client.subscribe("inbox", (message) => received.push(message));
+  client.publish("$JS.API.CONSUMER.MSG.NEXT.S.C", "1", "inbox");
+  await servers.run(500);
+  const [delivered] = received;
+  expect(delivered?.reply).toStartWith("$JS.ACK._.");
+  await servers.finish(servers.at(0).stop());
+  servers.kill(0);
+  servers.start(0, config);
+  await servers.run(500);
+  await request(delivered?.reply ?? "", "+ACK");
+  const info = JSON.parse((await request("$JS.API.CONSUMER.INFO.S.C"))?.body ?? "");
+  expect(info).toMatchObject({ num_ack_pending: 0, ack_floor: { stream_seq: 1 } });
+});
