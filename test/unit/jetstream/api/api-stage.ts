@@ -115,7 +115,9 @@ export class StageStream implements ApiStream {
         next: () => false,
         previous: () => false,
         sequenceAt: () => 1,
-        eachGap: (visit: (first: number, last: number) => boolean) => visit(3, 5) && visit(9, 9),
+        index: {
+          eachGap: (visit: (first: number, last: number) => boolean) => visit(3, 5) && visit(9, 9),
+        },
         eachSubject: (
           _filter: unknown,
           visit: (subject: string, totals: { messages: number }) => boolean,
