@@ -5,6 +5,7 @@ import { trimEnd } from "../base/trim.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { defaultJetStreamOptions } from "../config/options/options.ts";
 import type { Host } from "../ports/host.ts";
+import { acceptClusterPlan } from "../server/import-directory.ts";
 import {
   describeStream,
   describeTotals,
@@ -15,9 +16,14 @@ import {
 
 const importUsage = `Usage: PROGRAM import --check DIR [-c FILE]          report what would be imported; changes nothing
        PROGRAM import [--skip-damaged] DIR [-c FILE]  import now, instead of when the server starts
+       PROGRAM import --accept DIR                    accept the choices that stopped a cluster's import
 
 DIR is the store_dir of a stopped nats-server. FILE is its configuration, which is needed for an encryption key.
 With --skip-damaged, everything that is readable is imported although there are errors.
+
+A cluster's import stops if it would leave out a stream with messages, or if replicas differ without a majority.
+To accept the choices in its log, run --accept on every server. To choose differently, move the unwanted replica
+out of its server's DIR/jetstream and delete DIR/midge-data there. In both cases, restart every server.
 `;
 
 /** Returns the exit code, which is 1 if the check found an error. Throws ServerError if the import fails. */
@@ -32,10 +38,12 @@ export async function importCommand(
     words.includes(name) ? words.splice(words.indexOf(name), count) : [];
   const isCheck = take("--check", 1).length > 0;
   const skipsDamaged = take("--skip-damaged", 1).length > 0;
+  const accepts = take("--accept", 1).length > 0;
   const [flag, config] = [...take("-c", 2), ...take("--config", 2)];
   const [target = "", ...others] = words;
   const isMisused = target === "" || target.startsWith("-") || others.length > 0;
-  if (isMisused || (isCheck && skipsDamaged) || (flag !== undefined && config === undefined)) {
+  const modes = [isCheck, skipsDamaged, accepts].filter(Boolean).length;
+  if (isMisused || modes > 1 || (flag !== undefined && config === undefined)) {
     print(importUsage.replaceAll("PROGRAM", host.process.executableName));
     return target === "-h" || target === "--help" ? 0 : 1;
   }
@@ -47,6 +55,11 @@ export async function importCommand(
     problem: ({ severity, subject, text }) => print(`${severity}: ${subject}: ${text}\n`),
   };
   const work = importOf(target, { host, options, listener });
+  if (accepts) {
+    acceptClusterPlan(host, work.imported);
+    print("accepted: do the same on every server, then restart them\n");
+    return 0;
+  }
   await (isCheck ? work.check() : work.run(skipsDamaged));
   const { errors, warnings } = work.totals;
   const outcome = isCheck

@@ -15,6 +15,7 @@ import { clusterSealer, openClusterStorage } from "./jetstream-stores.ts";
 
 const fingerprintName = "original";
 const clusterName = "cluster-import";
+const acceptedName = "accepted";
 const fingerprintVersion = 1;
 
 export function writeFingerprint(host: Host, directory: string, paths: Fingerprint): void {
@@ -43,6 +44,7 @@ export function clusterImportFiles(
     return { storage, sealer: clusterSealer({ host, options, directory }, storage) };
   };
   return {
+    isAccepted: () => host.disk.exists(`${directory}/${acceptedName}`),
     read: (name) => {
       const path = `${directory}/${name}`;
       if (!host.disk.exists(path)) {
@@ -63,10 +65,24 @@ export function clusterImportFiles(
   };
 }
 
-/** A standalone server changes the imported replicas, so a cluster must never choose among them afterwards. */
-export function abandonClusterImport({ disk, log }: Host, parent: string): void {
+/** Lets the next start apply the cluster's plan although it may lose messages. Throws ServerError. */
+export function acceptClusterPlan(host: Host, parent: string): void {
   const directory = `${parent}/${clusterName}`;
-  if (disk.exists(`${directory}/inventory`) && !disk.exists(`${directory}/remainder`)) {
+  if (!isPlanPending(host, directory)) {
+    throw new ServerError("import", `"${parent}" has no unfinished import of a cluster`);
+  }
+  replaceFileNow(openClusterStorage(host), directory, acceptedName, new Uint8Array(0));
+}
+
+function isPlanPending({ disk }: Host, directory: string): boolean {
+  return disk.exists(`${directory}/inventory`) && !disk.exists(`${directory}/remainder`);
+}
+
+/** A standalone server changes the imported replicas, so a cluster must never choose among them afterwards. */
+export function abandonClusterImport(host: Host, parent: string): void {
+  const { disk, log } = host;
+  const directory = `${parent}/${clusterName}`;
+  if (isPlanPending(host, directory)) {
     log.warn(
       "JetStream import: the store is from a cluster, but this server is standalone: it serves its own replicas as unreplicated streams",
     );

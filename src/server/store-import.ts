@@ -293,9 +293,13 @@ export class StoreImport {
       totals[problem.severity === "error" ? "errors" : "warnings"]++;
       listener.problem(problem);
     };
+    const cluster = NatsCluster.find(this.#store, onProblem);
+    if (cluster !== null) {
+      listener.note(cluster.describePeers());
+    }
     return {
       store: this.#store,
-      cluster: NatsCluster.find(this.#store, onProblem),
+      cluster,
       wallMillis: () => host.clock.wallMillis(),
       nextTurn: () => this.#nextTurn(),
       target: () => null,

@@ -4,6 +4,7 @@
 import { expect, test } from "bun:test";
 import {
   appendFileSync,
+  cpSync,
   existsSync,
   mkdtempSync,
   readFileSync,
@@ -27,6 +28,7 @@ import {
 import { viewOf } from "../support/nats-stores/store-view.ts";
 import { runProgram, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
+import { blockOf } from "../unit/jetstream/api/backup/old-backup.ts";
 
 const limitMillis = 60_000;
 
@@ -122,6 +124,57 @@ test("a cluster waits for all its servers, and restores the replica counts", asy
   expect(await viewOf(deployment.url)).toEqual(old.kept.view);
   expect(first.log()).toContain("stream 'A > KV_settings': its replicas differ");
 }, 180_000);
+
+test("a cluster does not leave out a stream with messages until the operator accepts that", async () => {
+  await using old = unpacked("2.15-cluster");
+  const { deployment, store, root } = old;
+  const orphan = join(store, "jetstream/Bü/streams/KV_settings");
+  cpSync(join(store, "jetstream/A/streams/KV_settings"), orphan, { recursive: true });
+  const servers = await Promise.all([0, 1, 2].map((index) => deployment.startOne(index)));
+  for (const server of servers) {
+    await waitUntil("the refusal", () => server.log().includes("need a decision"), limitMillis);
+    expect(server.log()).toContain("'Bü > KV_settings': the meta group does not list it");
+    expect((await server.page("/healthz"))["status"]).not.toBe("ok");
+  }
+  await deployment.stop();
+  for (const index of [0, 1, 2]) {
+    const args = ["import", "--accept", deployment.storeOf(index)];
+    expect((await runProgram(args, root, limitMillis)).code).toBe(0);
+  }
+  await deployment.start();
+  await deployment.replicated();
+  expect(await viewOf(deployment.url)).toEqual(old.kept.view);
+}, 180_000);
+
+test("the check ignores the meta group of an earlier system account, and lists the servers", async () => {
+  await using old = unpacked("2.15-cluster");
+  const stale = join(old.store, "jetstream/$SYS/_js_/_meta_/msgs/1.blk");
+  await Bun.write(stale, blockOf("_meta_", 1, [{ sequence: 1, mark: "deletion" }]));
+  const { stdout, code } = await runProgram(
+    ["import", "--check", old.store],
+    old.root,
+    limitMillis,
+  );
+  expect(stdout).toContain("$SYS/_js_: this meta group of an earlier system account is ignored");
+  expect(stdout).toContain("waits for all 3 servers");
+  expect(code).toBe(0);
+});
+
+test("leftover directories are listed, and are an error only if they hold messages", async () => {
+  await using old = unpacked("2.15");
+  const streams = join(old.store, "jetstream/A/streams");
+  const check = ["import", "--check", old.store];
+  cpSync(join(streams, "ORIGIN"), join(streams, ".OLD"), { recursive: true });
+  await Bun.write(join(streams, "HALF/msgs/1.blk"), "");
+  await Bun.write(join(streams, "QUEUE/obs/half/o.dat"), "state");
+  const harmless = await runProgram(check, old.root, limitMillis);
+  expect(harmless.stdout).toContain("'A > .OLD': nats-server was deleting it; its 230 bytes");
+  expect(harmless.stdout).toContain("0 errors, 3 warnings");
+  rmSync(join(streams, "ORIGIN/meta.inf"));
+  const { stdout, code } = await runProgram(check, old.root, limitMillis);
+  expect(stdout).toMatch(/^error: stream 'A > ORIGIN': meta.inf .* its 230 bytes/m);
+  expect(code).toBe(1);
+});
 
 test("a cluster is not imported while a nats-server with JetStream is running", async () => {
   await using old = unpacked("2.15-cluster");

@@ -3,7 +3,7 @@
 // joined, API requests are queued, so that no client finds a stream missing or creates an empty one in its place.
 
 import { readableText } from "../../base/byte-text.ts";
-import { failureOf, messageOf, messageOrRethrow } from "../../base/server-error.ts";
+import { failureOf, messageOf, messageOrRethrow, ServerError } from "../../base/server-error.ts";
 import { goJson } from "../../formats/go-json.ts";
 import type { ClusterStatus } from "../api/cluster-status.ts";
 import { errorIn, requestApi } from "../api/internal-request.ts";
@@ -46,8 +46,10 @@ const remainderCodec: Codec<Remainder> = record<Remainder>({
   requests: list(record<ApiRequest>({ account: text(), subject: text(), body: text() })),
 });
 
-/** The import's own small files. Both methods throw ServerError. */
+/** The import's own small files. The methods throw ServerError. */
 export interface ImportFiles {
+  /** Whether the operator has accepted a plan that may lose messages. */
+  isAccepted(): boolean;
   /** Returns null if the file does not exist. */
   read(name: "inventory" | "remainder"): Uint8Array | null;
   write(name: "inventory" | "remainder", content: Uint8Array): void;
@@ -141,9 +143,17 @@ export class ClusterImport {
   /** After a crash it is repeated with the same result, until the remainder is saved. */
   async #apply(own: Inventory, inventories: readonly ServerInventory[]): Promise<Remainder> {
     const { stores, files, log, peer } = this.#deps;
-    const plan = planCluster(inventories, ({ severity, subject, text: problem }) =>
-      log[severity === "error" ? "error" : "warn"](`JetStream import: ${subject}: ${problem}`),
+    const { streams: plan, conflicts } = planCluster(
+      inventories,
+      ({ severity, subject, text: problem }) =>
+        log[severity === "error" ? "error" : "warn"](`JetStream import: ${subject}: ${problem}`),
     );
+    if (conflicts > 0 && !files.isAccepted()) {
+      throw new ServerError(
+        "import",
+        `the choices listed above may lose messages of ${conflicts} streams, and need a decision on every server (see "import --help")`,
+      );
+    }
     const chosen = new Map(
       plan
         .filter(({ server }) => server?.peer === peer)
@@ -169,14 +179,15 @@ export class ClusterImport {
         await writeConsumers(stores, location, planned.consumers);
       },
     );
-    const isFirst = inventories.every((one) => one.peers.length === 0 || one.peer >= peer);
+    // A new stream is placed in the cluster of the server that requests it, so a server that had the stream does that.
+    const importing = inventories.flatMap((one) => (one.peers.length === 0 ? [] : one.peer)).sort();
+    const isCreatedHere = ({ server, peers }: PlannedStream): boolean =>
+      server === null && (importing.find((one) => peers.includes(one)) ?? importing[0]) === peer;
     const remainder = {
       awaited: plan.flatMap(({ account, name, server }) =>
         server === null ? [] : { account, stream: name },
       ),
-      requests: isFirst
-        ? plan.filter(({ server }) => server === null).flatMap(requestsToCreate)
-        : [],
+      requests: plan.filter(isCreatedHere).flatMap(requestsToCreate),
     };
     files.write("remainder", encode(remainderCodec, remainder));
     log.notice(

@@ -21,12 +21,20 @@ export interface ServerInventory extends Inventory {
   readonly serverName: string;
 }
 
+export interface ClusterPlan {
+  readonly streams: readonly PlannedStream[];
+  /** The number of streams for which the plan may lose messages. It is applied only if the operator accepts that. */
+  readonly conflicts: number;
+}
+
 export interface PlannedStream {
   readonly account: string;
   readonly name: string;
   readonly description: Uint8Array;
   /** The server whose replica is used. Null for a memory stream, which is created empty, as after a restart of nats-server. */
   readonly server: ServerInventory | null;
+  /** The IDs of the servers that had its replicas, if they are known. */
+  readonly peers: readonly string[];
   readonly consumers: readonly EncodedConsumer[];
 }
 
@@ -41,7 +49,7 @@ type KnownTo<T extends Assigned = AssignedStream> = (server: ServerInventory) =>
 export function planCluster(
   inventories: readonly ServerInventory[],
   onProblem: OnProblem,
-): readonly PlannedStream[] {
+): ClusterPlan {
   const servers = inventories.toSorted((one, other) => (one.peer < other.peer ? -1 : 1));
   const keyOf = ({ account, name }: HeldStream | AssignedStream): string => `${account} ${name}`;
   const replicas = Map.groupBy(
@@ -56,6 +64,7 @@ export function planCluster(
   const assigned = byKey(latest);
   const known = new Map(servers.map((server) => [server, byKey(server.assignments)]));
   const plan: PlannedStream[] = [];
+  let conflicts = 0;
   for (const [key, { account, name }] of new Map<string, HeldStream | AssignedStream>([
     ...servers.flatMap(({ streams }) => streams.map((held) => [keyOf(held), held] as const)),
     ...assigned,
@@ -64,38 +73,47 @@ export function planCluster(
     const assignment = assigned.get(key);
     const knownTo: KnownTo = (server) => known.get(server)?.get(key);
     const candidates = assignedAmong(replicas.get(key) ?? [], assignment, knownTo);
-    const best = mostAdvanced(candidates, plan.length);
+    const best = chooseAmong(candidates, plan.length);
+    const reportChoice = (isSafe: boolean, text: string): void => {
+      conflicts += isSafe ? 0 : 1;
+      report(
+        isSafe ? "warning" : "error",
+        `${text}: ${candidates.map(describeReplica).join(", ")}`,
+      );
+    };
     if (assignment !== undefined && isInMemory(assignment)) {
       plan.push({ ...assignment, server: null, consumers: consumersOf([], assignment, knownTo) });
     } else if (best === undefined) {
       report("error", "no server has its files, so it is not imported");
     } else if (assignment === undefined && latest !== undefined) {
-      report(
-        "warning",
-        "the cluster had deleted it, so the files that were left of it are not imported",
+      // A server that still has the assignment was down when the stream was deleted.
+      const wasDeleted = candidates.every(({ server }) => knownTo(server) !== undefined);
+      reportChoice(
+        wasDeleted || candidates.every(({ held }) => held.messages === 0),
+        `${wasDeleted ? "the cluster had deleted it" : "the meta group does not list it"}, so its files are not imported`,
       );
     } else {
       if (candidates.some(({ held }) => compareReplicas(held, best.held) !== 0)) {
-        const each = candidates.map(
-          ({ server, held }) =>
-            `${server.serverName} has ${held.messages} messages up to sequence ${held.lastSequence}`,
-        );
-        report(
-          "warning",
-          `its replicas differ, and that of ${best.server.serverName} is used: ${each.join(", ")}`,
+        reportChoice(
+          isUndisputed(best.held, candidates),
+          `its replicas differ, and that of ${best.server.serverName} is chosen`,
         );
       }
-      const { description } = assignment ?? best.held;
       plan.push({
         account,
         name,
-        description,
+        description: (assignment ?? best.held).description,
         server: best.server,
+        peers: assignment?.peers ?? [],
         consumers: consumersOf(candidates, assignment, knownTo),
       });
     }
   }
-  return plan;
+  return { streams: plan, conflicts };
+}
+
+function describeReplica({ server, held }: Replica<HeldStream>): string {
+  return `${server.serverName} has ${held.messages} messages up to sequence ${held.lastSequence}`;
 }
 
 /**
@@ -123,23 +141,49 @@ function preferred<T>(
   return some.length > 0 ? some : all;
 }
 
-/** `turn` spreads the streams over the servers when their replicas are equal. */
-function mostAdvanced(
+/**
+ * Chooses among the replicas with the highest sequence: that of a majority, or else the one with the most messages. `turn` spreads
+ * the streams over the servers when their replicas are equal.
+ */
+function chooseAmong(
   candidates: readonly Replica<HeldStream>[],
   turn: number,
 ): Replica<HeldStream> | undefined {
   const sorted = candidates.toSorted((one, other) => compareReplicas(one.held, other.held));
-  const equal = sorted.filter(({ held }) => compareReplicas(held, sorted[0]?.held ?? held) === 0);
+  const latest = sorted.filter(({ held }) => held.lastSequence === sorted[0]?.held.lastSequence);
+  const best = latest.find(({ held }) => hasMajority(held, candidates)) ?? latest[0];
+  const equal = latest.filter(({ held }) => compareReplicas(held, best?.held ?? held) === 0);
   return equal[turn % equal.length];
 }
 
-/** Orders the most advanced first. With the same last sequence, an intact replica with fewer messages has applied more removals. */
+function hasMajority(replica: HeldStream, all: readonly Replica<HeldStream>[]): boolean {
+  const equal = all.filter(({ held }) => compareReplicas(held, replica) === 0);
+  return !replica.isDamaged && 2 * equal.length > all.length;
+}
+
+/**
+ * Counts cannot tell lost messages from removed ones. Without a majority, a choice is therefore safe only if the other replicas are
+ * merely behind, are known to be damaged, or have expired more messages because their servers stopped later.
+ */
+function isUndisputed(chosen: HeldStream, all: readonly Replica<HeldStream>[]): boolean {
+  const decoded = decodeStreamDescription(chosen.description);
+  const expires =
+    decoded.ok && (decoded.value.config.maxAgeNanos > 0n || decoded.value.config.allowMessageTtl);
+  const absentIn = ({ lastSequence, messages }: HeldStream): number => lastSequence - messages;
+  const isCovered = ({ held }: Replica<HeldStream>): boolean =>
+    held.lastSequence < chosen.lastSequence
+      ? held.messages === 0 || absentIn(chosen) <= absentIn(held)
+      : held.messages === chosen.messages ||
+        (held.messages < chosen.messages && (held.isDamaged || expires));
+  return hasMajority(chosen, all) || all.every(isCovered);
+}
+
+/** Orders the most complete first. */
 function compareReplicas(one: HeldStream, other: HeldStream): number {
-  const byMessages = one.isDamaged ? other.messages - one.messages : one.messages - other.messages;
   return (
     other.lastSequence - one.lastSequence ||
     Number(one.isDamaged) - Number(other.isDamaged) ||
-    byMessages
+    other.messages - one.messages
   );
 }
 

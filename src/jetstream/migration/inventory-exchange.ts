@@ -112,7 +112,7 @@ export class InventoryCollector implements Disposable {
       const missing = peers.filter((peer) => !this.#complete.has(peer)).join(", ");
       const found = members.map(({ serverName }) => serverName).join(", ");
       this.#deps.log.notice(
-        `JetStream import is waiting for all ${peers.length} servers of the nats-server cluster to start as Midge: found ${found}; the node IDs ${missing} are missing`,
+        `JetStream import is waiting for all ${peers.length} servers of the nats-server cluster to start as Midge: found ${found}; the node IDs ${missing} are missing. If such a server no longer exists, start Midge with its server_name and an empty store_dir, or go back to nats-server and remove that peer`,
       );
     }
     this.#request(requestSubject, 0);

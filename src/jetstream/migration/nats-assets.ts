@@ -57,10 +57,9 @@ export function readConsumerDescription(
 
 /** Returns null if the consumer has not stored any state. */
 export function readState(files: NatsFiles): ConsumerBackup | null {
-  const bytes = files.has(stateName) ? files.read(stateName) : null;
-  return bytes === null || bytes.length === 0
-    ? null
-    : readConsumerState(fieldsOf(files.decrypted(stateName, bytes), stateName));
+  return files.hasContent(stateName)
+    ? readConsumerState(fieldsOf(files.decrypted(stateName, files.read(stateName)), stateName))
+    : null;
 }
 
 /**

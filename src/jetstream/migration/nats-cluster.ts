@@ -13,7 +13,7 @@ import { fieldsOf, type Report, UnreadableFileError } from "./import-problem.ts"
 import type { Assigned, AssignedStream, Assignments } from "./inventory.ts";
 import { consumerConfigOf, createdAt, jsonIn, objectIn, streamConfigOf } from "./nats-assets.ts";
 import { NatsFiles, namesIn } from "./nats-files.ts";
-import { asUnreadable } from "./nats-messages.ts";
+import { asUnreadable, NatsMessages } from "./nats-messages.ts";
 import { entryType, readLog, readPeers, readSnapshot } from "./nats-raft.ts";
 import {
   attempt,
@@ -56,13 +56,29 @@ export class NatsCluster {
   /** By account and name, separated by a space. */
   readonly #streams: Map<string, RawStream> = new Map();
 
-  /** Returns null for the store of a standalone server. */
+  /**
+   * Returns null for the store of a standalone server. Each system account that the cluster ever had leaves a meta group behind.
+   * Every election writes to the log, so the current group is the one with the latest entry.
+   */
   static find(store: NatsStore, onProblem: OnProblem): NatsCluster | null {
     const { disk } = store.deps;
-    const directory = namesIn(disk, store.directory)
+    const [current, ...stale] = namesIn(disk, store.directory)
       .map((account) => `${store.directory}/${account}/${groupsDirectory}`)
-      .find((path) => disk.exists(`${path}/${metaGroup}`));
-    return directory === undefined ? null : new NatsCluster(store, directory, onProblem);
+      .filter((directory) => disk.exists(`${directory}/${metaGroup}`))
+      .map((directory) => ({ directory, nanos: lastWriteNanos(store, directory) }))
+      .sort((one, other) => Number(other.nanos - one.nanos));
+    for (const { directory, nanos } of stale) {
+      const report = reportOn(directory, onProblem);
+      if (nanos === 0n) {
+        report(
+          "error",
+          "the store has several meta groups, and the age of this one is unknown: move those of earlier system accounts out of the store",
+        );
+      } else {
+        report("warning", "this meta group of an earlier system account is ignored");
+      }
+    }
+    return current === undefined ? null : new NatsCluster(store, current.directory, onProblem);
   }
 
   private constructor(store: NatsStore, directory: string, onProblem: OnProblem) {
@@ -77,9 +93,8 @@ export class NatsCluster {
     this.assignments = index === null ? null : { index, streams };
   }
 
-  /** The key of a Raft log is derived with the group's name in place of an account's. */
   #filesOf(group: string): NatsFiles {
-    return new NatsFiles(this.#store.deps, `${this.#directory}/${group}`, group + group);
+    return groupFiles(this.#store, this.#directory, group);
   }
 
   /** Returns the last index. */
@@ -137,6 +152,15 @@ export class NatsCluster {
     }
   }
 
+  /** Lists the servers that the import waits for. The store has only their IDs, not their names. */
+  describePeers(): string {
+    const each = this.peers.map((peer) => {
+      const held = this.assignments?.streams.filter(({ peers }) => peers.includes(peer));
+      return `${peer} (${held?.length ?? "unknown"} streams)`;
+    });
+    return `the import waits for all ${each.length} servers of the meta group, whose peer IDs are ${each.join(", ")}. Remove any that no longer exists from the nats-server cluster first`;
+  }
+
   /** The last index of a consumer's Raft group. Returns 0 if it has no group, or if the group's files are unreadable. */
   logIndexOf({ account, name }: NatsStream, consumer: string): number {
     const assignment = this.#streams.get(`${account} ${name}`)?.consumers.get(consumer);
@@ -175,6 +199,27 @@ export class NatsCluster {
       );
     }
   }
+}
+
+/** The key of a Raft log is derived with the group's name in place of an account's. */
+function groupFiles(store: NatsStore, directory: string, group: string): NatsFiles {
+  return new NatsFiles(store.deps, `${directory}/${group}`, group + group);
+}
+
+/** The time of the last entry in a meta group's log, or 0 if it is unknown. */
+function lastWriteNanos(store: NatsStore, directory: string): bigint {
+  let nanos = 0n;
+  failureOf(() => {
+    const log = new NatsMessages(groupFiles(store, directory, metaGroup), metaGroup);
+    Array.from(
+      log.read(
+        () => undefined,
+        () => undefined,
+      ),
+    );
+    nanos = log.lastTimeNanos;
+  });
+  return nanos;
 }
 
 /** Returns 0 for an entry that is not a message. */

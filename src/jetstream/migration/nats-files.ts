@@ -47,6 +47,10 @@ export class NatsFiles {
     return this.deps.disk.exists(`${this.directory}/${name}`);
   }
 
+  hasContent(name: string): boolean {
+    return this.has(name) && this.size(name) > 0;
+  }
+
   size(name: string): number {
     return this.deps.disk.size(`${this.directory}/${name}`);
   }

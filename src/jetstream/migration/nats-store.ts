@@ -5,7 +5,7 @@ import { failureOf } from "../../base/server-error.ts";
 import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { StreamDescription } from "../stream/config/stream-config-json.ts";
-import { type ImportProblem, type Report, UnreadableFileError } from "./import-problem.ts";
+import type { ImportProblem, Report } from "./import-problem.ts";
 import {
   readConsumerDescription,
   readSourcePositions,
@@ -83,8 +83,7 @@ export class NatsStore {
       if (entries.includes("streams") && !disk.isDirectory(`${path}/streams`)) {
         unknown(`${path}/streams`);
       }
-      // A name with a leading dot belongs to a stream that was being deleted.
-      for (const name of namesIn(disk, `${path}/streams`).filter((one) => !one.startsWith("."))) {
+      for (const name of namesIn(disk, `${path}/streams`)) {
         if (namesIn(disk, `${path}/streams/${name}`).length > 0) {
           found.push({ account, name });
         } else {
@@ -104,10 +103,24 @@ export class NatsStore {
       `${this.directory}/${account}/streams/${name}`,
       account + name,
     );
-    return attempt(report, "error", () => {
+    const leaveOut: Report = (severity, reason) =>
+      report(severity, `${reason}; its ${blockBytesIn(files)} bytes of messages are not imported`);
+    return attempt(leaveOut, "error", () => {
+      if (name.startsWith(".")) {
+        leaveOut("warning", "nats-server was deleting it");
+        return null;
+      }
       const [broken] = brokenLinksIn(this.deps.disk, files.directory);
       if (broken !== undefined) {
-        throw new UnreadableFileError(`${broken} is a broken symbolic link`);
+        report("error", `${broken} is a broken symbolic link`);
+        return null;
+      }
+      if (!files.hasContent("meta.inf") || !files.hasContent("meta.sum")) {
+        leaveOut(
+          blockBytesIn(files) === 0 ? "warning" : "error",
+          "meta.inf or meta.sum is missing or empty, so nats-server skips it too",
+        );
+        return null;
       }
       const description = readStreamDescription(files, name);
       const messages = new NatsMessages(files, name);
@@ -144,8 +157,8 @@ export class NatsStore {
       `${account}${stream}.${name}`,
     );
     return attempt(report, "error", () => {
-      if (!files.has("meta.inf") && !files.has("o.dat")) {
-        report("warning", "it has neither a configuration nor a state, and is not imported");
+      if (!files.hasContent("meta.inf")) {
+        report("warning", "it has no configuration, so it is skipped, as by nats-server");
         return null;
       }
       const description = readConsumerDescription(files, name, `${stream}/${name}`, report);
@@ -155,6 +168,17 @@ export class NatsStore {
         : { description, state: attempt(report, "error", () => readState(files)) };
     });
   }
+}
+
+/** The size of a stream's block files, or NaN if it cannot be determined. */
+function blockBytesIn(files: NatsFiles): number {
+  let bytes = Number.NaN;
+  failureOf(() => {
+    bytes = ["msgs", "__new_msgs__"]
+      .flatMap((directory) => files.list(directory).map((name) => `${directory}/${name}`))
+      .reduce((sum, path) => sum + (path.endsWith(".blk") ? files.size(path) : 0), 0);
+  });
+  return bytes;
 }
 
 /** Returns null after reporting the ServerError that `read` throws. */

@@ -85,7 +85,8 @@ function chosen(...servers: readonly ServerInventory[]): {
   const problems: string[] = [];
   const plan = planCluster(servers, ({ severity, text }) => problems.push(`${severity}: ${text}`));
   expect(planCluster(servers.toReversed(), () => undefined)).toEqual(plan);
-  return { peer: plan[0]?.server?.peer, problems: problems.join() };
+  expect(plan.conflicts).toBe(problems.filter((one) => /^error.* messages up/.test(one)).length);
+  return { peer: plan.streams[0]?.server?.peer, problems: problems.join() };
 }
 
 test("the replica with the highest sequence is chosen, with a warning", () => {
@@ -95,9 +96,30 @@ test("the replica with the highest sequence is chosen, with a warning", () => {
   });
 });
 
-test("at the same sequence, the intact replica that has applied most removals is chosen", () => {
-  const damaged = server("a", { messages: 1, isDamaged: true });
-  expect(chosen(damaged, server("b", {}), server("c", { messages: 5 })).peer).toBe("c");
+const expiring = encodeStreamDescription({
+  config: { ...streamConfigKind.zero, name: "S", maxAgeNanos: 1n },
+  createdNanos: 1n,
+});
+
+test.each<[string, Partial<HeldStream>[], string, string]>([
+  ["one lost messages", [{ messages: 5 }, {}, {}], "b", "warning"],
+  ["one missed a purge", [{}, { messages: 5 }, { messages: 5 }], "b", "warning"],
+  ["one is damaged", [{ messages: 1, isDamaged: true }, {}], "b", "warning"],
+  ["one is behind", [{ lastSequence: 8, messages: 8 }, {}], "b", "warning"],
+  ["one expired more", [{ messages: 9 }, { description: expiring }], "b", "warning"],
+  ["there is no majority", [{ messages: 5 }, {}, { messages: 7 }], "b", "error"],
+  ["the latest lacks messages", [{}, { lastSequence: 11, messages: 6 }, {}], "b", "error"],
+])("replicas that differ because %s", (_, replicas, peer, severity) => {
+  expect(chosen(...replicas.map((held, at) => server(peers[at] ?? "", held)))).toEqual({
+    peer,
+    problems: expect.stringContaining(`${severity}: its replicas differ`),
+  });
+});
+
+test("a stream that the meta group never listed is a conflict if it has messages", () => {
+  const none = { index: 2, streams: [] };
+  expect(chosen(server("a", {}, none)).problems).toStartWith("error: the meta group does not list");
+  expect(chosen(server("a", { messages: 0 }, none)).problems).toStartWith("warning");
 });
 
 test("a server that was no longer a member is ignored", () => {
@@ -125,7 +147,7 @@ test("a consumer has its most advanced state, even from another server than the 
     server("b", { consumers: [consumer(4, 1)] }),
     server("c", { consumers: [consumer(4, 2)] }),
   ];
-  expect(planCluster(servers, () => undefined)[0]?.consumers[0]?.snapshot).toEqual(
+  expect(planCluster(servers, () => undefined).streams[0]?.consumers[0]?.snapshot).toEqual(
     Uint8Array.of(4, 1),
   );
 });
@@ -146,5 +168,7 @@ test.each([
     server("a", { consumers: [consumer(8, 0, 20)] }),
     server("b", { consumers: [state] }, assignments),
   ];
-  expect(planCluster(servers, () => undefined)[0]?.consumers[0]?.snapshot).toEqual(state.snapshot);
+  expect(planCluster(servers, () => undefined).streams[0]?.consumers[0]?.snapshot).toEqual(
+    state.snapshot,
+  );
 });
