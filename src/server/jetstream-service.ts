@@ -188,6 +188,7 @@ export class JetStreamService implements Service {
       log: host.log,
       serverName,
       peer: hashOf(host, serverName),
+      clusterName: () => this.#deps.clusterName.text,
       files: clusterImportFiles(host, options().jetStream, parent),
       stores,
       cluster,

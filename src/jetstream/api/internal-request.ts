@@ -23,15 +23,19 @@ export interface InternalRequest {
   readonly subject: string;
   readonly body: string;
   readonly timeoutMillis: number;
+  /** The requester's cluster, in which a new stream is placed. */
+  readonly cluster?: string;
 }
 
 /** `onReply` gets null if no JSON object arrives in time. */
 export function requestApi(
   { systemClient, serverName }: Pick<ApiContext, "systemClient" | "serverName">,
-  { account, subject, body, timeoutMillis }: InternalRequest,
+  { account, subject, body, timeoutMillis, cluster }: InternalRequest,
   onReply: (reply: JsonObject | null) => void,
 ): void {
-  const headers = headerBlock([[requestInfoHeader, goJson({ acc: account, server: serverName })]]);
+  const headers = headerBlock([
+    [requestInfoHeader, goJson({ acc: account, server: serverName, cluster })],
+  ]);
   const receive = (reply: PassingMessage | null): void =>
     onReply(reply && objectIn(utf8Text(reply.body)));
   systemClient.request(`$JS.API.${subject}`, body, timeoutMillis, receive, headers);

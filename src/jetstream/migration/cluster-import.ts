@@ -59,6 +59,7 @@ export interface ClusterImportDeps extends ExchangeDeps {
   readonly files: ImportFiles;
   readonly stores: Stores;
   readonly cluster: Pick<ClusterStatus, "groupOf" | "problem">;
+  readonly clusterName: () => string;
   readonly isEnabled: (account: string) => boolean;
 }
 
@@ -244,19 +245,24 @@ export class ClusterImport {
       this.notReady = null;
       return;
     }
-    requestApi(this.#deps, { ...request, timeoutMillis: requestTimeoutMillis }, (reply) => {
-      const error = errorIn(reply);
-      if (error !== null && attempt < maxRequestAttempts) {
-        timers.after(requestRetryMillis, () => this.#send(index, attempt + 1));
-        return;
-      }
-      if (error !== null) {
-        log.error(
-          `JetStream import: ${readableText(request.subject)} failed in account ${request.account}: ${error.description}`,
-        );
-      }
-      this.#send(index + 1, 1);
-    });
+    const cluster = this.#deps.clusterName();
+    requestApi(
+      this.#deps,
+      { ...request, cluster, timeoutMillis: requestTimeoutMillis },
+      (reply) => {
+        const error = errorIn(reply);
+        if (error !== null && attempt < maxRequestAttempts) {
+          timers.after(requestRetryMillis, () => this.#send(index, attempt + 1));
+          return;
+        }
+        if (error !== null) {
+          log.error(
+            `JetStream import: ${readableText(request.subject)} failed in account ${request.account}: ${error.description}`,
+          );
+        }
+        this.#send(index + 1, 1);
+      },
+    );
   }
 }
 
