@@ -28,7 +28,7 @@ import {
 import { viewOf } from "../support/nats-stores/store-view.ts";
 import { runProgram, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
-import { blockOf } from "../unit/jetstream/api/backup/old-backup.ts";
+import { blockOf } from "../unit/jetstream/backup/old-backup.ts";
 
 const limitMillis = 60_000;
 
@@ -75,6 +75,20 @@ test.each(["2.12-aes", "2.10-chacha-killed"])(
     expectOriginalUnchanged(old);
   },
 );
+
+// nats-server 2.9.10 wrote this store. LOG has sequences 1 and 5 left of 6, and the work queue DONE is empty after 6 jobs.
+test("a store of 2.9 keeps its deletions and last sequences, even if an index is out of date", async () => {
+  await using old = unpacked("2.9");
+  const { stdout } = await runProgram(["import", old.store], old.root, limitMillis);
+  expect(stdout).toContain("LOG': 2 messages, 72 B, sequences 1 to 6");
+  expect(stdout).toContain("DONE': 0 messages, 0 B, last sequence 6");
+  expect(stdout).toContain("0 errors, 0 warnings");
+  const block = join(old.store, "jetstream/$G/streams/LOG/msgs/1.blk");
+  appendFileSync(block, blockOf("LOG", 1, [{ sequence: 7, subject: "log" }]));
+  const grown = await runProgram(["import", "--check", old.store], old.root, limitMillis);
+  expect(grown.stdout).toContain("LOG': 3 messages");
+  expect(grown.stdout).toContain("1.idx is missing or out of date");
+});
 
 test("an import that is killed starts over, and a changed original stops a later start", async () => {
   await using old = unpacked("2.15");

@@ -1,13 +1,16 @@
 // Reads a version 1 backup: a tar archive of nats-server's own files for the stream, its message blocks and its consumers. Blocks
-// arrive in order; a message's tombstone may be in a later block.
+// arrive in order; a message's tombstone may be in a later block. Removals without a tombstone are in `index.db`, which follows the
+// blocks, or before 2.10 in the `<n>.idx` that precedes each block.
 
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { decodeText, shape, subjectText, timeNanos } from "../../formats/json-kinds.ts";
+import { MessageView } from "../store/message-view.ts";
 import { BackupError } from "./backup-error.ts";
 import { readConsumerMeta, readConsumerState } from "./consumer-record.ts";
 import { FieldReader } from "./field-reader.ts";
-import { type BlockRecord, readMessageBlock } from "./message-block.ts";
+import { type BlockRecord, checkedContent, readMessageBlock } from "./message-block.ts";
+import { decodeBlockIndex, decodeIndex, type NatsIndex, removedIn } from "./nats-index.ts";
 import {
   type BackupRequest,
   type RestoredConsumer,
@@ -18,7 +21,8 @@ import { TarReader } from "./tar-reader.ts";
 
 const streamMeta = "meta.inf";
 const errorFile = "errors.txt";
-const blockName = /^msgs\/(\d+)\.blk$/;
+const indexFile = "msgs/index.db";
+const blockName = /^msgs\/(\d+)\.(blk|idx)$/;
 const consumerFile = /^obs\/([^/]+)\/(meta\.inf|o\.dat)$/;
 const metaKind = shape("server.FileStreamInfo", { created: timeNanos, name: subjectText });
 
@@ -29,6 +33,7 @@ export class FileBackup {
   readonly #messages: RestoredMessages;
   /** Consumers whose configuration has been read and whose state has not. */
   readonly #consumers: Map<string, Omit<RestoredConsumer, "state" | "name">> = new Map();
+  #blockIndex: NatsIndex | null = null;
   #hasMeta = false;
 
   constructor(restore: RestoreTarget, wanted: BackupRequest) {
@@ -53,12 +58,16 @@ export class FileBackup {
   }
 
   #take(name: string, content: Uint8Array): void {
-    const [, block] = blockName.exec(name) ?? [];
+    const [, block, extension] = blockName.exec(name) ?? [];
     const [, consumer, part] = consumerFile.exec(name) ?? [];
     if (name === streamMeta) {
       this.#takeMeta(content);
     } else if (name === errorFile) {
       throw new BackupError(`the backup is incomplete: ${utf8Text(content)}`);
+    } else if (name === indexFile) {
+      this.#takeIndex(content);
+    } else if (extension === "idx") {
+      this.#blockIndex = decoded(content, (reader) => decodeBlockIndex(reader, Number(block)));
     } else if (block !== undefined) {
       this.#takeBlock(block, content);
     } else if (consumer !== undefined && part === "meta.inf") {
@@ -83,8 +92,10 @@ export class FileBackup {
   #takeBlock(number: string, content: Uint8Array): void {
     const { config, store } = this.#restore;
     const hash = this.#restore.natsHashOf(`${readableText(config.name)}-${Number(number)}`);
+    const listed = this.#blockIndex?.blocks.get(Number(number));
+    const isRemoved = listed && removedIn(listed);
     const torn = readMessageBlock(content, hash, {
-      message: (record) => this.#takeMessage(record),
+      message: (record) => isRemoved?.(record.sequence) || this.#takeMessage(record),
       deleted: (sequence) => {
         if (sequence > store.state.lastSequence) {
           store.skipTo(sequence + 1);
@@ -98,6 +109,41 @@ export class FileBackup {
         `message block ${number} is damaged: its last ${torn} bytes are invalid`,
       );
     }
+  }
+
+  /**
+   * nats-server writes the index after it has sent the blocks. If the stream took messages meanwhile, a removed message may have been
+   * replaced by one that the backup lacks, so it is kept if its subject still exists.
+   */
+  #takeIndex(file: Uint8Array): void {
+    const { config, store } = this.#restore;
+    const content = checkedContent(file, this.#restore.natsHashOf(readableText(config.name)));
+    const index = content && decoded(content, decodeIndex);
+    if (content === null || index === null) {
+      return;
+    }
+    const subjects = new Set<string>();
+    const replaces = config.maxMessagesPerSubject > 0 || config.allowRollup;
+    if (replaces && index.lastSequence > store.state.lastSequence) {
+      decoded(content, (reader) =>
+        decodeIndex(reader, (subject) => subjects.add(byteTextAt(subject, 0, subject.length))),
+      );
+    }
+    const view = new MessageView();
+    const removeBetween = (first: number, last: number): undefined => {
+      for (let at = store.nextPresent(first); at <= last; at = store.nextPresent(at + 1)) {
+        if (subjects.size === 0 || !(store.read(at, view) && subjects.has(view.subject))) {
+          store.remove(at, false);
+        }
+      }
+    };
+    let next = 1;
+    for (const block of [...index.blocks.values()].filter(({ bytes }) => bytes > 0)) {
+      removeBetween(next, block.firstSequence - 1);
+      block.deleted().eachRun(removeBetween);
+      next = Math.max(next, block.lastSequence + 1);
+    }
+    removeBetween(next, index.lastSequence);
   }
 
   #takeMessage(record: BlockRecord): void {
@@ -118,5 +164,17 @@ export class FileBackup {
       new BackupError(`error restoring consumer ["${readableText(name)}"]: corrupt state`);
     const state = readConsumerState(new FieldReader(content, corrupt));
     this.#restore.addConsumer({ name: byteTextOf(name), ...description, state });
+  }
+}
+
+/** Returns null for a malformed index, which nats-server ignores too. */
+function decoded(bytes: Uint8Array, decode: (reader: FieldReader) => NatsIndex): NatsIndex | null {
+  try {
+    return decode(new FieldReader(bytes, () => new BackupError("malformed index")));
+  } catch (failure) {
+    if (failure instanceof BackupError) {
+      return null;
+    }
+    throw failure;
   }
 }

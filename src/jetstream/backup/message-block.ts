@@ -77,6 +77,14 @@ export function readMessageBlock(block: Uint8Array, hash: NatsHash, visitor: Blo
   return block.length - at;
 }
 
+/** Returns the content of a file that ends with its hash, or null if the hash does not match. */
+export function checkedContent(bytes: Uint8Array, hash: NatsHash): Uint8Array | null {
+  const end = bytes.length - checksumBytes;
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  const content = bytes.subarray(0, end);
+  return end >= 0 && hash.of(content) === view.getBigUint64(end, true) ? content : null;
+}
+
 /** Whether the invalid bytes at the end of a block look like a write that a crash interrupted: a partial record, or zeros. */
 export function isTornRecord(rest: Uint8Array): boolean {
   const view = new DataView(rest.buffer, rest.byteOffset, rest.byteLength);

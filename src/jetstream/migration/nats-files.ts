@@ -1,13 +1,13 @@
 // Gives read-only access to the files of one asset in a nats-server store: a stream, a consumer or a Raft log. It verifies
 // checksums and decrypts. The cipher and key are chosen per file, because nats-server may have been stopped while changing them.
 
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { concatBytes, utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import type { Ciphers } from "../../ports/crypto.ts";
 import type { Disk } from "../../ports/disk.ts";
-import type { NatsHashOf } from "../backup/message-block.ts";
+import { checkedContent, type NatsHashOf } from "../backup/message-block.ts";
+import { hashBytes } from "../backup/nats-index.ts";
 import { UnreadableFileError } from "./import-problem.ts";
 
-export const hashBytes = 8;
 /** A larger file is reported as damaged. Blocks have 8 MiB or one long message; an index needs about 40 bytes per subject. */
 const maxFileBytes = 2 * 1024 * 1024 * 1024;
 /** A key file has a nonce, a sealed key of 32 bytes and a tag of 16. The length of the nonce identifies the cipher. */
@@ -83,13 +83,11 @@ export class NatsFiles {
 
   /** Reads a file that ends with the hash of its content, and returns the content. */
   readChecked(name: string, hashName: string): Uint8Array {
-    const bytes = this.read(name);
-    const end = bytes.length - hashBytes;
-    const expected = end < 0 ? null : new DataView(bytes.buffer).getBigUint64(end, true);
-    if (this.deps.natsHashOf(hashName).of(bytes.subarray(0, Math.max(end, 0))) !== expected) {
+    const content = checkedContent(this.read(name), this.deps.natsHashOf(hashName));
+    if (content === null) {
       throw new UnreadableFileError(`${name} does not match its checksum`);
     }
-    return bytes.subarray(0, end);
+    return content;
   }
 
   /** Whether `meta.sum` holds the hash of these bytes. */
@@ -107,6 +105,18 @@ export class NatsFiles {
   decrypted(name: string, bytes: Uint8Array): Uint8Array {
     const found = this.keyIn("meta.key", "");
     const plain = found === null ? bytes : this.#open(found.key, found.nonce.length, bytes);
+    if (plain === null) {
+      throw new UnreadableFileError(`${name} cannot be decrypted`);
+    }
+    return plain;
+  }
+
+  /** Reads a file that is sealed with the key and nonce of a block, if there is such a key. */
+  readSealed(name: string, key: FileKey | null): Uint8Array {
+    const bytes = this.read(name);
+    const plain = key
+      ? this.#open(key.key, key.nonce.length, concatBytes([key.nonce, bytes]))
+      : bytes;
     if (plain === null) {
       throw new UnreadableFileError(`${name} cannot be decrypted`);
     }

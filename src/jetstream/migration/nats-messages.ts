@@ -1,6 +1,6 @@
 // Reads the messages of a nats-server stream or Raft log, one block at a time. If the index describes the blocks as they are, it
 // decides which messages exist. Otherwise the tombstones decide, as in nats-server's own recovery, and the stream's limits remove
-// the surplus when it starts.
+// the surplus when it starts. A store from before 2.10 has an index for each block and no tombstones.
 
 import { equalBytes } from "../../base/bytes.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -13,11 +13,19 @@ import {
   isTornRecord,
   readMessageBlock,
 } from "../backup/message-block.ts";
+import {
+  decodeBlockIndex,
+  decodeIndex,
+  hashBytes,
+  type IndexedBlock,
+  type NatsIndex,
+  removedIn,
+} from "../backup/nats-index.ts";
 import { fieldsOf, type Report, UnreadableFileError } from "./import-problem.ts";
-import { hashBytes, type NatsFiles } from "./nats-files.ts";
-import { decodeIndex, deletedIn, type NatsIndex } from "./nats-index.ts";
+import type { FileKey, NatsFiles } from "./nats-files.ts";
 
 const blockName = /^(\d{1,10})\.blk$/;
+const blockIndexName = /^(\d{1,10})\.idx$/;
 const keyName = /^(\d{1,10})\.key$/;
 /** Other files that nats-server keeps next to its blocks. They hold nothing that the blocks and the index lack. */
 const otherName = /^(?:index\.db|thw\.db|sched\.db|\d+\.(?:key|idx|fss|new))$|\.tmp$/;
@@ -31,6 +39,12 @@ const maxBlockBytes = 256 * 1024 * 1024;
 /** Leaves room for later messages below 2^53. */
 const maxSequence = 2 ** 53 - 2 ** 40;
 const maxTimeNanos: bigint = BigInt(Number.MAX_SAFE_INTEGER) * 1000n;
+
+interface FoundIndex {
+  readonly index: NatsIndex | null;
+  readonly problem: string;
+  readonly missing: readonly number[];
+}
 
 export class NatsMessages {
   /** The index, if it is current. */
@@ -49,6 +63,8 @@ export class NatsMessages {
   readonly #name: string;
   readonly #directory: string;
   readonly #blocks: readonly number[];
+  /** From the indexes of single blocks. Their removals hold even if a block has grown since. */
+  readonly #oldBlocks: Map<number, IndexedBlock> = new Map();
   #plain: Uint8Array = new Uint8Array(0);
 
   /** Throws DiskError. */
@@ -63,21 +79,24 @@ export class NatsMessages {
     this.#blocks = numbersIn(names, blockName).filter((block) => !dropped.includes(block));
     this.unknownFiles = names.filter((one) => !blockName.test(one) && !otherName.test(one));
     this.fileBytes = this.#blocks.reduce((sum, block) => sum + files.size(this.#pathOf(block)), 0);
-    const { index, problem, missing } = this.#readIndex();
+    const old = names.includes("index.db") ? [] : numbersIn(names, blockIndexName);
+    const { index, problem, missing } =
+      old.length > 0 ? this.#readBlockIndexes(old) : this.#readIndex();
     this.index = problem === "" ? index : null;
     this.indexProblem = this.fileBytes === 0 ? "" : problem;
     this.missingBlocks = missing;
   }
 
-  #readIndex(): { index: NatsIndex | null; problem: string; missing: readonly number[] } {
+  #readIndex(): FoundIndex {
     const files = this.#files;
     const path = `${this.#directory}/index.db`;
-    let result = { index: null as NatsIndex | null, problem: "", missing: [] as number[] };
+    let result: FoundIndex = { index: null, problem: "", missing: [] };
     const failure = failureOf(() => {
       if (!files.has(path)) {
         throw new UnreadableFileError("index.db is missing");
       }
-      const index = decodeIndex(files.decrypted("index.db", files.readChecked(path, this.#name)));
+      const content = files.decrypted("index.db", files.readChecked(path, this.#name));
+      const index = decodeIndex(fieldsOf(content, "index.db"));
       this.#saw(index.lastSequence, index.lastTimeNanos);
       const present = new Set(this.#blocks);
       const isLatest = this.#blocks.at(-1) === index.lastBlock && this.#endsWith(index);
@@ -88,6 +107,49 @@ export class NatsMessages {
       result = { index, missing, problem: isCurrent ? "" : "index.db is out of date" };
     });
     return failure === null ? result : { ...result, problem: failure.message };
+  }
+
+  /** Joins the indexes of a store from before 2.10. */
+  #readBlockIndexes(numbers: readonly number[]): FoundIndex {
+    const present = new Set(this.#blocks);
+    const current = new Set<number>();
+    const missing: number[] = [];
+    let index: NatsIndex | null = null;
+    for (const block of numbers) {
+      failureOf(() => {
+        const content = this.#files.readSealed(
+          `${this.#directory}/${block}.idx`,
+          this.#keyOf(block),
+        );
+        const one = decodeBlockIndex(fieldsOf(content, `${block}.idx`), block);
+        this.#saw(one.lastSequence, one.lastTimeNanos);
+        for (const [number, listed] of one.blocks) {
+          this.#oldBlocks.set(number, listed);
+        }
+        const messages = one.messages + (index?.messages ?? 0);
+        index = {
+          ...one,
+          messages,
+          bytes: one.bytes + (index?.bytes ?? 0),
+          blocks: this.#oldBlocks,
+        };
+        if (!present.has(block)) {
+          missing.push(...(one.messages > 0 ? [block] : []));
+        } else if (this.#endsWith(one)) {
+          current.add(block);
+        }
+      });
+    }
+    const stale =
+      missing[0] ??
+      this.#blocks.find(
+        (block) => !current.has(block) && this.#files.size(this.#pathOf(block)) > 0,
+      );
+    return {
+      index,
+      missing,
+      problem: stale === undefined ? "" : `${stale}.idx is missing or out of date`,
+    };
   }
 
   #endsWith({ lastBlock, lastHash }: NatsIndex): boolean {
@@ -110,14 +172,13 @@ export class NatsMessages {
     }
     let previous = 0;
     for (const block of this.#blocks) {
-      const listed = this.index?.blocks.get(block);
-      const gone = listed === undefined ? tombstones : deletedIn(listed);
-      const first = listed?.firstSequence ?? 0;
-      const last = listed?.lastSequence ?? (this.index === null ? Number.POSITIVE_INFINITY : -1);
+      const listed = (this.index?.blocks ?? this.#oldBlocks).get(block);
+      const isRemoved = listed && removedIn(listed);
+      const last = this.index === null ? Number.POSITIVE_INFINITY : (listed?.lastSequence ?? -1);
       let invalid = 0;
       const message = (record: BlockRecord): void => {
         const { sequence, timeNanos } = record;
-        if (sequence < first || sequence > last || gone.has(sequence)) {
+        if (sequence > last || isRemoved?.(sequence) || tombstones.has(sequence)) {
           return;
         }
         if (sequence <= previous || !isInRange(sequence, timeNanos)) {
@@ -185,11 +246,14 @@ export class NatsMessages {
     return `${this.#directory}/${block}.blk`;
   }
 
+  #keyOf(block: number): FileKey | null {
+    return this.#files.keyIn(`${this.#directory}/${block}.key`, `:${block}`);
+  }
+
   #decrypted(block: number): Uint8Array {
     const files = this.#files;
     const bytes = files.borrow(this.#pathOf(block));
-    const key =
-      bytes.length === 0 ? null : files.keyIn(`${this.#directory}/${block}.key`, `:${block}`);
+    const key = bytes.length === 0 ? null : this.#keyOf(block);
     return key === null ? bytes : files.decryptedBlock(key, bytes);
   }
 

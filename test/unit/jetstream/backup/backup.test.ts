@@ -349,6 +349,49 @@ describe("a backup in the version 1 format", () => {
     expect(restored.createdNanos).toBe(1_795_404_360_500_000_000n);
   });
 
+  const plain = [1, 2, 3, 4, 5].map((sequence) => ({ sequence, subject: `s.${sequence}` }));
+  const block = ["msgs/1.blk", blockOf("S", 1, plain)] as const;
+  const noHash = new Array<number>(8).fill(0);
+
+  /** Lists the subject s.3, and a block with the sequences 2 to 4 of which 3 is deleted. */
+  function indexUpTo(last: number): readonly [string, Uint8Array] {
+    const set = [22, 2, 1, 0, 0, 0, 1, 0, 0, 0, ...noHash, 1 << 3, ...new Array(257).fill(0)];
+    const subjects = [1, 3, ...text("s.3"), 1, 1];
+    const listed = [1, 1, 66, 2, 0, 4, 0, 1, ...set];
+    const bytes = Buffer.from([
+      11,
+      1,
+      2,
+      66,
+      2,
+      0,
+      last,
+      0,
+      ...subjects,
+      ...listed,
+      1,
+      ...noHash,
+      ...noHash,
+    ]);
+    bytes.writeBigUInt64LE(natsHashOf("S").of(bytes.subarray(0, -8)), bytes.length - 8);
+    return ["msgs/index.db", bytes];
+  }
+
+  const blockIndex = Uint8Array.of(22, 1, 3, 99, 2, 0, 5, 0, 1, ...noHash, 1);
+
+  test.each([
+    ["index.db", [block, indexUpTo(5)], [2, 4]],
+    ["index.db, unless their replacements came too late", [block, indexUpTo(6)], [2, 3, 4]],
+    ["the index of a 2.9 block", [["msgs/1.idx", blockIndex] as const, block], [2, 4, 5]],
+  ])("omits the messages that are removed according to %s", (_, stored, expected) => {
+    const restored = new Restored();
+    Object.assign(restored.config, { maxMessagesPerSubject: 1 });
+    read(restored, files(stored));
+    expect(
+      plain.map(({ sequence }) => sequence).filter((at) => restored.store.isPresent(at)),
+    ).toEqual([...expected]);
+  });
+
   test("is refused if a pending sequence is too large to be exact", () => {
     // The floor is 1, and one message is pending 2^53 - 1 after it.
     const stored = Uint8Array.fromHex("1602010102020102ffffffffffffff0f010000");
