@@ -172,3 +172,15 @@ test.each([
     state.snapshot,
   );
 });
+
+test("a memory stream is planned without files, with the servers that had it", () => {
+  const inMemory = encodeStreamDescription({
+    config: { ...streamConfigKind.zero, name: "S", storage: "memory" },
+    createdNanos: 1n,
+  });
+  const streams = assigned(1, ["b"]).streams.map((one) => ({ ...one, description: inMemory }));
+  expect(planCluster([server("a", null, { index: 1, streams })], () => undefined)).toMatchObject({
+    streams: [{ server: null, peers: ["b"] }],
+    conflicts: 0,
+  });
+});
