@@ -6,9 +6,9 @@ import { bigNanosPerMilli, nanosPerMicro, nanosPerSecond } from "../../base/time
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
 import type { AccountTraffic } from "../../system/server-stats.ts";
 import type { AccountDetail, GatewayRecord, LeafnodeRecord } from "../server-view.ts";
-import { type Column, type Labels, labelled } from "./exposition.ts";
+import { type Column, type Columns, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
-import { windowColumns } from "./server-metrics.ts";
+import { windowMetrics } from "./server-metrics.ts";
 
 interface Route {
   readonly serverId: string;
@@ -32,17 +32,14 @@ function* clientMetrics(scrape: Scrape): Generator<string> {
   // nats-server's /connz, from which the exporter takes these values, also lists leaf nodes.
   const leafnodes = view.leafnodes().map(({ connection }) => connection);
   const connections = view.traffic().connections + leafnodes.length;
-  const column = (name: string): Column<void> => ({
-    name: `${core}_connz_${name}`,
-    help: "Number of client and leaf node connections",
-    value: () => connections,
-  });
-  const columns = [column("num_connections"), column("total"), ...windowColumns(`${core}_connz`)];
-  yield* exposition.numbers(columns, serverLabel);
+  const help = "Number of client and leaf node connections";
+  yield scrape.single(`${core}_connz_num_connections`, help, connections);
+  yield scrape.single(`${core}_connz_total`, help, connections);
+  yield* windowMetrics(scrape, `${core}_connz`);
   if (scrape.options.connections) {
-    const now = view.nowNanos();
     yield* exposition.table(
-      [...stats(`${core}_connz_`), ...times(`${core}_connz_`, now)],
+      `${core}_connz_`,
+      { ...stats, ...times(view.nowNanos()) },
       scrape.limited("connections", view.openConnections()),
       (client) => clientLabels(serverLabel, client),
     );
@@ -53,20 +50,26 @@ function* clientMetrics(scrape: Scrape): Generator<string> {
 
 /** The per-connection series have the same names, so a response has either those or these totals. */
 function* connectionTotals(
-  { core, exposition, serverLabel }: Scrape,
+  scrape: Scrape,
   lists: readonly Iterable<ConnectionRecord>[],
 ): Generator<string> {
-  const totals = stats(`${core}_connz_`).map((column) => ({ column, sum: 0 }));
+  const totals = Object.entries(stats).map(([name, [help, value]]) => ({
+    name,
+    help,
+    value,
+    sum: 0,
+  }));
   for (const list of lists) {
     for (const connection of list) {
       for (const total of totals) {
-        total.sum += total.column.value(connection) ?? 0;
+        total.sum += total.value(connection) ?? 0;
       }
       yield "";
     }
   }
-  const columns = totals.map(({ column, sum }) => ({ ...column, value: () => sum }));
-  yield* exposition.numbers(columns, serverLabel);
+  yield* totals.map(({ name, help, sum }) =>
+    scrape.single(`${scrape.core}_connz_${name}`, help, sum),
+  );
 }
 
 function clientLabels(server: Labels, client: ConnectionRecord): Labels {
@@ -90,90 +93,62 @@ function clientLabels(server: Labels, client: ConnectionRecord): Labels {
 }
 
 /** Columns for any kind of connection, named after the fields of the monitoring endpoints. */
-function stats(prefix: string): readonly Column<ConnectionRecord>[] {
-  return [
-    {
-      name: `${prefix}pending_bytes`,
-      help: "Bytes waiting to be sent",
-      value: (one) => one.pendingBytes,
-    },
-    { name: `${prefix}subscriptions`, help: "Subscriptions", value: (one) => one.subscriptions },
-    ...traffic(prefix),
-  ];
-}
+const traffic: Columns<ConnectionRecord> = {
+  in_msgs: ["Messages received", (one) => one.received.messages],
+  out_msgs: ["Messages sent", (one) => one.sent.messages],
+  in_bytes: ["Bytes received", (one) => one.received.bytes],
+  out_bytes: ["Bytes sent", (one) => one.sent.bytes],
+};
 
-function traffic(prefix: string): readonly Column<ConnectionRecord>[] {
-  return [
-    { name: `${prefix}in_msgs`, help: "Messages received", value: (one) => one.received.messages },
-    { name: `${prefix}out_msgs`, help: "Messages sent", value: (one) => one.sent.messages },
-    { name: `${prefix}in_bytes`, help: "Bytes received", value: (one) => one.received.bytes },
-    { name: `${prefix}out_bytes`, help: "Bytes sent", value: (one) => one.sent.bytes },
-  ];
-}
+const stats: Columns<ConnectionRecord> = {
+  pending_bytes: ["Bytes waiting to be sent", (one) => one.pendingBytes],
+  subscriptions: ["Subscriptions", (one) => one.subscriptions],
+  ...traffic,
+};
 
-function times(prefix: string, now: bigint): readonly Column<ConnectionRecord>[] {
+function times(now: bigint): Columns<ConnectionRecord> {
   const millis = (nanos: bigint): number => Number(nanos / bigNanosPerMilli);
-  return [
-    {
-      name: `${prefix}start`,
-      help: "Connection start time, in milliseconds since the Unix epoch",
-      value: (one) => millis(one.startNanos),
-    },
-    {
-      name: `${prefix}last_activity`,
-      help: "Time of last activity, in milliseconds since the Unix epoch",
-      value: (one) => millis(one.lastActivityNanos),
-    },
-    {
-      name: `${prefix}rtt`,
-      help: "Round-trip time in microseconds",
-      value: (one) => one.rttNanos / nanosPerMicro,
-    },
-    {
-      name: `${prefix}uptime`,
-      help: "Connection uptime in milliseconds",
-      value: (one) => millis(now - one.startNanos),
-    },
-    {
-      name: `${prefix}idle`,
-      help: "Time since last activity, in milliseconds",
-      value: (one) => millis(now - one.lastActivityNanos),
-    },
-  ];
+  return {
+    start: [
+      "Connection start time, in milliseconds since the Unix epoch",
+      (one) => millis(one.startNanos),
+    ],
+    last_activity: [
+      "Time of last activity, in milliseconds since the Unix epoch",
+      (one) => millis(one.lastActivityNanos),
+    ],
+    rtt: ["Round-trip time in microseconds", (one) => one.rttNanos / nanosPerMicro],
+    uptime: ["Connection uptime in milliseconds", (one) => millis(now - one.startNanos)],
+    idle: [
+      "Time since last activity, in milliseconds",
+      (one) => millis(now - one.lastActivityNanos),
+    ],
+  };
 }
 
 /** Accounts without connections are omitted, as in /accstatz. */
 function* accountMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
-  const column = (
-    name: string,
-    help: string,
-    value: (account: AccountTraffic) => number,
-  ): Column<AccountTraffic> => ({ name: `${core}_accstatz_${name}`, help, value });
   const accounts = Iterator.from(view.accountNames()).map((name) => {
     const used = view.accountTraffic(name);
     return used && used.connections + used.leafnodes > 0 ? used : null;
   });
-  yield* exposition.table(
-    [
-      column("current_connections", "Number of client connections", (one) => one.connections),
-      column(
-        "total_connections",
+  yield* exposition.table<AccountTraffic>(
+    `${core}_accstatz_`,
+    {
+      current_connections: ["Number of client connections", (one) => one.connections],
+      total_connections: [
         "Number of client and leaf node connections",
         (one) => one.connections + one.leafnodes,
-      ),
-      column("subscriptions", "Subscriptions", (one) => one.subscriptions),
-      column("leaf_nodes", "Number of leaf node connections", (one) => one.leafnodes),
-      column("sent_messages", "Messages sent", (one) => one.sent.messages),
-      column("sent_bytes", "Bytes sent", (one) => one.sent.bytes),
-      column("received_messages", "Messages received", (one) => one.received.messages),
-      column("received_bytes", "Bytes received", (one) => one.received.bytes),
-      column(
-        "slow_consumers",
-        "Clients disconnected as slow consumers",
-        (one) => one.slowConsumers,
-      ),
-    ],
+      ],
+      subscriptions: ["Subscriptions", (one) => one.subscriptions],
+      leaf_nodes: ["Number of leaf node connections", (one) => one.leafnodes],
+      sent_messages: ["Messages sent", (one) => one.sent.messages],
+      sent_bytes: ["Bytes sent", (one) => one.sent.bytes],
+      received_messages: ["Messages received", (one) => one.received.messages],
+      received_bytes: ["Bytes received", (one) => one.received.bytes],
+      slow_consumers: ["Clients disconnected as slow consumers", (one) => one.slowConsumers],
+    },
     scrape.limited("accounts", accounts),
     ({ name }) => `${serverLabel},${scrape.accountLabels(name)}`,
   );
@@ -182,24 +157,16 @@ function* accountMetrics(scrape: Scrape): Generator<string> {
 /** Covers all accounts, as /accountz does. */
 function* accountDetailMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
-  const column = (
-    name: string,
-    help: string,
-    value: (account: AccountDetail) => number | boolean,
-  ): Column<AccountDetail> => ({
-    name: `${core}_accountz_${name}`,
-    help,
-    value: (account) => Number(value(account)),
-  });
   const accounts = Iterator.from(view.accountNames()).map((name) => view.account(name) ?? null);
-  yield* exposition.table(
-    [
-      column("client_connections", "Client connections", (one) => one.traffic.connections),
-      column("leafnode_connections", "Leaf node connections", (one) => one.traffic.leafnodes),
-      column("subscriptions", "Subscriptions", (one) => one.traffic.subscriptions),
-      column("is_system", "1 for the system account", (one) => one.isSystem),
-      column("jetstream_enabled", "1 if the account has JetStream", (one) => one.hasJetStream),
-    ],
+  yield* exposition.table<AccountDetail>(
+    `${core}_accountz_`,
+    {
+      client_connections: ["Client connections", (one) => one.traffic.connections],
+      leafnode_connections: ["Leaf node connections", (one) => one.traffic.leafnodes],
+      subscriptions: ["Subscriptions", (one) => one.traffic.subscriptions],
+      is_system: ["1 for the system account", (one) => Number(one.isSystem)],
+      jetstream_enabled: ["1 if the account has JetStream", (one) => Number(one.hasJetStream)],
+    },
     scrape.limited("account details", accounts),
     ({ traffic: { name }, token }) =>
       `${serverLabel},${labelled({ account_id: name, account_name: token?.name || name })}`,
@@ -215,44 +182,28 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
     const connections = records.map(({ connection }) => connection);
     return { serverId, name: connections[0]?.name ?? "", connections };
   });
-  const count: Column<void> = {
-    name: `${core}_routez_num_routes`,
-    help: "Number of route connections",
-    value: () => routes.length,
-  };
-  const missing = (kind: string, help: string): Column<void> => ({
-    name: `midge_missing_${kind}s`,
-    help,
-    value: () => view.missingLinks().filter((link) => link.kind === kind).length,
-  });
-  yield* exposition.numbers(
-    [
-      count,
-      missing(
-        "route",
-        "Servers that are known to be up but are missing route connections to this server",
-      ),
-      missing(
-        "gateway",
-        "Clusters that are known to be up but have no outbound gateway from this server",
-      ),
-    ],
-    serverLabel,
+  const missing = (kind: string): number =>
+    view.missingLinks().filter((link) => link.kind === kind).length;
+  yield scrape.single(`${core}_routez_num_routes`, "Number of route connections", routes.length);
+  yield scrape.single(
+    "midge_missing_routes",
+    "Servers that are known to be up but are missing route connections to this server",
+    missing("route"),
   );
-  const summed = ({ value, ...family }: Column<ConnectionRecord>): Column<Route> => ({
-    ...family,
-    value: ({ connections }) => connections.reduce((sum, one) => sum + (value(one) ?? 0), 0),
-  });
+  yield scrape.single(
+    "midge_missing_gateways",
+    "Clusters that are known to be up but have no outbound gateway from this server",
+    missing("gateway"),
+  );
   yield* exposition.table<Route>(
-    [
-      ...stats("midge_route_").map(summed),
-      {
-        name: "midge_route_rtt_seconds",
-        help: "Highest round-trip time of the route connections to the server",
-        value: ({ connections }) =>
-          maxOf(connections.map(({ rttNanos }) => rttNanos)) / nanosPerSecond,
-      },
-    ],
+    "midge_route_",
+    {
+      ...summed(stats, (route: Route) => route.connections),
+      rtt_seconds: [
+        "Highest round-trip time of the route connections to the server",
+        ({ connections }) => maxOf(connections.map(({ rttNanos }) => rttNanos)) / nanosPerSecond,
+      ],
+    },
     scrape.limited("routes", rows),
     ({ name, serverId }) => `${serverLabel},${labelled({ remote_name: name || serverId })}`,
   );
@@ -261,31 +212,16 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
 function* leafnodeMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
   const leafnodes = view.leafnodes();
-  const count: Column<void> = {
-    name: `${core}_leafz_conn_nodes_total`,
-    help: "Number of connections to leaf nodes and hubs",
-    value: () => leafnodes.length,
-  };
-  yield* exposition.numbers([count], serverLabel);
+  const help = "Number of connections to leaf nodes and hubs";
+  yield scrape.single(`${core}_leafz_conn_nodes_total`, help, leafnodes.length);
   yield* exposition.table<LeafnodeRecord>(
-    [
-      {
-        name: `${core}_leafz_info`,
-        help: "Always 1; the labels describe the leaf node connection",
-        value: () => 1,
-      },
-      {
-        name: `${core}_leafz_conn_rtt`,
-        help: "Round-trip time in seconds",
-        value: ({ connection }) => connection.rttNanos / nanosPerSecond,
-      },
-      ...traffic(`${core}_leafz_conn_`).map(ofLink),
-      {
-        name: `${core}_leafz_conn_subscriptions_total`,
-        help: "Subscriptions",
-        value: ({ connection }) => connection.subscriptions,
-      },
-    ],
+    `${core}_leafz_`,
+    {
+      info: ["Always 1; the labels describe the leaf node connection", () => 1],
+      conn_rtt: ["Round-trip time in seconds", (one) => one.connection.rttNanos / nanosPerSecond],
+      ...summed(traffic, (leafnode: LeafnodeRecord) => [leafnode.connection], "conn_"),
+      conn_subscriptions_total: ["Subscriptions", (one) => one.connection.subscriptions],
+    },
     scrape.limited("leafnodes", leafnodes),
     ({ connection: { account, address: ip, port, name } }) => {
       const peerLabels = { ip, port: String(port), name: readableText(name) };
@@ -294,11 +230,18 @@ function* leafnodeMetrics(scrape: Scrape): Generator<string> {
   );
 }
 
-function ofLink({
-  value,
-  ...family
-}: Column<ConnectionRecord>): Column<{ readonly connection: ConnectionRecord }> {
-  return { ...family, value: ({ connection }) => value(connection) };
+/** Adapts the columns of a connection to a link, by summing over the link's connections. */
+function summed<Link>(
+  columns: Columns<ConnectionRecord>,
+  connectionsOf: (link: Link) => readonly ConnectionRecord[],
+  prefix = "",
+): Columns<Link> {
+  return Object.fromEntries(
+    Object.entries(columns).map(([name, [help, value]]): [string, Column<Link>] => [
+      prefix + name,
+      [help, (link) => connectionsOf(link).reduce((sum, one) => sum + (value(one) ?? 0), 0)],
+    ]),
+  );
 }
 
 function* gatewayMetrics(scrape: Scrape): Generator<string> {
@@ -317,47 +260,34 @@ function* gatewaysOf(
   gateways: readonly GatewayRecord[],
 ): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
-  const prefix = `${core}_gatewayz_${direction}_gateway_`;
   const now = view.nowNanos();
-  const seconds = (
-    name: string,
-    help: string,
-    nanos: (connection: ConnectionRecord) => bigint | number,
-  ): Column<GatewayRecord> => ({
-    name: `${prefix}conn_${name}`,
-    help,
-    value: ({ connection }) => Number(nanos(connection)) / nanosPerSecond,
-  });
-  yield* exposition.table<GatewayRecord>(
-    [
-      {
-        name: `${prefix}configured`,
-        help: "1 if the gateway is listed in the configuration",
-        value: ({ isConfigured }) => Number(isConfigured),
-      },
-      seconds(
-        "start_time_seconds",
-        "Connection start time, in seconds since the Unix epoch",
-        ({ startNanos }) => startNanos,
-      ),
-      seconds(
-        "last_activity_seconds",
-        "Time of last activity, in seconds since the Unix epoch",
-        (one) => one.lastActivityNanos,
-      ),
-      seconds(
-        "uptime_seconds",
-        "Connection uptime in seconds",
-        ({ startNanos }) => now - startNanos,
-      ),
-      seconds(
-        "idle_seconds",
-        "Time since last activity, in seconds",
-        (one) => now - one.lastActivityNanos,
-      ),
-      seconds("rtt", "Round-trip time in seconds", ({ rttNanos }) => rttNanos),
-      ...stats(`${prefix}conn_`).map(ofLink),
+  const seconds = (nanos: bigint | number): number => Number(nanos) / nanosPerSecond;
+  const columns: Columns<ConnectionRecord> = {
+    start_time_seconds: [
+      "Connection start time, in seconds since the Unix epoch",
+      (one) => seconds(one.startNanos),
     ],
+    last_activity_seconds: [
+      "Time of last activity, in seconds since the Unix epoch",
+      (one) => seconds(one.lastActivityNanos),
+    ],
+    uptime_seconds: ["Connection uptime in seconds", (one) => seconds(now - one.startNanos)],
+    idle_seconds: [
+      "Time since last activity, in seconds",
+      (one) => seconds(now - one.lastActivityNanos),
+    ],
+    rtt: ["Round-trip time in seconds", (one) => seconds(one.rttNanos)],
+    ...stats,
+  };
+  yield* exposition.table<GatewayRecord>(
+    `${core}_gatewayz_${direction}_gateway_`,
+    {
+      configured: [
+        "1 if the gateway is listed in the configuration",
+        (one) => Number(one.isConfigured),
+      ],
+      ...summed(columns, (gateway: GatewayRecord) => [gateway.connection], "conn_"),
+    },
     scrape.limited(`${direction} gateways`, gateways),
     ({ connection, cluster: remote }) => {
       const names = { gateway_name: ownName, remote_gateway_name: remote };

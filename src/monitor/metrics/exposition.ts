@@ -4,17 +4,15 @@ import type { HistogramView } from "../../base/histogram.ts";
 import { maxOf } from "../../base/lists.ts";
 import { millisPerSecond } from "../../base/time-units.ts";
 
-export interface Family {
-  readonly name: string;
-  readonly help: string;
-  /** By default a gauge. Samples of a counter end in `_total`, which its name does not. */
-  readonly type?: "gauge" | "counter";
-}
+/** A metric with one value per row; a null value omits the sample. Samples of a counter end in `_total`, which its name does not. */
+export type Column<Row> = readonly [
+  help: string,
+  value: (row: Row) => number | null,
+  type?: "counter",
+];
 
-/** A metric with one value per row; a null value omits the sample. */
-export interface Column<Row> extends Family {
-  readonly value: (row: Row) => number | null;
-}
+/** The metrics of a table, by the part of their name that follows the table's prefix. */
+export type Columns<Row> = Readonly<Record<string, Column<Row>>>;
 
 /** Labels as written between the braces, separated by commas. */
 export type Labels = string;
@@ -48,20 +46,22 @@ export class Exposition {
    * search for rows be interrupted.
    */
   *table<Row extends object>(
-    columns: readonly Column<Row>[],
+    prefix: string,
+    columns: Columns<Row>,
     rows: Iterable<Row | null>,
     labelsOf: (row: Row) => Labels,
   ): Generator<string> {
+    const readers = Object.values(columns).map(([, value]) => value);
     const samples: { readonly labels: string; readonly values: readonly (number | null)[] }[] = [];
     for (const row of rows) {
       if (row !== null) {
-        samples.push({ labels: labelsOf(row), values: columns.map(({ value }) => value(row)) });
+        samples.push({ labels: labelsOf(row), values: readers.map((read) => read(row)) });
       }
       yield "";
     }
-    for (const [index, column] of columns.entries()) {
-      const name = sampleName(column);
-      const head = this.#head(column, column.type ?? "gauge");
+    for (const [index, [suffix, [help, , type = "gauge"]]] of Object.entries(columns).entries()) {
+      const name = sampleName(prefix + suffix, type);
+      const head = this.#head(prefix + suffix, help, type);
       let text = head;
       for (const { labels, values } of samples) {
         const value = values[index] ?? null;
@@ -80,20 +80,14 @@ export class Exposition {
     }
   }
 
-  /** Like `table`, for a single row. */
-  *numbers(columns: readonly Column<void>[], labels: Labels): Generator<string> {
-    for (const column of columns) {
-      const value = column.value();
-      if (value !== null) {
-        yield `${this.#head(column, column.type ?? "gauge")}${sampleName(column)}{${labels}} ${numberText(value)}\n`;
-      }
-    }
+  /** Formats a metric family with a single sample. */
+  single(labels: Labels, name: string, help: string, value: number, type = "gauge"): string {
+    return `${this.#head(name, help, type)}${sampleName(name, type)}{${labels}} ${numberText(value)}\n`;
   }
 
   /** Buckets are cumulative. */
-  *histogram(family: Family, rows: Iterable<HistogramRow>): Generator<string> {
-    const { name } = family;
-    yield this.#head(family, "histogram");
+  *histogram(name: string, help: string, rows: Iterable<HistogramRow>): Generator<string> {
+    yield this.#head(name, help, "histogram");
     for (const { labels, view } of rows) {
       let count = 0;
       for (const [index, bound] of [...view.bounds, Number.POSITIVE_INFINITY].entries()) {
@@ -108,13 +102,13 @@ export class Exposition {
     return this.#isOpenMetrics ? "# EOF\n" : "";
   }
 
-  #head(family: Family, type: string): string {
-    const name = this.#isOpenMetrics ? family.name : sampleName(family);
-    return `# TYPE ${name} ${type}\n# HELP ${name} ${family.help}\n`;
+  #head(family: string, help: string, type: string): string {
+    const name = this.#isOpenMetrics ? family : sampleName(family, type);
+    return `# TYPE ${name} ${type}\n# HELP ${name} ${help}\n`;
   }
 }
 
-function sampleName({ name, type }: Family): string {
+function sampleName(name: string, type: string): string {
   return type === "counter" ? `${name}_total` : name;
 }
 

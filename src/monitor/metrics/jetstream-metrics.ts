@@ -2,7 +2,6 @@
 // times.
 
 import { readableText } from "../../base/byte-text.ts";
-import { maxOf } from "../../base/lists.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import type { ApiAccount, ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
 import { firstSequenceOf } from "../../jetstream/api/stream-info.ts";
@@ -18,21 +17,15 @@ import {
   reportedPending,
 } from "../reported-consumers.ts";
 import type { JetStreamView } from "../server-view.ts";
-import { type Column, inSeconds, type Labels, labelled } from "./exposition.ts";
+import { type Column, type Columns, inSeconds, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
 
 /** "No limit" (-1) as an unsigned 64-bit number. */
 const unlimited = 2 ** 64;
 
-interface Total {
-  streams: number;
-  consumers: number;
-  messages: number;
-  bytes: number;
-}
-
 interface StreamRow {
   readonly stream: ApiStream;
+  readonly access: ApiStream["access"];
   readonly leader: string;
   readonly isLeader: boolean;
   readonly labels: Labels;
@@ -71,20 +64,15 @@ export function* jetStreamMetrics(scrape: Scrape): Generator<string> {
     is_meta_leader: String(status?.isLeading ?? true),
   });
   const labels = `${scrape.serverLabel},${streamLabels}`;
-  const disabled = named(
-    `${scrape.jetStream}_server_`,
-    "jetstream_disabled",
-    "1 if JetStream is disabled",
-  );
   const isOff = jetStream === null || stats === null;
-  yield* exposition.numbers([{ ...disabled, value: () => Number(isOff) }], labels);
+  const disabled = `${scrape.jetStream}_server_jetstream_disabled`;
+  yield exposition.single(labels, disabled, "1 if JetStream is disabled", Number(isOff));
   if (isOff) {
     return;
   }
   const enabled = [...jetStream.accounts].filter(({ isEnabled }) => isEnabled);
   yield* totals(scrape, stats, enabled, labels);
-  yield* syncMetrics(scrape, jetStream);
-  yield* scrubMetrics(scrape, jetStream);
+  yield* storageMetrics(scrape, jetStream);
   if (status !== null) {
     yield* groupMetrics(scrape, status.groupCount, meta, labels);
   }
@@ -104,10 +92,6 @@ export function* jetStreamMetrics(scrape: Scrape): Generator<string> {
   }
 }
 
-function named(prefix: string, name: string, help: string): { name: string; help: string } {
-  return { name: `${prefix}${name}`, help };
-}
-
 function* streamsOf(accounts: readonly ApiAccount[]): Generator<ApiStream> {
   for (const account of accounts) {
     yield* account.streams();
@@ -120,7 +104,7 @@ function* totals(
   accounts: readonly ApiAccount[],
   labels: Labels,
 ): Generator<string> {
-  const total: Total = { streams: 0, consumers: 0, messages: 0, bytes: 0 };
+  const total = { streams: 0, consumers: 0, messages: 0, bytes: 0 };
   for (const stream of streamsOf(accounts)) {
     const { messages, bytes } = stream.access.store.state;
     total.streams++;
@@ -129,68 +113,39 @@ function* totals(
     total.bytes += bytes;
     yield "";
   }
-  const prefix = `${scrape.jetStream}_server_`;
-  const columns: readonly Column<void>[] = [
-    { ...named(prefix, "total_streams", "Streams"), value: () => total.streams },
-    { ...named(prefix, "total_consumers", "Consumers"), value: () => total.consumers },
-    { ...named(prefix, "total_messages", "Messages stored"), value: () => total.messages },
-    { ...named(prefix, "total_message_bytes", "Bytes stored"), value: () => total.bytes },
-    {
-      ...named(prefix, "max_memory", "Memory limit for streams, in bytes"),
-      value: () => maxMemory,
-    },
-    { ...named(prefix, "max_storage", "Disk limit for streams, in bytes"), value: () => maxStore },
-  ];
-  yield* scrape.exposition.numbers(columns, labels);
+  const gauge = (name: string, help: string, value: number): string =>
+    scrape.exposition.single(labels, `${scrape.jetStream}_server_${name}`, help, value);
+  yield gauge("total_streams", "Streams", total.streams);
+  yield gauge("total_consumers", "Consumers", total.consumers);
+  yield gauge("total_messages", "Messages stored", total.messages);
+  yield gauge("total_message_bytes", "Bytes stored", total.bytes);
+  yield gauge("max_memory", "Memory limit for streams, in bytes", maxMemory);
+  yield gauge("max_storage", "Disk limit for streams, in bytes", maxStore);
 }
 
-function* scrubMetrics(
-  { exposition, serverLabel }: Scrape,
-  { stores }: JetStreamView,
-): Generator<string> {
-  const counter = (name: string, help: string, field: keyof ScrubStatus): Column<void> => ({
-    name: `midge_scrub_${name}`,
-    help,
-    type: "counter",
-    value: () => stores.status.scrub?.[field] ?? null,
-  });
-  const columns = [
-    counter("bytes", "Bytes whose checksums the scrubber has verified", "checkedBytes"),
-    counter("passes", "Completed scrubber passes over all streams", "passes"),
-    counter("damaged_segments", "Damaged segment files the scrubber found", "damagedSegments"),
-    counter("read_errors", "Segment files the scrubber could not read", "readErrors"),
-  ];
-  yield* exposition.numbers(columns, serverLabel);
-}
+const scrubColumns: Columns<ScrubStatus> = {
+  bytes: ["Bytes whose checksums the scrubber has verified", (one) => one.checkedBytes, "counter"],
+  passes: ["Completed scrubber passes over all streams", (one) => one.passes, "counter"],
+  damaged_segments: [
+    "Damaged segment files the scrubber found",
+    (one) => one.damagedSegments,
+    "counter",
+  ],
+  read_errors: ["Segment files the scrubber could not read", (one) => one.readErrors, "counter"],
+};
 
-function integrityColumn(
-  name: string,
-  help: string,
-  field: keyof IntegrityCounts,
-): Column<StreamRow> {
-  return {
-    name: `midge_stream_${name}`,
-    help,
-    type: "counter",
-    value: ({ stream }) => stream.access.store.integrity?.counts[field] ?? 0,
-  };
-}
-
-function* syncMetrics(
-  { exposition, serverLabel }: Scrape,
-  { syncTimes }: JetStreamView,
-): Generator<string> {
-  const family = {
-    name: "midge_storage_sync_duration_seconds",
-    help: "Duration of file syncs, including time spent waiting for other syncs",
-  };
+function* storageMetrics(scrape: Scrape, { syncTimes, stores }: JetStreamView): Generator<string> {
+  const { exposition, serverLabel } = scrape;
   yield* exposition.histogram(
-    family,
+    "midge_storage_sync_duration_seconds",
+    "Duration of file syncs, including time spent waiting for other syncs",
     syncTimes.map(([files, times]) => ({
       labels: `${serverLabel},${labelled({ files })}`,
       view: inSeconds(times),
     })),
   );
+  const { scrub = null } = stores.status;
+  yield* exposition.table("midge_scrub_", scrubColumns, [scrub], () => serverLabel);
 }
 
 function* accountMetrics(
@@ -198,27 +153,27 @@ function* accountMetrics(
   accounts: readonly ApiAccount[],
   labels: Labels,
 ): Generator<string> {
-  const prefix = `${scrape.jetStream}_account_`;
   const unsigned = (limit: number): number => (limit < 0 ? unlimited : limit);
-  const columns: readonly Column<ApiAccount>[] = [
-    {
-      ...named(prefix, "max_memory", "Memory limit of the account, in bytes"),
-      value: (account) => unsigned(account.bytesUsed().limits.maxMemory),
-    },
-    {
-      ...named(prefix, "max_storage", "Disk limit of the account, in bytes"),
-      value: (account) => unsigned(account.bytesUsed().limits.maxStorage),
-    },
-    {
-      ...named(prefix, "memory_used", "Memory used on all servers of the cluster, in bytes"),
-      value: (account) => account.bytesUsed().memory,
-    },
-    {
-      ...named(prefix, "storage_used", "Disk used on all servers of the cluster, in bytes"),
-      value: (account) => account.bytesUsed().storage,
-    },
-  ];
+  const columns: Columns<ApiAccount> = {
+    max_memory: [
+      "Memory limit of the account, in bytes",
+      (account) => unsigned(account.bytesUsed().limits.maxMemory),
+    ],
+    max_storage: [
+      "Disk limit of the account, in bytes",
+      (account) => unsigned(account.bytesUsed().limits.maxStorage),
+    ],
+    memory_used: [
+      "Memory used on all servers of the cluster, in bytes",
+      (account) => account.bytesUsed().memory,
+    ],
+    storage_used: [
+      "Disk used on all servers of the cluster, in bytes",
+      (account) => account.bytesUsed().storage,
+    ],
+  };
   yield* scrape.exposition.table(
+    `${scrape.jetStream}_account_`,
     columns,
     scrape.limited("JetStream accounts", accounts),
     (one) => `${labels},${scrape.accountLabels(one.name)}`,
@@ -246,6 +201,7 @@ function rowOf(
   });
   return {
     stream,
+    access: stream.access,
     leader,
     isLeader,
     replicas: isLeader ? (group?.replicas ?? []) : [],
@@ -253,55 +209,50 @@ function rowOf(
   };
 }
 
+const streamColumns: Columns<StreamRow> = {
+  total_messages: ["Messages stored", ({ access }) => access.store.state.messages],
+  total_bytes: ["Bytes stored", ({ access }) => access.store.state.bytes],
+  first_seq: ["Sequence of the first message", ({ access }) => firstSequenceOf(access)],
+  last_seq: ["Sequence of the last message", ({ access }) => access.store.state.lastSequence],
+  consumer_count: ["Consumers", ({ stream }) => reportedConsumerCount(stream)],
+  subject_count: ["Subjects with messages", ({ access }) => access.store.state.subjects],
+  limit_messages: [
+    "Message limit of the stream; -1 means unlimited",
+    ({ access }) => access.config.maxMessages,
+  ],
+  limit_bytes: [
+    "Byte limit of the stream; -1 means unlimited",
+    ({ access }) => access.config.maxBytes,
+  ],
+};
+
+function integrityColumn(help: string, field: keyof IntegrityCounts): Column<StreamRow> {
+  return [help, ({ access }) => access.store.integrity?.counts[field] ?? 0, "counter"];
+}
+
+const damageColumns: Columns<StreamRow> = {
+  lost_messages: [
+    "Stored messages that can no longer be read",
+    ({ access }) => access.store.integrity?.lost.size ?? 0,
+  ],
+  damaged_segments: integrityColumn("Segment files found damaged", "damagedSegments"),
+  repaired_messages: integrityColumn("Messages restored after damage", "repairedMessages"),
+  divergent_messages: integrityColumn(
+    "Messages in which this replica differed from the others",
+    "divergentMessages",
+  ),
+  offline: [
+    "1 if the stream could not be recovered and is offline",
+    ({ stream }) => Number(stream.offlineReason !== ""),
+  ],
+};
+
 function* streamMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<string> {
-  const prefix = `${scrape.jetStream}_stream_`;
-  const of = (
-    name: string,
-    help: string,
-    value: (stream: ApiStream) => number,
-  ): Column<StreamRow> => ({ ...named(prefix, name, help), value: ({ stream }) => value(stream) });
-  const columns: readonly Column<StreamRow>[] = [
-    of("total_messages", "Messages stored", ({ access }) => access.store.state.messages),
-    of("total_bytes", "Bytes stored", ({ access }) => access.store.state.bytes),
-    of("first_seq", "Sequence of the first message", ({ access }) => firstSequenceOf(access)),
-    of("last_seq", "Sequence of the last message", ({ access }) => access.store.state.lastSequence),
-    of("consumer_count", "Consumers", reportedConsumerCount),
-    of("subject_count", "Subjects with messages", ({ access }) => access.store.state.subjects),
-    of(
-      "limit_messages",
-      "Message limit of the stream; -1 means unlimited",
-      ({ access }) => access.config.maxMessages,
-    ),
-    of(
-      "limit_bytes",
-      "Byte limit of the stream; -1 means unlimited",
-      ({ access }) => access.config.maxBytes,
-    ),
-    {
-      name: "midge_stream_lost_messages",
-      help: "Stored messages that can no longer be read",
-      value: ({ stream }) => stream.access.store.integrity?.lost.size ?? 0,
-    },
-    integrityColumn("damaged_segments", "Segment files found damaged", "damagedSegments"),
-    integrityColumn("repaired_messages", "Messages restored after damage", "repairedMessages"),
-    integrityColumn(
-      "divergent_messages",
-      "Messages in which this replica differed from the others",
-      "divergentMessages",
-    ),
-    {
-      name: "midge_stream_offline",
-      help: "1 if the stream could not be recovered and is offline",
-      value: ({ stream }) => Number(stream.offlineReason !== ""),
-    },
-  ];
-  yield* scrape.exposition.table(columns, rows, ({ labels }) => labels);
-  const originsOf = (
-    kind: string,
-    statusOf: (stream: ApiStream) => readonly SourceStatus[],
-  ): Generator<string> => originMetrics(scrape, kind, rows, statusOf);
-  yield* originsOf("source", (stream) => stream.sourceStatus());
-  yield* originsOf("mirror", (stream) => {
+  const { exposition, jetStream } = scrape;
+  yield* exposition.table(`${jetStream}_stream_`, streamColumns, rows, (row) => row.labels);
+  yield* exposition.table("midge_stream_", damageColumns, rows, (row) => row.labels);
+  yield* originMetrics(scrape, "source", rows, (stream) => stream.sourceStatus());
+  yield* originMetrics(scrape, "mirror", rows, (stream) => {
     const mirror = stream.mirrorStatus();
     return mirror === null ? [] : [mirror];
   });
@@ -316,26 +267,19 @@ function* originMetrics(
 ): Generator<string> {
   type Origin = readonly [status: SourceStatus, of: StreamRow];
   const prefix = `${scrape.jetStream}_stream_${kind}_`;
-  const columns: readonly Column<Origin>[] = [
-    {
-      ...named(
-        prefix,
-        "lag",
-        "Number of messages that the mirror or source is behind its origin stream",
-      ),
-      value: ([{ lag }]) => lag,
-    },
-    {
-      ...named(
-        prefix,
-        "active_duration_ns",
-        "Nanoseconds since the last contact with the origin stream; -1 means never",
-      ),
-      value: ([{ activeNanos }]) => Number(activeNanos ?? -1n),
-    },
-  ];
+  const columns: Columns<Origin> = {
+    lag: [
+      "Number of messages that the mirror or source is behind its origin stream",
+      ([{ lag }]) => lag,
+    ],
+    active_duration_ns: [
+      "Nanoseconds since the last contact with the origin stream; -1 means never",
+      ([{ activeNanos }]) => Number(activeNanos ?? -1n),
+    ],
+  };
   const origins = below(rows, (row) => statusOf(row.stream).map((status): Origin => [status, row]));
-  yield* scrape.exposition.table(columns, scrape.limited(`${kind}s`, origins), ([status, row]) => {
+  const listed = scrape.limited(`${kind}s`, origins);
+  yield* scrape.exposition.table(prefix, columns, listed, ([status, row]) => {
     const origin = labelled({
       [`${kind}_name`]: readableText(status.name),
       [`${kind}_api`]: status.external?.api ?? "",
@@ -365,15 +309,10 @@ function* groupMetrics(
   meta: GroupStatus,
   labels: Labels,
 ): Generator<string> {
-  const prefix = "midge_raft_";
-  const columns: readonly Column<void>[] = [
-    { ...named(prefix, "groups", "Raft groups with a replica on this server"), value: () => count },
-    {
-      ...named(prefix, "has_meta_leader", "1 if the cluster has a meta leader"),
-      value: () => Number((meta.leader ?? "") !== ""),
-    },
-  ];
-  yield* scrape.exposition.numbers(columns, labels);
+  const gauge = (name: string, help: string, value: number): string =>
+    scrape.exposition.single(labels, `midge_raft_${name}`, help, value);
+  yield gauge("groups", "Raft groups with a replica on this server", count);
+  yield gauge("has_meta_leader", "1 if the cluster has a meta leader", meta.leader ? 1 : 0);
   const others = (meta.replicas ?? []).map((replica): Replica => [replica, labels]);
   yield* replicaTable(scrape, "midge_raft_meta_replica_", others);
 }
@@ -391,145 +330,101 @@ function replicaTable(
   prefix: string,
   replicas: Iterable<Replica | null>,
 ): Generator<string> {
-  const columns: readonly Column<Replica>[] = [
-    {
-      ...named(prefix, "lag", "Number of log entries that the replica is behind the leader"),
-      value: ([{ lag }]) => lag ?? 0,
-    },
-    {
-      ...named(prefix, "current", "1 if the replica is online and up to date"),
-      value: ([{ current }]) => Number(current),
-    },
-    {
-      ...named(
-        prefix,
-        "silent_seconds",
-        "Seconds since the last contact with the replica's server",
-      ),
-      value: ([{ active }]) => active / nanosPerSecond,
-    },
-  ];
+  const columns: Columns<Replica> = {
+    lag: ["Number of log entries that the replica is behind the leader", ([{ lag }]) => lag ?? 0],
+    current: ["1 if the replica is online and up to date", ([{ current }]) => Number(current)],
+    silent_seconds: [
+      "Seconds since the last contact with the replica's server",
+      ([{ active }]) => active / nanosPerSecond,
+    ],
+  };
   return exposition.table(
+    prefix,
     columns,
     replicas,
     ([{ name }, labels]) => `${labels},${labelled({ replica: name })}`,
   );
 }
 
-interface ConsumerRow {
+interface ConsumerRow extends ConsumerStatus {
   readonly consumer: ApiConsumer;
-  readonly status: ConsumerStatus;
   readonly of: StreamRow;
 }
 
-function consumerColumns(scrape: Scrape): readonly Column<ConsumerRow>[] {
+function consumerColumns(scrape: Scrape): Columns<ConsumerRow> {
   const since = ({ lastActiveNanos: last }: ConsumerPosition): number | null =>
     last === null ? null : Math.max(0, Number(scrape.view.nowNanos() - last)) / nanosPerSecond;
-  const prefix = `${scrape.jetStream}_consumer_`;
-  const of = (
-    name: string,
-    help: string,
-    value: (status: ConsumerStatus) => number | null,
-  ): Column<ConsumerRow> => ({
-    ...named(prefix, name, help),
-    value: ({ status }) => value(status),
-  });
-  return [
-    of(
-      "delivered_consumer_seq",
+  return {
+    delivered_consumer_seq: [
       "Consumer sequence of the last delivery",
-      ({ delivered }) => delivered.consumerSequence,
-    ),
-    of(
-      "delivered_stream_seq",
+      (one) => one.delivered.consumerSequence,
+    ],
+    delivered_stream_seq: [
       "Stream sequence of the last delivered message",
       (one) => one.delivered.streamSequence,
-    ),
-    of("num_ack_pending", "Messages delivered and not acknowledged", (one) => one.ackPending),
-    of("num_redelivered", "Messages delivered more than once", ({ redelivered }) => redelivered),
-    of("num_waiting", "Pull requests waiting for messages", ({ waiting }) => waiting),
-    {
-      ...named(prefix, "num_pending", "Messages not delivered yet; 0 on a follower"),
-      value: ({ consumer, status }) => reportedPending(consumer, status.pending),
-    },
-    of("last_delivery_seconds", "Seconds since the last delivery", (one) => since(one.delivered)),
-    of("last_ack_seconds", "Seconds since the last acknowledgement", (one) => since(one.ackFloor)),
-    of(
-      "ack_floor_stream_seq",
+    ],
+    num_ack_pending: ["Messages delivered and not acknowledged", (one) => one.ackPending],
+    num_redelivered: ["Messages delivered more than once", (one) => one.redelivered],
+    num_waiting: ["Pull requests waiting for messages", (one) => one.waiting],
+    num_pending: [
+      "Messages not delivered yet; 0 on a follower",
+      (one) => reportedPending(one.consumer, one.pending),
+    ],
+    last_delivery_seconds: ["Seconds since the last delivery", (one) => since(one.delivered)],
+    last_ack_seconds: ["Seconds since the last acknowledgement", (one) => since(one.ackFloor)],
+    ack_floor_stream_seq: [
       "Stream sequence up to which all messages are acknowledged",
       (one) => one.ackFloor.streamSequence,
-    ),
-    of(
-      "ack_floor_consumer_seq",
+    ],
+    ack_floor_consumer_seq: [
       "Consumer sequence up to which all deliveries are acknowledged",
       (one) => one.ackFloor.consumerSequence,
-    ),
-    ...keyOrderColumns,
-  ];
-}
-
-function keyOrderColumn(
-  name: string,
-  help: string,
-  value: (status: KeyOrderStatus) => number,
-): Column<ConsumerRow> {
-  return {
-    ...named("midge_consumer_order_", name, help),
-    value: ({ status, of }) => (status.keyOrder && of.isLeader ? value(status.keyOrder) : null),
+    ],
   };
 }
 
 /** Only the leader of a consumer with ordering per key reports these. Keys are not labels, because their number is unbounded. */
-const keyOrderColumns: readonly Column<ConsumerRow>[] = [
-  keyOrderColumn(
-    "keys_in_flight",
-    "Keys with an unacknowledged message",
-    (one) => one.keysInFlight,
-  ),
-  keyOrderColumn(
-    "held_messages",
-    "Messages held back because their key is busy",
-    (one) => one.heldBack,
-  ),
-  keyOrderColumn(
-    "blocked_keys",
-    "Keys blocked by a message that ran out of deliveries",
-    (one) => one.blockedKeys,
-  ),
-  keyOrderColumn(
-    "longest_blocked_seconds",
+const keyOrderColumns: Columns<KeyOrderStatus> = {
+  keys_in_flight: ["Keys with an unacknowledged message", (one) => one.keysInFlight],
+  held_messages: ["Messages held back because their key is busy", (one) => one.heldBack],
+  blocked_keys: ["Keys blocked by a message that ran out of deliveries", (one) => one.blockedKeys],
+  longest_blocked_seconds: [
     "Seconds that the longest-blocked key has waited for one message",
-    (one) =>
-      maxOf(
-        one.longestBlocked.map(({ seconds }) => seconds),
-        0,
-      ),
-  ),
-  keyOrderColumn(
-    "limit_reached",
+    (one) => one.longestBlocked.reduce((max, { seconds }) => Math.max(max, seconds), 0),
+  ],
+  limit_reached: [
     "1 while a limit of key ordering makes later messages wait",
     (one) => Number(one.limit !== ""),
-  ),
-];
+  ],
+};
 
-function* consumerMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<string> {
-  const consumers = below(rows, (row) =>
+function* consumerMetrics(scrape: Scrape, streams: readonly StreamRow[]): Generator<string> {
+  const { exposition, jetStream } = scrape;
+  const consumers = below(streams, (row) =>
     reportedConsumers(row.stream).map((consumer) => ({ consumer, of: row })),
   );
-  const listed = Iterator.from(scrape.limited("consumers", consumers)).map(
-    (one): ConsumerRow | null => one && { ...one, status: one.consumer.status() },
+  const rows: ConsumerRow[] = [];
+  for (const one of scrape.limited("consumers", consumers)) {
+    if (one !== null) {
+      rows.push({ ...one.consumer.status(), ...one });
+    }
+    yield "";
+  }
+  yield* exposition.table(`${jetStream}_consumer_`, consumerColumns(scrape), rows, consumerLabels);
+  const ordered = rows
+    .values()
+    .map((row) => (row.keyOrder && row.of.isLeader ? { ...row.keyOrder, row } : null));
+  yield* exposition.table("midge_consumer_order_", keyOrderColumns, ordered, ({ row }) =>
+    consumerLabels(row),
   );
-  yield* scrape.exposition.table(
-    consumerColumns(scrape),
-    listed,
-    ({ consumer, of: { labels, leader, isLeader } }) => {
-      const names = labelled({
-        consumer_name: readableText(consumer.name),
-        consumer_leader: leader,
-        is_consumer_leader: String(isLeader),
-        consumer_desc: consumer.config.description,
-      });
-      return `${labels},${names}`;
-    },
-  );
+}
+
+function consumerLabels({ consumer, of: { labels, leader, isLeader } }: ConsumerRow): Labels {
+  const names = labelled({
+    consumer_name: readableText(consumer.name),
+    consumer_leader: leader,
+    is_consumer_leader: String(isLeader),
+    consumer_desc: consumer.config.description,
+  });
+  return `${labels},${names}`;
 }

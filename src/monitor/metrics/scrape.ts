@@ -60,6 +60,11 @@ export class Scrape {
     this.serverLabel = labelled({ server_id: view.identity().name });
   }
 
+  /** Formats a metric that has one value for the whole server. */
+  single(name: string, help: string, value: number, type?: "counter"): string {
+    return this.exposition.single(this.serverLabel, name, help, value, type);
+  }
+
   /** The labels that identify an account in all metrics. */
   accountLabels(id: string): Labels {
     let labels = this.#accountLabels.get(id);

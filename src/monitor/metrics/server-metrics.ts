@@ -8,7 +8,7 @@ import { type HealthzOptions, healthz, plainHealthz } from "../pages/healthz.ts"
 import { statsBody } from "../pages/subsz.ts";
 import { type RequestCounts, varz } from "../pages/varz.ts";
 import { windowOf } from "../pages/window.ts";
-import { type Column, labelled } from "./exposition.ts";
+import { labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
 
 const unnameable = /\W/;
@@ -18,27 +18,24 @@ const labelKeys: ReadonlySet<string> = new Set([
 ]);
 
 export function* serverMetrics(scrape: Scrape, requests: RequestCounts): Generator<string> {
-  const { view, core, exposition, serverLabel } = scrape;
+  const { view, core } = scrape;
   const page: unknown = JSON.parse(goJson(varz(view, requests)));
   yield* pageMetrics(scrape, `${core}_varz`, page);
-  const times: readonly Column<void>[] = [
-    {
-      name: `${core}_varz_start`,
-      help: "Server start time, in milliseconds since the Unix epoch",
-      value: () => millis(view.startNanos),
-    },
-    {
-      name: `${core}_varz_config_load_time`,
-      help: "Time of the last configuration load, in milliseconds since the Unix epoch",
-      value: () => millis(view.configLoadNanos()),
-    },
-  ];
-  yield* exposition.numbers(times, serverLabel);
+  yield scrape.single(
+    `${core}_varz_start`,
+    "Server start time, in milliseconds since the Unix epoch",
+    millis(view.startNanos),
+  );
+  yield scrape.single(
+    `${core}_varz_config_load_time`,
+    "Time of the last configuration load, in milliseconds since the Unix epoch",
+    millis(view.configLoadNanos()),
+  );
   const { id, name } = view.identity();
   // `total` counts the listed subscriptions, and the exporter requests no list.
   const subsz = { server_id: id, ...statsBody(view.interest()), total: 0 };
   yield* pageMetrics(scrape, `${core}_subsz`, subsz);
-  yield* exposition.numbers(windowColumns(`${core}_subsz`), serverLabel);
+  yield* windowMetrics(scrape, `${core}_subsz`);
   yield* pageMetrics(scrape, `${core}_routez`, { server_id: id, server_name: name });
   yield* healthMetrics(scrape, "healthz", {});
   yield* healthMetrics(scrape, "healthz_js_enabled_only", { isEnabledOnly: true });
@@ -47,12 +44,10 @@ export function* serverMetrics(scrape: Scrape, requests: RequestCounts): Generat
 }
 
 /** The default pagination of an endpoint, which the exporter reports like any other number in the response. */
-export function windowColumns(prefix: string): readonly Column<void>[] {
-  return Object.entries(windowOf(0, 0)).map(([key, value]) => ({
-    name: `${prefix}_${key}`,
-    help: `Default ${key} of the endpoint's list`,
-    value: () => value,
-  }));
+export function* windowMetrics(scrape: Scrape, prefix: string): Generator<string> {
+  for (const [key, value] of Object.entries(windowOf(0, 0))) {
+    yield scrape.single(`${prefix}_${key}`, `Default ${key} of the endpoint's list`, value);
+  }
 }
 
 function* healthMetrics(
@@ -62,60 +57,35 @@ function* healthMetrics(
 ): Generator<string> {
   const { status } = healthz(view, { ...plainHealthz, ...options }).body;
   const isWell = status === "ok";
-  const state: Column<void> = {
-    name: `${core}_${check}_status`,
-    help: "0 if healthy, 1 if unhealthy",
-    value: () => Number(!isWell),
-  };
-  const named: Column<void> = {
-    name: `${core}_${check}_status_value`,
-    help: "1 if healthy, 0 if unhealthy",
-    value: () => Number(isWell),
-  };
-  yield* exposition.numbers([state], serverLabel);
-  yield* exposition.numbers([named], `${serverLabel},${labelled({ value: status })}`);
+  const name = `${core}_${check}_status`;
+  const labels = `${serverLabel},${labelled({ value: status })}`;
+  yield exposition.single(serverLabel, name, "0 if healthy, 1 if unhealthy", Number(!isWell));
+  yield exposition.single(labels, `${name}_value`, "1 if healthy, 0 if unhealthy", Number(isWell));
 }
 
 /** Uses the standard Prometheus process metric names. */
-function* processMetrics({ view, exposition, serverLabel }: Scrape): Generator<string> {
-  const { cpuSeconds, residentBytes } = view.process();
-  const columns: readonly Column<void>[] = [
-    {
-      name: "process_cpu_seconds",
-      type: "counter",
-      help: "CPU time used, in seconds",
-      value: () => cpuSeconds,
-    },
-    {
-      name: "process_resident_memory_bytes",
-      help: "Resident memory, in bytes",
-      value: () => residentBytes,
-    },
-    {
-      name: "process_start_time_seconds",
-      help: "Server start time, in seconds since the Unix epoch",
-      value: () => Number(view.startNanos) / nanosPerSecond,
-    },
-  ];
-  yield* exposition.numbers(columns, serverLabel);
+function* processMetrics(scrape: Scrape): Generator<string> {
+  const { cpuSeconds, residentBytes } = scrape.view.process();
+  yield scrape.single("process_cpu_seconds", "CPU time used, in seconds", cpuSeconds, "counter");
+  yield scrape.single("process_resident_memory_bytes", "Resident memory, in bytes", residentBytes);
+  yield scrape.single(
+    "process_start_time_seconds",
+    "Server start time, in seconds since the Unix epoch",
+    Number(scrape.view.startNanos) / nanosPerSecond,
+  );
 }
 
 /** Exports an endpoint's numbers, and the strings in `labelKeys` as labels, each named after its JSON path. */
-function* pageMetrics(
-  { exposition, serverLabel }: Scrape,
-  prefix: string,
-  page: unknown,
-): Generator<string> {
-  const numbers: Column<void>[] = [];
+function* pageMetrics(scrape: Scrape, prefix: string, page: unknown): Generator<string> {
+  const numbers: string[] = [];
   for (const [name, value] of flattened(prefix, page)) {
     if (typeof value === "number") {
-      numbers.push({ name, help: name, value: () => value });
+      numbers.push(scrape.single(name, name, value));
     } else {
-      const column: Column<void> = { name, help: name, value: () => 1 };
-      yield* exposition.numbers([column], `${serverLabel},${labelled({ value })}`);
+      yield scrape.exposition.single(`${scrape.serverLabel},${labelled({ value })}`, name, name, 1);
     }
   }
-  yield* exposition.numbers(numbers, serverLabel);
+  yield* numbers;
 }
 
 function* flattened(
@@ -157,24 +127,20 @@ export function* diagnosisMetrics(
     yield "";
   }
   yield* exposition.table(
-    [
-      {
-        name: "midge_diagnostics",
-        help: "Current findings of this check on this server, as listed by the doctor command",
-        value: ({ check, severity }) => counts.get(`${check} ${severity}`) ?? 0,
-      },
-    ],
+    "midge_",
+    {
+      diagnostics: [
+        "Current findings of this check on this server, as listed by the doctor command",
+        ({ check, severity }) => counts.get(`${check} ${severity}`) ?? 0,
+      ],
+    },
     checkNames.flatMap((check) => ["error", "warning"].map((severity) => ({ check, severity }))),
     (row) => `${serverLabel},${labelled(row)}`,
   );
+  const help = "0 if this server considers another server of the cluster to be down";
   yield* exposition.table(
-    [
-      {
-        name: "midge_peer_up",
-        help: "0 if this server considers another server of the cluster to be down",
-        value: ({ state }) => Number(state !== "down"),
-      },
-    ],
+    "midge_peer_",
+    { up: [help, ({ state }) => Number(state !== "down")] },
     diagnosis.roster.others(),
     ({ name }) => `${serverLabel},${labelled({ peer: name })}`,
   );

@@ -42,24 +42,17 @@ function* everything(
   yield* serverMetrics(scrape, requests);
   if (loopDelays !== null) {
     const name = "midge_event_loop_delay_seconds";
-    const family = {
-      name,
-      help: "Event loop lag: how long a message could have waited to be processed",
-    };
-    yield* exposition.histogram(family, [{ labels: serverLabel, view: inSeconds(loopDelays) }]);
+    const help = "Event loop lag: how long a message could have waited to be processed";
+    yield* exposition.histogram(name, help, [{ labels: serverLabel, view: inSeconds(loopDelays) }]);
   }
   yield* connectionMetrics(scrape);
   yield* jetStreamMetrics(scrape);
   yield* mqttMetrics(scrape);
   yield* diagnosis === null ? [] : diagnosisMetrics(scrape, diagnosis);
+  const help = "Rows omitted because they exceed the limit that the collector requested";
   yield* exposition.table(
-    [
-      {
-        name: "midge_metrics_left_out",
-        help: "Rows omitted because they exceed the limit that the collector requested",
-        value: ([, count]) => count,
-      },
-    ],
+    "midge_metrics_",
+    { left_out: [help, ([, count]) => count] },
     leftOut,
     ([kind]) => `${serverLabel},${labelled({ kind })}`,
   );
