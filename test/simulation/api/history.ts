@@ -175,8 +175,9 @@ export class HistoryGenerator {
   }
 
   /**
-   * A consumer keeps its first filter. A wider one may or may not get the messages that the narrower one has skipped since the last
-   * delivery, because skipping is not stored.
+   * A consumer keeps its first filter, and gets none once it has been read. A wider filter may or may not get the messages that the
+   * narrower one skipped, because skipping is not stored. With a narrower filter, a delivered message that no longer matches stays
+   * pending after its removal, unless the consumer is reopened.
    */
   #consumerRequest(name: string, drawn: Json, action: string): HistoryStep {
     const { filter_subject = "", filter_subjects = [] } = drawn;
@@ -194,6 +195,7 @@ export class HistoryGenerator {
 
   #consume(): readonly HistoryStep[] {
     const name = this.#anyConsumer();
+    this.#filters.set(name, this.#filters.get(name) ?? { filter_subject: "", filter_subjects: [] });
     const [batch, acks] = [1 + this.#random.below(6), this.#random.below(6)];
     const steps: Readonly<Record<ConsumerKind, readonly HistoryStep[]>> = {
       pull: [{ kind: "fetch", consumer: `A.${name}`, batch, acks }],

@@ -376,6 +376,10 @@ function comparable(value: unknown): unknown {
     if (transientFields.has(key)) {
       return undefined;
     }
+    if (member?.config?.deliver_policy === "last_per_subject") {
+      // After a restart, such a consumer skips an initial value that has been superseded since.
+      return { ...member, num_pending: undefined };
+    }
     return typeof member === "bigint" ? String(member) : member;
   });
   return JSON.parse(text.replace(times, "time"));

@@ -128,7 +128,7 @@ export const followerSettings: readonly Setting[] = [
   oneOf("max_msgs_per_subject", -1, 1),
 ];
 
-/** An "unread" consumer has the settings with which deliveries depend on timing or on random ids. */
+/** An "unread" consumer has the settings with which deliveries depend on timing, on random ids or on restarts. */
 export type ConsumerKind = "pull" | "push" | "unread";
 
 export function consumerSettings(scope: Scope, kind: ConsumerKind): readonly Setting[] {
@@ -152,6 +152,7 @@ export function consumerSettings(scope: Scope, kind: ConsumerKind): readonly Set
     unread: [
       oneOf("replay_policy", "instant", "original"),
       [{ priority_policy: "pinned_client", priority_groups: ["g"], priority_timeout: hourNanos }],
+      [{ deliver_policy: "last_per_subject", filter_subject: "A.*", filter_subjects: [] }],
       [{ deliver_subject: "unread", deliver_group: "g" }],
     ],
   };
@@ -160,7 +161,6 @@ export function consumerSettings(scope: Scope, kind: ConsumerKind): readonly Set
     oneOf("description", "", "described"),
     [
       ...oneOf("deliver_policy", "all", "last", "new"),
-      { deliver_policy: "last_per_subject", filter_subject: "A.*", filter_subjects: [] },
       { deliver_policy: "by_start_sequence", opt_start_seq: 4 },
       { deliver_policy: "by_start_time", opt_start_time: "2020-01-01T00:00:00Z" },
     ],
