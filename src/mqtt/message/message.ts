@@ -129,7 +129,12 @@ export function arrivedMessage(
   for (const [name, value] of plainQos < 0
     ? entriesOf(block.slice(block.indexOf("\r\n") + 2))
     : []) {
-    readHeader(message, name, value, nowMillis);
+    if (name !== header.reply) {
+      readHeader(message, name, value, nowMillis);
+    } else if (reply.startsWith(ackInboxPrefix) && isValidLiteral(value)) {
+      // After a service import, only the new reply subject leads back to the publisher's account.
+      message.reply = value;
+    }
   }
   return message;
 }
@@ -154,9 +159,6 @@ function readHeader(
       return;
     case header.log:
       message.log = value;
-      return;
-    case header.reply:
-      message.reply = isValidLiteral(value) ? value : "";
       return;
     default:
       message.lines += `${name}: ${value}\r\n`;

@@ -309,9 +309,9 @@ export class AcceptedClient implements Device, ConnectedClient {
     home.remove(this);
     const unsent = this.#receiver?.close() ?? 0;
     const will = this.isAcknowledged ? this.#permittedWill() : null;
-    const isDelayed = will !== null && will.delaySeconds > 0 && this.#expirySeconds > 0;
     // A server that is stopping does not see the outcome of its last entry.
-    const isDirect = !this.#isLogged || (home.isClosing && !isDelayed && this.#ownsSession);
+    const isDirect =
+      !this.#isLogged || (home.isClosing && !this.#isDelayed(will) && this.#ownsSession);
     this.#detach(unsent, isDirect ? null : will);
     if (will !== null && isDirect) {
       home.publishWill(will);
@@ -320,19 +320,29 @@ export class AcceptedClient implements Device, ConnectedClient {
 
   /** With a will, the session keeps its stored one. */
   #detach(unsent: number, will: Will | null): void {
-    if (this.#ownsSession) {
-      this.home.store?.writer.submit({
-        operation: {
-          kind: "detach",
-          client: this.clientId,
-          connection: this.session.connection.cid,
-          expirySeconds: this.#expirySeconds,
-          unsent,
-          keepsWill: will !== null,
-        },
-        onDone: (isStored) => isStored || will === null || this.home.publishWill(will),
-      });
+    const { home, clientId: client } = this;
+    if (!this.#ownsSession) {
+      return;
     }
+    const operation: Operation = {
+      kind: "detach",
+      client,
+      connection: this.session.connection.cid,
+      expirySeconds: this.#expirySeconds,
+      unsent,
+      keepsWill: will !== null,
+    };
+    const onDone = (isStored: boolean): unknown =>
+      isStored || will === null || home.publishWill(will);
+    if (will === null || this.#isDelayed(will)) {
+      home.store?.writer.submit({ operation, onDone });
+    } else {
+      home.store?.submitForWill(will, client, { operation, onDone });
+    }
+  }
+
+  #isDelayed(will: Will | null): boolean {
+    return will !== null && will.delaySeconds > 0 && this.#expirySeconds > 0;
   }
 
   /** Returns the will under its mapped subject, or null if the client could not publish it now. */

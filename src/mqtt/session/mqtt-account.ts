@@ -119,6 +119,7 @@ export class MqttAccount implements Disposable {
     for (const client of [...this.#takeovers.clients, ...this.clients.values()]) {
       client.end(code);
     }
+    this.store?.flushWills();
     if (isStoring) {
       this.#deps.broker.router.route();
       this.store?.writer.flush();

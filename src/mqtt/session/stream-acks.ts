@@ -67,6 +67,15 @@ function isSame(one: CapturingStream, other: CapturingStream): boolean {
   return one.account === other.account && one.name === other.name && isSameDomain;
 }
 
+/** A reply through a service import arrives in the publisher's account, and a hub may map the subject to another of its streams. */
+function repliesAs(expected: CapturingStream, replier: CapturingStream): boolean {
+  return expected.isBehindService === true
+    ? isSame(expected, { ...replier, account: expected.account })
+    : expected.isRemote === true &&
+        expected.account === replier.account &&
+        replier.domain === (expected.domain ?? "");
+}
+
 export class StreamAcks implements Disposable {
   readonly capturing: CapturingStreams;
   readonly #deps: MqttServerDeps;
@@ -137,7 +146,7 @@ export class StreamAcks implements Disposable {
       : undefined;
     return name === undefined || !deps.mayReachHub(account, subject)
       ? null
-      : { account, name, domain: deps.domainOf(account.name) };
+      : { account, name, domain: deps.domainOf(account.name), isRemote: true };
   }
 
   /** Returns the message with a Nats-Msg-Id, unless it has one. */
@@ -213,7 +222,11 @@ export class StreamAcks implements Disposable {
       // The leader is stepping down, or has too much buffered.
       pending.repeatAtMillis = this.#deps.clock.monotonicMillis();
       this.#stall(pending);
-    } else if (reply.kind !== "none" && typeof reply.body["stream"] === "string") {
+    } else if (
+      reply.kind !== "none" &&
+      typeof reply.body["stream"] === "string" &&
+      (reply.kind === "error" || "seq" in reply.body)
+    ) {
       const name = byteTextOf(reply.body["stream"]);
       const domain = reply.kind === "ok" ? String(reply.body["domain"] ?? "") : null;
       pending.replies.push({ stream: { account, name, domain }, reply });
@@ -226,15 +239,9 @@ export class StreamAcks implements Disposable {
       return;
     }
     for (const { stream, reply } of pending.replies.splice(0)) {
-      // A reply through a service import arrives in the publisher's account.
       const replied =
         pending.streams.find((one) => isSame(one, stream)) ??
-        pending.streams.find(
-          (one) =>
-            stream.account === pending.account &&
-            one.isBehindService === true &&
-            isSame(one, { ...stream, account: one.account }),
-        );
+        pending.streams.find((one) => stream.account === pending.account && repliesAs(one, stream));
       if (replied !== undefined && reply.kind === "error") {
         const isFull = fullErrors.includes(reply.code);
         this.#fail(pending, replied, isFull, reply.description);

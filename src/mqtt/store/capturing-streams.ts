@@ -21,6 +21,8 @@ export interface CapturingStream {
   readonly domain: string | null;
   /** The message reaches it through a service import. */
   readonly isBehindService?: boolean;
+  /** It is in a JetStream that this server is not part of. */
+  readonly isRemote?: boolean;
 }
 
 export interface CapturingStreamsDeps {

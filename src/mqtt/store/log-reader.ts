@@ -52,10 +52,10 @@ export class LogReader {
     return isNext;
   }
 
-  /** Reads to the end of the log or, if `target` is not 0, at least to that sequence. It retries until it succeeds. */
-  catchUp(target: number, onDone: () => void): void {
+  /** Reads to the end of the log or, if `target` is not 0, at least to that sequence. Without `onFailed`, it retries until it succeeds. */
+  catchUp(target: number, onDone: () => void, onFailed?: () => void): void {
     const { streams, logId } = this.#deps;
-    const again = (): void => this.catchUp(target, onDone);
+    const again = (): void => this.catchUp(target, onDone, onFailed);
     let afterGap = 0;
     const onMessage = (message: StreamMessage): void => {
       if (afterGap === 0 && message.sequence === this.applied + 1) {
@@ -77,7 +77,7 @@ export class LogReader {
         } else if (end === "more") {
           streams.soon(again);
         } else {
-          this.#retry(again);
+          this.#retry(onFailed ?? again);
         }
       },
       logTimeoutMillis,

@@ -213,20 +213,24 @@ export class LogWriter {
         added.matchTopic(operation.message.subject).length > 0;
       (meetsNewFilter || isNeeded(submission) ? needed : rest).push(submission);
     }
-    if (needed.length > 0) {
-      this.#store(needed, (rejected) => {
+    const store = (written: readonly Submission[]): void =>
+      this.#store(written, (rejected) => {
         for (const submission of rejected) {
           failed.add(submission);
         }
-        this.#commit(rest, isCurrent || rejected.length < needed.length, failed, onDone);
+        this.#commit(rest, isCurrent || rejected.length < written.length, failed, onDone);
       });
+    if (needed.length > 0) {
+      store(needed);
     } else if (isCurrent) {
       onDone();
     } else {
-      this.#deps.reader.catchUp(0, () => {
+      const onRead = (): void => {
         this.#deps.onApplied(false);
         this.#commit(rest, true, failed, onDone);
-      });
+      };
+      // Without a meta leader, an unreplicated log accepts writes but serves no reads. An empty entry also finds its end.
+      this.#deps.reader.catchUp(0, onRead, () => store([{ operation: null }]));
     }
   }
 

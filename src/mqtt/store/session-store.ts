@@ -13,7 +13,7 @@ import { isCopy, type RowMessages } from "../message/row-messages.ts";
 import { patternsOf } from "../message/topics.ts";
 import { LogCompaction } from "./log-compaction.ts";
 import { LogReader } from "./log-reader.ts";
-import { LogWriter, type OnStored } from "./log-writer.ts";
+import { LogWriter, type OnStored, type Submission } from "./log-writer.ts";
 import type { Entry, Will } from "./operations.ts";
 import { RetainedMessages } from "./retained-messages.ts";
 import { serveSessionApi } from "./session-api.ts";
@@ -73,6 +73,8 @@ export class SessionStore implements StateListener, Disposable {
   readonly #overflowed: Set<StoredSession> = new Set();
   readonly #collectors: Set<Collector> = new Set();
   readonly #wills: { readonly will: Will; readonly client: string }[] = [];
+  /** The wills that wait for a write or a read of the log. */
+  readonly #awaitedWills: Set<{ readonly will: Will; readonly client: string }> = new Set();
   #api: Disposable | null = null;
   #isCollectionDue = false;
 
@@ -229,8 +231,28 @@ export class SessionStore implements StateListener, Disposable {
       onWill(will);
     } else {
       const onDone = (): unknown => this.state.sessions.get(client)?.owner || onWill(will);
-      this.writer.submit({ operation: null, onDone });
+      this.submitForWill(will, client, { operation: null, onDone });
     }
+  }
+
+  /** Submits a step towards publishing a will. If the server stops before the step completes, `flushWills` publishes it. */
+  submitForWill(will: Will, client: string, { operation, onDone }: Submission): void {
+    const awaited = { will, client };
+    this.#awaitedWills.add(awaited);
+    this.writer.submit({
+      operation,
+      onDone: (isStored) => this.#awaitedWills.delete(awaited) && onDone?.(isStored),
+    });
+  }
+
+  flushWills(): void {
+    const { server, onWill } = this.#deps;
+    for (const { will, client } of this.#awaitedWills) {
+      if ((this.state.sessions.get(client)?.owner?.server ?? server) === server) {
+        onWill(will);
+      }
+    }
+    this.#awaitedWills.clear();
   }
 
   #onApplied(isOwn: boolean): void {

@@ -279,3 +279,66 @@ test("a version 5 publisher is told when a session's queue is full", async () =>
   expect(await world.say(classic, publish("q/a", "m", { qos: 1 }))).toEqual([ack(puback, 1)]);
   expect(world.servers.complaints(0).join()).toContain('the queue of session "away" is full');
 });
+
+test("a leaf node accepts the reply of another stream, to which the hub maps the subject", async () => {
+  const world = await MqttWorld.start("leaf nodes without JetStream");
+  world.servers.reload(0, world.config(0, "", 'mappings { "s.old": "t.new" }'));
+  const nats = await createStream(world, {});
+  await world.request(nats, "$JS.API.STREAM.CREATE.T", { name: "T", subjects: ["t.>"] });
+  const device = await world.connect("device");
+  expect(await world.say(device, publish("s/old", "m", { qos: 1 }))).toEqual([ack(puback, 1)]);
+});
+
+test("a subscriber that echoes the name of the stream does not acknowledge for it", async () => {
+  const world = await MqttWorld.start("a cluster");
+  const nats = await createStream(world, { max_msg_size: 1 });
+  world.servers.delay(3, 20);
+  for (const at of world.fronts) {
+    const echo = at === 0 ? nats : world.servers.client(at);
+    await world.run();
+    echo.subscribe("s.>", ({ reply, body }) => echo.publish(reply, body));
+  }
+  for (const at of world.fronts) {
+    const device = await world.connect(`device-${at}`, { level: 5 }, at);
+    device.send(publish("s/a", '{"stream":"S"}', { level: 5, qos: 1 }));
+    await world.run(1000);
+    expect(device.take()).toEqual([ack(puback, 1, "\x80")]);
+  }
+});
+
+test("an MQTT service in another account can respond to a captured request", async () => {
+  const accounts = `accounts {
+    A { jetstream: true, users: [{ user: a, password: a }], imports: [{ service { account: B, subject: "s.ask" } }] }
+    B { users: [{ user: b, password: b }], exports: [{ service: "s.ask" }] }
+  }`;
+  const world = await MqttWorld.start("one server", "", accounts);
+  await createStream(world, {}, "a");
+  const device = await world.connect("device", { level: 5, user: "a" });
+  const service = await world.connect("service", { level: 5, user: "b" });
+  await world.say(device, subscribePacket("back", 0, 5));
+  await world.say(service, subscribePacket("s/ask", 0, 5));
+  await world.say(
+    device,
+    publish("s/ask", "?", { level: 5, qos: 1, properties: `\x08${field("back")}` }),
+  );
+  const [responseTopic = "back"] = service.take()[0]?.match(/_R_[\w/]+/) ?? [];
+  await world.say(service, publish(responseTopic, "answer", { level: 5 }));
+  expect(device.take()).toEqual([publish("back", "answer", { level: 5 })]);
+});
+
+test("the server of an unreplicated session log serves its clients without a meta leader", async () => {
+  const world = await MqttWorld.start("a cluster", "stream_replicas: 1");
+  await world.connect("first");
+  const { cluster } = await world.request(await world.nats(), "$JS.API.STREAM.INFO.$MQTT_log");
+  const { leader } = cluster as { leader: string };
+  const host = world.fronts.findIndex((at) => world.servers.at(at).name === leader);
+  const device = await world.connect("device", {}, host);
+  for (const at of world.fronts.filter((other) => other !== host)) {
+    world.servers.kill(at);
+  }
+  await world.run(5000);
+  device.send(publish("a", "m", { qos: 1 }));
+  await world.run(5000);
+  expect(device.take()).toEqual([ack(puback, 1)]);
+  expect((await world.connect("late", {}, host)).connack).toBe("\x20\x02\0\0");
+});

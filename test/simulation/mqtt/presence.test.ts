@@ -80,6 +80,20 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
     expect([seen(), await retained()]).toEqual([["gone"], "gone"]);
   });
 
+  test.each([0, 8])(
+    "is published once if its server stops %d ms after losing the client",
+    async (millis) => {
+      const { world, seen } = await watched("a cluster");
+      const device = await world.connect("device", fields, 1);
+      world.servers.delay(3, 2);
+      device.drop();
+      await world.run(1 + millis);
+      await world.servers.finish(world.servers.at(1).stop());
+      await world.run(15_000);
+      expect(seen()).toEqual(["gone"]);
+    },
+  );
+
   test("is retained when a single server starts after a power cut", async () => {
     const { world, retained } = await watched("one server");
     await world.say(await world.connect("device", fields), online);
