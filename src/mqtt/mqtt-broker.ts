@@ -59,6 +59,7 @@ export class MqttBroker implements AccountListener {
       sessions: broker.clients.sessionDeps,
       rows: new RowMessages(clock),
       frames: new FrameBuffer(),
+      startedMillis: clock.monotonicMillis(),
       awaitWrite: (origin) => {
         const session = broker.connections.at(origin)?.session;
         return session instanceof MqttSession ? session.awaitWrite() : undefined;

@@ -38,6 +38,7 @@ export const checkNames = [
   "keys_blocked",
   "key_stuck",
   "key_order_limit",
+  "mqtt_drops",
 ] as const;
 
 export type CheckName = (typeof checkNames)[number];

@@ -123,6 +123,18 @@ export class LocalDiagnosis {
     }
     yield* checkRoutes(general);
     yield* checkStorage(general);
+    for (const { account, droppedMessages } of view.mqtt().accounts) {
+      if (droppedMessages > 0) {
+        yield {
+          check: "mqtt_drops",
+          severity: "warning",
+          subject: `MQTT in account '${account}'`,
+          problem: `${droppedMessages} messages were dropped because the queue of a session was full`,
+          advice:
+            "find the sessions with $MQTT.API.SESSION.LIST, and delete those that are abandoned",
+        };
+      }
+    }
   }
 
   /** `reported` has the keys of the streams that are already known to lack a quorum. */

@@ -5,8 +5,9 @@ import { byteTextBytes, readableText } from "../../base/byte-text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { LogThrottle } from "../../broker/log-throttle.ts";
 import { goQuote } from "../../formats/go-quote.ts";
+import { productVersion } from "../../protocol/version.ts";
 import { QueueTotals } from "../message/delivery-queue.ts";
-import { headerBlockOf, keptMessage, type Message } from "../message/message.ts";
+import { arrivedMessage, headerBlockOf, keptMessage, type Message } from "../message/message.ts";
 import { withDeathTime } from "../message/sparkplug.ts";
 import { type ReasonCode, reasonCode } from "../packet/codes.ts";
 import { InheritedSessions } from "../store/inherited-sessions.ts";
@@ -35,6 +36,8 @@ export const maxEarlyRetained = 1024;
 /** A client id is rejected when it has displaced its own connection this many times, each within `flapMillis`. */
 export const maxQuickTakeovers = 10;
 const flapMillis = 1000;
+/** The topics below $SYS/broker/ are computed no more often than this. */
+const statsMillis = 1000;
 
 /** A connection that has sent CONNECT. */
 export interface ConnectedClient {
@@ -84,6 +87,7 @@ export class MqttAccount implements Disposable {
   #logId = "";
   #isLookingUp = false;
   #grownReplicas = 1;
+  #stats: { readonly atMillis: number; readonly messages: readonly Message[] } | null = null;
 
   /** `onReset` is called when the streams were deleted or replaced. The caller then disposes of this object. */
   constructor(deps: MqttDeps, account: Account, streamAcks: StreamAcks, onReset: () => void) {
@@ -372,6 +376,38 @@ export class MqttAccount implements Disposable {
   }
 
   // --- messages without a connection
+
+  /** The topics below $SYS/broker/, with Mosquitto's names and the values of this account on this server. */
+  get stats(): readonly Message[] {
+    const { clock, broker, startedMillis } = this.#deps;
+    const atMillis = clock.monotonicMillis();
+    if (this.#stats !== null && atMillis - this.#stats.atMillis < statsMillis) {
+      return this.#stats.messages;
+    }
+    const state = this.store?.state;
+    const counters = broker.fabric.accountCounters(this.#account.index);
+    const attached = state?.owned.values().reduce((sum, { size }) => sum + size, 0) ?? 0;
+    const disconnected = (state?.sessions.size ?? 0) - attached;
+    const messages = Object.entries({
+      version: `midge version ${productVersion}`,
+      uptime: `${Math.floor((atMillis - startedMillis) / 1000)} seconds`,
+      "clients.connected": this.clients.size,
+      "clients.disconnected": disconnected,
+      "clients.total": this.clients.size + disconnected,
+      "subscriptions.count": counters.subscriptions,
+      "messages.received": counters.inMessages,
+      "messages.sent": counters.outMessages,
+      "bytes.received": counters.inBytes,
+      "bytes.sent": counters.outBytes,
+      "store.messages.count": state?.totals.deliveries ?? 0,
+      "store.messages.bytes": state?.totals.bytes ?? 0,
+      "publish.messages.dropped": state?.dropped ?? 0,
+    }).map(([name, value]) =>
+      arrivedMessage(`$SYS.broker.${name}`, "", "", byteTextBytes(String(value)), 0),
+    );
+    this.#stats = { atMillis, messages };
+    return messages;
+  }
 
   /** Retains a message whose publisher gets no acknowledgement. */
   retain(message: Message): void {

@@ -50,6 +50,8 @@ export interface MqttDeps extends MqttServerDeps {
   readonly sessions: SessionDeps;
   readonly rows: RowMessages;
   readonly frames: FrameBuffer;
+  /** The monotonic time at which the server began to serve MQTT. */
+  readonly startedMillis: number;
   /** Returns the retained messages of an account, if this server has opened them. */
   retainedOf(account: string): RetainedMessages | undefined;
   /** Makes the acknowledgement of the message that this connection is publishing wait for one more write, if there is one. */

@@ -3,8 +3,9 @@
 
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
+import { matches } from "../../subjects/overlap.ts";
 import { isCopy, isPlainQos1 } from "../message/row-messages.ts";
-import type { Subscription } from "../message/subscription.ts";
+import { type Subscription, type Terms, termsOf } from "../message/subscription.ts";
 import { interestOf } from "../message/topics.ts";
 import { type Subscribe, subscriptionOption } from "../packet/client-packets.ts";
 import { lowerQos, qosIn, reasonCode } from "../packet/codes.ts";
@@ -17,6 +18,8 @@ import { Subscriptions } from "./subscriptions.ts";
 
 const keptOptions: number = subscriptionOption.noLocal | subscriptionOption.retainAsPublished;
 const retainHandling = { always: 0, ifNew: 1 } as const;
+/** The interval at which subscribers get the topics below $SYS/broker/. */
+const statsIntervalMillis = 10_000;
 
 export class Receiver implements Subscriber {
   readonly subscriptions: Subscriptions;
@@ -24,12 +27,15 @@ export class Receiver implements Subscriber {
   /** Created for the first message, so that an idle client does without. */
   #sender: Sender | null = null;
   #replay: RetainedReplay | null = null;
+  /** The filters that have matched a topic below $SYS/broker/. */
+  #stats: { readonly filters: Set<string>; readonly timer: Disposable } | null = null;
 
   constructor(device: Device) {
     this.#device = device;
     this.subscriptions = new Subscriptions(device, this);
     for (const subscription of device.stored?.subscriptions.values() ?? []) {
       this.subscriptions.put(subscription);
+      this.#watchStats(subscription);
     }
   }
 
@@ -40,6 +46,7 @@ export class Receiver implements Subscriber {
 
   /** Returns the number of the first delivery that was not sent. */
   close(): number {
+    this.#stats?.timer[Symbol.dispose]();
     this.subscriptions.close();
     this.#sender?.close();
     return this.#sender?.unsent ?? 0;
@@ -116,6 +123,7 @@ export class Receiver implements Subscriber {
     const onReady = (): void => {
       for (const subscription of accepted) {
         this.subscriptions.put(subscription);
+        this.#watchStats(subscription);
       }
       const packet = suback(version, packetId, codes);
       if (retained.length === 0) {
@@ -137,6 +145,34 @@ export class Receiver implements Subscriber {
         session.resume();
       }
     });
+  }
+
+  #watchStats({ subject, filter, queue }: Subscription): void {
+    const { home, session } = this.#device;
+    const isSystem = queue === "" && subject.startsWith("$SYS.");
+    if (isSystem && home.stats.some((one) => matches(subject, one.subject))) {
+      this.#stats ??= {
+        filters: new Set(),
+        timer: session.deps.timers.every(statsIntervalMillis, () => this.#sendStats()),
+      };
+      this.#stats.filters.add(filter);
+    }
+  }
+
+  /** The statistics bypass the fabric, because each server has its own. */
+  #sendStats(): void {
+    const { home, session } = this.#device;
+    const watching = [...(this.#stats?.filters ?? [])].flatMap(
+      (one) => this.subscriptions.get(one) ?? [],
+    );
+    for (const message of home.stats) {
+      const terms = watching
+        .filter(({ subject }) => matches(subject, message.subject))
+        .reduce<Terms | undefined>((other, one) => termsOf(message, one, other), undefined);
+      if (terms && session.permissionSet?.permissions.maySubscribe(message.subject, "") !== false) {
+        this.sender.send(message, terms);
+      }
+    }
   }
 
   #replayRetained(subscriptions: readonly Subscription[], packet: Uint8Array): void {

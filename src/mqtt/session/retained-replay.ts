@@ -2,6 +2,7 @@
 
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { type ShadowSpec, shadowsFor, shownSubject } from "../../broker/imports/stream-imports.ts";
+import { matches } from "../../subjects/overlap.ts";
 import type { Message } from "../message/message.ts";
 import { type Subscription, termsOf } from "../message/subscription.ts";
 import { isHiddenFrom, patternsOf } from "../message/topics.ts";
@@ -26,6 +27,8 @@ interface Job {
   /** Null in the client's own account. */
   readonly shadow: ShadowSpec | null;
   cursor: RetainedCursor;
+  /** The matching topics below $SYS/broker/, which are not stored, have yet to be sent. */
+  hasStats: boolean;
 }
 
 export interface ReplayDeps {
@@ -66,6 +69,7 @@ export class RetainedReplay {
             pattern: shadow === null ? own : byteTextOf(shadow.subject),
             shadow,
             cursor: firstPage,
+            hasStats: shadow === null && own.startsWith("$SYS."),
           });
         }
       }
@@ -93,6 +97,13 @@ export class RetainedReplay {
     }
     const [key, job] = this.#jobs.entries().next().value ?? [];
     const retained = job && deps.retainedOf(job.account);
+    if (job?.hasStats) {
+      job.hasStats = false;
+      for (const message of device.home.stats.filter((one) => matches(job.pattern, one.subject))) {
+        this.#acknowledge();
+        this.#send(message, job.subscription);
+      }
+    }
     if (key === undefined || job === undefined) {
       this.#release();
       this.#deps.onFinished();

@@ -138,3 +138,28 @@ test.each([
   expect(await world.say(hub, subscribe("#"))).toEqual([suback]);
   expect(await world.say(leaf, subscribe("#"))).toHaveLength(1 + own);
 });
+
+test("the topics below $SYS/broker/ show the subscriber's own account and server, as far as it may see them", async () => {
+  const accounts = `accounts {
+    A { jetstream: true, users: [{ user: a, password: a, permissions { subscribe { deny: "$SYS.broker.clients.total" } } }] }
+    B { users: [{ user: b, password: b }] }
+  }`;
+  const world = await MqttWorld.start("a cluster", "", accounts);
+  const stat = (name: string, value: string, retain = false): string =>
+    publish(`$SYS/broker/clients/${name}`, value, { retain });
+  const [watcher, other] = [
+    await world.connect("watcher", { user: "a" }, 0),
+    await world.connect("other", { user: "b" }, 0),
+  ];
+  const subscribed = await world.say(watcher, subscribe("$SYS/broker/clients/#"));
+  expect(subscribed.slice(1)).toEqual([
+    stat("connected", "1", true),
+    stat("disconnected", "0", true),
+  ]);
+  expect(await world.say(other, subscribe("#"), subscribe("$SYS/+/uptime"))).toHaveLength(3);
+  await world.connect("near", { user: "a" }, 0);
+  await world.say(await world.connect("away", { user: "a", expiry: 60 }, 1), "\xe0\0");
+  await world.run(10_000);
+  expect(watcher.take()).toEqual([stat("connected", "2"), stat("disconnected", "1")]);
+  expect(other.take()).toEqual([expect.stringMatching(/uptime\d+ seconds$/)]);
+});

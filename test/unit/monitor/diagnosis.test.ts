@@ -37,6 +37,27 @@ function routeTo(name: string, listener: string): RouteRecord {
   };
 }
 
+test("messages that were dropped for MQTT sessions are reported for their account", () => {
+  const stage = new Stage();
+  const idle = {
+    connections: 0,
+    sessions: 1,
+    queuedMessages: 0,
+    queuedBytes: 0,
+    droppedMessages: 0,
+  };
+  stage.view.mqtt = () => ({
+    port: 1883,
+    accounts: [
+      { ...idle, account: "A" },
+      { ...idle, account: "B", droppedMessages: 3 },
+    ],
+  });
+  expect(stage.findings()).toEqual([
+    "MQTT in account 'B': 3 messages were dropped because the queue of a session was full",
+  ]);
+});
+
 describe("a server outside the meta group", () => {
   function afterFailure(): Stage {
     const stage = new Stage();
