@@ -51,6 +51,9 @@ import { WasmLinks } from "./wasm-links.ts";
 /** A larger payload would not fit in the module's address space along with everything else. */
 const maxPayloadBytes = 1024 * 1024 * 1024;
 
+/** A larger limit would wrap around in the module's 32-bit field. */
+const maxSubscriptionLimit = 2 ** 31 - 1;
+
 // A slot's option bits, which must match assembly/connection/slot.ts.
 const flagConnected = 2;
 const flagVerbose = 4;
@@ -207,7 +210,7 @@ export class WasmFabric implements Fabric {
       options.permissions | 0,
       optionFlags(options),
       Math.min(options.maxPayload, maxPayloadBytes),
-      options.maxSubscriptions,
+      Math.min(options.maxSubscriptions, maxSubscriptionLimit),
       options.maxControlLine,
     );
   }

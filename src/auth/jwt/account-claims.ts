@@ -134,15 +134,15 @@ function readLimits(
   diagnostics: ClaimDiagnostics,
 ): Pick<AccountClaims, "refusesBearers"> & Pick<AccountOptions, "limits"> {
   const fields = new Fields(object);
-  const maxImports = fields.integer("imports", 0);
-  const maxExports = fields.integer("exports", 0);
+  const maxImports = fields.limit("imports", 0);
+  const maxExports = fields.limit("exports", 0);
   const limited = {
     refusesBearers: fields.boolean("disallow_bearer", false),
     limits: {
-      maxConnections: fields.integer("conn", 0),
-      maxSubscriptions: fields.integer("subs", 0),
-      maxPayload: fields.integer("payload", 0),
-      maxLeafnodes: fields.integer("leaf", 0),
+      maxConnections: fields.limit("conn", 0),
+      maxSubscriptions: fields.limit("subs", 0),
+      maxPayload: fields.limit("payload", 0),
+      maxLeafnodes: fields.limit("leaf", 0),
     },
   };
   if (maxImports !== none && wired.imports.length > maxImports) {
@@ -155,7 +155,7 @@ function readLimits(
   if (!mayUseWildcards && wired.exports.some(({ option }) => hasWildcard(option.subject))) {
     diagnostics.error("the account contains wildcard exports that are not allowed by the operator");
   }
-  if (fields.integer("data", none) > 0) {
+  if (fields.limit("data", none) > 0) {
     diagnostics.unknown.add("limits.data");
   }
   diagnostics.finish(object, fields, limitFields);

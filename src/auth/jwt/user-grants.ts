@@ -63,9 +63,9 @@ export function readGrants(
   const timeZone = fields.string("times_location", "");
   const grants: UserGrants = {
     ...readPermissions(fields, diagnostics),
-    maxSubscriptions: fields.integer("subs", otherwise),
-    maxPayload: fields.integer("payload", otherwise),
-    maxData: fields.integer("data", otherwise),
+    maxSubscriptions: fields.limit("subs", otherwise),
+    maxPayload: fields.limit("payload", otherwise),
+    maxData: fields.limit("data", otherwise),
     // Older tools write one string with commas, in which empty parts are ignored.
     sources:
       typeof sources === "string"

@@ -286,6 +286,11 @@ describeFabrics("subscribing", (implementation) => {
     ]);
   });
 
+  test("a subscription limit above 32 bits does not wrap around", () => {
+    const client = stage().client({ maxSubscriptions: 2 ** 32 + 1 });
+    expect(client.send("SUB a 1\r\nSUB b 2\r\n")).toEqual([]);
+  });
+
   test("a subscription that the server adds for a slot behaves like the slot's own", () => {
     const here = stage();
     const client = here.client({ decidesSubscriptions: true });

@@ -39,10 +39,13 @@ describe("an account's claims", () => {
     });
   });
 
-  test("may have the largest int64 as a JetStream limit, but no larger number", () => {
-    expect(claimed({ limits: { ...limits, disk_storage: 2 ** 63 } }).ok).toBe(true);
-    expect(claimed({ limits: { ...limits, disk_storage: 2 ** 64 } }).ok).toBe(false);
-  });
+  test.each(["disk_storage", "subs", "data", "payload", "imports", "exports", "conn", "leaf"])(
+    "may have the largest int64 as the limit %s, but no larger number",
+    (name) => {
+      expect(claimed({ limits: { ...limits, [name]: 2 ** 63 } }).ok).toBe(true);
+      expect(claimed({ limits: { ...limits, [name]: 2 ** 64 } }).ok).toBe(false);
+    },
+  );
 
   const tier = { disk_storage: 1, mem_storage: 1 };
   const contradictions: readonly (readonly [string, object, RegExp])[] = [
