@@ -17,7 +17,7 @@ import {
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import { Advisories } from "../client/advisories.ts";
-import { AccountResources, noAccountLimits } from "../resources.ts";
+import { AccountResources, zeroLimits } from "../resources.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
 import {
   changesConsumerLimits,
@@ -54,7 +54,7 @@ export class AccountAssets implements ApiAccount {
     this.isSystem = isSystem;
     this.#deps = accountDeps;
     this.#isEnabled = limits !== null;
-    this.resources = new AccountResources(accountDeps.resources, limits ?? noAccountLimits);
+    this.resources = new AccountResources(accountDeps.resources, limits ?? zeroLimits);
     const { domain } = accountDeps.settings;
     this.advisories = new Advisories({ ...accountDeps, accountClient, domain });
     this.host = new StreamHost(this, accountDeps);
@@ -217,9 +217,9 @@ export class AccountAssets implements ApiAccount {
   /** Applies reloaded limits. Null disables JetStream for the account; its files stay on disk. */
   async configure(limits: AccountUsageLimits | null): Promise<void> {
     this.#isEnabled = limits !== null;
-    this.resources.granted = limits ?? noAccountLimits;
+    this.resources.granted = limits ?? zeroLimits;
     if (limits === null) {
-      // Replicated streams stay open here, because other servers may depend on these replicas.
+      // Replicated streams stay open here, because other servers may depend on these replicas. As leaders, they reject publishes.
       await this.#closeStreams((local) => !local.isReplicated);
     }
   }

@@ -14,6 +14,7 @@ export interface ClusterHealthDeps {
   readonly meta: MetaGroup;
   readonly replicator: Replicator;
   readonly serverName: string;
+  readonly account: (name: string) => { readonly isEnabled: boolean } | null;
   /** Whether this server serves the stream as its only replica, without a log. */
   readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
 }
@@ -57,7 +58,7 @@ export function* unreadyStreams(deps: ClusterHealthDeps): Gradual<readonly Unrea
 }
 
 function streamProblem(
-  { replicator, isLocalUnreplicated }: ClusterHealthDeps,
+  { replicator, account, isLocalUnreplicated }: ClusterHealthDeps,
   { stream, replicas }: PlacedStream,
   own: readonly PeerId[],
 ): string | null {
@@ -67,7 +68,8 @@ function streamProblem(
   }
   const group = replicator.group(stream.group);
   if (group?.id !== assigned) {
-    return "group node missing";
+    const isDisabled = account(stream.account)?.isEnabled === false;
+    return isDisabled ? "JetStream not enabled for account" : "group node missing";
   }
   if (group.error !== null) {
     return `node write error: ${group.error}`;

@@ -11,15 +11,16 @@ import {
   ReplicaRegistry,
 } from "../../../src/jetstream/control/hosting/replica-registry.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
+import { healthOf } from "./server-health.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 const success = ({ body }: Received): true | null => (body.includes('"error"') ? null : true);
 
-function withUser(options: Options): Partial<Options> {
+function withUser(options: Options, hasJetStream = true): Partial<Options> {
   const user = { name: "u", password: "u", nkey: null, permissions: null };
   const account = {
     ...emptyAccount("A"),
-    jetStream: unlimitedJetStream,
+    jetStream: hasJetStream ? unlimitedJetStream : null,
     users: [{ ...user, allowedConnectionTypes: [] }],
   };
   return { accounts: [...options.accounts, account] };
@@ -46,6 +47,40 @@ test("an account that is removed and added again gets its replicated streams bac
       body.includes('"seq"') ? (JSON.parse(body).seq as number) : null,
     );
     expect(seq).toBe(2);
+  });
+}, 60_000);
+
+test("a replicated stream stores nothing while JetStream is disabled for its account", async () => {
+  const cluster = new StreamCluster(51, []);
+  const reload = async (hasJetStream: boolean): Promise<void> => {
+    for (const at of [0, 1, 2]) {
+      cluster.reload(at, withUser(cluster.options(at), hasJetStream));
+    }
+    await cluster.pause(3000);
+  };
+  await cluster.play(async () => {
+    for (const at of [0, 1, 2]) {
+      cluster.start(at, withUser(cluster.options(at)));
+    }
+    const user = cluster.user(0, "u");
+    const stream = { name: "S", subjects: ["s"], num_replicas: 3 };
+    await cluster.ask(user, "$JS.API.STREAM.CREATE.S", stream, success);
+    await cluster.ask(user, "s", "before", success);
+    await reload(false);
+    expect(await cluster.ask(user, "s", "x", ({ body }) => body || null)).toContain('"error"');
+    await cluster.stop(2);
+    cluster.start(2, withUser(cluster.options(2), false));
+    cluster.administrator(2);
+    await cluster.pause(5000);
+    expect(await healthOf(cluster, 2)).toContain("JetStream not enabled for account");
+    await reload(true);
+    const after = await cluster.ask(
+      user,
+      "s",
+      "after",
+      (one) => (success(one) && one.body) || null,
+    );
+    expect(after).toContain('"seq":2}');
   });
 }, 60_000);
 
