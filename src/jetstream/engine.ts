@@ -55,6 +55,7 @@ interface EngineDeps {
   readonly serverId: string;
   readonly version: string;
   readonly tenants: readonly Tenant[];
+  readonly isOperatorMode?: boolean;
   readonly systemClient: AccountClient;
   /** Whether any client is connected to the system account. */
   readonly hasWatchers: () => boolean;
@@ -216,7 +217,9 @@ export class Engine {
 
   /** Recovers all streams, then accepts messages and requests. `onReady` is called at that point, possibly synchronously. */
   start(onReady: () => void): void {
-    this.#checkReservations();
+    if (this.#cluster === null && !this.#deps.isOperatorMode) {
+      this.#checkReservations();
+    }
     const all = this.stores.find();
     const found = this.#unreplicated(all);
     if (this.#cluster === null && found.length < all.length) {
@@ -332,6 +335,7 @@ export class Engine {
     }
   }
 
+  /** Only for configured accounts on a standalone server. A cluster has more storage, and a pushed JWT must not prevent a start. */
   #checkReservations(): void {
     const enabled = [...this.#accounts.values()].filter(({ isEnabled }) => isEnabled);
     const limits = enabled.map(({ resources }) => resources.granted);

@@ -333,6 +333,7 @@ export class JetStreamService implements Service {
         serverId,
         version: serverVersion,
         tenants: this.#tenants(),
+        isOperatorMode: this.#deps.options().operatorMode !== null,
         systemClient: this.#systemClient(),
         hasWatchers: () => (accounts.system?.connections ?? 0) > 0,
         turnEnd: {

@@ -107,10 +107,10 @@ test("an account's connections are closed when it expires", async () => {
   await expect(login(server, account.credentials())).rejects.toThrow(/authorization/i);
 });
 
-test("an account's streams are loaded at startup, before any user connects", async () => {
+test("an account's streams are loaded at startup, before any user connects and whatever its limits", async () => {
   const operator = new TestOperator();
   const account = operator.account("A");
-  const limits = { disk_storage: -1, mem_storage: -1, streams: 2, consumer: -1 };
+  const limits = { disk_storage: 2 ** 50, mem_storage: -1, streams: 2, consumer: -1 };
   const tokens = { [account.id]: account.token({ limits }) };
   const streams = `jetstream { store_dir: "${join(home, "js")}" }\n`;
   const config = `${operator.config(tokens)}${streams}`;

@@ -11,7 +11,7 @@ import {
   ReplicaRegistry,
 } from "../../../src/jetstream/control/hosting/replica-registry.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
-import { healthOf } from "./server-health.ts";
+import { healthOf, untilHealthy } from "./server-health.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 const success = ({ body }: Received): true | null => (body.includes('"error"') ? null : true);
@@ -81,6 +81,21 @@ test("a replicated stream stores nothing while JetStream is disabled for its acc
       (one) => (success(one) && one.body) || null,
     );
     expect(after).toContain('"seq":2}');
+  });
+}, 60_000);
+
+test("a clustered server starts with an account limit above its own storage", async () => {
+  const cluster = new StreamCluster(51, [], { maxStore: 2 ** 30 });
+  await cluster.play(async () => {
+    const account = {
+      ...emptyAccount("A"),
+      jetStream: { ...unlimitedJetStream, maxStore: 2 ** 31 },
+    };
+    for (const at of [0, 1, 2]) {
+      cluster.start(at, { accounts: [...cluster.options(at).accounts, account] });
+      cluster.administrator(at);
+    }
+    await untilHealthy(cluster);
   });
 }, 60_000);
 
