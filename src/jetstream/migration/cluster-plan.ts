@@ -4,6 +4,7 @@
 import { readableText } from "../../base/byte-text.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
+import type { Report } from "./import-problem.ts";
 import type {
   Assigned,
   AssignedStream,
@@ -72,7 +73,13 @@ export function planCluster(
     const report = reportOn(streamLabel({ account, name: readableText(name) }), onProblem);
     const assignment = assigned.get(key);
     const knownTo: KnownTo = (server) => known.get(server)?.get(key);
-    const candidates = assignedAmong(replicas.get(key) ?? [], assignment, knownTo);
+    const all = replicas.get(key) ?? [];
+    const isMemory = assignment !== undefined && isInMemory(assignment);
+    const candidates = isMemory ? [] : assignedAmong(all, assignment, knownTo);
+    reportOutdated(
+      all.filter((one) => !candidates.includes(one)),
+      report,
+    );
     const best = chooseAmong(candidates, plan.length);
     const reportChoice = (isSafe: boolean, text: string): void => {
       conflicts += isSafe ? 0 : 1;
@@ -81,17 +88,12 @@ export function planCluster(
         `${text}: ${candidates.map(describeReplica).join(", ")}`,
       );
     };
-    if (assignment !== undefined && isInMemory(assignment)) {
+    if (isMemory) {
       plan.push({ ...assignment, server: null, consumers: consumersOf([], assignment, knownTo) });
     } else if (best === undefined) {
       report("error", "no server has its files, so it is not imported");
     } else if (assignment === undefined && latest !== undefined) {
-      // A server that still has the assignment was down when the stream was deleted.
-      const wasDeleted = candidates.every(({ server }) => knownTo(server) !== undefined);
-      reportChoice(
-        wasDeleted || candidates.every(({ held }) => held.messages === 0),
-        `${wasDeleted ? "the cluster had deleted it" : "the meta group does not list it"}, so its files are not imported`,
-      );
+      reportChoice(...whyLeftOut(candidates, knownTo));
     } else {
       if (candidates.some(({ held }) => compareReplicas(held, best.held) !== 0)) {
         reportChoice(
@@ -110,6 +112,26 @@ export function planCluster(
     }
   }
   return { streams: plan, conflicts };
+}
+
+/** For a stream without an assignment. A server that still has the assignment was down when the stream was deleted. */
+function whyLeftOut(
+  replicas: readonly Replica<HeldStream>[],
+  knownTo: KnownTo,
+): [isSafe: boolean, text: string] {
+  const wasDeleted = replicas.every(({ server }) => knownTo(server) !== undefined);
+  const reason = wasDeleted ? "the cluster had deleted it" : "the meta group does not list it";
+  const isEmpty = replicas.every(({ held }) => held.messages === 0);
+  return [wasDeleted || isEmpty, `${reason}, so its files are not imported`];
+}
+
+function reportOutdated(replicas: readonly Replica<HeldStream>[], report: Report): void {
+  for (const one of replicas) {
+    report(
+      "warning",
+      `a replica of an earlier assignment is not imported: ${describeReplica(one)}`,
+    );
+  }
 }
 
 function describeReplica({ server, held }: Replica<HeldStream>): string {

@@ -122,11 +122,14 @@ test("a stream that the meta group never listed is a conflict if it has messages
   expect(chosen(server("a", { messages: 0 }, none)).problems).toStartWith("warning");
 });
 
+const outdated =
+  "warning: a replica of an earlier assignment is not imported: a has 10 messages up to sequence 99";
+
 test("a server that was no longer a member is ignored", () => {
   const stale = server("a", { lastSequence: 99 });
   expect(chosen(stale, server("b", {}, assigned(2, ["b", "c"])))).toEqual({
     peer: "b",
-    problems: "",
+    problems: outdated,
   });
 });
 
@@ -155,7 +158,7 @@ test("a consumer has its most advanced state, even from another server than the 
 test("a stream that was deleted and created again while a server was down has its new messages", () => {
   const stale = server("a", { lastSequence: 99 });
   const recreated = assigned(3, peers, "2");
-  expect(chosen(stale, server("b", {}, recreated))).toEqual({ peer: "b", problems: "" });
+  expect(chosen(stale, server("b", {}, recreated))).toEqual({ peer: "b", problems: outdated });
   // A repeated create request may also change the time, so an only replica is kept.
   expect(chosen(stale, server("b", null, recreated)).peer).toBe("a");
 });
