@@ -13,6 +13,8 @@ export interface AuthRefusal {
   readonly logText: string;
   /** The reason, for the debug log. */
   readonly detail: string;
+  /** The account of the auth callout service, if the client was passed to one. */
+  readonly calloutAccount?: string;
 }
 
 export type AuthResult = Result<Identity, AuthRefusal>;

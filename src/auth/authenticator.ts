@@ -118,7 +118,14 @@ export class Authenticator {
       }
       if (callout?.decidesOn(known.ok ? known.value : null, request)) {
         const asked = callout.ask(request, transport);
-        return asked.then((reply) => (reply.ok ? reply : refusal(request, reply.refusal)));
+        return asked.then((reply) =>
+          reply.ok
+            ? reply
+            : refused({
+                ...refusal(request, reply.refusal).refusal,
+                calloutAccount: callout.account,
+              }),
+        );
       }
       return known.ok ? accepted(this.#withoutCalloutAccess(known.value)) : known;
     });
@@ -213,5 +220,5 @@ function byToken(request: ConnectOptions, result: JwtAuthResult): AuthResult {
   // The user named in a rejected JWT is not logged, because nothing vouches for it.
   const { detail } = result.refusal;
   const logText = request.jwt === "" ? refusal(request, detail).refusal.logText : failed;
-  return refused({ violation: violationOf(detail), logText, detail });
+  return refused({ ...result.refusal, violation: violationOf(detail), logText });
 }

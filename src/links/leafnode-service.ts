@@ -3,12 +3,17 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
+import type { AuthRefusal } from "../auth/auth-result.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { ignoringHandlers } from "../broker/connection/connection-opener.ts";
-import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
+import {
+  type ClosedConnectionRecord,
+  type ConnectionRecord,
+  closedRecordOf,
+} from "../broker/connection/connection-record.ts";
 import { startHandshake } from "../broker/connection/handshake.ts";
 import type { SessionFactory } from "../broker/session/session.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
@@ -78,9 +83,9 @@ export interface LeafnodeServiceDeps {
   readonly overWebsocket: HubDeps["byWebsocket"];
   /** Starts loading an account that is defined by a JWT. */
   readonly prefetchAccount: (name: string) => void;
-  readonly onJoined: (account: Account | null) => void;
-  readonly onLeft: (account: Account | null) => void;
-  readonly onRefused: (record: ConnectionRecord, reason: string) => void;
+  readonly onJoined: (record: ConnectionRecord) => void;
+  readonly onLeft: (record: ClosedConnectionRecord) => void;
+  readonly onRefused: (record: ConnectionRecord, reason: string, refusal?: AuthRefusal) => void;
 }
 
 export class LeafnodeService {
@@ -119,8 +124,10 @@ export class LeafnodeService {
       hasGateways: server.options().gateway !== null,
       isClustered: server.options().cluster !== null,
       streamsOf: (account) => this.#streamsOf(account),
-      joined: ({ account }) => server.onJoined(account),
-      left: ({ account }) => server.onLeft(account),
+      isolatesInterest: server.options().leafnodes?.isolatesInterest ?? false,
+      joined: (session) => server.onJoined(session.record()),
+      left: (session, reason) =>
+        server.onLeft(closedRecordOf(session.record(), [], server.host.clock.wallNanos(), reason)),
     };
   }
 
@@ -310,11 +317,10 @@ export class LeafnodeService {
 
   #sessions(): SessionFactory {
     const { host } = this.#server;
-    const { minVersion, isolatesInterest } = this.#options;
+    const { minVersion } = this.#options;
     const deps: AcceptedDeps = {
       ...this.#deps,
       minVersion,
-      isolatesInterest,
       refused: this.#server.onRefused,
     };
     const { clock, log } = host;

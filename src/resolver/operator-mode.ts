@@ -14,11 +14,13 @@ import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOf } from "../base/server-error.ts";
 import { Expiries } from "../broker/admission/expiries.ts";
 import type { OperatorModeOptions } from "../config/options/operator-mode-options.ts";
+import type { ExportOptions } from "../config/options/options.ts";
 import { emptyAccount, type Options } from "../config/options/options.ts";
 import { goQuote } from "../formats/go-quote.ts";
 import { isPublicNkey } from "../formats/nkey.ts";
 import type { Host } from "../ports/host.ts";
 import type { TlsSettings } from "../ports/tls.ts";
+import { systemExports } from "../system/system-imports.ts";
 import { inDefaultDomain } from "./default-domains.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";
 import { olderJwtError, type PushTarget } from "./jwt-updates.ts";
@@ -41,6 +43,17 @@ interface KnownAccount extends TrustedAccount {
   /** The key of the account in `#expiries`. */
   readonly number: number;
 }
+
+const ownRequestExports: readonly ExportOptions[] = systemExports
+  .filter(({ accountTokenPosition }) => accountTokenPosition > 0)
+  .map((offer) => ({
+    ...offer,
+    kind: "service",
+    accounts: [],
+    thresholdMillis: null,
+    latency: null,
+    allowTrace: false,
+  }));
 
 const accountMissing = "account missing";
 
@@ -84,7 +97,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
           ? (this.#target?.ask(publicKey, timeoutMillis) ?? null)
           : null,
     });
-    this.#jwts = this.#sources.jwtsWith(options.preload);
+    this.#jwts = this.#sources.jwtsWith(options);
     this.#expiries = new Expiries({ ...host, onDue: (number) => this.#onDue(number) });
   }
 
@@ -226,7 +239,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   /** Applies reloaded options, such as pinned accounts and preloaded JWTs, and refreshes all loaded accounts. */
   applyOptions(options: OperatorModeOptions): Promise<void> {
     this.#options = options;
-    this.#jwts = this.#sources.jwtsWith(options.preload);
+    this.#jwts = this.#sources.jwtsWith(options);
     return this.#refreshAll();
   }
 
@@ -436,8 +449,15 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     const defined = definitionAt(claims, isStrict, this.#nowSeconds);
     const { subject } = claims;
     if (subject === this.#systemAccount) {
-      // The system account never has streams.
-      return { ...defined, options: { ...defined.options, jetStream: null } };
+      // The system account never has streams, and lets every account import the requests about itself.
+      const own = defined.options.exports;
+      const implied = ownRequestExports.filter(
+        (one) => !own.some((other) => other.subject === one.subject),
+      );
+      return {
+        ...defined,
+        options: { ...defined.options, jetStream: null, exports: [...own, ...implied] },
+      };
     }
     const domain = this.#defaultDomains[subject];
     if (domain !== undefined && defined.options.jetStream !== null) {

@@ -5,7 +5,10 @@ import { type AccountResolver, MemoryResolver } from "../auth/jwt/account-resolv
 import { issueTimeOf, maxJwtBytes } from "../auth/jwt/jwt.ts";
 import { messageOf } from "../base/server-error.ts";
 import { withoutLogin } from "../config/options/link-url.ts";
-import type { ResolverOptions } from "../config/options/operator-mode-options.ts";
+import type {
+  OperatorModeOptions,
+  ResolverOptions,
+} from "../config/options/operator-mode-options.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Host } from "../ports/host.ts";
 import type { HttpClient } from "../ports/http-client.ts";
@@ -56,8 +59,8 @@ export class Resolvers {
    * Creates the resolver. With a directory, preloaded JWTs are saved to it unless a newer one is stored or the account was
    * deleted since.
    */
-  jwtsWith(preload: Readonly<Record<string, string>>): AccountResolver {
-    const { resolver } = this.#deps;
+  jwtsWith({ preload, resolver: reloaded }: OperatorModeOptions): AccountResolver {
+    const resolver = reloaded?.kind === "url" ? reloaded : this.#deps.resolver;
     const { directory } = this;
     const { crypto } = this.#host;
     if (resolver.kind === "url") {

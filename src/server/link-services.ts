@@ -1,7 +1,6 @@
 // Connects routes, gateways and leaf nodes (src/links/) to the other modules of the server, and gives each the lifecycle of a
 // service.
 
-import type { Account } from "../accounts/account.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
 import { relayedRequests } from "../jetstream/api/api-router.ts";
@@ -56,11 +55,6 @@ export function openCluster(deps: LinkDeps): Cluster {
 
 export function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService {
   const { id, name, host, broker, accounts, tls, clusterName, jetStream } = deps;
-  const announceCount = (account: Account | null): void => {
-    if (account !== null) {
-      deps.system?.counts.announceChange(account.name);
-    }
-  };
   return new LeafnodeService({
     id,
     name,
@@ -83,15 +77,15 @@ export function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService
     overWebsocket: (network, remote) =>
       websocketDialling(network, host.websockets, remote, () => maxCompressedBytes),
     prefetchAccount: (account) => deps.accountSource.prefetch(account),
-    onJoined: (account) => {
-      jetStream.engine?.linked(account?.name ?? "");
-      announceCount(account);
-      if (account !== null && deps.options.gateway !== null) {
-        deps.system?.counts.announceLeafnode(account.name);
+    onJoined: (record) => {
+      jetStream.engine?.linked(record.account);
+      deps.system?.events.onConnected(record);
+      if (deps.options.gateway !== null) {
+        deps.system?.counts.announceLeafnode(record.account);
       }
     },
-    onLeft: announceCount,
-    onRefused: (record, reason) => deps.system?.events.onAuthenticationFailed(record, reason),
+    onLeft: (record) => deps.system?.events.onDisconnected(record),
+    onRefused: (...failure) => deps.system?.events.onAuthenticationFailed(...failure),
   });
 }
 

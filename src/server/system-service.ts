@@ -127,7 +127,15 @@ export class SystemService implements Service {
     const statistics = new ServerStatistics({ ...parts, othersCount });
     this.#statistics = statistics;
     const pages = new MonitorPages(view, deps.requestCounts);
-    this.events = new SystemEvents({ ...parts, counts, serverId: view.identity().id });
+    this.events = new SystemEvents({
+      ...parts,
+      counts,
+      serverId: view.identity().id,
+      channelOf: (name) => {
+        const account = deps.accounts.find(name);
+        return account?.isOpen ? broker.internalClient(account) : null;
+      },
+    });
     this.#resources.use(counts);
     this.#resources.use(statistics);
     const controls = controlsOf(deps);

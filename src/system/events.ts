@@ -14,11 +14,16 @@ import type { SystemParts } from "./replies.ts";
 import { roundedRttNanos } from "./round-trip.ts";
 
 const connectType = "io.nats.server.advisory.v1.client_connect";
+const calloutErrorSubject = "$SYS.ACCOUNT.CLIENT.AUTH.ERR";
 const disconnectType = "io.nats.server.advisory.v1.client_disconnect";
+
+type EventChannel = Pick<SystemParts["channel"], "publish" | "hasInterest">;
 
 export interface EventDeps extends Pick<SystemParts, "channel" | "stamps" | "ids" | "clock"> {
   readonly counts: AccountCounts;
   readonly serverId: string;
+  /** Publishes in another account. Null if there is no such account. */
+  readonly channelOf: (account: string) => EventChannel | null;
 }
 
 export class SystemEvents implements ConnectionListener {
@@ -46,9 +51,19 @@ export class SystemEvents implements ConnectionListener {
   }
 
   /** Called when a connection is rejected. It was never counted and will be closed shortly. */
-  onAuthenticationFailed(connection: ConnectionRecord, reason: string): void {
+  onAuthenticationFailed(
+    connection: ConnectionRecord,
+    reason: string,
+    refusal?: { readonly detail: string; readonly calloutAccount?: string },
+  ): void {
     const subject = `$SYS.SERVER.${this.#deps.serverId}.CLIENT.AUTH.ERR`;
-    this.#sendDisconnect(subject, connection, this.#deps.clock.wallNanos(), reason);
+    const now = this.#deps.clock.wallNanos();
+    this.#sendDisconnect(subject, connection, now, reason);
+    const { calloutAccount: account, detail = "" } = refusal ?? {};
+    const channel = account === undefined ? null : this.#deps.channelOf(account);
+    if (account !== undefined && channel !== null) {
+      this.#sendDisconnect(calloutErrorSubject, { ...connection, account }, now, detail, channel);
+    }
   }
 
   /** Called when a connection that never authenticated has closed. */
@@ -75,8 +90,8 @@ export class SystemEvents implements ConnectionListener {
     connection: ConnectionRecord,
     stopNanos: bigint,
     reason: string,
+    channel: EventChannel = this.#deps.channel,
   ): void {
-    const { channel } = this.#deps;
     if (!channel.hasInterest(subject)) {
       return;
     }
@@ -113,7 +128,7 @@ function clientBody(connection: ConnectionRecord, stopNanos: bigint | null): obj
     name_tag: omitEmpty(connection.token?.accountName || connection.account),
     tags: omitEmpty(connection.token?.tags),
     kind: connection.kind ?? "Client",
-    client_type: connection.type,
+    client_type: connection.kind === undefined ? connection.type : undefined,
     client_id: omitEmpty(connection.mqttClient),
   };
 }

@@ -122,6 +122,23 @@ describe("an auth callout in the configuration", () => {
     expect(await attempt(server, { user: "ann", pass: "a" })).toMatch(refused);
   });
 
+  test("publishes the reason for a rejection in the service's account", async () => {
+    await using server = await ServerProcess.start({ config: config("", 10) });
+    const service = await connect({ servers: server.url, user: "auth", pass: "a" });
+    service.subscribe(subject, {
+      callback: (_, message) => void message.respond(decide(claimsOf(message.string())) ?? ""),
+    });
+    const events = service.subscribe("$SYS.ACCOUNT.CLIENT.AUTH.ERR", { max: 1 });
+    await service.flush();
+    expect(await attempt(server, { user: "ann", pass: "wrong" })).toMatch(refused);
+    const [event] = await Array.fromAsync(events);
+    expect(event?.json<object>()).toMatchObject({
+      client: { acc: "AUTH", user: "ann" },
+      reason: expect.stringContaining("wrong password"),
+    });
+    await service.close();
+  });
+
   test("accepts only the clients that the service approves, as the user it names", async () => {
     await using server = await ServerProcess.start({ config: config() });
     expect(await attempt(server, { user: "ann", pass: "right" })).toMatch(refused);

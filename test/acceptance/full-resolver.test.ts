@@ -247,3 +247,24 @@ test("a server starts without the system account's JWT, and uses it once it is i
   expect((await push(system, operator.account("A").token())).data?.code).toBe(200);
   await system.close();
 });
+
+test("an account can import its own system requests under another name, but not those of another account", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const imports = Object.entries({ mine: account.id, theirs: operator.system.id }).map(
+    ([name, id]) => ({
+      type: "service",
+      account: operator.system.id,
+      subject: `$SYS.REQ.ACCOUNT.${id}.CONNZ`,
+      local_subject: name,
+    }),
+  );
+  const config = operator.config({ [account.id]: account.token({ imports }) });
+  await using server = await ServerProcess.start({ config });
+  const client = await login(server, account.credentials());
+  expect((await client.request("mine", "", { timeout: 5000 })).string()).toContain(
+    "num_connections",
+  );
+  await expect(client.request("theirs")).rejects.toThrow(/no responders/i);
+  await client.close();
+});

@@ -177,3 +177,28 @@ test("a rejected leaf node produces an event and is listed among the closed conn
   expect(connections).toContainEqual(expect.objectContaining({ kind: "Leafnode", reason }));
   await admin.close();
 });
+
+test("a leaf node reports its own link in /leafz and in connection events", async () => {
+  await using hub = await ServerProcess.start({
+    config:
+      'leafnodes { listen: "127.0.0.1:-1" }\nwebsocket { listen: "127.0.0.1:-1", no_tls: true }',
+  });
+  const remote = `url: "ws://127.0.0.1:${hub.websocketPort}", account: APP, first_info_timeout: "15s"`;
+  await using leaf = await ServerProcess.start({
+    monitoring: true,
+    config: `accounts { APP {}, SYS { users: [{ user: admin, password: secret }] } }
+      system_account: SYS
+      leafnodes { isolate: true, remotes: [{ ${remote} }] }`,
+  });
+  await waitUntil("the link", async () => (await leaf.page("/leafz"))["leafnodes"] === 1);
+  expect(await leaf.page("/leafz")).toMatchObject({
+    leafs: [{ websocket: true, is_isolated: true }],
+  });
+  const admin = await connect({ port: leaf.port, user: "admin", pass: "secret" });
+  const events = admin.subscribe("$SYS.ACCOUNT.APP.DISCONNECT", { max: 1 });
+  await admin.flush();
+  hub.signal("SIGINT");
+  const [event] = await Array.fromAsync(events);
+  expect(event?.json<object>()).toMatchObject({ client: { kind: "Leafnode", acc: "APP" } });
+  await admin.close();
+});

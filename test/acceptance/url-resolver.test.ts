@@ -98,3 +98,25 @@ test("the account server is contacted over TLS according to resolver_tls, also a
     /none.pem/,
   );
 });
+
+test("a reload can change the URL of the account server", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  using stub = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: ({ url }) => {
+      const isAccount = url.endsWith(`/new/${account.id}`);
+      return new Response((isAccount ? account : operator.system).token());
+    },
+  });
+  const token = operator.token();
+  const config = (path: string): string =>
+    `operator: ${token}\nresolver: URL(http://127.0.0.1:${stub.port}/${path}/)\n`;
+  await using server = await ServerProcess.start({ config: config("old") });
+  expect(await attempt(server, account)).toMatch(/authorization violation/i);
+  writeFileSync(join(server.directory, "server.conf"), config("new"));
+  server.signal("SIGHUP");
+  await waitUntil("the reload", () => server.log().includes("Reloaded server configuration"));
+  expect(await attempt(server, account)).toBe("in");
+});

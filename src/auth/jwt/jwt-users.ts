@@ -41,6 +41,7 @@ export interface TrustedAccounts {
 export interface JwtRefusal {
   readonly violation: ClosingViolation;
   readonly detail: string;
+  readonly calloutAccount?: string;
 }
 
 export type JwtAuthResult = Result<Identity, JwtRefusal>;
@@ -144,7 +145,9 @@ export class JwtUsers {
             client,
             user: user.value,
             proof: proofs.ofCallout,
-          });
+          }).then((late) =>
+            late.ok ? late : refused({ ...late.refusal, calloutAccount: user.value.account }),
+          );
     };
     const account = this.#deps.accounts.find(user.value.account, signal);
     return account instanceof Promise

@@ -8,7 +8,7 @@ import {
   payloadLimit,
   subscriptionLimit,
 } from "../../accounts/limits.ts";
-import type { AuthResult } from "../../auth/auth-result.ts";
+import type { AuthRefusal, AuthResult } from "../../auth/auth-result.ts";
 import type { Authenticator } from "../../auth/authenticator.ts";
 import { claimText } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
@@ -42,7 +42,7 @@ export interface AdmittedSession {
   /** Applies the current limits to the slot, and the current identity. `isChanged` says whether that is a new one. */
   renew(isChanged: boolean): void;
   /** The connection is about to be closed. `request` is null if it had been accepted before, or sent no CONNECT. */
-  onRefused(reason: ClosedReason, request: ConnectOptions | null): void;
+  onRefused(reason: ClosedReason, request: ConnectOptions | null, refusal?: AuthRefusal): void;
 }
 
 export type SlotLimits = Pick<SlotOptions, "maxPayload" | "maxSubscriptions">;
@@ -147,7 +147,7 @@ export class Admission {
         const { logText, detail, violation: error } = result.refusal;
         this.#log("error", logText);
         this.#log("debug", detail);
-        this.#refuse(error, request);
+        this.#refuse(error, request, result.refusal);
       }
     };
     const immediate = this.#progress.run({
@@ -303,10 +303,10 @@ export class Admission {
     }
   }
 
-  #refuse(error: ClosingViolation, request: ConnectOptions | null): void {
+  #refuse(error: ClosingViolation, request: ConnectOptions | null, refusal?: AuthRefusal): void {
     // Expiry and revocation end a valid login; they are not failed authentications.
     if (error !== violation.accountExpired && error !== violation.userRevoked) {
-      this.session.onRefused(error.reason, request);
+      this.session.onRefused(error.reason, request, refusal);
     }
     this.session.connection.sendViolation(error);
   }

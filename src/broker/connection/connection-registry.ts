@@ -1,6 +1,7 @@
 // Indexes all open connections by ID and by slot, keeping clients separate from links, and holds a ring buffer of recently closed
 // connections.
 
+import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { assert } from "../../base/assert.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 import type { Client } from "../session/client.ts";
@@ -15,7 +16,7 @@ export interface ConnectionListener {
   /** A client that was reported as connected has closed. */
   onDisconnected(record: ClosedConnectionRecord): void;
   /** The client was rejected and is about to be closed. */
-  onAuthenticationFailed(record: ConnectionRecord, reason: string): void;
+  onAuthenticationFailed(record: ConnectionRecord, reason: string, refusal?: AuthRefusal): void;
   /** A client that was never reported as connected has closed. */
   onRefusedClosed(record: ClosedConnectionRecord): void;
 }

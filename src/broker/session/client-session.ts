@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
+import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { claimLabel, claimOf, claimText, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
 import { byteTextAt, readableText } from "../../base/byte-text.ts";
@@ -312,12 +313,12 @@ export class ClientSession implements Client, AdmittedSession {
     return account.mayConnect;
   }
 
-  onRefused(reason: ClosedReason, request: ConnectOptions | null): void {
+  onRefused(reason: ClosedReason, request: ConnectOptions | null, refusal?: AuthRefusal): void {
     if (request !== null) {
       this.#refusedUser = displayUser(claimOf(request));
       this.#options = withoutSecrets(request);
     }
-    this.#deps.onAuthenticationFailed(this, reason);
+    this.#deps.onAuthenticationFailed(this, reason, refusal);
   }
 
   // --- slot options

@@ -204,10 +204,10 @@ export class ClientSessions {
           listener.onConnected(record);
         }
       },
-      onAuthenticationFailed: (session, reason) => {
+      onAuthenticationFailed: (session, reason, refusal) => {
         const record = session.record();
         for (const listener of this.#listeners) {
-          listener.onAuthenticationFailed(record, reason);
+          listener.onAuthenticationFailed(record, reason, refusal);
         }
       },
     };

@@ -1,6 +1,7 @@
 // Declares the dependencies that client sessions share. Sessions read them at every use, because a reload replaces most of them.
 
 import type { Account } from "../../accounts/account.ts";
+import type { AuthRefusal } from "../../auth/auth-result.ts";
 import type { LoginRequirements } from "../../auth/authenticator.ts";
 import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
 import type { Options } from "../../config/options/options.ts";
@@ -83,5 +84,5 @@ export interface SessionDeps {
   /** A NATS client's opKind.traced publish was delivered under this subject. It may have a header that asks for more. */
   onHeaderPublish(account: Account, subject: string, op: PendingOp): void;
   onConnected(session: Client): void;
-  onAuthenticationFailed(session: Client, reason: string): void;
+  onAuthenticationFailed(session: Client, reason: string, refusal?: AuthRefusal): void;
 }

@@ -315,7 +315,8 @@ function operatorModeOptions(
     // Compare only the count. The code that decodes operator JWTs checks that new ones just renew the same operators.
     ["TrustedOperators", mode?.operators.length ?? 0],
     ["TrustedKeys", mode?.trustedKeys ?? []],
-    ["AccountResolver", mode?.resolver ?? null],
+    // The URL of an account server may change.
+    ["AccountResolver", mode?.resolver?.kind === "url" ? "url" : (mode?.resolver ?? null)],
   ];
 }
 

@@ -33,6 +33,11 @@ export function jetStreamChanges(
       changes.push({ kind: "jetstream-limits", text });
     }
   }
+  const { defaultMaxConsumers } = next.limits;
+  if (defaultMaxConsumers !== old.limits.defaultMaxConsumers) {
+    const text = `Reloaded: JetStream default_max_consumers = ${defaultMaxConsumers}`;
+    changes.push({ kind: "jetstream-limits", text });
+  }
   return changes;
 }
 
@@ -42,7 +47,8 @@ export function jetStreamRefusals(
   next: JetStreamOptions,
 ): readonly string[] {
   const refusals = old.isEnabled ? [...storeRefusals(old, next), ...sizeRefusals(old, next)] : [];
-  return [...refusals, ...fixedRefusals(old, next)];
+  const limits = { ...next.limits, defaultMaxConsumers: old.limits.defaultMaxConsumers };
+  return [...refusals, ...fixedRefusals(old, { ...next, limits })];
 }
 
 function storeRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly string[] {

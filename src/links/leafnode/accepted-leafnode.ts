@@ -2,6 +2,7 @@
 // sent its permissions. It is the spoke and this server is the hub, unless its CONNECT says otherwise.
 
 import type { Account } from "../../accounts/account.ts";
+import type { AuthRefusal } from "../../auth/auth-result.ts";
 import type { Identity } from "../../auth/identity.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
@@ -21,9 +22,8 @@ import type { Extension } from "./stream-extension.ts";
 export interface AcceptedDeps extends LeafnodeDeps {
   /** "" accepts any version. */
   readonly minVersion: string;
-  readonly isolatesInterest: boolean;
   /** Called when authentication fails. */
-  refused(record: ConnectionRecord, reason: ClosedReason): void;
+  refused(record: ConnectionRecord, reason: ClosedReason, refusal?: AuthRefusal): void;
 }
 
 const form = /^v?(\d+)\.(\d+)\.(\d+)/;
@@ -82,8 +82,12 @@ export class AcceptedLeafnode extends LeafnodeSession {
     );
   }
 
-  onRefused(reason: ClosedReason, request: ConnectOptions | null): void {
-    this.#deps.refused({ ...this.record(), name: request?.name ?? this.remoteName }, reason);
+  onRefused(reason: ClosedReason, request: ConnectOptions | null, refusal?: AuthRefusal): void {
+    this.#deps.refused(
+      { ...this.record(), name: request?.name ?? this.remoteName },
+      reason,
+      refusal,
+    );
   }
 
   #onAuthenticated(identity: Identity, connect: LinkConnect): void {
@@ -183,7 +187,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
       },
       headers: connect.headers,
       protocol: connect.protocol,
-      isIsolated: this.#deps.isolatesInterest || connect.isIsolated,
+      isIsolated: connect.isIsolated,
     });
     if (twin !== null) {
       const reason = closedReason.duplicateRemoteLeafnodeConnection;

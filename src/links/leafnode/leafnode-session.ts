@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
+import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { makeNonce } from "../../auth/authenticator.ts";
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
@@ -74,7 +75,9 @@ export interface LeafnodeDeps extends LinkDeps {
   readonly isClustered: boolean;
   /** Called when a link has joined its account. */
   joined(session: LeafnodeSession): void;
-  left(session: LeafnodeSession): void;
+  left(session: LeafnodeSession, reason: ClosedReason): void;
+  /** Whether all links of this server are isolated from each other. */
+  readonly isolatesInterest: boolean;
 }
 
 /** A cluster name must be a single word, because it appears in route protocol lines. */
@@ -145,7 +148,11 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return !isLimitReached(account.limits.maxLeafnodes, count);
   }
 
-  abstract onRefused(reason: ClosedReason, request: ConnectOptions | null): void;
+  abstract onRefused(
+    reason: ClosedReason,
+    request: ConnectOptions | null,
+    refusal?: AuthRefusal,
+  ): void;
 
   /** Whether the permissions that were agreed on when the link was established are no longer the right ones. */
   protected abstract hasOutdatedPermissions(account: Account): boolean;
@@ -199,7 +206,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     { permissions, headers, protocol, isIsolated }: JoiningDetails,
   ): void {
     const { broker } = this.deps;
-    this.isIsolated = isIsolated;
+    this.isIsolated = isIsolated || this.own.isolatesInterest;
     this.#takesHeaders = headers;
     this.remoteProtocol = protocol;
     this.permissions = permissions;
@@ -490,12 +497,12 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     }
   }
 
-  onClosed(_reason: ClosedReason): void {
+  onClosed(reason: ClosedReason): void {
     if (this.isRegistered) {
       this.#imports?.[Symbol.dispose]();
       this.own.leafnodes.leave(this);
       this.#renegotiateOthers();
-      this.own.left(this);
+      this.own.left(this, reason);
     }
     if (this.#permissionsRef !== noPermissions) {
       this.deps.broker.fabric.closePermissions(this.#permissionsRef);

@@ -198,6 +198,7 @@ function withSystemExports(
 ): ImportsAndExports {
   const isSystem = importsAndExports.name === system;
   const offers = isSystem ? [...systemExports, ...(hasJetStream ? [jetStreamExport] : [])] : [];
+  const exported = new Set(importsAndExports.serviceExports.map(({ subject }) => subject));
   const taken = new Set(importsAndExports.serviceImports.map(({ from }) => from));
   const imports = [
     ...systemImportsOf(importsAndExports.name, isSystem),
@@ -205,7 +206,10 @@ function withSystemExports(
   ].filter(({ local }) => !taken.has(local));
   return {
     ...importsAndExports,
-    serviceExports: [...importsAndExports.serviceExports, ...offers.map(offerOf)],
+    serviceExports: [
+      ...importsAndExports.serviceExports,
+      ...offers.filter(({ subject }) => !exported.has(subject)).map(offerOf),
+    ],
     serviceImports: [
       ...importsAndExports.serviceImports,
       ...imports.map(

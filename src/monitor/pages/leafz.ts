@@ -46,5 +46,6 @@ function leafnodeBody(
     ...subscriptionLists(view, subscriptions, connection),
     compression: omitEmpty(compression),
     proxy: connection.proxy ? { key: connection.proxy } : undefined,
+    websocket: omitEmpty(connection.type === "websocket"),
   };
 }

@@ -2,6 +2,7 @@
 // keeps the slot's options and the connection's deadline up to date. AcceptedClient takes over after authentication.
 
 import type { Account } from "../../accounts/account.ts";
+import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { claimLabel, claimOf, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
 import { readableText } from "../../base/byte-text.ts";
@@ -364,9 +365,9 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     return account.mayConnect;
   }
 
-  onRefused(reason: ClosedReason, request: ConnectOptions | null): void {
+  onRefused(reason: ClosedReason, request: ConnectOptions | null, refusal?: AuthRefusal): void {
     this.#refusedUser = request === null ? "" : displayUser(claimOf(request));
-    this.deps.sessions.onAuthenticationFailed(this, reason);
+    this.deps.sessions.onAuthenticationFailed(this, reason, refusal);
   }
 
   renew(isChanged: boolean): void {

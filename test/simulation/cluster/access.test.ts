@@ -103,3 +103,16 @@ test("the long form of an acknowledgement subject is accepted after js_ack_fc_v2
   const info = JSON.parse((await request("$JS.API.CONSUMER.INFO.S.C"))?.body ?? "");
   expect(info).toMatchObject({ num_ack_pending: 0, ack_floor: { stream_seq: 1 } });
 });
+
+test("a reload changes default_max_consumers", async () => {
+  const config = (max: number): string =>
+    `jetstream { store_dir: /data, limits { default_max_consumers: ${max} } }`;
+  const [servers, request] = await withStream(config(1));
+  const create = async (name: string): Promise<unknown> =>
+    (await request(`$JS.API.CONSUMER.CREATE.S.${name}`, consumer.replace('"C"', `"${name}"`)))
+      ?.body;
+  await create("A");
+  expect(await create("B")).toContain('"err_code":10026');
+  servers.reload(0, config(2));
+  expect(await create("B")).toContain('"num_pending":0');
+});

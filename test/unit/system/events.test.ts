@@ -60,7 +60,7 @@ beforeEach(() => {
   rig = new SystemRig();
   rig.view.accounts.set("A", trafficOf("A", 1));
   rig.view.accounts.set("$G", trafficOf("$G", 1));
-  events = new SystemEvents({ ...rig, clock: rig.time, serverId: "NID" });
+  events = new SystemEvents({ ...rig, clock: rig.time, serverId: "NID", channelOf: () => null });
 });
 
 test("a connection is announced after its account's new count, on both subjects", () => {
