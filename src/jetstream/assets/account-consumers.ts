@@ -101,6 +101,11 @@ export class AccountConsumers implements ConsumerChanges {
     return this.#byName.values();
   }
 
+  /** Whether a consumer may hold pull requests after a leader change, as `PullReceiver.expireWhenServed` does. */
+  get holdsPullRequests(): boolean {
+    return [...this.all].some(({ config }) => isShortLived(config) && config.deliverSubject === "");
+  }
+
   /** The current state of all consumers except direct ones, even if they have been stopped. */
   get logged(): readonly LoggedConsumer[] {
     return [...this.#running.values()].flatMap((one) => (one.config.direct ? [] : one.logged));

@@ -27,6 +27,7 @@ import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
+import { isShortLived } from "./state/consumer-store.ts";
 import { applyMissedRemovals, applyPurge, applyRemoval } from "./state/removals.ts";
 
 /** Why a consumer is deleted: by request, for inactivity, or together with its stream. */
@@ -185,7 +186,9 @@ export class Consumer implements StreamListener, CoreOwner {
     // Deferred deliveries are still sent if this server goes on to commit them, as when the stream is scaled down.
     const mayCommit = reason !== "shutdown" && stateStore.lease?.hasEnded === false;
     const unserved = mayCommit ? undefined : sender.deferred?.discard();
-    if (reason !== "none") {
+    if (reason === "leadership" && isShortLived(this.config)) {
+      this.#pull?.expireWhenServed(nextSubject(this.#deps.stream.name, this.name));
+    } else if (reason !== "none") {
       this.#pull?.endAll(reason, unserved);
     }
     return this.#end();

@@ -4,7 +4,7 @@
 // A priority group replaces round-robin delivery with a policy: overflow (a client only gets messages when there is a backlog),
 // pinned client (one client gets all messages until it goes idle) or prioritized.
 
-import { byteTextBytes } from "../../../base/byte-text.ts";
+import { byteTextBytes, byteTextOf } from "../../../base/byte-text.ts";
 import {
   type DeliveryBatch,
   maxAllowanceBytes,
@@ -23,6 +23,9 @@ import { block, endOfRequest, status } from "./status-headers.ts";
 
 /** A full queue is scanned for dead requests at most this often. In between, new requests are rejected without a scan. */
 const rescanMillis = 1000;
+/** How long the requests of a short-lived consumer are held after a leader change, until the next leader serves it. */
+const maxHandOverMillis = 2000;
+const handOverPollMillis = 20;
 
 /** The results of `#decide` that are not status lines. */
 const takes = "";
@@ -258,6 +261,31 @@ export class PullReceiver implements Receiver {
     }
     for (const reply of unserved) {
       end(byteTextBytes(reply), 0, 0);
+    }
+  }
+
+  /**
+   * Lets the waiting requests expire once the next leader accepts new ones. Ordered consumers then pull again at once, whereas after
+   * "Leadership Change" they wait for missed heartbeats. nats-server does not move such a consumer with the stream leader.
+   */
+  expireWhenServed(requestSubject: string): void {
+    const { deps, accountClient, sender } = this.#core;
+    const subject = byteTextOf(requestSubject);
+    const requests = [...this.#queue.drain()];
+    const poll = (waitedMillis: number): void => {
+      if (
+        waitedMillis === 0 ||
+        (waitedMillis < maxHandOverMillis && !accountClient.hasListener(subject))
+      ) {
+        deps.timers.after(handOverPollMillis, () => poll(waitedMillis + handOverPollMillis));
+        return;
+      }
+      for (const { to, left, bytesLeft } of requests) {
+        sender.sendStatus(to, endOfRequest("408 Request Timeout", left, bytesLeft));
+      }
+    };
+    if (requests.length > 0) {
+      poll(0);
     }
   }
 

@@ -11,6 +11,8 @@ const drainMillis = 60;
 /** A transfer that has not completed after this long has failed. */
 const transferMillis = 1500;
 const pollMillis = 20;
+/** The time for the next leader to start its consumers. Only then does this server end the pull requests of short-lived ones. */
+const heldRequestsMillis = 250;
 /** If the leadership returns to this server, it is kept this long, because the other servers may be no better placed. */
 const keepMillis = 30_000;
 
@@ -58,15 +60,18 @@ export class LeadershipTransfer {
 
   /** Resolves when other servers lead all of these groups, or after a timeout. */
   async all(replicas: Iterable<LocalReplica>, meta: ReplicaGroup | null): Promise<void> {
-    const groups = [...replicas]
-      .filter((one) => this.begin(one))
-      .map((one) => one.replicated.group);
+    const leaving = [...replicas].filter((one) => this.begin(one));
+    const groups = leaving.map((one) => one.replicated.group);
+    const holdsRequests = leaving.some(({ local }) => local.consumerSet.holdsPullRequests);
     if (meta?.transferLeadership()) {
       groups.push(meta);
     }
     const isAnyLeft = (): boolean => groups.some((group) => group?.isLeading);
     for (let waited = 0; isAnyLeft() && waited < transferMillis; waited += pollMillis) {
       await new Promise<void>((resolve) => this.#timers.after(pollMillis, resolve));
+    }
+    if (holdsRequests) {
+      await new Promise<void>((resolve) => this.#timers.after(heldRequestsMillis, resolve));
     }
   }
 }
