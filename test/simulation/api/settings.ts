@@ -94,7 +94,8 @@ export function streamSettings(scope: Scope): readonly Setting[] {
     flag("allow_rollup_hdrs"),
     oneOf("consumer_limits", {}, { max_ack_pending: 5 }, { inactive_threshold: 2 * hourNanos }),
     flag("allow_msg_ttl"),
-    oneOf("subject_delete_marker_ttl", 0, hourNanos),
+    // A marker that is stored during a break would reach a short `max_age` in the middle of the next chapter.
+    oneOf("subject_delete_marker_ttl", 0, scope.isTimed ? 0 : hourNanos),
     flag("allow_msg_counter"),
     flag("allow_atomic"),
     flag("allow_batched"),
