@@ -56,11 +56,11 @@ test("the changelog has a section for the current version", () => {
   expect(read("CHANGELOG.md")).toContain(`\n## ${productVersion}\n`);
 });
 
-test("the time limit that the CI steps share is less than half an hour", () => {
+test("the time limit that the CI steps share is below the 90 minutes at which CI is stopped", () => {
   const script = read(".ci", "run");
-  const steps = script.match(/^midge \d+/gm) ?? [];
+  const steps = script.match(/^(?:midge|tests) \d+/gm) ?? [];
   const seconds = Number(script.match(/(?<=^max_seconds=)\d+/m)?.[0]);
   expect(steps.length).toBeGreaterThan(0);
   // A step that is over the limit is killed 10 seconds later, and each later one gets a second.
-  expect(seconds + 10 + steps.length).toBeLessThan(30 * 60);
+  expect(seconds + 10 + steps.length).toBeLessThan(90 * 60);
 });
