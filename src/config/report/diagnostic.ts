@@ -59,14 +59,8 @@ export function diagnosticIn(
 }
 
 /** Formats a diagnostic as "file:line:column: severity: reason", which editors can parse. */
-export function diagnosticText({
-  severity,
-  file,
-  line,
-  column,
-  reason,
-  meant,
-}: ConfigDiagnostic): string {
+export function diagnosticText(diagnostic: ConfigDiagnostic): string {
+  const { severity, file, line, column, reason, meant } = diagnostic;
   const location = [file, line || "", column || ""].filter((part) => part !== "").join(":");
   const hint = meant === null ? "" : ` (did you mean ${JSON.stringify(meant)}?)`;
   return `${location === "" ? "" : `${location}: `}${severity}: ${reason}${hint}`;

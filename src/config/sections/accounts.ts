@@ -13,7 +13,7 @@ import {
   unlimitedJetStream,
 } from "../options/options.ts";
 import type { UserOptions } from "../options/user-options.ts";
-import { type ConfigEntries, type ConfigNode, locationOf } from "../syntax/tree.ts";
+import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 import {
   aliases,
   type BlockKey,
@@ -98,9 +98,7 @@ const accountKeys: AccountKeys = {
   ...aliases("mappings maps", section("mappings", decodeMappings)),
   limits: section("limits", decodeLimits),
   default_permissions: section("defaultPermissions", decodePermissions),
-  ...aliases("msg_trace trace_dest", (account, node, diagnostics) => {
-    account.messageTrace = decodeMessageTrace(node, node.key, diagnostics);
-  }),
+  ...aliases("msg_trace trace_dest", section("messageTrace", decodeMessageTrace)),
   jetstream: section("jetStream", decodeAccountJetStream),
 };
 
@@ -171,7 +169,9 @@ function* readAccount(
     return;
   }
   const { entries } = node.content;
-  const account = yield* decodeAccount(name, entries, diagnostics);
+  const parts: Writable<AccountOptions> = emptyAccount(name);
+  yield* readLongBlock(entries, accountKeys, parts, diagnostics);
+  const account = { ...parts, users: withDefaults(parts.users, parts.defaultPermissions) };
   const usersNode = entries.find(({ key }) => key.toLowerCase() === "users");
   if (usersNode !== undefined) {
     checkUsers(account.users, usersNode, draft, diagnostics);
@@ -180,22 +180,10 @@ function* readAccount(
   yield;
 }
 
-function* decodeAccount(
-  name: string,
-  entries: ConfigEntries,
-  diagnostics: Diagnostics,
-): Gradual<AccountOptions> {
-  const parts: Writable<AccountOptions> = emptyAccount(name);
-  yield* readLongBlock(entries, accountKeys, parts, diagnostics);
-  return { ...parts, users: withDefaults(parts.users, parts.defaultPermissions) };
-}
-
 function decodeLimits(node: ConfigNode, diagnostics: Diagnostics): AccountLimits {
-  const limits: Writable<AccountLimits> = { ...noLimits };
   const entries = entriesOf(node, "a block of limits");
   const unknown = (key: string): string => `Unknown field ${goQuote(key)} parsing account limits`;
-  readEntries(entries, limitKeys, limits, diagnostics, unknown);
-  return limits;
+  return readEntries(entries, limitKeys, { ...noLimits }, diagnostics, unknown);
 }
 
 /** User names and nkeys must be unique across all accounts and the authorization block, and rule out a single user or token. */
@@ -250,9 +238,7 @@ function decodeAccountJetStream(
   if (node.content.kind !== "map") {
     return isJetStreamOn(node) ? unlimitedJetStream : null;
   }
-  const limits: Writable<AccountJetStreamOptions> = { ...unlimitedJetStream };
-  readEntries(node.content.entries, keys, limits, diagnostics);
-  return limits;
+  return readEntries(node.content.entries, keys, { ...unlimitedJetStream }, diagnostics);
 }
 
 /**
@@ -261,31 +247,16 @@ function decodeAccountJetStream(
  */
 function decodeMessageTrace(
   node: ConfigNode,
-  key: string,
-  diagnostics: Diagnostics,
-): MessageTraceOptions | null {
-  if (node.content.kind === "map") {
-    return decodeBlock(node, node.content.entries, key, diagnostics);
-  }
-  const destination = decodeDestination(node, diagnostics);
-  return destination === null ? null : { destination, sampling: 100 };
-}
-
-function decodeBlock(
-  node: ConfigNode,
-  entries: ConfigEntries,
-  blockKey: string,
   diagnostics: Diagnostics,
 ): MessageTraceOptions | null {
   const reading: Writable<Reading> = { destination: null, sampling: null };
-  const where = `parsing account message trace map/struct ${goQuote(blockKey)}`;
-  readEntries(
-    entries,
-    traceKeys,
-    reading,
-    diagnostics,
-    (key) => `Unknown field ${goQuote(key)} ${where}`,
-  );
+  if (node.content.kind === "map") {
+    const unknown = (key: string): string =>
+      `Unknown field ${goQuote(key)} parsing account message trace map/struct ${goQuote(node.key)}`;
+    readEntries(node.content.entries, traceKeys, reading, diagnostics, unknown);
+  } else {
+    reading.destination = decodeDestination(node, diagnostics);
+  }
   const { destination, sampling } = reading;
   if (destination !== null) {
     return { destination, sampling: sampling ?? 100 };

@@ -11,6 +11,7 @@ import {
   type BlockKeys,
   field,
   type LongBlockKeys,
+  proxyRequired,
   readBlock,
   readLongBlock,
   section,
@@ -19,7 +20,6 @@ import {
 import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
 import {
-  booleanOf,
   entriesOf,
   formatValue,
   itemsOf,
@@ -127,11 +127,7 @@ const keys: AuthorizationKeys = {
     "default_permission default_permissions permissions",
     section("defaultPermissions", decodePermissions),
   ),
-  proxy_required: (reading, node) => {
-    if (booleanOf(node)) {
-      reading.needsProxy = true;
-    }
-  },
+  proxy_required: proxyRequired,
   ...aliases("auth_callout auth_hook", section("callout", decodeAuthCallout)),
 };
 

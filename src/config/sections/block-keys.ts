@@ -4,7 +4,7 @@
 import type { Gradual } from "../../base/gradual.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { durationOf, entriesOf } from "./expect.ts";
+import { booleanOf, durationOf, entriesOf } from "./expect.ts";
 
 export type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
@@ -26,13 +26,13 @@ export type LongBlockKeys<T> = Readonly<
 /** Returns the error message for a key that is not in the table. */
 type UnknownReason = (key: string) => string;
 
-/** Decodes every key that it can, and records the errors in `diagnostics`. */
+/** Decodes every key that it can into `reading`, which it returns, and records the errors in `diagnostics`. */
 export function readBlock<T>(
   node: ConfigNode,
   keys: BlockKeys<T>,
   reading: Writable<T>,
   diagnostics: Diagnostics,
-): void {
+): Writable<T> {
   const entries = entriesOf(node);
   diagnostics.onKeys?.(entries, keys);
   for (const value of entries) {
@@ -41,6 +41,7 @@ export function readBlock<T>(
       diagnostics.guard(() => reader(reading, value, diagnostics));
     }
   }
+  return reading;
 }
 
 /** Like `readBlock`, but throws at the first value of a wrong type. For callers that cannot use a partial result. */
@@ -50,11 +51,12 @@ export function readEntries<T>(
   reading: Writable<T>,
   diagnostics: Diagnostics,
   unknownReason?: UnknownReason,
-): void {
+): Writable<T> {
   diagnostics.onKeys?.(entries, keys);
   for (const value of entries) {
     readerOf(value, keys, diagnostics, unknownReason)?.(reading, value, diagnostics);
   }
+  return reading;
 }
 
 export function* readLongBlock<T>(
@@ -119,6 +121,13 @@ export function duration<Name extends string>(
     reading[name] = durationOf(node, label, diagnostics);
   };
 }
+
+/** Decodes `proxy_required`. False leaves the field unset. */
+export const proxyRequired: BlockKey<{ readonly needsProxy?: boolean }> = (reading, node) => {
+  if (booleanOf(node)) {
+    reading.needsProxy = true;
+  }
+};
 
 /** Registers one decoder under several space-separated names. */
 export function aliases<Reader>(

@@ -7,7 +7,7 @@ import {
 } from "../options/cluster-options.ts";
 import type { PermissionOptions } from "../options/user-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import { aliases, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
+import { aliases, type BlockKeys, field, readBlock } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
@@ -63,13 +63,8 @@ const keys: BlockKeys<Reading> = {
 };
 
 export function readCluster(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  const reading: Writable<Reading> = {
-    ...defaultClusterOptions,
-    name: null,
-    loginPermissions: null,
-  };
-  readBlock(node, keys, reading, diagnostics);
-  const { name, loginPermissions, ...cluster } = reading;
+  const defaults = { ...defaultClusterOptions, name: null, loginPermissions: null };
+  const { name, loginPermissions, ...cluster } = readBlock(node, keys, defaults, diagnostics);
   draft.clusterName = name;
   draft.cluster = {
     ...cluster,

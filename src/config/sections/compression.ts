@@ -51,14 +51,11 @@ export function decodeCompression(
   on: CompressionMode,
   diagnostics: Diagnostics,
 ): CompressionOptions | null {
-  const { content } = node;
-  if (content.kind !== "map") {
-    const mode = modeOf(node, on, diagnostics);
-    return mode && { mode, thresholdsMillis: mode === "s2_auto" ? defaultThresholdsMillis : [] };
-  }
   const reading: Reading = { on, mode: null, thresholds: defaultThresholdsMillis };
-  readEntries(content.entries, keys, reading, diagnostics);
-  const { mode, thresholds } = reading;
+  const { mode, thresholds } =
+    node.content.kind === "map"
+      ? readEntries(node.content.entries, keys, reading, diagnostics)
+      : { ...reading, mode: modeOf(node, on, diagnostics) };
   return mode && { mode, thresholdsMillis: mode === "s2_auto" ? thresholds : [] };
 }
 

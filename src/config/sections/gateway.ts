@@ -7,7 +7,7 @@ import {
   type RemoteGatewayOptions,
 } from "../options/gateway-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import { aliases, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
+import { aliases, type BlockKeys, field, readBlock } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
 import { booleanOf, entriesOf, itemsOf, stringOf } from "./expect.ts";
@@ -49,15 +49,12 @@ const remoteKeys: BlockKeys<RemoteGatewayOptions> = {
 
 /** A block with neither a name nor a port is treated as absent. */
 export function readGateway(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  const reading: Writable<GatewayOptions> = { ...defaultGatewayOptions };
-  readBlock(node, keys, reading, diagnostics);
+  const reading = readBlock(node, keys, { ...defaultGatewayOptions }, diagnostics);
   const listen = listenOf(reading.listen);
   draft.gateway = reading.name === "" && listen === null ? null : { ...reading, listen };
 }
 
 function remoteOf(node: ConfigNode, diagnostics: Diagnostics): RemoteGatewayOptions {
   entriesOf(node, "a block with name and urls");
-  const reading: Writable<RemoteGatewayOptions> = { name: "", urls: [], tls: null };
-  readBlock(node, remoteKeys, reading, diagnostics);
-  return reading;
+  return readBlock(node, remoteKeys, { name: "", urls: [], tls: null }, diagnostics);
 }

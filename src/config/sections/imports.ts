@@ -4,7 +4,7 @@ import type { Gradual } from "../../base/gradual.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { ImportOptions } from "../options/options.ts";
 import { type ConfigEntries, type ConfigNode, valueUnder } from "../syntax/tree.ts";
-import { type BlockKeys, field, readEntries, type Writable } from "./block-keys.ts";
+import { type BlockKey, type BlockKeys, field, readEntries, type Writable } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { booleanOf, entriesOf, itemsOf, stringOf, stringOrNull } from "./expect.ts";
 
@@ -85,21 +85,19 @@ function decodeImport(entries: ConfigEntries, diagnostics: Diagnostics): ImportO
   };
 }
 
+function sourceKey(kind: ImportOptions["kind"], other: ImportOptions["kind"]): BlockKey<Reading> {
+  return (reading, node, diagnostics) => {
+    if (reading[other] === null) {
+      reading[kind] = decodeSource(node, diagnostics);
+    } else {
+      diagnostics.error(node, `Detected ${kind} but already saw a ${other}`);
+    }
+  };
+}
+
 const keys: BlockKeys<Reading> = {
-  stream: (reading, node, diagnostics) => {
-    if (reading.service === null) {
-      reading.stream = decodeSource(node, diagnostics);
-    } else {
-      diagnostics.error(node, "Detected stream but already saw a service");
-    }
-  },
-  service: (reading, node, diagnostics) => {
-    if (reading.stream === null) {
-      reading.service = decodeSource(node, diagnostics);
-    } else {
-      diagnostics.error(node, "Detected service but already saw a stream");
-    }
-  },
+  stream: sourceKey("stream", "service"),
+  service: sourceKey("service", "stream"),
   prefix: field("prefix", stringOrNull),
   to: field("to", stringOrNull),
   share: field("share", booleanOf),

@@ -14,7 +14,6 @@ import {
   readBlock,
   readEntries,
   section,
-  type Writable,
 } from "./block-keys.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
@@ -83,9 +82,9 @@ const readers: BlockKeys<JetStreamOptions> = {
     const word = choiceOf(node, ["chacha", "chachapoly", "aes"]);
     options.cipher = word === "aes" ? word : "chachapoly";
   },
-  extension_hint: (options, node) => {
-    options.extensionHint = choiceOf(node, ["", "will_extend", "no_extend"]);
-  },
+  extension_hint: field("extensionHint", (node) =>
+    choiceOf(node, ["", "will_extend", "no_extend"]),
+  ),
   limits: section("limits", limitsOf),
   tpm: (_, node, diagnostics) => diagnostics.notSupported(node, node.key),
   unique_tag: field("uniqueTag", (node) => stringOf(node).trim().toLowerCase()),
@@ -104,15 +103,15 @@ const readers: BlockKeys<JetStreamOptions> = {
     options.scrubRate = sizeOf(node);
     refuseNegative(node, options.scrubRate);
   },
-  max_concurrent_io: (options, node) => {
-    options.maxConcurrentIo = integerBetween(node, minConcurrentIo, maxConcurrentIo);
-  },
+  max_concurrent_io: field("maxConcurrentIo", (node) =>
+    integerBetween(node, minConcurrentIo, maxConcurrentIo),
+  ),
 };
 
 export function readJetStream(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   draft.jetStream =
     node.content.kind === "map"
-      ? blockOf(node, draft.jetStream, diagnostics)
+      ? readBlock(node, readers, { ...draft.jetStream, isEnabled: true }, diagnostics)
       : { ...draft.jetStream, isEnabled: isJetStreamOn(node) };
 }
 
@@ -133,16 +132,6 @@ export function isJetStreamOn(node: ConfigNode): boolean {
     throw new WrongType(node, wrongValue(node, "enabled, disabled or a block"));
   }
   return /^en/i.test(word);
-}
-
-function blockOf(
-  node: ConfigNode,
-  before: JetStreamOptions,
-  diagnostics: Diagnostics,
-): JetStreamOptions {
-  const options: Writable<JetStreamOptions> = { ...before, isEnabled: true };
-  readBlock(node, readers, options, diagnostics);
-  return options;
 }
 
 function refuseSecondStoreDir(former: string | null, node: ConfigNode): void {
@@ -184,9 +173,8 @@ const limitKeys: BlockKeys<Limits> = {
   default_max_consumers: field("defaultMaxConsumers", integerOf),
   duplicate_window: field("duplicateWindowMillis", exactDurationOf),
   batch: (limits, node, diagnostics) => {
-    const batch: Writable<BatchLimitOptions> = { ...defaultJetStreamOptions.limits.batch };
-    readEntries(entriesOf(node, "a block of limits"), batchKeys, batch, diagnostics);
-    limits.batch = batch;
+    const batch = { ...defaultJetStreamOptions.limits.batch };
+    limits.batch = readEntries(entriesOf(node, "a block of limits"), batchKeys, batch, diagnostics);
   },
 };
 
@@ -198,7 +186,6 @@ const batchKeys: BlockKeys<BatchLimitOptions> = {
 };
 
 function limitsOf(node: ConfigNode, diagnostics: Diagnostics): Limits {
-  const limits: Writable<Limits> = { ...defaultJetStreamOptions.limits };
-  readEntries(entriesOf(node, "a block of limits"), limitKeys, limits, diagnostics);
-  return limits;
+  const limits = { ...defaultJetStreamOptions.limits };
+  return readEntries(entriesOf(node, "a block of limits"), limitKeys, limits, diagnostics);
 }

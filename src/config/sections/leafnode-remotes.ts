@@ -20,6 +20,7 @@ import {
   duration,
   field,
   readBlock,
+  section,
   type Writable,
 } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
@@ -56,12 +57,9 @@ const seed: RemoteKey = (reading, node, diagnostics) => {
   }
   reading.nkey = text;
 };
-const denyImports: RemoteKey = (reading, node, diagnostics) => {
-  reading.denyImports = decodeSubjects(node, false, diagnostics);
-};
-const denyExports: RemoteKey = (reading, node, diagnostics) => {
-  reading.denyExports = decodeSubjects(node, false, diagnostics);
-};
+function deny(list: "denyImports" | "denyExports"): RemoteKey {
+  return section(list, (node, diagnostics) => decodeSubjects(node, false, diagnostics));
+}
 const migrates: RemoteKey = (reading, node, diagnostics) => {
   if (node.content.kind !== "map") {
     reading.migratesLeaders = booleanOf(node);
@@ -88,8 +86,8 @@ const keys: BlockKeys<LeafnodeRemote> = {
     reading.tls = decodeLinkTls(node, "dialled", diagnostics)?.tls ?? null;
   },
   hub: field("isHub", booleanOf),
-  ...aliases("deny_import deny_imports", denyImports),
-  ...aliases("deny_export deny_exports", denyExports),
+  ...aliases("deny_import deny_imports", deny("denyImports")),
+  ...aliases("deny_export deny_exports", deny("denyExports")),
   ...aliases(
     "ws_compress ws_compression websocket_compress websocket_compression",
     field("compressesWebsocket", booleanOf),
@@ -137,8 +135,7 @@ function remoteOf(
   diagnostics: Diagnostics,
 ): LeafnodeRemote | null {
   const entries = entriesOf(node, "a block with url and account");
-  const remote: Writable<LeafnodeRemote> = { ...defaultLeafnodeRemote };
-  readBlock(node, keys, remote, diagnostics);
+  const remote = readBlock(node, keys, { ...defaultLeafnodeRemote }, diagnostics);
   const identity = remoteIdentity(remote);
   const isKnown = known.has(identity);
   known.add(identity);

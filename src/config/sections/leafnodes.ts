@@ -14,6 +14,7 @@ import {
   type BlockKeys,
   duration,
   field,
+  proxyRequired,
   readBlock,
   section,
   type Writable,
@@ -85,20 +86,13 @@ const keys: BlockKeys<LeafnodeOptions> = {
   ...aliases("isolate isolate_leafnode_interest", field("isolatesInterest", booleanOf)),
 };
 
-const password: BlockKey<LeafnodeUser> = (reading, node, diagnostics) => {
-  reading.password = secretOf(node, "the user name alone is enough to log in", diagnostics);
-};
-
 const userKeys: BlockKeys<LeafnodeUser> = {
   ...aliases("user username", field("name", stringOrNull)),
-  pass: password,
-  password,
+  ...aliases("pass password", (reading, node, diagnostics) => {
+    reading.password = secretOf(node, "the user name alone is enough to log in", diagnostics);
+  }),
   account: field("account", stringOrNull),
-  proxy_required: (reading, node) => {
-    if (booleanOf(node)) {
-      reading.needsProxy = true;
-    }
-  },
+  proxy_required: proxyRequired,
 };
 
 const loginKeys: BlockKeys<Login> = {
@@ -117,8 +111,7 @@ const loginKeys: BlockKeys<Login> = {
 
 /** Without a port there is no listener, but the remotes are still dialled. */
 export function readLeafnodes(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  const reading: Writable<LeafnodeOptions> = { ...defaultLeafnodeOptions };
-  readBlock(node, keys, reading, diagnostics);
+  const reading = readBlock(node, keys, { ...defaultLeafnodeOptions }, diagnostics);
   const listen = listenOf(reading.listen);
   draft.leafnodes = listen === null && reading.remotes.length === 0 ? null : { ...reading, listen };
 }
@@ -163,7 +156,5 @@ function loginError({ name, nkey, users }: Login): string | null {
 
 function userOf(node: ConfigNode, diagnostics: Diagnostics): LeafnodeUser {
   entriesOf(node, "a block with user, password and account");
-  const reading: Writable<LeafnodeUser> = { ...emptyUser };
-  readBlock(node, userKeys, reading, diagnostics);
-  return reading;
+  return readBlock(node, userKeys, { ...emptyUser }, diagnostics);
 }

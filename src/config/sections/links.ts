@@ -26,9 +26,7 @@ export const linkKeys: BlockKeys<LinkOptions> = {
   },
   advertise: field("advertise", stringOrNull),
   write_deadline: duration("writeDeadlineMillis", "write_deadline"),
-  write_timeout: (reading, node) => {
-    reading.writeTimeout = choiceOf(node, ["default", "close", "retry"]);
-  },
+  write_timeout: field("writeTimeout", (node) => choiceOf(node, ["default", "close", "retry"])),
 };
 
 /** Converts an address as written to a listen address. Returns null if it has no port. */

@@ -54,6 +54,16 @@ const proxiesKeys: BlockKeys<Reading> = {
   },
 };
 
+function monitorListen(port: "httpPort" | "httpsPort"): BlockKey<Draft> {
+  return (draft, node, diagnostics) => {
+    const listen = decodeListen(node, diagnostics);
+    if (listen !== null) {
+      draft.httpHost = listen.host;
+      draft[port] = listen.port;
+    }
+  };
+}
+
 export const networkKeys: BlockKeys<Draft> = {
   listen: (draft, node, diagnostics) => {
     const listen = decodeListen(node, diagnostics);
@@ -75,21 +85,9 @@ export const networkKeys: BlockKeys<Draft> = {
   },
   ...aliases("ocsp ocsp_cache", (_draft, node, diagnostics) => refuseOcsp(node, diagnostics)),
   allow_non_tls: field("allowsNonTls", booleanOf),
-  http: (draft, node, diagnostics) => {
-    const listen = decodeListen(node, diagnostics);
-    if (listen !== null) {
-      draft.httpHost = listen.host;
-      draft.httpPort = listen.port;
-    }
-  },
+  http: monitorListen("httpPort"),
   ...aliases("http_port monitor_port", field("httpPort", portOf)),
-  https: (draft, node, diagnostics) => {
-    const listen = decodeListen(node, diagnostics);
-    if (listen !== null) {
-      draft.httpHost = listen.host;
-      draft.httpsPort = listen.port;
-    }
-  },
+  https: monitorListen("httpsPort"),
   https_port: field("httpsPort", portOf),
   http_base_path: field("httpBasePath", stringOf),
   http_auth: (draft, node, diagnostics) => {
@@ -104,8 +102,7 @@ export const networkKeys: BlockKeys<Draft> = {
  * non-empty, so that an empty variable cannot leave the port unprotected.
  */
 function decodeHttpAuth(node: ConfigNode, diagnostics: Diagnostics): HttpLogin | null {
-  const login = { user: "", password: "" };
-  readBlock(node, keys, login, diagnostics);
+  const login = readBlock(node, keys, { user: "", password: "" }, diagnostics);
   if (login.user === "" || login.password === "") {
     diagnostics.error(node, "http_auth needs a user and a password");
   }
@@ -114,9 +111,7 @@ function decodeHttpAuth(node: ConfigNode, diagnostics: Diagnostics): HttpLogin |
 
 /** Decodes the proxies block, which lists the public keys whose signature proves that a client came through a trusted proxy. */
 export function readProxies(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  const reading: Reading = { trusted: [] };
-  readBlock(node, proxiesKeys, reading, diagnostics);
-  draft.trustedProxies = reading.trusted;
+  draft.trustedProxies = readBlock(node, proxiesKeys, { trusted: [] }, diagnostics).trusted;
 }
 
 function proxyOf(node: ConfigNode, diagnostics: Diagnostics): string | null {

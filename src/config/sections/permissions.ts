@@ -26,18 +26,13 @@ const defaultResponses: Responses = { max: 1, millis: 2 * 60 * 1000 };
 
 const unknownReason = (key: string): string => `Unknown field ${goQuote(key)} parsing permissions`;
 
-type PermissionKey = BlockKey<PermissionOptions>;
-
-const publish: PermissionKey = (reading, node, diagnostics) => {
-  reading.publish = decodeLists(node, false, diagnostics);
-};
-const subscribe: PermissionKey = (reading, node, diagnostics) => {
-  reading.subscribe = decodeLists(node, true, diagnostics);
-};
+function direction(name: "publish" | "subscribe"): BlockKey<PermissionOptions> {
+  return section(name, (node, diagnostics) => decodeLists(node, name === "subscribe", diagnostics));
+}
 
 const keys: BlockKeys<PermissionOptions> = {
-  ...aliases("pub publish import", publish),
-  ...aliases("sub subscribe export", subscribe),
+  ...aliases("pub publish import", direction("publish")),
+  ...aliases("sub subscribe export", direction("subscribe")),
   ...aliases("publish_allow_responses allow_responses", section("responses", decodeResponses)),
 };
 
@@ -49,8 +44,7 @@ export function decodePermissions(
   if (entries === null) {
     return null;
   }
-  const reading: Writable<PermissionOptions> = { ...allPermissions };
-  readEntries(entries, keys, reading, diagnostics, unknownReason);
+  const reading = readEntries(entries, keys, { ...allPermissions }, diagnostics, unknownReason);
   // With allow_responses and no publish allow list, the user may publish only responses.
   if (reading.responses !== null && reading.publish.allow === null) {
     reading.publish = { ...reading.publish, allow: [] };
@@ -81,16 +75,10 @@ function decodeLists(
   if (node.content.kind !== "map") {
     return { allow: allowOf(decodeSubjects(node, takesQueues, diagnostics)), deny: [] };
   }
-  const lists: Writable<SubjectLists> = { ...allSubjects };
-  readEntries(
-    node.content.entries,
-    takesQueues ? subscribeKeys : publishKeys,
-    lists,
-    diagnostics,
-    (key) =>
-      `Unknown field name ${goQuote(key)} parsing subject permissions, only 'allow' or 'deny' are permitted`,
-  );
-  return lists;
+  const unknown = (key: string): string =>
+    `Unknown field name ${goQuote(key)} parsing subject permissions, only 'allow' or 'deny' are permitted`;
+  const table = takesQueues ? subscribeKeys : publishKeys;
+  return readEntries(node.content.entries, table, { ...allSubjects }, diagnostics, unknown);
 }
 
 /** An empty allow list allows everything, like an absent one. */
@@ -148,8 +136,7 @@ function decodeResponses(node: ConfigNode, diagnostics: Diagnostics): Responses 
     return null;
   }
   const reading: Writable<Responses> = { ...defaultResponses };
-  readEntries(node.content.entries, responseKeys, reading, diagnostics, unknownReason);
-  return reading;
+  return readEntries(node.content.entries, responseKeys, reading, diagnostics, unknownReason);
 }
 
 const responseKeys: BlockKeys<Responses> = {
