@@ -39,16 +39,14 @@ const trueValues: ReadonlySet<string> = new Set(["1", "t", "T", "TRUE", "true", 
 const falseValues: ReadonlySet<string> = new Set(["0", "f", "F", "FALSE", "false", "False"]);
 
 export function parseArguments(args: readonly string[]): Request {
-  let scan: Scan;
   try {
-    scan = scanArguments(args);
+    return requestOf(scanArguments(args));
   } catch (failure) {
     if (failure instanceof Misuse) {
       return { kind: "misused", message: failure.message };
     }
     throw failure;
   }
-  return requestOf(scan);
 }
 
 function requestOf(scan: Scan): Request {

@@ -3,7 +3,7 @@
 import { DiskError, messageOf, ServerError } from "../base/server-error.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { withoutLogin } from "../config/options/link-url.ts";
-import { defaultJetStreamOptions, type JetStreamOptions } from "../config/options/options.ts";
+import { defaultJetStreamOptions } from "../config/options/options.ts";
 import { examineServer } from "../doctor/server-examination.ts";
 import { examineStore, requireOwnStore } from "../doctor/store-examination.ts";
 import type { Diagnostic } from "../monitor/diagnosis/diagnostic.ts";
@@ -98,13 +98,10 @@ function examine(
   requireOwnStore(host, directory);
   return examineStore(host, {
     directory,
-    options: config === null ? defaultJetStreamOptions : optionsIn(config, ports),
+    options:
+      config === null ? defaultJetStreamOptions : configure({ config }, ports).options.jetStream,
     isThorough: !isQuick,
   });
-}
-
-function optionsIn(config: string, ports: ConfigPorts): JetStreamOptions {
-  return configure({ config }, ports).options.jetStream;
 }
 
 function textOf({ severity, subject, problem, advice }: Diagnostic): string {

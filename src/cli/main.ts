@@ -1,9 +1,9 @@
 #!/usr/bin/env bun
 // This is the executable's entry point. It parses the command line, runs the server or a subcommand, and sets the exit code.
 
+import { failureOf, messageOrRethrow, ServerError } from "../base/server-error.ts";
 import "./prepare-runtime.ts";
 import type { Gradual } from "../base/gradual.ts";
-import { failureOf, ServerError } from "../base/server-error.ts";
 import type { Flags } from "../config/flags.ts";
 import {
   type ConfigPorts,
@@ -144,10 +144,7 @@ async function serve(flags: Flags): Promise<number> {
   try {
     await server.start();
   } catch (failure) {
-    if (!(failure instanceof ServerError)) {
-      throw failure;
-    }
-    host.log.fatal(failure.message);
+    host.log.fatal(messageOrRethrow(failure));
     return 1;
   }
   return server.whenStopped;

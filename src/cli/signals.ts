@@ -2,7 +2,7 @@
 
 import { nearestWord } from "../base/nearest-word.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
-import { ServerError } from "../base/server-error.ts";
+import { messageOrRethrow } from "../base/server-error.ts";
 import type { Log } from "../ports/log.ts";
 
 /** The server operations that signals trigger. */
@@ -53,10 +53,7 @@ async function reload(server: SignalTarget, log: Log): Promise<void> {
   try {
     await server.reloads.add();
   } catch (failure) {
-    if (!(failure instanceof ServerError)) {
-      throw failure;
-    }
-    log.error(`Failed to reload server configuration: ${failure.message}`);
+    log.error(`Failed to reload server configuration: ${messageOrRethrow(failure)}`);
   }
 }
 

@@ -1,7 +1,7 @@
 // Lists accounts for the dashboard, paginated and sorted by connection count. There may be very many, most of them idle.
 
 import { FirstInOrder } from "../base/first-in-order.ts";
-import type { Gradual } from "../base/gradual.ts";
+import { forEachInBatches, type Gradual } from "../base/gradual.ts";
 import { GradualValue } from "../formats/gradual-json.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import { accountCountBody } from "../system/account-counts.ts";
@@ -25,18 +25,13 @@ function* pageOf(view: ServerView, { search, offset, limit }: AccountsQuery): Gr
   const part = search.toLowerCase();
   const first = new FirstInOrder(busiestFirst, offset + Math.min(limit, maxRows));
   let total = 0;
-  let looked = 0;
-  for (const name of view.accountNames()) {
+  yield* forEachInBatches(view.accountNames(), scanBatchSize, (name) => {
     const traffic = name.toLowerCase().includes(part) ? view.accountTraffic(name) : undefined;
     if (traffic !== undefined) {
       first.add(traffic);
       total += 1;
     }
-    looked += 1;
-    if (looked % scanBatchSize === 0) {
-      yield;
-    }
-  }
+  });
   return { total, accounts: first.items().slice(offset).map(accountCountBody) };
 }
 

@@ -177,19 +177,18 @@ function readAll(store: MessageStore): readonly number[] {
   const view = new MessageView();
   const missing: number[] = [];
   let next = store.state.firstSequence;
-  while (store.next(SubjectFilter.all, next, view)) {
-    for (; next < view.sequence; next++) {
+  const skipTo = (end: number): void => {
+    for (; next < end; next++) {
       if (store.isPresent(next)) {
         missing.push(next);
       }
     }
+  };
+  while (store.next(SubjectFilter.all, next, view)) {
+    skipTo(view.sequence);
     next = view.sequence + 1;
   }
-  for (; next <= store.state.lastSequence; next++) {
-    if (store.isPresent(next)) {
-      missing.push(next);
-    }
-  }
+  skipTo(store.state.lastSequence + 1);
   return missing;
 }
 

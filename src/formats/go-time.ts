@@ -173,14 +173,8 @@ export function readGoDuration(text: string): Result<bigint, string> {
 }
 
 export function daysOfMonth(year: number, month: number): number {
-  const isLeap = year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
-  return month === 2
-    ? isLeap
-      ? 29
-      : 28
-    : month === 4 || month === 6 || month === 9 || month === 11
-      ? 30
-      : 31;
+  const next = month === 12 ? daysSinceEpoch(year + 1, 1, 1) : daysSinceEpoch(year, month + 1, 1);
+  return next - daysSinceEpoch(year, month, 1);
 }
 
 /** Converts a Gregorian date to days since 1970. Years are counted from March so that the leap day comes last. */

@@ -79,24 +79,18 @@ export class Fields {
     return this.#value(name) !== undefined;
   }
 
-  string(name: string, otherwise: string): string;
-  string(name: string, otherwise: null): string | null;
-  string(name: string, otherwise: string | null): string | null {
+  string<T extends string | null>(name: string, otherwise: T): string | T {
     const value = this.#value(name);
     return typeof value === "string" ? value : this.#otherwise(name, "string", value, otherwise);
   }
 
-  boolean(name: string, otherwise: boolean): boolean;
-  boolean(name: string, otherwise: null): boolean | null;
-  boolean(name: string, otherwise: boolean | null): boolean | null {
+  boolean<T extends boolean | null>(name: string, otherwise: T): boolean | T {
     const value = this.#value(name);
     return typeof value === "boolean" ? value : this.#otherwise(name, "boolean", value, otherwise);
   }
 
   /** A whole number that a double holds exactly. */
-  integer(name: string, otherwise: number): number;
-  integer(name: string, otherwise: null): number | null;
-  integer(name: string, otherwise: number | null): number | null {
+  integer<T extends number | null>(name: string, otherwise: T): number | T {
     const value = this.#value(name);
     return typeof value === "number" && Number.isSafeInteger(value)
       ? value

@@ -29,14 +29,7 @@ const prefixes: Readonly<Record<NkeyRole, number>> = {
   user: 20 << 3,
 };
 
-const roles: ReadonlyMap<number, NkeyRole> = new Map([
-  [prefixes.account, "account"],
-  [prefixes.cluster, "cluster"],
-  [prefixes.curve, "curve"],
-  [prefixes.operator, "operator"],
-  [prefixes.server, "server"],
-  [prefixes.user, "user"],
-]);
+const roles = Object.keys(prefixes) as readonly NkeyRole[];
 
 /** Encodes as the letter S. */
 const seedPrefix = 18 << 3;
@@ -123,7 +116,7 @@ function bytesOfBase64(text: string): Uint8Array | null {
 }
 
 function roleOf(prefix: number): NkeyRole | null {
-  return roles.get(prefix) ?? null;
+  return roles.find((role) => prefixes[role] === prefix) ?? null;
 }
 
 function encode(payload: Uint8Array): string {

@@ -35,18 +35,6 @@ export class BunClock implements Clock {
   }
 }
 
-class Interval implements Disposable {
-  readonly #timer: ReturnType<typeof setInterval>;
-
-  constructor(timer: ReturnType<typeof setInterval>) {
-    this.#timer = timer;
-  }
-
-  [Symbol.dispose](): void {
-    clearInterval(this.#timer);
-  }
-}
-
 /** Longer delays overflow the event loop's 32-bit millisecond counter and would fire immediately. */
 const longestMillis = 2 ** 31 - 1;
 
@@ -58,7 +46,8 @@ export class BunTimers implements Timers {
   }
 
   every(millis: number, action: () => void): Disposable {
-    return new Interval(setInterval(exitingOnError, Math.min(millis, longestMillis), action));
+    const timer = setInterval(exitingOnError, Math.min(millis, longestMillis), action);
+    return { [Symbol.dispose]: () => clearInterval(timer) };
   }
 
   endOfTurn(action: () => void): void {

@@ -6,27 +6,16 @@ import checksumPath from "../../wasm/checksum.wasm" with { type: "file" };
 import compressionPath from "../../wasm/compression.wasm" with { type: "file" };
 import fabricPath from "../../wasm/fabric.wasm" with { type: "file" };
 
-let fabric: WebAssembly.Module | null = null;
-let checksum: WebAssembly.Module | null = null;
-let compression: WebAssembly.Module | null = null;
+const modules: Map<string, WebAssembly.Module> = new Map();
 
-/** In a bundle, `path` is relative to the bundle's directory. */
+/** Compiles once, however many servers a program starts. In a bundle, `path` is relative to the bundle's directory. */
 function compiled(path: string): WebAssembly.Module {
-  return new WebAssembly.Module(readFileSync(resolve(import.meta.dir, path)));
+  const module =
+    modules.get(path) ?? new WebAssembly.Module(readFileSync(resolve(import.meta.dir, path)));
+  modules.set(path, module);
+  return module;
 }
 
-/** Compiled once, however many servers a program starts. */
-export function fabricModule(): WebAssembly.Module {
-  fabric ??= compiled(fabricPath);
-  return fabric;
-}
-
-export function checksumModule(): WebAssembly.Module {
-  checksum ??= compiled(checksumPath);
-  return checksum;
-}
-
-export function compressionModule(): WebAssembly.Module {
-  compression ??= compiled(compressionPath);
-  return compression;
-}
+export const fabricModule = (): WebAssembly.Module => compiled(fabricPath);
+export const checksumModule = (): WebAssembly.Module => compiled(checksumPath);
+export const compressionModule = (): WebAssembly.Module => compiled(compressionPath);

@@ -163,22 +163,16 @@ export class ServerStatus implements ServerView {
   traffic(): TrafficStats {
     const { broker, accounts } = this.#from;
     const totals = broker.fabric.totals();
-    const status = broker.status();
     let activeAccounts = 0;
     for (const account of accounts.all) {
       activeAccounts += account.connections > 0 ? 1 : 0;
     }
     return {
-      connections: status.connections,
-      totalConnections: status.totalConnections,
+      ...broker.status(),
       activeAccounts,
       subscriptions: totals.subscriptions,
       received: { messages: totals.inMessages, bytes: totals.inBytes },
       sent: { messages: totals.outMessages, bytes: totals.outBytes },
-      slowConsumers: status.slowConsumers,
-      staleConnections: status.staleConnections,
-      stalledClients: status.stalledClients,
-      ofLinks: status.ofLinks,
       pinnedFailures: this.#from.accountSource.pinnedFailures,
     };
   }
@@ -241,12 +235,7 @@ export class ServerStatus implements ServerView {
         return engine.cluster?.meta() ?? null;
       },
       diskWaits: engine.stores.status.waits,
-      api: {
-        level: apiLevel,
-        total: counts.total,
-        errors: counts.errors,
-        inflight: counts.inflight,
-      },
+      api: { level: apiLevel, ...counts },
       limits: configured.limits,
     };
   }

@@ -1,11 +1,8 @@
 // Creates the storage components that all logs and journals of a server share.
 
 import { type CopyBytes, copyBytes } from "../base/bytes.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Disk } from "../ports/disk.ts";
+import type { Host } from "../ports/host.ts";
 import type { Log } from "../ports/log.ts";
-import type { Random } from "../ports/random.ts";
-import type { Timers } from "../ports/timers.ts";
 import { Checksum } from "../wasm/checksum.ts";
 import { BlockCache } from "./block/block-cache.ts";
 import { BlockMemory } from "./block/block-memory.ts";
@@ -51,14 +48,9 @@ const extraDescriptors = 3;
 /** The default interval at which data that was acknowledged without a sync is synced. */
 const relaxedSyncMillis = 1000;
 
-export interface StorageOptions {
-  readonly disk: Disk;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
+export interface StorageOptions
+  extends Pick<Host, "disk" | "clock" | "timers" | "random" | "checksumModule"> {
   readonly log: Log;
-  /** The compiled checksum module, from `host.checksumModule`. */
-  readonly checksumModule: WebAssembly.Module;
   /** The fastest byte copy that the runtime offers. */
   readonly copyBytes?: CopyBytes;
   /** 0 is `sync_interval: always`, where durable means synced. Otherwise durable means written, and data is synced at this interval. */

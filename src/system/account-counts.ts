@@ -74,20 +74,8 @@ export class AccountCounts implements Disposable {
   }
 }
 
-export interface AccountCountBody {
-  readonly acc: string;
-  readonly name: string;
-  readonly conns: number;
-  readonly leafnodes: number;
-  readonly total_conns: number;
-  readonly num_subscriptions: number;
-  readonly sent: object;
-  readonly received: object;
-  readonly slow_consumers: number;
-}
-
 /** Shared by the events and the account monitoring endpoints. */
-export function accountCountBody(traffic: AccountTraffic): AccountCountBody {
+export function accountCountBody(traffic: AccountTraffic): object {
   return {
     acc: traffic.name,
     name: traffic.name,
@@ -101,12 +89,7 @@ export function accountCountBody(traffic: AccountTraffic): AccountCountBody {
   };
 }
 
-export interface CountBody {
-  readonly msgs: number;
-  readonly bytes: number;
-}
-
-export function countOf(count: MessageCount): CountBody {
+export function countOf(count: MessageCount): object {
   return { msgs: count.messages, bytes: count.bytes };
 }
 

@@ -9,22 +9,6 @@ import type { SystemView } from "./system-view.ts";
 /** The capability flags that nats-server advertises when JetStream is enabled. */
 const jetStreamFlags = 7;
 
-export interface ServerStamp {
-  readonly name: string;
-  readonly host: string;
-  readonly id: string;
-  readonly cluster: string | undefined;
-  readonly domain: string | undefined;
-  readonly ver: string;
-  readonly tags: readonly string[] | undefined;
-  readonly metadata: Readonly<Record<string, string>> | undefined;
-  readonly feature_flags: Readonly<Record<string, boolean>> | undefined;
-  readonly jetstream: boolean;
-  readonly flags: number;
-  readonly seq: number;
-  readonly time: string;
-}
-
 export interface ReplyError {
   readonly account?: string;
   readonly code: number;
@@ -42,7 +26,7 @@ export class Stamps {
     this.#clock = clock;
   }
 
-  next(): ServerStamp {
+  next(): Readonly<Record<string, unknown>> {
     const identity = this.#view.identity();
     const hasJetStream = this.#view.jetStreamStats() !== null;
     this.#sequence += 1;

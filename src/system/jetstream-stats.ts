@@ -1,6 +1,7 @@
 // Converts JetStream's configuration, usage and limits into the JSON fields of the server statistics and monitoring endpoints.
 
 import { nanosPerMilli } from "../base/time-units.ts";
+import type { JetStreamOptions } from "../config/options/options.ts";
 import { omitEmpty } from "../formats/go-json.ts";
 
 /** nats-server's default sync interval, reported when every write is synced. */
@@ -41,19 +42,7 @@ export interface JetStreamStats {
     readonly inflight: number;
   };
   /** 0 means not configured. */
-  readonly limits: {
-    readonly maxRequestBatch: number;
-    readonly defaultMaxConsumers: number;
-    readonly maxAckPending: number;
-    readonly maxHaAssets: number;
-    readonly duplicateWindowMillis: number;
-    readonly batch: {
-      readonly maxInflightPerStream: number;
-      readonly maxInflightTotal: number;
-      readonly maxMessages: number;
-      readonly timeoutMillis: number;
-    };
-  };
+  readonly limits: JetStreamOptions["limits"];
 }
 
 /** "No limit", as written in a configuration file. */

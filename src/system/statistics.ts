@@ -4,8 +4,7 @@ import type { ConnectionRecord, MessageCount } from "../broker/connection/connec
 import { goJson, omitEmpty } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
 import { countOf } from "./account-counts.ts";
-import type { ServerStamp } from "./envelope.ts";
-import { type JetStreamStats, jetStreamBody } from "./jetstream-stats.ts";
+import { jetStreamBody } from "./jetstream-stats.ts";
 import { matchesServerFilter, OptionReader } from "./option-reader.ts";
 import type { Request, SystemParts } from "./replies.ts";
 import { roundedPercent } from "./server-stats.ts";
@@ -95,10 +94,10 @@ export class ServerStatistics implements Disposable {
   }
 }
 
-function statisticsBody(server: ServerStamp, view: SystemView, others: number): object {
+function statisticsBody(server: object, view: SystemView, others: number): object {
   const process = view.process();
   const traffic = view.traffic();
-  const jetStreamStats = withoutStoreDirectory(view);
+  const stats = view.jetStreamStats();
   const { slowConsumers, staleConnections, ofLinks } = traffic;
   const clients = clientTraffic(traffic);
   return {
@@ -126,7 +125,8 @@ function statisticsBody(server: ServerStamp, view: SystemView, others: number): 
       routes: omitEmpty(view.routeConnections().map(routeBody)),
       gateways: omitEmpty(view.gatewayConnections().map(gatewayBody)),
       active_servers: 1 + others,
-      jetstream: jetStreamStats === null ? undefined : jetStreamBody(jetStreamStats),
+      // These statistics do not disclose the store directory.
+      jetstream: stats === null ? undefined : jetStreamBody({ ...stats, storeDirectory: "" }),
       gomaxprocs: process.cores,
     },
   };
@@ -152,10 +152,4 @@ function gatewayBody({ cluster, outbound, inbound }: GatewayStatus): object {
     received: countOf({ messages: received("messages"), bytes: received("bytes") }),
     inbound_connections: inbound.length,
   };
-}
-
-/** Omits the store directory, which is not disclosed in these statistics. */
-function withoutStoreDirectory(view: SystemView): JetStreamStats | null {
-  const stats = view.jetStreamStats();
-  return stats === null ? null : { ...stats, storeDirectory: "" };
 }

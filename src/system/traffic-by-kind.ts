@@ -1,5 +1,6 @@
 // Splits traffic and error counters between clients and links to other servers, for monitoring endpoints and statistics.
 
+import type { MessageCount } from "../broker/connection/connection-record.ts";
 import type { LinkCounts } from "../broker/connection/link-share.ts";
 import type { TrafficStats } from "./server-stats.ts";
 
@@ -10,21 +11,10 @@ export function countsByKind(total: number, links: LinkCounts | undefined): obje
   return { clients, routes: route, gateways: gateway, leafs: leafnode };
 }
 
-export function clientTraffic({
-  received,
-  sent,
-  ofLinks,
-}: TrafficStats): Pick<TrafficStats, "received" | "sent"> {
-  return ofLinks === undefined
-    ? { received, sent }
-    : {
-        received: {
-          messages: received.messages - ofLinks.received.messages,
-          bytes: received.bytes - ofLinks.received.bytes,
-        },
-        sent: {
-          messages: sent.messages - ofLinks.sent.messages,
-          bytes: sent.bytes - ofLinks.sent.bytes,
-        },
-      };
+export function clientTraffic(traffic: TrafficStats): Pick<TrafficStats, "received" | "sent"> {
+  const ofClients = (way: "received" | "sent"): MessageCount => ({
+    messages: traffic[way].messages - (traffic.ofLinks?.[way].messages ?? 0),
+    bytes: traffic[way].bytes - (traffic.ofLinks?.[way].bytes ?? 0),
+  });
+  return { received: ofClients("received"), sent: ofClients("sent") };
 }

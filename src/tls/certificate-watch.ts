@@ -1,6 +1,6 @@
 // Checks every minute whether the certificate files on disk have been renewed, and warns about certificates that expire soon.
 
-import { ServerError } from "../base/server-error.ts";
+import { messageOrRethrow } from "../base/server-error.ts";
 import { bigNanosPerMilli } from "../base/time-units.ts";
 import { goTime } from "../formats/go-time.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -51,10 +51,7 @@ export class CertificateWatch implements Disposable {
       this.#error = null;
       this.#isErrorReported = false;
     } catch (failure) {
-      if (!(failure instanceof ServerError)) {
-        throw failure;
-      }
-      this.#warn(failure.message);
+      this.#warn(messageOrRethrow(failure));
     }
     this.#warnOfExpiry();
   }

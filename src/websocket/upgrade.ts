@@ -2,18 +2,14 @@
 // and the forwarded address. Authentication happens later.
 
 import type { OfferedCredentials } from "../broker/connection/connection-origin.ts";
+import type { WebsocketOptions } from "../config/options/websocket-options.ts";
 import { type HttpOrigin, parseOrigin, splitHostPort } from "../formats/http-origin.ts";
 import type { UpgradeRequest } from "../ports/websocket.ts";
 
-export interface UpgradeRules {
-  readonly sameOrigin: boolean;
-  /** An empty list allows every origin. */
-  readonly allowedOrigins: readonly string[];
-  readonly jwtCookie: string | null;
-  readonly userCookie: string | null;
-  readonly passwordCookie: string | null;
-  readonly tokenCookie: string | null;
-}
+export type UpgradeRules = Pick<
+  WebsocketOptions,
+  "sameOrigin" | "allowedOrigins" | "jwtCookie" | "userCookie" | "passwordCookie" | "tokenCookie"
+>;
 
 export type UpgradeResult =
   | { readonly kind: "refused"; readonly status: number; readonly reason: string }

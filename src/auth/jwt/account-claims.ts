@@ -32,14 +32,9 @@ export interface ExternalAuthorization {
   readonly xkey: string;
 }
 
-export interface AccountClaims {
+export interface AccountClaims extends Pick<Jwt, "issuer" | "id" | "name" | "tags" | "issuedAt"> {
   /** The account's public key (A...). */
   readonly subject: string;
-  readonly issuer: string;
-  readonly id: string;
-  readonly name: string;
-  readonly tags: readonly string[];
-  readonly issuedAt: number;
   /** Unix time in seconds; 0 means never. */
   readonly expires: number;
   /** Maps each signing key to its user permission template, or to null if the key is not scoped. */

@@ -9,17 +9,13 @@ import { ClaimDiagnostics, nameSet } from "./claim-reader.ts";
 import type { Jwt } from "./jwt.ts";
 import { grantFields, readGrants, type UserGrants } from "./user-grants.ts";
 
-export interface UserClaims {
+export interface UserClaims
+  extends Pick<Jwt, "name" | "audience" | "tags" | "issuedAt" | "expires"> {
   /** The user's public key (U...). */
   readonly subject: string;
   /** The account, or one of its signing keys. */
   readonly issuer: string;
   readonly account: string;
-  readonly name: string;
-  readonly audience: string;
-  readonly tags: readonly string[];
-  readonly issuedAt: number;
-  readonly expires: number;
   readonly grants: UserGrants;
   /** The names of fields that have no effect in this server. */
   readonly unknown: readonly string[];

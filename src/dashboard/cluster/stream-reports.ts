@@ -3,7 +3,7 @@
 
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { FirstInOrder } from "../../base/first-in-order.ts";
-import type { Gradual } from "../../base/gradual.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
 import type { AssignedStream } from "../../jetstream/api/cluster-status.ts";
 import { consumerInfoJson } from "../../jetstream/api/consumer-info.ts";
@@ -68,8 +68,7 @@ export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradu
   const first = new FirstInOrder(compareEntries, query.count);
   const search = query.search.toLowerCase();
   let total = 0;
-  let scanned = 0;
-  for (const { account, name } of allStreams(jetStream)) {
+  yield* forEachInBatches(allStreams(jetStream), scanBatchSize, ({ account, name }) => {
     const text = readableText(name);
     if (
       (query.account === "" || query.account === account) &&
@@ -79,11 +78,7 @@ export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradu
       first.add([account, text, local ? sortValue(local) : 0]);
       total += 1;
     }
-    scanned += 1;
-    if (scanned % scanBatchSize === 0) {
-      yield;
-    }
-  }
+  });
   return { total, entries: first.items() };
 }
 

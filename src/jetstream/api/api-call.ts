@@ -1,5 +1,6 @@
 // Represents one API request while it is executed: its content, its client, and its single reply, which is counted and audited.
 
+import { byteTextBytes } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { isContainedError, unexpectedErrorText } from "../../base/input-guard.ts";
 import { loggable } from "../../base/loggable.ts";
@@ -90,11 +91,7 @@ export class ApiCall {
   /** Returns null if the request has no such header. */
   header(key: string): string | null {
     const { headers } = this.#operation;
-    if (headers === "") {
-      return null;
-    }
-    const block = Uint8Array.from(headers, (one) => one.charCodeAt(0));
-    return headerValue(block, key);
+    return headers === "" ? null : headerValue(byteTextBytes(headers), key);
   }
 
   /** Whether the body is empty or an object without fields. */

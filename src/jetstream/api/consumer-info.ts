@@ -19,13 +19,15 @@ export function consumerInfoJson(
   isList = false,
 ): Readonly<Record<string, unknown>> {
   const { config } = consumer;
+  const { access } = stream;
+  const replicas = replicasOf(access, config);
   const status = consumer.status();
   const shown = isList
     ? config.metadata
     : withDeadLetterStatus(reportedMetadata(config.metadata, context), status.deadLetters);
   const metadata = status.keyOrder ? { ...shown, ...orderStatusMetadata(status.keyOrder) } : shown;
   return {
-    stream_name: readableText(stream.access.name),
+    stream_name: readableText(access.name),
     name: readableText(consumer.name),
     created: goTime(consumer.createdNanos),
     config: consumerConfigJson({ ...config, metadata }),
@@ -35,7 +37,7 @@ export function consumerInfoJson(
     num_redelivered: status.redelivered,
     num_waiting: status.waiting,
     num_pending: status.pending,
-    cluster: clusterOf(context, stream.access, config),
+    cluster: context.catalog.consumerClusterInfo(access.account, access.name, replicas),
     push_bound: omitEmpty(status.isPushBound),
     paused: omitEmpty(status.pauseRemainingNanos > 0n),
     pause_remaining: exactNonZero(status.pauseRemainingNanos),
@@ -53,14 +55,6 @@ export function replicasOf(
 ): number {
   const isUnreplicated = replicas === 0 && durable === "" && retention === "limits";
   return isUnreplicated ? 1 : Math.min(replicas || max, max);
-}
-
-function clusterOf(
-  { catalog }: ApiContext,
-  stream: StreamAccess,
-  config: ConsumerConfig,
-): object | undefined {
-  return catalog.consumerClusterInfo(stream.account, stream.name, replicasOf(stream, config));
 }
 
 function positionJson(position: ConsumerPosition): object {

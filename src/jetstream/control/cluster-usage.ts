@@ -62,7 +62,7 @@ export class ClusterUsage implements Disposable {
 
   /** The usage that the account information API reports. `streams` are all of the account's streams. */
   of(account: AccountAssets, streams: readonly StreamConfig[]): AccountUsage {
-    const usage = this.#of(account);
+    const usage = sumOf([this.#here(account), ...this.#others(account.name)]);
     const { granted } = account.resources;
     const shown = (
       tier: TierUsage,
@@ -79,7 +79,8 @@ export class ClusterUsage implements Disposable {
         return [`R${replicas}`, shown(usage[replicas] ?? noUsage, some)];
       }),
     );
-    return { ...shown(totalOf(usage), streams), limits: granted, byTier };
+    const total = Object.values(usage).reduce(added, noUsage);
+    return { ...shown(total, streams), limits: granted, byTier };
   }
 
   /** Publishes the change at once, because a client that created a consumer may ask for the count next. */
@@ -87,10 +88,6 @@ export class ClusterUsage implements Disposable {
     const { self, systemClient } = this.#deps;
     const change = { account, replicas, consumers };
     systemClient.publish(subject, goJson({ peer: self, accounts: {}, change }));
-  }
-
-  #of(account: AccountAssets): Usage {
-    return sumOf([this.#here(account), ...this.#others(account.name)]);
   }
 
   #others(account: string): readonly Usage[] {
@@ -179,10 +176,6 @@ export class ClusterUsage implements Disposable {
       }
     }
   }
-}
-
-function totalOf(usage: Usage): TierUsage {
-  return Object.values(usage).reduce(added, noUsage);
 }
 
 function reservedOf(streams: readonly StreamConfig[], storage: Storage): number {

@@ -2,7 +2,7 @@
 // counts them.
 
 import { readableText } from "../../base/byte-text.ts";
-import type { Gradual } from "../../base/gradual.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
@@ -74,16 +74,11 @@ export class LocalDiagnosis {
 
   *run(onFinding: (finding: Finding) => void): Gradual<void> {
     const health = yield* gradualHealthz(this.#view, { ...plainHealthz, hasDetails: true });
-    let steps = 0;
-    for (const finding of this.#findings(health.body)) {
+    yield* forEachInBatches(this.#findings(health.body), scanBatchSize, (finding) => {
       if (finding !== null) {
         onFinding(finding);
       }
-      steps += 1;
-      if (steps % scanBatchSize === 0) {
-        yield;
-      }
-    }
+    });
   }
 
   *#findings(health: HealthBody): Findings {

@@ -13,17 +13,11 @@ export interface AccstatzOptions {
   readonly includesUnused: boolean;
 }
 
-export interface AccstatzPage {
-  readonly server_id: string;
-  readonly now: string;
-  /** There may be tens of thousands of accounts. */
-  readonly account_statz: GradualList<string>;
-}
-
-export function accstatz(view: ServerView, options: AccstatzOptions): AccstatzPage {
+export function accstatz(view: ServerView, options: AccstatzOptions): object {
   return {
     server_id: view.identity().id,
     now: goTime(view.nowNanos()),
+    // There may be tens of thousands of accounts.
     account_statz: new GradualList(namesOf(view, options), (name) => {
       const traffic = view.accountTraffic(name);
       return traffic && isShown(traffic, options) ? accountCountBody(traffic) : undefined;

@@ -3,7 +3,7 @@
 import { globalAccountName } from "../../accounts/account-registry.ts";
 import { readableText } from "../../base/byte-text.ts";
 import { FirstInOrder } from "../../base/first-in-order.ts";
-import type { Gradual } from "../../base/gradual.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { accepted, refused } from "../../base/result.ts";
 import type {
   ClosedConnectionRecord,
@@ -74,7 +74,7 @@ export function connz(view: ServerView, options: ConnzOptions): PageResult {
     return refused(refusal);
   }
   const now = view.nowNanos();
-  const window = windowFor(options);
+  const window = windowOf(options.offset, options.connectionId === 0 ? options.limit : 1);
   if (options.account !== "" && view.accountTraffic(options.account) === undefined) {
     return accepted({ ...page("", now, 0, window, 0), connections: null });
   }
@@ -95,17 +95,12 @@ function* pageOf(
   );
   /** Number of matching connections across all pages. */
   let total = 0;
-  let looked = 0;
-  for (const connection of ofState(view, options.state)) {
+  yield* forEachInBatches(ofState(view, options.state), scanBatchSize, (connection) => {
     if (isWanted(view, options, connection)) {
       total += 1;
       first.add(connection);
     }
-    looked += 1;
-    if (looked % scanBatchSize === 0) {
-      yield;
-    }
-  }
+  });
   const list = first.items().slice(offset);
   return {
     ...page(view.identity().id, now, total, { offset, limit }, list.length),
@@ -124,10 +119,6 @@ function page(id: string, now: bigint, total: number, window: Window, listed: nu
     offset: window.offset,
     limit: window.limit,
   };
-}
-
-function windowFor({ offset, limit, connectionId }: ConnzOptions): Window {
-  return windowOf(offset, connectionId === 0 ? limit : 1);
 }
 
 function refusalOf({ sort, state, filterSubject, account }: ConnzOptions): string | null {
@@ -294,21 +285,17 @@ export function subscriptionBody(
   };
 }
 
-function rising(key: (connection: Listed) => number | bigint | string): Compare {
+type SortKey = (connection: Listed) => number | bigint | string;
+
+function rising(key: SortKey, direction = 1): Compare {
   return (first, second) => {
-    const one = key(first);
-    const other = key(second);
-    if (one === other) {
-      return first.id - second.id;
-    }
-    return one < other ? -1 : 1;
+    const [one, other] = [key(first), key(second)];
+    return one === other ? first.id - second.id : direction * (one < other ? -1 : 1);
   };
 }
 
-function falling(key: (connection: Listed) => number | bigint | string): Compare {
-  const compare = rising(key);
-  return (first, second) =>
-    key(first) === key(second) ? first.id - second.id : compare(second, first);
+function falling(key: SortKey): Compare {
+  return rising(key, -1);
 }
 
 function endOf(connection: Listed, nowNanos: bigint): bigint {

@@ -34,17 +34,7 @@ export interface HealthzOptions {
 }
 
 /** The options of a request without parameters. */
-export const plainHealthz: HealthzOptions = {
-  account: "",
-  stream: "",
-  consumer: "",
-  hasDetails: false,
-  isEnabledOnly: false,
-  isServerOnly: false,
-  isMetaOnly: false,
-  needsHubs: false,
-  needsOperator: false,
-};
+export const plainHealthz: HealthzOptions = healthzOptions({ flag: () => false, text: () => "" });
 
 export interface Health {
   readonly code: number;
@@ -120,7 +110,7 @@ function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health
   const { account, stream, consumer } = options;
   const misuse = (what: string, checked: string): Health =>
     unhealthy(options, badRequest, "error", [
-      { type: "BAD_REQUEST", error: missing(what, checked) },
+      { type: "BAD_REQUEST", error: `"${what}" must not be empty when checking ${checked} health` },
     ]);
   if (account === "" && stream !== "") {
     return misuse("account", "stream");
@@ -128,9 +118,9 @@ function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health
   if (stream === "" && consumer !== "") {
     return misuse("stream", "consumer");
   }
-  const recovering = options.isServerOnly ? null : recoveryOf(view, options);
-  if (recovering !== null) {
-    return recovering;
+  // No clients are served until JetStream recovery is complete.
+  if (!options.isServerOnly && view.jetStream()?.isRecovered === false) {
+    return jetStreamProblem(options, "JetStream is still recovering streams");
   }
   const notReady = view.notReady();
   if (notReady !== null) {
@@ -156,14 +146,6 @@ function missedHub({ account, urls }: LeafnodeRemote): Problem {
     .join(" ");
   const hubLabel = `account ${JSON.stringify(account ?? globalAccountName)} (urls=[${urlList}])`;
   return { type: "CONNECTION", error: `leafnode remote for ${hubLabel} is not connected` };
-}
-
-/** No clients are served until JetStream recovery is complete. */
-function recoveryOf(view: ServerView, options: HealthzOptions): Health | null {
-  const jetStream = view.jetStream();
-  return jetStream === null || jetStream.isRecovered
-    ? null
-    : jetStreamProblem(options, "JetStream is still recovering streams");
 }
 
 function jetStreamProblem(options: HealthzOptions, error: string): Health {
@@ -295,10 +277,6 @@ function failedAsset({ account, stream, consumer, reason, isOfName }: AssetFailu
   const what = isOfName ? "is not served" : "write error";
   const error = `JetStream stream '${account} > ${stream}' ${what}: ${reason}`;
   return { type: "STREAM", account, stream, error };
-}
-
-function missing(what: string, checked: string): string {
-  return `${JSON.stringify(what)} must not be empty when checking ${checked} health`;
 }
 
 /** Without `details`, only the first problem is reported. */

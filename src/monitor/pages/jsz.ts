@@ -1,6 +1,6 @@
 // Renders /jsz: JetStream totals and, on request, the details of accounts, streams and consumers.
 
-import type { Gradual } from "../../base/gradual.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { sorted } from "../../base/gradual-sort.ts";
 import { accepted, refused } from "../../base/result.ts";
 import { exactInteger } from "../../formats/exact-json.ts";
@@ -129,33 +129,25 @@ function* sums(
   includesLeaders: boolean,
 ): Gradual<object> {
   const leaders = { streams: 0, consumers: 0 };
-  let streams = 0;
-  let consumers = 0;
-  let messages = 0;
-  let bytes = 0;
-  for (const account of accounts) {
-    for (const stream of account.streams()) {
-      const { access } = stream;
-      const consumerCount = reportedConsumerCount(stream);
-      const isLeader = includesLeaders && isLocalLeader(jetStream, stream);
-      leaders.streams += isLeader ? 1 : 0;
-      leaders.consumers += isLeader ? consumerCount : 0;
-      streams += 1;
-      consumers += consumerCount;
-      messages += access.store.state.messages;
-      bytes += access.store.state.bytes;
-      if (streams % scanBatchSize === 0) {
-        yield;
-      }
-    }
-  }
+  const totals = { streams: 0, consumers: 0, messages: 0, bytes: 0 };
+  const all = accounts.values().flatMap((account) => account.streams());
+  yield* forEachInBatches(all, scanBatchSize, (stream) => {
+    const consumerCount = reportedConsumerCount(stream);
+    const isLeader = includesLeaders && isLocalLeader(jetStream, stream);
+    leaders.streams += isLeader ? 1 : 0;
+    leaders.consumers += isLeader ? consumerCount : 0;
+    totals.streams += 1;
+    totals.consumers += consumerCount;
+    totals.messages += stream.access.store.state.messages;
+    totals.bytes += stream.access.store.state.bytes;
+  });
+  const { streams, consumers, ...stored } = totals;
   return {
     streams,
-    streams_leader: includesLeaders ? omitEmpty(leaders.streams) : undefined,
+    streams_leader: omitEmpty(leaders.streams),
     consumers,
-    consumers_leader: includesLeaders ? omitEmpty(leaders.consumers) : undefined,
-    messages,
-    bytes,
+    consumers_leader: omitEmpty(leaders.consumers),
+    ...stored,
   };
 }
 

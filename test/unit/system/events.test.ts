@@ -122,7 +122,7 @@ test("the global account's connections are announced, its counts are not", () =>
 test("events without subscribers use no sequence number", () => {
   events.onConnected(closed);
   events.onDisconnected(closed);
-  expect(rig.stamps.next().seq).toBe(1);
+  expect(rig.stamps.next()["seq"]).toBe(1);
 });
 
 test("an account's count is repeated every half minute while it has connections", () => {
