@@ -220,6 +220,6 @@ export class AccountSource implements Service {
 function applyChanges(modules: AccountModules, changes: AccountChanges): Promise<void> {
   modules.jetStream.dropAccounts(changes.removed);
   modules.broker.applyAccounts(changes);
-  modules.system?.importIntoAccounts([...changes.added, ...changes.rerouted]);
+  modules.system?.importIntoAccounts([...changes.added, ...changes.changed, ...changes.rerouted]);
   return modules.jetStream.applyAccounts(changes);
 }

@@ -139,7 +139,7 @@ function commit(server: ReloadTarget, prepared: Prepared, adopt: () => void): re
     );
   }
   if (accountChanges !== null) {
-    server.system?.importIntoAccounts(accountChanges.added);
+    server.system?.importIntoAccounts([...accountChanges.added, ...accountChanges.changed]);
     void server.jetStream.applyAccounts(accountChanges);
   }
   for (const change of changes) {

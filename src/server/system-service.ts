@@ -231,7 +231,7 @@ export class SystemService implements Service {
     return this.#claims?.lookUp(account, timeoutMillis) ?? null;
   }
 
-  /** Adds the system service imports to each account. Call it again for accounts that are new or whose imports changed. */
+  /** Adds the system service imports to each account. Call it again for accounts that are new or changed, or whose imports changed. */
   importIntoAccounts(concerned: Iterable<Account> = this.#deps.accounts.all): void {
     const { accounts, broker } = this.#deps;
     for (const account of concerned) {

@@ -99,6 +99,24 @@ test("a clustered server starts with an account limit above its own storage", as
   });
 }, 60_000);
 
+test("an account that gets JetStream by a reload can use the API", async () => {
+  const cluster = new StreamCluster(51, []);
+  await cluster.play(async () => {
+    for (const at of [0, 1, 2]) {
+      cluster.start(at, withUser(cluster.options(at), false));
+    }
+    const user = cluster.user(0, "u");
+    await cluster.pause(3000);
+    for (const at of [0, 1, 2]) {
+      cluster.reload(at, withUser(cluster.options(at)));
+    }
+    await cluster.pause(1000);
+    const stream = JSON.stringify({ name: "S", num_replicas: 3 });
+    const reply = await user.request("$JS.API.STREAM.CREATE.S", stream);
+    expect(reply?.body).toContain('"did_create":true');
+  });
+}, 60_000);
+
 /** Starts the servers and a stream with one message, and returns when scaling has begun to hold the stream's publishes. */
 async function beginScaling(cluster: StreamCluster, from: number, to: number): Promise<void> {
   using holds = spyOn(ReplicaRegistry.prototype, "stopAndHold");
