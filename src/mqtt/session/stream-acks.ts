@@ -50,6 +50,8 @@ export interface PendingAck {
   streams: readonly CapturingStream[];
   repeatAtMillis: number;
   isStalled: boolean;
+  /** A subscriber has replied. */
+  hasResponse: boolean;
 }
 
 /** This server's access to the streams of one account. */
@@ -69,7 +71,7 @@ function isSame(one: CapturingStream, other: CapturingStream): boolean {
 
 /** A reply through a service import arrives in the publisher's account, and a hub may map the subject to another of its streams. */
 function repliesAs(expected: CapturingStream, replier: CapturingStream): boolean {
-  return expected.isBehindService === true
+  return expected.responseType !== undefined
     ? isSame(expected, { ...replier, account: expected.account })
     : expected.isRemote === true &&
         expected.account === replier.account &&
@@ -177,6 +179,7 @@ export class StreamAcks implements Disposable {
       streams: [],
       repeatAtMillis: sentMillis + repeatMillis,
       isStalled: false,
+      hasResponse: false,
     };
     this.open(account);
     // A stream in an importing account replies in that account.
@@ -231,6 +234,9 @@ export class StreamAcks implements Disposable {
       const domain = reply.kind === "ok" ? String(reply.body["domain"] ?? "") : null;
       pending.replies.push({ stream: { account, name, domain }, reply });
       this.#settle(pending);
+    } else {
+      pending.hasResponse = true;
+      this.#settle(pending);
     }
   }
 
@@ -249,7 +255,8 @@ export class StreamAcks implements Disposable {
       }
       pending.streams = pending.streams.filter((one) => one !== replied);
     }
-    if (pending.streams.length === 0) {
+    // An import that passes a single response discards the stream's after that of a service, and a repetition would call the service again.
+    if (pending.streams.every((one) => pending.hasResponse && one.responseType === "single")) {
       this.#pending.delete(pending.reply);
       pending.waiter.onDone(reasonCode.success);
     }

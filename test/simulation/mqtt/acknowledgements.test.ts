@@ -178,6 +178,20 @@ describe.each(["one server", "a cluster"] as const)("with accounts on %s", (shap
     expect(device.take()).toEqual([ack(puback, 1), ack(puback, 1, "\x97")]);
   });
 
+  test("a service that sends the only permitted response before the stream does not stall the publisher", async () => {
+    const world = await MqttWorld.start(shape, "", accounts);
+    const service = await createStream(world, {}, "c");
+    const requests: string[] = [];
+    service.subscribe("s.x", ({ reply, body }) => {
+      requests.push(body);
+      service.publish(reply, "done");
+    });
+    const device = await world.connect("device", { level: 5, user: "a" });
+    device.send(send("call/x"));
+    await world.run(3000);
+    expect([device.take(), requests]).toEqual([[ack(puback, 1)], ["m"]]);
+  });
+
   test("a session in an importing account is waited for", async () => {
     const world = await MqttWorld.start(shape, "", accounts);
     const away = await world.connect("away", { ...kept, user: "b" });
