@@ -203,18 +203,25 @@ export const timeNanos: Kind<bigint | null> = {
   write: (nanos) => (nanos === null ? null : goTime(nanos)),
 };
 
-/** An enumeration of strings. `refusal` builds the error text from the JSON source of any other value. */
-export function word<T extends string>(
-  zero: T,
-  words: Readonly<Record<string, T>>,
-  refusal: (source: string) => string = (source) => `can not unmarshal ${goQuote(source)}`,
+interface WordOptions {
+  /** Another spelling of the zero value. */
+  readonly alias?: string;
+  /** Builds the error text from the JSON source of an unknown value. */
+  readonly refusal?: (source: string) => string;
+}
+
+/** An enumeration of strings. The first is the zero value. */
+export function word<const T extends string>(
+  words: readonly [T, ...T[]],
+  { alias, refusal = (source) => `can not unmarshal ${goQuote(source)}` }: WordOptions = {},
 ): Kind<T> {
+  const [zero] = words;
   return {
     zero,
     typeName: "string",
     read(value, state): T {
-      const found = typeof value === "string" && Object.hasOwn(words, value) ? words[value] : null;
-      if (found === null || found === undefined) {
+      const found = value === alias ? zero : words.find((one) => one === value);
+      if (found === undefined) {
         state.refuse(refusal(asWritten(value)));
         return zero;
       }

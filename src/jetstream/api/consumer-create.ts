@@ -12,6 +12,7 @@ import { checkDeadLetters, deadLetterSubjectOf } from "../consumer/config/dead-l
 import { keyOrderOf, orderKey } from "../consumer/config/key-order-config.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
+import { firstBroken } from "../stream/config/stream-check.ts";
 import { identityHeader, lastSequenceHeader } from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiContext, ApiStream } from "./api-context.ts";
@@ -177,29 +178,19 @@ function refusalOf(
   { stream, config }: ConsumerRequest,
   isClustered: boolean,
 ): ApiError | null {
-  const { form } = named;
-  if (named.stream !== stream) {
-    return apiErrors.streamMismatch;
-  }
-  if (pathSeparators.test(form === "unnamed" ? config.name : named.consumer)) {
-    return apiErrors.consumerNameContainsPathSeparators;
-  }
-  if (form === "durable" && config.durable === "") {
-    return apiErrors.consumerDurableNameNotSet;
-  }
-  if (form === "unnamed" && config.durable !== "") {
-    return apiErrors.consumerEphemeralWithDurableName;
-  }
-  if (form !== "unnamed" && config.durable !== "" && config.durable !== named.consumer) {
-    return apiErrors.consumerDurableNameNotMatchSubject;
-  }
-  if (named.filter !== "" && config.filterSubjects.length > 0) {
-    return apiErrors.consumerMultipleFiltersNotAllowed;
-  }
-  if (named.filter !== "" && named.filter !== config.filterSubject) {
-    return apiErrors.consumerCreateFilterSubjectMismatch;
-  }
-  return config.replicas > 1 && !isClustered ? apiErrors.streamReplicasNotSupported : null;
+  const { form, consumer, filter } = named;
+  const name = form === "unnamed" ? config.name : consumer;
+  const [isDurable, hasFilter] = [config.durable !== "", filter !== ""];
+  return firstBroken([
+    [named.stream !== stream, apiErrors.streamMismatch],
+    [pathSeparators.test(name), apiErrors.consumerNameContainsPathSeparators],
+    [form === "durable" && !isDurable, apiErrors.consumerDurableNameNotSet],
+    [form === "unnamed" && isDurable, apiErrors.consumerEphemeralWithDurableName],
+    [isDurable && config.durable !== consumer, apiErrors.consumerDurableNameNotMatchSubject],
+    [hasFilter && config.filterSubjects.length > 0, apiErrors.consumerMultipleFiltersNotAllowed],
+    [hasFilter && filter !== config.filterSubject, apiErrors.consumerCreateFilterSubjectMismatch],
+    [config.replicas > 1 && !isClustered, apiErrors.streamReplicasNotSupported],
+  ]);
 }
 
 /**

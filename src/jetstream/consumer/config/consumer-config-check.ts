@@ -11,6 +11,7 @@ import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import {
+  firstBroken,
   isValidAssetName,
   maxDescriptionBytes,
   maxMetadataBytes,
@@ -92,16 +93,13 @@ function checkNames(config: ConsumerConfig): ApiError | null {
 }
 
 function checkReplicas(config: ConsumerConfig, stream: StreamConfig): ApiError | null {
-  if (config.replicas > 0 && config.replicas > stream.replicas) {
-    return apiErrors.consumerReplicasExceedsStream;
-  }
-  if (config.replicas < 0) {
-    return apiErrors.replicasCountCannotBeNegative;
-  }
-  const differs = config.replicas !== 0 && config.replicas !== stream.replicas;
-  return stream.retention !== "limits" && differs
-    ? apiErrors.consumerReplicasShouldMatchStream
-    : null;
+  const { replicas } = config;
+  const mustMatch = stream.retention !== "limits" && replicas !== 0;
+  return firstBroken([
+    [replicas > 0 && replicas > stream.replicas, apiErrors.consumerReplicasExceedsStream],
+    [replicas < 0, apiErrors.replicasCountCannotBeNegative],
+    [mustMatch && replicas !== stream.replicas, apiErrors.consumerReplicasShouldMatchStream],
+  ]);
 }
 
 function checkWaits(config: ConsumerConfig): ApiError | null {
@@ -115,22 +113,18 @@ function checkFlowControlPolicy(config: ConsumerConfig): ApiError | null {
   if (config.ackPolicy !== "flow_control") {
     return null;
   }
-  if (config.deliverSubject === "") {
-    return apiErrors.consumerAckFcRequiresPush;
-  }
-  if (!config.flowControl) {
-    return apiErrors.consumerAckFcRequiresFc;
-  }
-  if (config.idleHeartbeatNanos !== flowControlHeartbeatNanos) {
-    return apiErrors.streamInvalidConfig("flow control ack policy heartbeat needs to be 1s");
-  }
-  if (config.maxAckPending <= 0) {
-    return apiErrors.consumerAckFcRequiresMaxAckPending;
-  }
-  if (config.ackWaitNanos !== 0n || config.backoffNanos.length > 0) {
-    return apiErrors.consumerAckFcRequiresNoAckWait;
-  }
-  return config.maxDeliver > 0 ? apiErrors.consumerAckFcRequiresNoMaxDeliver : null;
+  const hasAckWait = config.ackWaitNanos !== 0n || config.backoffNanos.length > 0;
+  return firstBroken([
+    [config.deliverSubject === "", apiErrors.consumerAckFcRequiresPush],
+    [!config.flowControl, apiErrors.consumerAckFcRequiresFc],
+    [
+      config.idleHeartbeatNanos !== flowControlHeartbeatNanos,
+      apiErrors.streamInvalidConfig("flow control ack policy heartbeat needs to be 1s"),
+    ],
+    [config.maxAckPending <= 0, apiErrors.consumerAckFcRequiresMaxAckPending],
+    [hasAckWait, apiErrors.consumerAckFcRequiresNoAckWait],
+    [config.maxDeliver > 0, apiErrors.consumerAckFcRequiresNoMaxDeliver],
+  ]);
 }
 
 export function checkBackoffLength(config: ConsumerConfig): ApiError | null {
@@ -153,18 +147,13 @@ function checkPush(config: ConsumerConfig, stream: StreamConfig): ApiError | nul
   if (!isValidSubject(config.deliverSubject)) {
     return apiErrors.consumerInvalidDeliverSubject;
   }
-  if (stream.subjects.some((subject) => isSubset(config.deliverSubject, subject))) {
-    return apiErrors.consumerDeliverCycle;
-  }
-  if (config.maxWaiting !== 0) {
-    return apiErrors.consumerPushMaxWaiting;
-  }
-  if (config.maxAckPending > 0 && config.ackPolicy === "none") {
-    return apiErrors.consumerMaxPendingAckPolicyRequired;
-  }
-  return config.idleHeartbeatNanos > 0n && config.idleHeartbeatNanos < minHeartbeatNanos
-    ? apiErrors.consumerSmallHeartbeat
-    : null;
+  const { deliverSubject, maxAckPending, ackPolicy, idleHeartbeatNanos: heartbeat } = config;
+  return firstBroken([
+    [stream.subjects.some((own) => isSubset(deliverSubject, own)), apiErrors.consumerDeliverCycle],
+    [config.maxWaiting !== 0, apiErrors.consumerPushMaxWaiting],
+    [maxAckPending > 0 && ackPolicy === "none", apiErrors.consumerMaxPendingAckPolicyRequired],
+    [heartbeat > 0n && heartbeat < minHeartbeatNanos, apiErrors.consumerSmallHeartbeat],
+  ]);
 }
 
 function checkPull(
@@ -172,31 +161,18 @@ function checkPull(
   stream: StreamConfig,
   limits: ConsumerLimits,
 ): ApiError | null {
-  if (config.ackPolicy === "none" && stream.retention === "workqueue") {
-    return apiErrors.consumerPullRequiresAck;
-  }
-  if (config.rateLimitBitsPerSecond > 0n) {
-    return apiErrors.consumerPullWithRateLimit;
-  }
-  if (config.maxWaiting < 0) {
-    return apiErrors.consumerMaxWaitingNegative;
-  }
-  if (config.idleHeartbeatNanos > 0n) {
-    return apiErrors.consumerHbRequiresPush;
-  }
-  if (config.flowControl) {
-    return apiErrors.consumerFcRequiresPush;
-  }
-  if (config.maxRequestBatch < 0) {
-    return apiErrors.consumerMaxRequestBatchNegative;
-  }
-  if (config.maxRequestExpiresNanos !== 0n && config.maxRequestExpiresNanos < bigNanosPerMilli) {
-    return apiErrors.consumerMaxRequestExpiresTooSmall;
-  }
-  const { serverMaxRequestBatch } = limits;
-  return serverMaxRequestBatch > 0 && config.maxRequestBatch > serverMaxRequestBatch
-    ? apiErrors.consumerMaxRequestBatchExceeded(serverMaxRequestBatch)
-    : null;
+  const { ackPolicy, maxRequestBatch: batch, maxRequestExpiresNanos: expires } = config;
+  const { serverMaxRequestBatch: maxBatch } = limits;
+  return firstBroken([
+    [ackPolicy === "none" && stream.retention === "workqueue", apiErrors.consumerPullRequiresAck],
+    [config.rateLimitBitsPerSecond > 0n, apiErrors.consumerPullWithRateLimit],
+    [config.maxWaiting < 0, apiErrors.consumerMaxWaitingNegative],
+    [config.idleHeartbeatNanos > 0n, apiErrors.consumerHbRequiresPush],
+    [config.flowControl, apiErrors.consumerFcRequiresPush],
+    [batch < 0, apiErrors.consumerMaxRequestBatchNegative],
+    [expires !== 0n && expires < bigNanosPerMilli, apiErrors.consumerMaxRequestExpiresTooSmall],
+    [maxBatch > 0 && batch > maxBatch, apiErrors.consumerMaxRequestBatchExceeded(maxBatch)],
+  ]);
 }
 
 function checkLimits(
@@ -316,28 +292,18 @@ function checkMetadata(config: ConsumerConfig): ApiError | null {
 function checkPriority(config: ConsumerConfig): ApiError | null {
   const { priorityGroups } = config;
   if (config.priorityPolicy === "none") {
-    if (priorityGroups.length > 0) {
-      return apiErrors.consumerPriorityGroupWithPolicyNone;
-    }
-    return config.priorityTimeoutNanos > 0n
-      ? apiErrors.consumerPinnedTtlWithoutPriorityPolicyNone
-      : null;
+    return firstBroken([
+      [priorityGroups.length > 0, apiErrors.consumerPriorityGroupWithPolicyNone],
+      [config.priorityTimeoutNanos > 0n, apiErrors.consumerPinnedTtlWithoutPriorityPolicyNone],
+    ]);
   }
-  if (config.deliverSubject !== "") {
-    return apiErrors.consumerPushWithPriorityGroup;
-  }
-  if (priorityGroups.length === 0) {
-    return apiErrors.consumerPriorityPolicyWithoutGroup;
-  }
-  for (const group of priorityGroups) {
-    if (group === "") {
-      return apiErrors.consumerEmptyGroupName;
-    }
-    if (!groupName.test(group)) {
-      return apiErrors.consumerInvalidGroupName;
-    }
-  }
-  return null;
+  const invalid = priorityGroups.find((group) => !groupName.test(group));
+  return firstBroken([
+    [config.deliverSubject !== "", apiErrors.consumerPushWithPriorityGroup],
+    [priorityGroups.length === 0, apiErrors.consumerPriorityPolicyWithoutGroup],
+    [invalid === "", apiErrors.consumerEmptyGroupName],
+    [invalid !== undefined, apiErrors.consumerInvalidGroupName],
+  ]);
 }
 
 function checkPlacement(stream: StreamConfig): ApiError | null {
@@ -360,21 +326,18 @@ export function checkConsumerUpdate(
       return apiErrors.consumerCreate(`${what} can not be updated`);
     }
   }
-  if (old.deliverSubject !== next.deliverSubject) {
-    if (old.deliverSubject === "") {
-      return apiErrors.consumerCreate("can not update pull consumer to push based");
-    }
-    if (next.deliverSubject === "") {
-      return apiErrors.consumerCreate("can not update push consumer to pull based");
-    }
-    if (isBound) {
-      return apiErrors.consumerNameExist;
-    }
-  }
-  if (old.maxWaiting !== next.maxWaiting) {
-    return apiErrors.consumerCreate("max waiting can not be updated");
-  }
-  return checkKeyOrderUpdate(old, next) ?? checkBackoffLength(next);
+  const isMoved = old.deliverSubject !== next.deliverSubject;
+  const cannot = (what: string): ApiError => apiErrors.consumerCreate(`can not update ${what}`);
+  const refusal = firstBroken([
+    [isMoved && old.deliverSubject === "", cannot("pull consumer to push based")],
+    [isMoved && next.deliverSubject === "", cannot("push consumer to pull based")],
+    [isMoved && isBound, apiErrors.consumerNameExist],
+    [
+      old.maxWaiting !== next.maxWaiting,
+      apiErrors.consumerCreate("max waiting can not be updated"),
+    ],
+  ]);
+  return refusal ?? checkKeyOrderUpdate(old, next) ?? checkBackoffLength(next);
 }
 
 /** Whether the existing configuration already satisfies a create request for `next`. */

@@ -26,46 +26,19 @@ import {
   timeNanos,
   word,
 } from "../../../formats/json-kinds.ts";
-import type {
-  AckPolicy,
-  ConsumerConfig,
-  DeliverPolicy,
-  PriorityPolicy,
-} from "./consumer-config.ts";
+import type { ConsumerConfig } from "./consumer-config.ts";
 import { withDeadLetterSubject } from "./dead-letter-config.ts";
 
-const deliverPolicies: Readonly<Record<string, DeliverPolicy>> = {
-  all: "all",
-  undefined: "all",
-  last: "last",
-  last_per_subject: "last_per_subject",
-  new: "new",
-  by_start_sequence: "by_start_sequence",
-  by_start_time: "by_start_time",
-};
-
-const ackPolicies: Readonly<Record<string, AckPolicy>> = {
-  none: "none",
-  all: "all",
-  explicit: "explicit",
-  flow_control: "flow_control",
-};
-
-const priorityPolicies: Readonly<Record<string, PriorityPolicy>> = {
-  none: "none",
-  overflow: "overflow",
-  pinned_client: "pinned_client",
-  prioritized: "prioritized",
-};
-
-const replays = { instant: "instant", original: "original" } as const;
-const actions = { "": "", create: "create", update: "update" } as const;
-
-const priorityPolicy = word<PriorityPolicy>(
-  "none",
-  priorityPolicies,
-  (written) => `unknown priority policy: ${written}`,
+const deliverPolicy = word(
+  ["all", "last", "last_per_subject", "new", "by_start_sequence", "by_start_time"],
+  { alias: "undefined" },
 );
+const priorityPolicy = word(["none", "overflow", "pinned_client", "prioritized"], {
+  refusal: (written) => `unknown priority policy: ${written}`,
+});
+const action = word(["", "create", "update"], {
+  refusal: (written) => `unknown consumer action: ${written}`,
+});
 
 type ConfigRecord = ConsumerConfig & { readonly deadLetterSubject: string };
 
@@ -73,16 +46,16 @@ const configRecord = record<ConfigRecord>("server.ConsumerConfig", {
   durable: optional("durable_name", subjectText),
   name: optional("name", subjectText),
   description: optional("description", plainText),
-  deliverPolicy: field("deliver_policy", word<DeliverPolicy>("all", deliverPolicies)),
+  deliverPolicy: field("deliver_policy", deliverPolicy),
   optStartSequence: optional("opt_start_seq", bits64),
   optStartTimeNanos: optional("opt_start_time", timeNanos),
-  ackPolicy: field("ack_policy", word<AckPolicy>("none", ackPolicies)),
+  ackPolicy: field("ack_policy", word(["none", "all", "explicit", "flow_control"])),
   ackWaitNanos: optional("ack_wait", durationNanos),
   maxDeliver: optional("max_deliver", integer),
   backoffNanos: optional("backoff", listOf(durationNanos)),
   filterSubject: optional("filter_subject", subjectText),
   filterSubjects: optional("filter_subjects", listOf(subjectText)),
-  replay: field("replay_policy", word<"instant" | "original">("instant", replays)),
+  replay: field("replay_policy", word(["instant", "original"])),
   rateLimitBitsPerSecond: optional("rate_limit_bps", bits64),
   sampleFrequency: optional("sample_freq", plainText),
   maxWaiting: optional("max_waiting", integer),
@@ -125,10 +98,7 @@ export function consumerConfigJson(config: ConsumerConfig): object {
 const requestKind = record<ConsumerRequest>("server.CreateConsumerRequest", {
   stream: field("stream_name", subjectText),
   config: field("config", consumerConfigKind),
-  action: field(
-    "action",
-    word("", actions, (written) => `unknown consumer action: ${written}`),
-  ),
+  action: field("action", action),
   isPedantic: field("pedantic", flag),
 });
 

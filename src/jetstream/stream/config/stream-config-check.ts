@@ -202,12 +202,11 @@ function discardRefusal(config: OpenConfig): ApiError | null {
   if (!config.discardNewPerSubject) {
     return null;
   }
-  if (config.discard !== "new") {
-    return invalid("discard new per subject requires discard new policy to be set");
-  }
-  return config.maxMessagesPerSubject <= 0
-    ? invalid("discard new per subject requires max msgs per subject > 0")
-    : null;
+  const requires = (what: string): ApiError => invalid(`discard new per subject requires ${what}`);
+  return firstBroken([
+    [config.discard !== "new", requires("discard new policy to be set")],
+    [config.maxMessagesPerSubject <= 0, requires("max msgs per subject > 0")],
+  ]);
 }
 
 /** Subject delete markers expire and roll up their subject, so they require message TTLs and rollups. */

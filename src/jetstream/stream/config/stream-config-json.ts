@@ -71,15 +71,7 @@ const limitsKind = record<StreamConfig["consumerLimits"]>("server.StreamConsumer
   maxAckPending: optional("max_ack_pending", integer),
 });
 
-const retention = word("limits", {
-  limits: "limits",
-  interest: "interest",
-  workqueue: "workqueue",
-});
-const discard = word("old", { old: "old", new: "new" });
-const storage = word("file", { file: "file", memory: "memory" });
-const compression = word("none", { none: "none", s2: "s2" }, () => "unknown compression algorithm");
-const persistMode = word("default", { "": "default", default: "default", async: "async" });
+const compression = word(["none", "s2"], { refusal: () => "unknown compression algorithm" });
 
 const transformKind: RecordKind<SubjectTransformConfig> = record("server.SubjectTransformConfig", {
   src: field("src", subjectText),
@@ -112,15 +104,15 @@ const streamFields: FieldTable<StreamConfig> = {
   name: field("name", subjectText),
   description: optional("description", plainText),
   subjects: optional("subjects", listOf(subjectText)),
-  retention: field("retention", retention),
+  retention: field("retention", word(["limits", "interest", "workqueue"])),
   maxConsumers: field("max_consumers", integer),
   maxMessages: field("max_msgs", count),
   maxBytes: field("max_bytes", count),
   maxAgeNanos: field("max_age", durationNanos),
   maxMessagesPerSubject: field("max_msgs_per_subject", count),
   maxMessageSize: optional("max_msg_size", smallCount),
-  discard: field("discard", discard),
-  storage: field("storage", storage),
+  discard: field("discard", word(["old", "new"])),
+  storage: field("storage", word(["file", "memory"])),
   replicas: field("num_replicas", integer),
   noAck: optional("no_ack", flag),
   duplicateWindowNanos: optional("duplicate_window", durationNanos),
@@ -144,7 +136,7 @@ const streamFields: FieldTable<StreamConfig> = {
   allowCounter: optional("allow_msg_counter", flag),
   allowAtomic: optional("allow_atomic", flag),
   allowSchedules: optional("allow_msg_schedules", flag),
-  persistMode: optional("persist_mode", persistMode),
+  persistMode: optional("persist_mode", word(["default", "async"], { alias: "" })),
   allowBatched: optional("allow_batched", flag),
   metadata: optional("metadata", textMap),
 };
