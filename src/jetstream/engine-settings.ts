@@ -18,6 +18,8 @@ export interface EngineSettings {
   readonly infoQueueLimit: number;
   /** Whether acknowledgement subjects include the domain and the account. */
   readonly namesDomainInAcks: boolean;
+  /** `default_js_domain`, by account name. */
+  readonly defaultDomains?: Readonly<Record<string, string>>;
   /** 0 means no limit. */
   readonly maxAckPending: number;
   readonly maxRequestBatch: number;

@@ -393,10 +393,13 @@ export class LeafnodeService {
 
   #streamsOf(account: Account): StreamsLinked {
     const { accounts, options, jetStream } = this.#server;
+    const domain = options().jetStream.domain ?? "";
+    const defaultDomain = options().defaultJetStreamDomains[account.name];
     return {
       isSystem: accounts.isSystem(account),
-      areThere: options().defaultJetStreamDomains[account.name] === "",
-      domain: options().jetStream.domain ?? "",
+      areThere: defaultDomain === "",
+      defaultsToOwnDomain: defaultDomain === domain && account.options.jetStream === null,
+      domain,
       areHere: jetStream.isEnabled(),
       maybeShared: jetStream.maybeShared(),
       relayed: jetStream.relayedRequests,

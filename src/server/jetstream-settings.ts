@@ -86,6 +86,7 @@ export function engineSettingsOf(options: Options, maxStore: number, host: Host)
     maxMemory: jetStream.maxMemory ?? Math.floor(host.process.memoryBytes * shareOfMachine),
     maxStore: jetStream.maxStore ?? maxStore,
     domain: jetStream.domain ?? "",
+    defaultDomains: options.defaultJetStreamDomains,
     isStrict: jetStream.isStrict,
     requestQueueLimit,
     infoQueueLimit: positive(jetStream.infoQueueLimit, requestQueueLimit),

@@ -37,7 +37,7 @@ export interface ApiContext {
   readonly apiLevel: number;
   readonly settings: Pick<
     EngineSettings,
-    "domain" | "isStrict" | "requestQueueLimit" | "infoQueueLimit"
+    "domain" | "defaultDomains" | "isStrict" | "requestQueueLimit" | "infoQueueLimit"
   >;
   readonly clock: Clock;
   readonly timers: Timers;

@@ -121,7 +121,7 @@ export class ApiRouter {
   /** Subscribes to an account's API requests, including those under the domain prefix. */
   open(account: ApiAccount): void {
     this.close(account);
-    const { domain } = this.#context.settings;
+    const { domain, defaultDomains } = this.#context.settings;
     const { isSystem, accountClient } = account;
     // In a cluster, and on servers without JetStream, an import carries an account's requests into the system account.
     const subscriptions = isSystem
@@ -131,7 +131,8 @@ export class ApiRouter {
             deliver: (message) => this.#accept(account, message, 2, "only"),
           }),
         );
-    if (domain !== "") {
+    // An account without JetStream that defaults to this domain is served by a leaf node of the same domain.
+    if (domain !== "" && (account.isEnabled || defaultDomains?.[account.name] !== domain)) {
       const ofDomain = `$JS.${domain}.API.`;
       const subjects = isSystem ? systemSubjects : domainSubjects;
       const patterns = subjects.map((subject) => ofDomain + subject);

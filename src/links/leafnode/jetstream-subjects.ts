@@ -13,6 +13,8 @@ export interface StreamsLinked {
   readonly isSystem: boolean;
   /** The account uses the peer's JetStream, which has no domain. */
   readonly areThere: boolean;
+  /** The account has no JetStream here, and `default_js_domain` sends its requests to a peer in this server's domain. */
+  readonly defaultsToOwnDomain?: boolean;
   /** This server's domain, which may be set without JetStream; "" if there is none. */
   readonly domain: string;
   readonly areHere: boolean;
@@ -59,5 +61,7 @@ export function deniedOutgoing(own: StreamsLinked, remote: RemoteStreams): reado
   if (areShared(own, remote)) {
     return own.isSystem && keepsAll(own, remote) ? ofAccounts : [];
   }
-  return !areHere || domain === "" || areThere ? [] : [`$JS.${domain}.API.>`];
+  return !areHere || domain === "" || areThere || own.defaultsToOwnDomain
+    ? []
+    : [`$JS.${domain}.API.>`];
 }

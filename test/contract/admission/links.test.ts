@@ -85,6 +85,22 @@ describe.each([
   );
 });
 
+test.each([
+  ["a route", route],
+  ["a gateway", gateway],
+])("%s is closed when a reload requires a certificate that names a user", async (_, end) => {
+  await using accepting = await AdmissionServer.start(end([memberPin], null));
+  await using dialling = await AdmissionServer.start(end([memberPin], accepting));
+  await linked(accepting, dialling);
+  const accepted = linksOf(accepting).filter(({ cid }) => {
+    const session = accepting.server.broker.connections.find(cid)?.session;
+    return session !== undefined && "dialTarget" in session && session.dialTarget === null;
+  });
+  const { config } = end([memberPin], null);
+  accepting.reload(config.replace("pinned_certs", "verify_and_map: true, pinned_certs"));
+  expect(new Set(accepted.map(({ isClosed }) => isClosed))).toEqual(new Set([true]));
+});
+
 describe("the link to a hub", () => {
   function startLeafnode(
     hub: AdmissionServer,

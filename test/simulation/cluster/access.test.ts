@@ -116,3 +116,18 @@ test("a reload changes default_max_consumers", async () => {
   servers.reload(0, config(2));
   expect(await create("B")).toContain('"num_pending":0');
 });
+
+test("default_js_domain reaches a leaf node although the hub runs JetStream in the same domain", async () => {
+  const servers = new ConfiguredServers();
+  const common = (jetStream: string): string =>
+    `accounts { A { jetstream: ${jetStream}, users: [{ user: a, password: a }] } }\njetstream { store_dir: /data, domain: far }\n`;
+  servers.start(0, `${common("disabled")}leafnodes { port: 7422 }\ndefault_js_domain { A: far }`);
+  servers.start(
+    1,
+    `${common("enabled")}leafnodes { remotes: [{ url: "nats://a:a@${ip(0)}:7422", account: A }] }`,
+  );
+  const client = servers.client(0, "a");
+  await servers.run(2000);
+  const reply = await servers.finish(client.request("$JS.API.STREAM.CREATE.S", '{"name":"S"}'));
+  expect(reply?.body).toContain('"did_create":true');
+});
