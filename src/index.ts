@@ -69,31 +69,8 @@ const embeddedFabricBytes = 2 ** 30;
 type ServerHost = ConstructorParameters<typeof Server>[1];
 
 function withLog(host: BunHost, log: ServerHost["log"]): ServerHost {
-  const { clock, timers, random, network, websockets, disk, http, crypto, compression, process } =
-    host;
   const { fabricModule, checksumModule } = host;
-  return {
-    clock,
-    timers,
-    random,
-    network,
-    openPipe: host.openPipe,
-    websockets,
-    disk,
-    http,
-    httpClient: host.httpClient,
-    crypto,
-    tls: host.tls,
-    ciphers: host.ciphers,
-    boxes: host.boxes,
-    compression,
-    memory: host.memory,
-    process,
-    log,
-    fabricModule,
-    checksumModule,
-    fabricBytes: embeddedFabricBytes,
-  };
+  return { ...host, log, fabricModule, checksumModule, fabricBytes: embeddedFabricBytes };
 }
 
 function* readOptions(wanted: CreateServerOptions, host: BunHost): Gradual<Options> {

@@ -3,7 +3,7 @@
 import { messageOf } from "../base/server-error.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
-import { bracketed } from "../formats/address.ts";
+import { addressOf, isAnyAddress } from "../formats/address.ts";
 import type { ServerParts, Service } from "./service.ts";
 
 const ownerOnly = 0o600;
@@ -124,8 +124,7 @@ export class DiscoveryFiles implements Service {
   }
 
   #urls(scheme: string, host: string, port: number): string[] {
-    const isAny = host === "0.0.0.0" || host === "::" || host === "";
-    const hosts = isAny ? this.#deps.host.network.interfaceAddresses() : [host];
-    return hosts.map((name) => `${scheme}://${bracketed(name)}:${port}`);
+    const hosts = isAnyAddress(host) ? this.#deps.host.network.interfaceAddresses() : [host];
+    return hosts.map((name) => `${scheme}://${addressOf(name, port)}`);
   }
 }

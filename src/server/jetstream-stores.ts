@@ -12,7 +12,7 @@ import { KeyedSealers } from "../storage/crypto/keyed-sealers.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import { replaceFileNow } from "../storage/file/atomic-file.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
-import { makeStorage } from "../storage/make-storage.ts";
+import { makeStorage, type StorageOptions } from "../storage/make-storage.ts";
 import { HighwayHash } from "../wasm/highway-hash.ts";
 
 export type StorageHost = Pick<
@@ -29,18 +29,12 @@ export interface StoresDeps {
 
 /** Opens the storage for Raft state, which is always synced regardless of sync_interval. */
 export function openClusterStorage(host: Host): LogDeps {
+  return makeStorage({ ...portsOf(host), syncIntervalMillis: 0, wake: () => undefined });
+}
+
+function portsOf(host: StorageHost): Omit<StorageOptions, "syncIntervalMillis" | "wake"> {
   const { disk, clock, timers, random, log, checksumModule, memory } = host;
-  return makeStorage({
-    disk,
-    clock,
-    timers,
-    random,
-    log,
-    checksumModule,
-    copyBytes: memory.copy,
-    syncIntervalMillis: 0,
-    wake: () => undefined,
-  });
+  return { disk, clock, timers, random, log, checksumModule, copyBytes: memory.copy };
 }
 
 /**
@@ -71,25 +65,14 @@ function sealersOf({ ciphers, random }: StorageHost, options: JetStreamOptions):
 
 /** Throws DiskError if the directory cannot be opened. */
 export function openStores({ host, options, directory, wake }: StoresDeps): Stores {
-  const memory = new MemoryStores({
-    wake,
-    copyBytes: host.memory.copy,
-    pages: host.memory,
-  });
+  const memory = new MemoryStores({ wake, copyBytes: host.memory.copy, pages: host.memory });
   if (options.isInMemory) {
     return memory;
   }
-  const { disk, clock, timers, random, log, checksumModule, memory: memoryOfSystem } = host;
   const { syncIntervalMillis, maxConcurrentIo, scrubRate } = options;
   return openFileStores({
-    disk,
-    clock,
-    timers,
-    random,
-    log,
-    checksumModule,
-    copyBytes: memoryOfSystem.copy,
-    pages: memoryOfSystem,
+    ...portsOf(host),
+    pages: host.memory,
     directory,
     syncIntervalMillis,
     maxConcurrentIo,

@@ -87,7 +87,8 @@ function* prepare(server: ReloadTarget, old: Options, next: Options): Gradual<Pr
   }
   const kinds = kindsOf(changes);
   const accounts = kinds.has("accounts") ? yield* prepareAccounts(server, next) : null;
-  const changesLogins = accounts !== null || touchesUsers(kinds) || changesMapping(old, next);
+  const changesUsers = kinds.has("authorization") || kinds.has("no-auth-user");
+  const changesLogins = accounts !== null || changesUsers || changesMapping(old, next);
   if (changesLogins) {
     yield* server.accountSource.prepareUsers(next);
   }
@@ -173,10 +174,6 @@ type Kind = ConfigChange["kind"];
 
 function kindsOf(changes: readonly ConfigChange[]): ReadonlySet<Kind> {
   return new Set(changes.map(({ kind }) => kind));
-}
-
-function touchesUsers(kinds: ReadonlySet<Kind>): boolean {
-  return kinds.has("authorization") || kinds.has("no-auth-user");
 }
 
 /** Whether verify_and_map was turned on or off for any listener. */

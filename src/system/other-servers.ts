@@ -4,7 +4,7 @@
 import { utf8Text } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import { goJson } from "../formats/go-json.ts";
-import { Fields, isJsonObject, parseJsonObject } from "../formats/json-fields.ts";
+import { Fields, parseJsonObject } from "../formats/json-fields.ts";
 import type { Log } from "../ports/log.ts";
 import type { SystemParts } from "./replies.ts";
 
@@ -54,7 +54,9 @@ export class OtherServers implements Disposable {
 
   constructor(deps: OtherServersDeps) {
     this.#deps = deps;
-    this.#on("$SYS.SERVER.*.STATSZ", ({ body }) => this.#onMessage(serverPart(body)));
+    this.#on("$SYS.SERVER.*.STATSZ", ({ body }) =>
+      this.#onMessage(new Fields(parse(body)?.object("server") ?? {})),
+    );
     this.#on("$SYS.SERVER.*.SHUTDOWN", (message) => this.#left(message));
     this.#on("$SYS.SERVER.*.LAMEDUCK", (message) => this.#left(message));
     this.#on("$SYS.SERVER.ACCOUNT.*.CONNS", ({ body }) => this.#onConnectionCount(body));
@@ -95,9 +97,9 @@ export class OtherServers implements Disposable {
   }
 
   /** Returns null if the event is unusable or out of order. */
-  #onMessage(server: Fields | null): TrackedServer | null {
-    const id = server?.string("id", "") ?? "";
-    if (server === null || id === "" || id === this.#deps.serverId) {
+  #onMessage(server: Fields): TrackedServer | null {
+    const id = server.string("id", "");
+    if (id === "" || id === this.#deps.serverId) {
       return null;
     }
     const sequence = server.integer("seq", 0);
@@ -172,9 +174,4 @@ export class OtherServers implements Disposable {
 function parse(body: Uint8Array): Fields | null {
   const parsed = parseJsonObject(utf8Text(body));
   return parsed.ok ? new Fields(parsed.value) : null;
-}
-
-function serverPart(body: Uint8Array): Fields | null {
-  const server = parse(body)?.object("server");
-  return isJsonObject(server) ? new Fields(server) : null;
 }

@@ -15,25 +15,28 @@ import type { Client } from "./client.ts";
 import type { InfoLines } from "./info-lines.ts";
 import type { PermissionSets } from "./permission-sets.ts";
 
+/** The options that the broker enforces as they are. */
+const limitOptions = [
+  "maxControlLine",
+  "maxPayload",
+  "maxPending",
+  "maxConnections",
+  "maxSubscriptions",
+  "maxSubscriptionTokens",
+  "pingIntervalMillis",
+  "pingMax",
+  "writeDeadlineMillis",
+  "writeTimeout",
+  "noHeaderSupport",
+  "noFastProducerStall",
+  "maxClosedClients",
+  "proxyProtocol",
+] as const;
+
+type LimitOptions = Pick<Options, (typeof limitOptions)[number]>;
+
 /** The configuration values that the broker enforces. */
-export interface BrokerLimits
-  extends Pick<
-    Options,
-    | "maxControlLine"
-    | "maxPayload"
-    | "maxPending"
-    | "maxConnections"
-    | "maxSubscriptions"
-    | "maxSubscriptionTokens"
-    | "pingIntervalMillis"
-    | "pingMax"
-    | "writeDeadlineMillis"
-    | "writeTimeout"
-    | "noHeaderSupport"
-    | "noFastProducerStall"
-    | "maxClosedClients"
-    | "proxyProtocol"
-  > {
+export interface BrokerLimits extends LimitOptions {
   readonly authTimeoutMillis: number;
   /** The overrides for WebSocket clients. With 0, the general value applies. */
   readonly websocketAuthTimeoutMillis: number;
@@ -44,20 +47,7 @@ export interface BrokerLimits
 
 export function brokerLimitsOf(options: Options): BrokerLimits {
   return {
-    maxControlLine: options.maxControlLine,
-    maxPayload: options.maxPayload,
-    maxPending: options.maxPending,
-    maxConnections: options.maxConnections,
-    maxSubscriptions: options.maxSubscriptions,
-    maxSubscriptionTokens: options.maxSubscriptionTokens,
-    pingIntervalMillis: options.pingIntervalMillis,
-    pingMax: options.pingMax,
-    writeDeadlineMillis: options.writeDeadlineMillis,
-    writeTimeout: options.writeTimeout,
-    noHeaderSupport: options.noHeaderSupport,
-    noFastProducerStall: options.noFastProducerStall,
-    maxClosedClients: options.maxClosedClients,
-    proxyProtocol: options.proxyProtocol,
+    ...(Object.fromEntries(limitOptions.map((name) => [name, options[name]])) as LimitOptions),
     authTimeoutMillis: authTimeoutMillis(options),
     websocketAuthTimeoutMillis: options.websocket?.authTimeoutMillis ?? 0,
     websocketPingIntervalMillis: options.websocket?.pingIntervalMillis ?? 0,
