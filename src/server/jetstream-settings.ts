@@ -81,7 +81,7 @@ export function engineSettingsOf(options: Options, maxStore: number, host: Host)
   const { jetStream, maxPayload, maxPending, featureFlags } = options;
   const { limits } = jetStream;
   const requestQueueLimit = positive(jetStream.requestQueueLimit, defaultRequestQueueLimit);
-  const { batches, fastBatches } = defaultStreamSettings;
+  const { batches, fastBatches, maxBufferedMessages, maxBufferedBytes } = defaultStreamSettings;
   return {
     maxMemory: jetStream.maxMemory ?? Math.floor(host.process.memoryBytes * shareOfMachine),
     maxStore: jetStream.maxStore ?? maxStore,
@@ -99,30 +99,9 @@ export function engineSettingsOf(options: Options, maxStore: number, host: Host)
       domain: jetStream.domain ?? "",
       maxPayload,
       maxPending,
-      maxBufferedMessages: positive(
-        jetStream.maxBufferedMessages,
-        defaultStreamSettings.maxBufferedMessages,
-      ),
-      maxBufferedBytes: positive(
-        jetStream.maxBufferedBytes,
-        defaultStreamSettings.maxBufferedBytes,
-      ),
-      batches: {
-        maxInflightPerStream: positive(
-          limits.batch.maxInflightPerStream,
-          batches.maxInflightPerStream,
-        ),
-        maxInflightTotal: positive(limits.batch.maxInflightTotal, batches.maxInflightTotal),
-        maxMessages: positive(limits.batch.maxMessages, batches.maxMessages),
-        timeoutMillis: positive(limits.batch.timeoutMillis, batches.timeoutMillis),
-      },
-      fastBatches: {
-        maxInflightPerStream: positive(
-          limits.batch.maxInflightPerStream,
-          fastBatches.maxInflightPerStream,
-        ),
-        maxInflightTotal: positive(limits.batch.maxInflightTotal, fastBatches.maxInflightTotal),
-      },
+      ...overridden({ maxBufferedMessages, maxBufferedBytes }, jetStream),
+      batches: overridden(batches, limits.batch),
+      fastBatches: overridden(fastBatches, limits.batch),
     },
   };
 }
@@ -177,6 +156,18 @@ function bytesIn(disk: Host["disk"], path: string, depth: number): number {
     // Recovery reports the files that cannot be read.
     return 0;
   }
+}
+
+/** Replaces each default for which a positive value is configured. */
+function overridden<Name extends string>(
+  defaults: Readonly<Record<Name, number>>,
+  configured: Readonly<Record<NoInfer<Name>, number>>,
+): Record<Name, number> {
+  const limits: Record<Name, number> = { ...defaults };
+  for (const name in limits) {
+    limits[name] = positive(configured[name], defaults[name]);
+  }
+  return limits;
 }
 
 function positive(value: number, otherwise: number): number {
