@@ -6,6 +6,7 @@ import { parseOrigin } from "../formats/http-origin.ts";
 import { isPublicNkey } from "../formats/nkey.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { ConfigError } from "./config-error.ts";
+import type { ClientListenerOptions } from "./options/listen-options.ts";
 import type { Options } from "./options/options.ts";
 import type { PermissionOptions, UserOptions } from "./options/user-options.ts";
 import type { WebsocketOptions } from "./options/websocket-options.ts";
@@ -268,7 +269,8 @@ function websocketError(options: Options): string | null {
   return (
     originsError(websocket.allowedOrigins) ??
     noAuthUserError(options, websocket.noAuthUser) ??
-    websocketSecretsError(websocket, allUsers(options).length > 0, options.operatorMode !== null) ??
+    listenerLoginError("websocket", websocket, options) ??
+    jwtCookieError(websocket, options) ??
     websocketHeadersError(Object.keys(websocket.headers))
   );
 }
@@ -279,25 +281,18 @@ function mqttError(options: Options): string | null {
     return null;
   }
   const isClustered = cluster !== null || gateway !== null;
-  const hasUsers = allUsers(options).length > 0;
-  const errors: readonly (readonly [boolean, string])[] = [
-    [isClustered && options.serverName === null, "mqtt requires server name to be explicitly set"],
-    [
-      hasUsers && mqtt.user !== null,
-      "mqtt authentication username not compatible with presence of users/nkeys",
-    ],
-    [
-      hasUsers && mqtt.token !== null,
-      "mqtt authentication token not compatible with presence of users/nkeys",
-    ],
-    [mqtt.ackWaitMillis < 0, "ack wait must be a positive value"],
-    [mqtt.apiTimeoutMillis < 0, "JS API timeout must be a positive value"],
-    [
-      !options.jetStream.isEnabled && !isClustered && leafnodes === null,
-      "mqtt requires JetStream to be enabled if running in standalone mode",
-    ],
-  ];
-  return noAuthUserError(options, mqtt.noAuthUser) ?? errors.find(([holds]) => holds)?.[1] ?? null;
+  return (
+    noAuthUserError(options, mqtt.noAuthUser) ??
+    (isClustered && options.serverName === null
+      ? "mqtt requires server name to be explicitly set"
+      : null) ??
+    listenerLoginError("mqtt", mqtt, options) ??
+    (mqtt.ackWaitMillis < 0 ? "ack wait must be a positive value" : null) ??
+    (mqtt.apiTimeoutMillis < 0 ? "JS API timeout must be a positive value" : null) ??
+    (!options.jetStream.isEnabled && !isClustered && leafnodes === null
+      ? "mqtt requires JetStream to be enabled if running in standalone mode"
+      : null)
+  );
 }
 
 function pagesError({ http, https, tls }: Options): string | null {
@@ -332,18 +327,19 @@ function originsError(origins: readonly string[]): string | null {
   return null;
 }
 
-function websocketSecretsError(
-  websocket: WebsocketOptions,
-  hasUsers: boolean,
-  isInOperatorMode: boolean,
+/** A listener's own user or token cannot be combined with a list of users. */
+function listenerLoginError(
+  block: string,
+  { user, token }: ClientListenerOptions,
+  options: Options,
 ): string | null {
-  if (hasUsers && websocket.user !== null) {
-    return "websocket authentication username not compatible with presence of users/nkeys";
-  }
-  if (hasUsers && websocket.token !== null) {
-    return "websocket authentication token not compatible with presence of users/nkeys";
-  }
-  return websocket.jwtCookie === null || isInOperatorMode
+  return (user ?? token) === null || allUsers(options).length === 0
+    ? null
+    : `${block} authentication ${user === null ? "token" : "username"} not compatible with presence of users/nkeys`;
+}
+
+function jwtCookieError(websocket: WebsocketOptions, { operatorMode }: Options): string | null {
+  return websocket.jwtCookie === null || operatorMode !== null
     ? null
     : `trusted operators or trusted keys configuration is required for JWT authentication via cookie ${goQuote(websocket.jwtCookie)}`;
 }

@@ -270,8 +270,7 @@ const pairKeys: BlockKeys<CertificateFiles> = {
 };
 
 function pairOf(node: ConfigNode, diagnostics: Diagnostics): CertificateFiles {
-  const files: Writable<CertificateFiles> = { certificate: "", key: "" };
-  readEntries(entriesOf(node), pairKeys, files, diagnostics);
+  const files = readEntries(entriesOf(node), pairKeys, { certificate: "", key: "" }, diagnostics);
   if (files.certificate === "" || files.key === "") {
     diagnostics.error(node, "each certificate requires both 'cert_file' and 'key_file'");
   }

@@ -2,15 +2,7 @@
 
 import { defaultWebsocketOptions, type WebsocketOptions } from "../options/websocket-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
-import {
-  aliases,
-  type BlockKeys,
-  duration,
-  field,
-  readBlock,
-  section,
-  type Writable,
-} from "./block-keys.ts";
+import { aliases, type BlockKeys, duration, field, readBlock, section } from "./block-keys.ts";
 import { listenerKeys, listening } from "./client-listener.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
@@ -37,7 +29,7 @@ const readers: BlockKeys<WebsocketOptions> = {
 
 /** As in nats-server, there is no listener without a port, regardless of the other keys. */
 export function readWebsocket(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  const options: Writable<WebsocketOptions> = { ...defaultWebsocketOptions };
-  readBlock(node, readers, options, diagnostics);
-  draft.websocket = listening(options);
+  draft.websocket = listening(
+    readBlock(node, readers, { ...defaultWebsocketOptions }, diagnostics),
+  );
 }
