@@ -309,6 +309,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     }
     try {
       await keep();
+      if (!isInUse && this.#known.has(publicKey)) {
+        // A login has loaded the account while the new JWT was being stored, possibly from the former one.
+        await this.#take(publicKey, text);
+      }
       return null;
     } catch (failure) {
       if (former !== undefined) {

@@ -6,6 +6,7 @@ import type { Options } from "../../../src/config/options/options.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
 import { SilentLog } from "../../../src/host/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";
+import { OperatorMode } from "../../../src/resolver/operator-mode.ts";
 import { Server } from "../../../src/server/server.ts";
 import { credentialsOf, signToken, TestAccount, TestOperator } from "../../support/tokens.ts";
 import { fileName, memoryPorts } from "../config/loading.ts";
@@ -120,4 +121,20 @@ test("a server that is stopped while it loads its accounts does not start JetStr
   );
   await Promise.all([server.start(), server.stop()]);
   expect(server.jetStream.engine).toBeNull();
+});
+
+test("a pushed JWT takes effect if a login loads the former one while it is being stored", async () => {
+  const operator = new TestOperator();
+  const [account, system] = [operator.account("A"), operator.system];
+  const tokens = { [account.id]: account.token(), [system.id]: system.token() };
+  const opened = OperatorMode.open(
+    optionsOf(lasting(operator, 1), tokens),
+    hostAhead(() => 0),
+    () => null,
+  );
+  using mode = opened?.ok ? opened.value : expect.unreachable();
+  const pushed = account.token({ limits: { conn: 7 } });
+  const store = async (): Promise<void> => void (await mode.find(account.id));
+  expect(await mode.exchange(account.id, pushed, store)).toBeNull();
+  expect(mode.loaded(account.id)).toMatchObject({ text: pushed });
 });
