@@ -264,6 +264,10 @@ export class Stream implements StreamCore {
   }
 
   #start(): void {
+    if (this.isReplicated) {
+      // Entries that were applied as a follower are committed, although the store may not have written them yet.
+      this.#onDurable();
+    }
     this.#limits.enforceAll();
     this.#subscribe();
     this.batches.start();

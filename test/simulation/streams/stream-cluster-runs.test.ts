@@ -4,7 +4,7 @@ import { expect, spyOn, test } from "bun:test";
 import { ChangesWriter } from "../../../src/jetstream/replica/changes-writer.ts";
 import { Linger } from "../../../src/replication/linger.ts";
 import { allSeeds, seeds } from "../../support/seeds.ts";
-import { runWithHistory } from "./stories.ts";
+import { runOf, runWithHistory } from "./stories.ts";
 import { ClusterRun } from "./stream-cluster-run.ts";
 
 test.each([
@@ -37,3 +37,8 @@ test("acknowledged messages survive faults of a busy leader that batches and del
   expect(taken.mock.calls.length).toBeGreaterThan(100);
   expect(expired.mock.results.some(({ value }) => value === true)).toBe(true);
 }, 600_000);
+
+test.each([
+  ["a new leader's gets see the messages that it has just applied as a follower", "reads", 670],
+  ["a source that was removed just before a crash keeps its position", "restarts", 1048],
+] as const)("%s", (_what, story, seed) => runWithHistory(runOf(seed, story)));

@@ -16,6 +16,8 @@ const writeAfterMillis = 1_000;
 const positionsPerMilli = 10;
 /** The most positions kept, including those of sources that were removed from the configuration. */
 const maxRemembered = 10_000;
+/** After a crash, this many of the newest headers are also searched for sources that were just removed from the configuration. */
+const maxExtraHeaders = 10_000;
 
 type Positions = Map<string, Position>;
 
@@ -62,19 +64,19 @@ export class SourcePositions {
     this.#journaledUpTo ??= this.#take(this.#journal.state);
     const after = this.#journaledUpTo;
     const missing = new Set(this.#isFollowed ? [] : indexNames);
+    const seen = new Set<string>();
+    let extra = this.#isFollowed ? 0 : maxExtraHeaders;
     const visit = (header: SourcePosition): boolean => {
-      for (const name of missing) {
-        if (
-          header.indexName === name ||
-          (header.indexName === "" && streamOf(name) === header.stream)
-        ) {
-          this.#found(name, header);
-          missing.delete(name);
-          // The message with this header may be about to expire.
-          this.#writeLater();
-        }
+      const isOf = (name: string): boolean => streamOf(name) === header.stream;
+      const names = header.indexName === "" ? [...missing].filter(isOf) : [header.indexName];
+      for (const name of names.filter((one) => missing.has(one) || (extra > 0 && !seen.has(one)))) {
+        this.#found(name, header);
+        missing.delete(name);
+        seen.add(name);
+        // The message with this header may be about to expire.
+        this.#writeLater();
       }
-      return missing.size > 0;
+      return --extra > 0 || missing.size > 0;
     };
     const isWhole = attemptRead(() => this.#scan(after, visit)) !== "unavailable";
     if (isWhole) {
