@@ -145,7 +145,8 @@ export class ApiCall {
     const stream = this.context.catalog.find(this.account, name);
     if (stream === null) {
       // Clients take "stream not found" as final, so it is not sent for a replica that is only closed for the moment.
-      const isClosed = this.context.catalog.clusterInfo(this.account.name, name) !== undefined;
+      const isClosed =
+        this.context.cluster?.status.clusterInfo(this.account.name, name) !== undefined;
       this.refuse(isClosed ? apiErrors.clusterNotAvail : apiErrors.streamNotFound);
       return null;
     }

@@ -263,10 +263,6 @@ export interface StreamCatalog {
   awaitsConsumerLimits(stream: ApiStream): boolean;
   /** A consumer was created (`change` is 1) or deleted (-1) by request. */
   consumersChanged(stream: ApiStream, change: number, consumer: string): void;
-  /** The `cluster` block of a stream's info. */
-  clusterInfo(account: string, stream: string): object | undefined;
-  /** The `cluster` block of the info of a consumer with this many replicas. */
-  consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined;
   /** The stream and its mirrors, each with its cluster. */
   alternates(account: string, stream: string): readonly StreamAlternate[];
 }

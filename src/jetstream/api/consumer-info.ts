@@ -37,7 +37,7 @@ export function consumerInfoJson(
     num_redelivered: status.redelivered,
     num_waiting: status.waiting,
     num_pending: status.pending,
-    cluster: context.catalog.consumerClusterInfo(access.account, access.name, replicas),
+    cluster: context.cluster?.status.consumerClusterInfo(access.account, access.name, replicas),
     push_bound: omitEmpty(status.isPushBound),
     paused: omitEmpty(status.pauseRemainingNanos > 0n),
     pause_remaining: exactNonZero(status.pauseRemainingNanos),

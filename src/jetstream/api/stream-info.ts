@@ -52,7 +52,7 @@ export function streamInfoJson(
     state: stateJson(stream, wanted),
     domain: form === "create" ? undefined : omitEmpty(context.settings.domain),
     cluster:
-      context.catalog.clusterInfo(access.account, access.name) ??
+      context.cluster?.status.clusterInfo(access.account, access.name) ??
       (form === "info" ? { leader: context.serverName } : undefined),
     mirror: mirror === null ? undefined : sourceStatusJson(mirror),
     sources: omitEmpty(stream.sourceStatus().map(sourceStatusJson)),

@@ -94,7 +94,7 @@ export class StreamHost {
       throw new ServerError("storage", failure);
     }
     const deps = this.#deps;
-    const { clock, timers, longWork, random, log, settings, stores } = deps;
+    const { settings, stores } = deps;
     const { accountClient, advisories, resources } = this.#account;
     const location = this.#locationOf(config.name);
     const budget = resources.budgetFor(config.storage);
@@ -103,17 +103,13 @@ export class StreamHost {
     const files = replica?.files ?? location;
     const journalStorage = replica === null ? config.storage : "file";
     const stream = new Stream({
+      ...deps,
       location,
       config,
       createdNanos,
       store,
       accountClient,
       budget,
-      clock,
-      timers,
-      longWork,
-      random,
-      log,
       events: {
         onConfigured: (current) => this.#claim(local, current),
         onFailed: (reason) => deps.onFailed({ ...location, consumer: "", reason }),
@@ -124,9 +120,6 @@ export class StreamHost {
       openIds: (isWanted) => stores.openIds(files, journalStorage, isWanted),
       openOrigins: () => stores.openOrigins(files, journalStorage),
       configOf: (name) => deps.configOf(location.account, name),
-      assignments: deps.assignments,
-      hashOf: deps.hashOf,
-      batchTotals: deps.batchTotals,
       ...(replica === null ? {} : { makeCommitter: replica.makeCommitter }),
     });
     const local: AccountStream = this.#list(stream, stream, budget, replica?.consumers);

@@ -3,19 +3,16 @@
 // leaving servers.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
-import type { Random } from "../../ports/random.ts";
-import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
-import type { Replicator } from "../../replication/replicator.ts";
 import type { ClusterAdmin, NamedServer, StreamMove } from "../api/cluster-admin.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { MetaServer } from "../meta-group/meta-entry.ts";
-import type { MetaGroup } from "../meta-group/meta-group.ts";
 import { hasTag } from "../meta-group/placement.ts";
 import type { RescuedQuorum } from "../meta-group/rescue.ts";
 import type { Placement, StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
+import type { ControlDeps } from "./cluster-deps.ts";
 import type { DecodedStream } from "./cluster-streams.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
 
@@ -27,15 +24,8 @@ const idleTicks = 10;
 /** The most streams whose missing replicas are assigned in one pass. */
 const maxRepairsPerPass = 100;
 
-export interface ClusterAdministrationDeps {
-  readonly timers: Timers;
-  readonly random: Random;
-  readonly meta: MetaGroup;
-  readonly replicator: Replicator;
+export interface ClusterAdministrationDeps extends ControlDeps {
   readonly placement: StreamPlacement;
-  /** Keyed by account and stream name. */
-  readonly streams: () => ReadonlyMap<string, DecodedStream>;
-  readonly hashOf: (name: string) => string;
   /** Starts transferring the leadership of the stream's group. Returns false if no other member can lead. */
   readonly transferLeadership: (replica: ReplicaId, to?: ReplicaId) => boolean;
   readonly onRescued: (quorum: RescuedQuorum) => void;

@@ -1,16 +1,13 @@
 // Publishes the cluster's advisories, each from one server only: leader elections, lost quorums and server removals. A group's
 // leader publishes for it. Without a leader, the reachable voter with the lowest ID does.
 
-import type { Log } from "../../ports/log.ts";
-import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
-import type { Replicator } from "../../replication/replicator.ts";
 import type { AccountStream } from "../assets/account-stream.ts";
 import type { LocalReplica } from "../assets/local-replica.ts";
 import type { Advisories } from "../client/advisories.ts";
-import type { MetaGroup } from "../meta-group/meta-group.ts";
 import type { RescuedQuorum } from "../meta-group/rescue.ts";
+import type { ControlDeps } from "./cluster-deps.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
 const prefix = "$JS.EVENT.ADVISORY";
@@ -20,15 +17,8 @@ const checkMillis = 1000;
 const lostTicks = 100;
 const repeatChecks = 13;
 
-export interface ClusterAdvisoriesDeps {
-  readonly log: Log;
-  readonly timers: Timers;
-  readonly serverName: string;
-  readonly serverId: string;
-  readonly clusterName: () => string;
+export interface ClusterAdvisoriesDeps extends ControlDeps {
   readonly domain: () => string;
-  readonly meta: MetaGroup;
-  readonly replicator: Replicator;
   readonly view: ClusterView;
   /** Publishes advisories in the system account. */
   readonly system: Advisories;

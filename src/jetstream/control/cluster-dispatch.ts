@@ -4,8 +4,6 @@
 
 import { isClientInfo } from "../../broker/imports/request-info.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Timers } from "../../ports/timers.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 import type {
   DispatchResult,
@@ -13,7 +11,7 @@ import type {
   RequestDispatch,
   RoutedRequest,
 } from "../api/request-dispatch.ts";
-import type { AccountClient } from "../client/account-client.ts";
+import type { ControlDeps } from "./cluster-deps.ts";
 import type { RequestRouting } from "./request-routing.ts";
 
 /** Followed by a peer id. Servers of the previous release do not subscribe, which is how they are recognised. */
@@ -34,12 +32,8 @@ const graceMillis = 500;
 const maxRequests = 20_000;
 const maxRequestBytes = 64 * 1024 * 1024;
 
-export interface ClusterDispatchDeps {
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly systemClient: AccountClient;
+export interface ClusterDispatchDeps extends ControlDeps {
   readonly self: PeerId;
-  readonly serverName: string;
   /** Unique to this process, so that a response to an earlier process is never matched. */
   readonly serverId: string;
   /** A subject token for a server name in this JetStream domain. */

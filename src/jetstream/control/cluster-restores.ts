@@ -3,15 +3,14 @@
 
 import type { Result } from "../../base/result.ts";
 import { goJson } from "../../formats/go-json.ts";
-import type { Timers } from "../../ports/timers.ts";
 import type { OnApiDone, OnChange, OnStream, StreamRestore } from "../api/api-context.ts";
 import { errorIn, requestApi } from "../api/internal-request.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { AccountAssets } from "../assets/account-assets.ts";
 import type { AccountStream } from "../assets/account-stream.ts";
-import type { AccountClient } from "../client/account-client.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { streamConfigJson } from "../stream/config/stream-config-json.ts";
+import type { ControlDeps } from "./cluster-deps.ts";
 import type { NearClusters } from "./stream-placement.ts";
 
 const replyTimeoutMillis = 5000;
@@ -19,11 +18,7 @@ const retryMillis = 100;
 /** How often a restore retries while it waits for the name to be free, or for the meta group to learn of the stream. */
 const maxAttempts = 50;
 
-export interface ClusterRestoresDeps {
-  readonly timers: Timers;
-  readonly systemClient: AccountClient;
-  readonly serverName: string;
-  readonly account: (name: string) => AccountAssets | null;
+export interface ClusterRestoresDeps extends ControlDeps {
   /** Chooses the cluster for a stream with this configuration, preferring the `near` clusters. */
   readonly clusterFor: (config: StreamConfig, near: NearClusters) => Result<string, ApiError>;
   /** Whether this server has no stream of this name and no files left of one. */

@@ -5,13 +5,11 @@
 import type { PassingMessage } from "../../broker/message.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { Fields, isJsonObject, parseJsonObject } from "../../formats/json-fields.ts";
-import type { Timers } from "../../ports/timers.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 import type { AccountUsage } from "../api/api-context.ts";
 import type { AccountAssets } from "../assets/account-assets.ts";
-import type { AccountClient } from "../client/account-client.ts";
-import type { MetaGroup } from "../meta-group/meta-group.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
+import type { ControlDeps } from "./cluster-deps.ts";
 
 const subject = "$MIDGE.USAGE";
 const publishMillis = 1500;
@@ -31,12 +29,8 @@ const noUsage: TierUsage = { memory: 0, storage: 0, consumers: 0 };
 /** Usage keyed by replica count. */
 type Usage = Readonly<Record<string, TierUsage>>;
 
-export interface ClusterUsageDeps {
-  readonly timers: Timers;
+export interface ClusterUsageDeps extends ControlDeps {
   readonly self: PeerId;
-  readonly meta: MetaGroup;
-  readonly systemClient: AccountClient;
-  readonly accounts: () => Iterable<AccountAssets>;
   readonly isLocalLeader: (account: string, stream: string) => boolean;
 }
 

@@ -14,33 +14,19 @@ import type {
   ClusterStatus,
   ReplicationProgress,
 } from "../api/cluster-status.ts";
-import {
-  type ClusterHealthDeps,
-  metaProblem,
-  type UnreadyStream,
-  unreadyStreams,
-} from "../meta-group/cluster-health.ts";
+import { metaProblem, type UnreadyStream, unreadyStreams } from "../meta-group/cluster-health.ts";
 import type { PlacedStream } from "../meta-group/meta-state.ts";
 import { decodeStreamDescription, placementJson } from "../stream/config/stream-config-json.ts";
+import type { ControlDeps } from "./cluster-deps.ts";
 import type { DecodedStream } from "./cluster-streams.ts";
 
 /** The name by which NATS tools know the meta group. */
 const metaName = "_meta_";
 
-export interface ClusterViewDeps extends ClusterHealthDeps {
-  readonly clusterName: () => string;
-  /** The account that carries Raft traffic. */
-  readonly systemAccount: string;
-  readonly hashOf: (name: string) => string;
-  readonly streams: () => ReadonlyMap<string, DecodedStream>;
-  /** The numbers of queued API requests. */
-  readonly waiting: () => { readonly requests: number; readonly infos: number };
-}
-
 export class ClusterView implements ClusterStatus {
-  readonly #deps: ClusterViewDeps;
+  readonly #deps: ControlDeps;
 
-  constructor(deps: ClusterViewDeps) {
+  constructor(deps: ControlDeps) {
     this.#deps = deps;
   }
 

@@ -1,20 +1,17 @@
 // Assembles the JetStream parts of a clustered server: the meta group, the local replicas, the stream catalog and request dispatch.
 
-import type { ApiContext } from "../api/api-context.ts";
 import type { ApiOperation, Execute } from "../api/request-dispatch.ts";
 import type { AccountAssets } from "../assets/account-assets.ts";
 import type { AccountDeps, AssetFailure } from "../assets/account-deps.ts";
 import type { AccountStream } from "../assets/account-stream.ts";
 import type { ConfigIndex } from "../assets/config-index.ts";
-import type { AccountClient } from "../client/account-client.ts";
-import type { Advisories } from "../client/advisories.ts";
 import { ClusterService } from "../meta-group/cluster-service.ts";
 import { StoredReplicas } from "../meta-group/stored-replicas.ts";
 import type { FoundStream } from "../store/stores.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { ClusterAdministration } from "./cluster-administration.ts";
 import { ClusterAdvisories } from "./cluster-advisories.ts";
-import type { ClusteredEngineDeps } from "./cluster-deps.ts";
+import type { ClusterBasis, ControlDeps } from "./cluster-deps.ts";
 import { ClusterDispatch } from "./cluster-dispatch.ts";
 import { ClusterRestores } from "./cluster-restores.ts";
 import { type DecodedStream, StreamIndex } from "./cluster-streams.ts";
@@ -32,19 +29,10 @@ const maintenanceMillis = 1000;
 /** A server that is alone in its cluster waits at most this long to become the meta leader before it reports ready. */
 const readyMillis = 2000;
 
-export interface EngineClusterDeps extends ClusteredEngineDeps {
-  readonly serverName: string;
-  readonly serverId: string;
+export interface EngineClusterDeps extends ClusterBasis {
   readonly accountDeps: AccountDeps;
-  readonly account: (name: string) => AccountAssets | null;
-  readonly accounts: () => Iterable<AccountAssets>;
-  readonly systemClient: AccountClient;
-  readonly systemAdvisories: Advisories;
-  readonly context: () => ApiContext;
   readonly execute: Execute<ApiOperation>;
   readonly wantTurnEnd: () => void;
-  /** The numbers of queued API requests. */
-  readonly waiting: () => { readonly requests: number; readonly infos: number };
 }
 
 export class EngineCluster {
@@ -104,15 +92,7 @@ export class EngineCluster {
     const streams = (): ReadonlyMap<string, DecodedStream> => this.#streams.all(meta.state);
     const isLocalUnreplicated = (account: string, stream: string): boolean =>
       this.#replicas.unreplicated(account, stream) !== null;
-    const shared = {
-      ...deps,
-      ...accountDeps,
-      meta,
-      replicator,
-      streams,
-      isLocalUnreplicated,
-      rules: deps.placementRules,
-    };
+    const shared = { ...deps, ...accountDeps, meta, replicator, streams, isLocalUnreplicated };
     this.#stored = new StoredReplicas({ ...shared, markers: this.#markers });
     const placement = new StreamPlacement(shared);
     this.status = new ClusterView(shared);
@@ -142,14 +122,14 @@ export class EngineCluster {
       ...shared,
       isInTransition: (account, stream) => this.#replicas.isInTransition(account, stream),
     });
-    this.dispatch = this.#makeDispatch(routing);
-    this.catalog = this.#makeCatalog(routing, placement);
+    this.dispatch = this.#makeDispatch(shared, routing);
+    this.catalog = this.#makeCatalog(shared, routing, placement);
   }
 
-  #makeDispatch(routing: RequestRouting): ClusterDispatch {
+  #makeDispatch(shared: ControlDeps, routing: RequestRouting): ClusterDispatch {
     const { storage, accountDeps, execute } = this.#deps;
     return new ClusterDispatch({
-      ...this.#deps,
+      ...shared,
       clock: storage.clock,
       timers: storage.timers,
       self: this.#service.replicator.peer,
@@ -162,14 +142,17 @@ export class EngineCluster {
     });
   }
 
-  #makeCatalog(routing: RequestRouting, placement: StreamPlacement): MetaCatalog {
+  #makeCatalog(
+    deps: ControlDeps,
+    routing: RequestRouting,
+    placement: StreamPlacement,
+  ): MetaCatalog {
     const { meta, replicator } = this.#service;
-    const shared = { ...this.#deps, timers: this.#deps.storage.timers, meta };
+    const shared = { ...deps, timers: deps.storage.timers };
     const isLocalLeader = (account: string, stream: string): boolean =>
       this.status.leads(account, stream);
     return new MetaCatalog({
       ...shared,
-      streams: () => this.#streams.all(meta.state),
       streamsOf: (account) => this.#streams.ofAccount(meta.state, account),
       local: this.#replicas,
       placement,
@@ -180,7 +163,6 @@ export class EngineCluster {
         adopt: (assets, local) => this.adopt(assets, local),
       }),
       admin: this.#administration,
-      view: this.status,
       usage: this.#timedServices.use(
         new ClusterUsage({ ...shared, self: replicator.peer, isLocalLeader }),
       ),

@@ -119,14 +119,6 @@ export class LocalCatalog implements StreamCatalog {
     // No other server has to be notified.
   }
 
-  clusterInfo(): undefined {
-    return undefined;
-  }
-
-  consumerClusterInfo(): undefined {
-    return undefined;
-  }
-
   alternates(): readonly StreamAlternate[] {
     return [];
   }

@@ -11,7 +11,6 @@ import { errorJson } from "../api/api-call.ts";
 import {
   type AccountUsage,
   type ApiAccount,
-  type ApiContext,
   type ApiStream,
   type ChangeResult,
   type OnChange,
@@ -23,7 +22,6 @@ import {
   type StreamRestore,
 } from "../api/api-context.ts";
 import type { ClusterAdmin } from "../api/cluster-admin.ts";
-import type { ClusterStatus } from "../api/cluster-status.ts";
 import { errorIn, objectIn, requestInfo } from "../api/internal-request.ts";
 import type {
   CatalogOperation,
@@ -35,7 +33,6 @@ import type {
 import { streamInfoJson } from "../api/stream-info.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { withoutReplyKeys } from "../asset-level.ts";
-import type { AccountAssets } from "../assets/account-assets.ts";
 import {
   changesConsumerLimits,
   consumerLimitError,
@@ -50,6 +47,7 @@ import { KeyedQueue } from "../assets/keyed-queue.ts";
 import type { MetaGroup } from "../meta-group/meta-group.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { ClusterAdvisories } from "./cluster-advisories.ts";
+import type { ControlDeps } from "./cluster-deps.ts";
 import type { ClusterRestores } from "./cluster-restores.ts";
 import { alternatesOf, type DecodedStream, decodedStream } from "./cluster-streams.ts";
 import type { ClusterUsage } from "./cluster-usage.ts";
@@ -66,19 +64,12 @@ const gatherRetryMillis = 50;
 /** How long consumers cannot be created while an update with new consumer limits is on its way. */
 const consumerHoldMillis = 1000;
 
-export interface MetaCatalogDeps {
-  readonly context: () => ApiContext;
-  readonly account: (name: string) => AccountAssets | null;
-  readonly timers: Timers;
-  readonly meta: MetaGroup;
-  /** Keyed by account and stream name, separated by a space. */
-  readonly streams: () => ReadonlyMap<string, DecodedStream>;
+export interface MetaCatalogDeps extends ControlDeps {
   readonly streamsOf: (account: string) => ConfigIndex;
   readonly local: LocalReplicas;
   readonly placement: StreamPlacement;
   readonly restores: ClusterRestores;
   readonly admin: ClusterAdmin;
-  readonly view: ClusterStatus;
   readonly usage: ClusterUsage;
   readonly advisories: ClusterAdvisories;
   readonly routing: RequestRouting;
@@ -461,14 +452,6 @@ export class MetaCatalog implements StreamCatalog {
     if (change > 0) {
       this.#deps.advisories.consumerCreated(account, name, consumer);
     }
-  }
-
-  clusterInfo(account: string, stream: string): object | undefined {
-    return this.#deps.view.clusterInfo(account, stream);
-  }
-
-  consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined {
-    return this.#deps.view.consumerClusterInfo(account, stream, replicas);
   }
 
   alternates(account: string, stream: string): readonly StreamAlternate[] {

@@ -4,10 +4,9 @@
 import { haltReason } from "../../base/input-guard.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
-import type { Replicator } from "../../replication/replicator.ts";
 import type { RoutedRequest } from "../api/request-dispatch.ts";
-import type { MetaGroup } from "../meta-group/meta-group.ts";
 import type { PlacedStream } from "../meta-group/meta-state.ts";
+import type { ControlDeps } from "./cluster-deps.ts";
 
 /** After this many ticks without a leader, and without a quorum to elect one, requests fail without waiting. */
 const giveUpTicks = 40;
@@ -19,16 +18,9 @@ export type Destination =
   | { readonly kind: "peers"; readonly peers: readonly PeerId[]; readonly isProbe: boolean }
   | { readonly kind: "wait" | "unavailable" | "offline" };
 
-export interface RequestRoutingDeps {
-  readonly meta: MetaGroup;
-  readonly replicator: Replicator;
-  /** The other JetStream servers that are connected now. */
-  readonly linked: () => readonly PeerId[];
-  /** Whether the stream runs here without a Raft group. */
-  readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
+export interface RequestRoutingDeps extends ControlDeps {
   /** Whether the stream's replica here is being opened, promoted or demoted. */
   readonly isInTransition: (account: string, stream: string) => boolean;
-  readonly holdsRequests?: () => boolean;
 }
 
 export class RequestRouting {

@@ -3,36 +3,18 @@
 import { newToken } from "../../base/ids.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
-import type { Replicator } from "../../replication/replicator.ts";
-import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { MetaServer, MetaStream } from "../meta-group/meta-entry.ts";
-import type { MetaGroup } from "../meta-group/meta-group.ts";
 import type { MetaState, PlacedStream } from "../meta-group/meta-state.ts";
 import { choosePeers, hasTag } from "../meta-group/placement.ts";
 import { ServerLoads } from "../meta-group/server-loads.ts";
 import { resourcesExceeded } from "../resources.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
+import type { ControlDeps } from "./cluster-deps.ts";
 import type { DecodedStream } from "./cluster-streams.ts";
 
 const idLength = 8;
-
-/** Placement rules for all streams, from the meta leader's configuration. */
-export interface PlacementRules {
-  /** No two replicas of a stream are on servers that share a tag with this prefix; "" disables the rule. */
-  readonly uniqueTag: string;
-  /** The most replicated streams that one server may have; 0 means no limit. */
-  readonly maxReplicatedStreams: number;
-}
-
-export interface StreamPlacementDeps {
-  readonly storage: LogDeps;
-  readonly meta: MetaGroup;
-  readonly replicator: Replicator;
-  readonly clusterName: () => string;
-  readonly rules: () => PlacementRules;
-}
 
 /** Constraints for reassigning the replicas of an existing stream. */
 export interface Relocation {
@@ -59,10 +41,10 @@ export interface ProposedStream {
 }
 
 export class StreamPlacement {
-  readonly #deps: StreamPlacementDeps;
+  readonly #deps: ControlDeps;
   #proposed: ProposedStream[] = [];
 
-  constructor(deps: StreamPlacementDeps) {
+  constructor(deps: ControlDeps) {
     this.#deps = deps;
   }
 
@@ -231,7 +213,7 @@ export class StreamPlacement {
     { staying, excluded, tags = [] }: Relocation,
     near: NearClusters,
   ): Result<readonly ReplicaId[], string> {
-    const { meta, replicator, storage, rules } = this.#deps;
+    const { meta, replicator, storage, placementRules } = this.#deps;
     const { state } = meta;
     if (state === null) {
       return refused("no servers are known");
@@ -249,7 +231,7 @@ export class StreamPlacement {
       {
         replicas,
         staying,
-        ...rules(),
+        ...placementRules(),
         excluded: [...excluded, ...state.leaving],
         clusters: placement?.cluster ? [placement.cluster] : this.#clustersNear(near),
         tags: [...(placement?.tags ?? []), ...tags],

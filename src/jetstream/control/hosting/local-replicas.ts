@@ -320,45 +320,42 @@ export class LocalReplicas implements ReplicaHost {
     return replica !== null;
   }
 
+  /**
+   * Erases a local replica in any state: its stream, its files, its progress file and its marker. Waits for a transition in
+   * progress. Calls `onDone` when no data is left, and not at all if some cannot be removed.
+   */
   erase(id: ReplicaId, onDone: () => void): void {
-    eraseReplica(this.#registry, id, onDone);
-  }
-}
-
-/**
- * Erases a local replica in any state: its stream, its files, its progress file and its marker. Waits for a transition in
- * progress. Calls `onDone` when no data is left, and not at all if some cannot be removed.
- */
-function eraseReplica(registry: ReplicaRegistry, id: ReplicaId, onDone: () => void): void {
-  const { storage, directory, accountDeps, markers } = registry.deps;
-  registry.endHold(id, null);
-  const replica = registry.get(id);
-  const state = replica?.state;
-  if (replica !== null && state?.kind !== "halted" && !("local" in replica.state)) {
-    replica.onSettled = (): void => eraseReplica(registry, id, onDone);
-    return;
-  }
-  const isUnreplicated =
-    replica !== null && "local" in replica.state && !("replicated" in replica.state);
-  const files = isUnreplicated ? replica.location : (markers.locationOf(id) ?? filesOf(id));
-  const onRemoved: OnDone = (kept) => {
-    const path = `${directory}/${replicasDirectory}/${id}`;
-    const reason =
-      kept ?? failureOf(() => storage.disk.exists(path) && storage.disk.remove(path))?.message;
-    if (reason === undefined) {
-      markers.forget(files);
-      onDone();
-    } else {
-      storage.log.error(`JetStream: files of a replica cannot be removed: ${reason}`);
+    const registry = this.#registry;
+    const { storage, directory, accountDeps, markers } = registry.deps;
+    registry.endHold(id, null);
+    const replica = registry.get(id);
+    const state = replica?.state;
+    if (replica !== null && state?.kind !== "halted" && !("local" in replica.state)) {
+      replica.onSettled = (): void => this.erase(id, onDone);
+      return;
     }
-    replica === null ? registry.deps.onChanged() : registry.settle(replica, null);
-  };
-  if (replica !== null) {
-    replica.state = { kind: "erasing" };
-  }
-  if (replica !== null && state !== undefined && "local" in state) {
-    replica.account.host.erase(state.local, onRemoved, files);
-  } else {
-    accountDeps.stores.removeStream(files, onRemoved);
+    const isUnreplicated =
+      replica !== null && "local" in replica.state && !("replicated" in replica.state);
+    const files = isUnreplicated ? replica.location : (markers.locationOf(id) ?? filesOf(id));
+    const onRemoved: OnDone = (kept) => {
+      const path = `${directory}/${replicasDirectory}/${id}`;
+      const reason =
+        kept ?? failureOf(() => storage.disk.exists(path) && storage.disk.remove(path))?.message;
+      if (reason === undefined) {
+        markers.forget(files);
+        onDone();
+      } else {
+        storage.log.error(`JetStream: files of a replica cannot be removed: ${reason}`);
+      }
+      replica === null ? registry.deps.onChanged() : registry.settle(replica, null);
+    };
+    if (replica !== null) {
+      replica.state = { kind: "erasing" };
+    }
+    if (replica !== null && state !== undefined && "local" in state) {
+      replica.account.host.erase(state.local, onRemoved, files);
+    } else {
+      accountDeps.stores.removeStream(files, onRemoved);
+    }
   }
 }
