@@ -17,6 +17,7 @@ import type { RestoreTarget } from "../backup/restored-messages.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { DeleteReason } from "../consumer/consumer.ts";
 import type { ConsumerStatus } from "../consumer/consumer-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
@@ -142,10 +143,7 @@ export interface ApiStream {
   readonly consumerSet: ConsumerChanges;
 }
 
-export interface ApiConsumer {
-  readonly name: string;
-  readonly config: ConsumerConfig;
-  readonly createdNanos: bigint;
+export interface ApiConsumer extends ConsumerDescription {
   /** "" if the consumer is online. */
   readonly offlineReason: string;
   /** True for the read-only view of a consumer whose leader is another server. */
@@ -238,7 +236,6 @@ export interface StreamAlternate {
  * which one they run on. Each callback is called once, possibly before the method returns. A refused change has no effect.
  */
 export interface StreamCatalog {
-  readonly allowsReplicas: boolean;
   /** Null on a standalone server. */
   readonly admin: ClusterAdmin | null;
   /** The result is the stream's info as JSON text. Creating an identical stream again succeeds. */

@@ -52,7 +52,7 @@ function create(call: ApiCall, named: RequestSubject): void {
   if (request === null || !call.isServed()) {
     return;
   }
-  const refusal = refusalOf(named, request, call.context.catalog.allowsReplicas);
+  const refusal = refusalOf(named, request, call.context.catalog.admin !== null);
   if (refusal !== null) {
     call.refuse(refusal);
     return;

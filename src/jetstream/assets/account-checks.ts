@@ -18,8 +18,6 @@ import {
 import { streamConfigJson } from "../stream/config/stream-config-json.ts";
 import type { ConfigIndex } from "./config-index.ts";
 
-type ConsumerLimits = StreamConfig["consumerLimits"];
-
 /** An account's streams as the validator sees them. In a cluster this includes changes that are proposed and not yet applied. */
 export interface ValidationScope {
   readonly resources: AccountResources;
@@ -98,7 +96,7 @@ export function changesConsumerLimits(former: StreamConfig, wanted: StreamConfig
 
 export function consumerLimitError(
   consumers: Iterable<ApiConsumer>,
-  { inactiveThresholdNanos: threshold, maxAckPending }: ConsumerLimits,
+  { inactiveThresholdNanos: threshold, maxAckPending }: StreamConfig["consumerLimits"],
 ): ApiError | null {
   const exceeds = ({ config }: ApiConsumer): boolean =>
     (threshold > 0n && config.inactiveThresholdNanos > threshold) ||

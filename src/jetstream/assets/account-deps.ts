@@ -1,25 +1,17 @@
 // Declares what the streams of all accounts share: stores, clock and timers, end-of-turn work and the server's limits.
 
-import type { TurnWork } from "../../base/turn-work.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Log } from "../../ports/log.ts";
-import type { Random } from "../../ports/random.ts";
-import type { Timers } from "../../ports/timers.ts";
-import type { AccountUsageLimits } from "../api/api-context.ts";
+import type { AccountUsageLimits, ApiAccount } from "../api/api-context.ts";
 import type { NatsHashOf } from "../backup/message-block.ts";
-import type { AccountClient } from "../client/account-client.ts";
 import type { InterestWatch } from "../consumer/receive/interest-watch.ts";
 import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { ServerResources } from "../resources.ts";
-import type { Stores } from "../store/stores.ts";
+import type { Stores, StreamLocation } from "../store/stores.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { Assignments } from "../stream/read/read-gate.ts";
-import type { BatchTotals, RecorderOf } from "../stream/stream-deps.ts";
+import type { RecorderOf, StreamDeps } from "../stream/stream-deps.ts";
 
-export interface AssetFailure {
-  readonly account: string;
-  readonly stream: string;
+export interface AssetFailure extends StreamLocation {
   /** "" if the stream itself failed. */
   readonly consumer: string;
   readonly reason: string;
@@ -27,17 +19,11 @@ export interface AssetFailure {
   readonly isOfName?: boolean;
 }
 
-export interface AccountDeps {
+export interface AccountDeps
+  extends Pick<StreamDeps, "clock" | "timers" | "random" | "log" | "longWork" | "batchTotals"> {
   readonly stores: Stores;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
-  readonly log: Log;
   readonly turns: TurnQueue;
-  /** Runs stream operations that take many turns. */
-  readonly longWork: TurnWork;
   readonly interests: InterestWatch;
-  readonly batchTotals: BatchTotals;
   readonly resources: ServerResources;
   /** The current settings. A reload may change some of them. */
   readonly settings: EngineSettings;
@@ -56,10 +42,7 @@ export interface AccountDeps {
 }
 
 /** Describes an account to the JetStream engine: its name, its internal client and its limits. */
-export interface Tenant {
-  readonly name: string;
-  readonly isSystem: boolean;
-  readonly accountClient: AccountClient;
+export interface Tenant extends Pick<ApiAccount, "name" | "isSystem" | "accountClient"> {
   /** Null if JetStream is disabled for the account. */
   readonly limits: AccountUsageLimits | null;
   /** The account imports another account's JetStream API instead of having its own. */

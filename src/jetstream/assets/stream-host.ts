@@ -3,10 +3,8 @@
 // stream's configuration.
 
 import { messageOf, ServerError } from "../../base/server-error.ts";
-import type { OnApiDone } from "../api/api-context.ts";
+import type { ApiAccount, OnApiDone } from "../api/api-context.ts";
 import { apiErrors } from "../api-error.ts";
-import type { AccountClient } from "../client/account-client.ts";
-import type { Advisories } from "../client/advisories.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import type { AccountResources, StreamBudget } from "../resources.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -25,10 +23,7 @@ import { AccountStream } from "./account-stream.ts";
 import { ConfigIndex } from "./config-index.ts";
 import type { LeaderConsumers } from "./leader-consumers.ts";
 
-export interface HostAccount {
-  readonly name: string;
-  readonly accountClient: AccountClient;
-  readonly advisories: Advisories;
+export interface HostAccount extends Pick<ApiAccount, "name" | "accountClient" | "advisories"> {
   readonly resources: AccountResources;
 }
 

@@ -7,7 +7,7 @@ import { ServerError } from "../../base/server-error.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { S2StreamWriter } from "../../formats/s2-stream.ts";
 import { unreadableNow } from "../api-error.ts";
-import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import { readNext } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -22,10 +22,7 @@ interface BackedUpStream {
   consumers(): Iterable<BackedUpConsumer>;
 }
 
-interface BackedUpConsumer {
-  readonly name: string;
-  readonly config: ConsumerConfig;
-  readonly createdNanos: bigint;
+interface BackedUpConsumer extends ConsumerDescription {
   readonly offlineReason: string;
   backup(lastSequence: number): ConsumerBackup;
 }

@@ -8,6 +8,7 @@ import type { MetaState, PlacedStream } from "../meta-group/meta-state.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import {
   decodeStreamDescription,
+  encodeStreamDescription,
   type StreamDescription,
 } from "../stream/config/stream-config-json.ts";
 
@@ -136,6 +137,16 @@ export class StreamIndex {
       this.#byAccount.set(account, streams);
     }
   }
+}
+
+/** Builds the meta state's record of a stream with this configuration. */
+export function metaStreamOf(
+  { group, account, initialMembers }: Pick<MetaStream, "group" | "account" | "initialMembers">,
+  { config, createdNanos }: StreamDescription,
+): MetaStream {
+  const description = encodeStreamDescription({ config, createdNanos });
+  const [isInMemory, maxBytes] = [config.storage === "memory", Math.max(config.maxBytes, 0)];
+  return { group, account, name: config.name, initialMembers, isInMemory, maxBytes, description };
 }
 
 /** The stream and its mirrors. */

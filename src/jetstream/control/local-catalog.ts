@@ -30,7 +30,6 @@ import type { StreamConfig } from "../stream/config/stream-config.ts";
 const filterBatchSize = 100;
 
 export class LocalCatalog implements StreamCatalog {
-  readonly allowsReplicas = false;
   readonly admin: null = null;
   readonly #context: () => ApiContext;
 

@@ -95,7 +95,7 @@ interface Wait {
 }
 
 export class MetaCatalog implements StreamCatalog {
-  readonly allowsReplicas = true;
+  readonly admin: ClusterAdmin;
   readonly #deps: MetaCatalogDeps;
   readonly #queue: KeyedQueue = new KeyedQueue();
   readonly #waits: MetaWaits;
@@ -104,12 +104,9 @@ export class MetaCatalog implements StreamCatalog {
     new WeakMap();
 
   constructor(deps: MetaCatalogDeps) {
+    this.admin = deps.admin;
     this.#deps = deps;
     this.#waits = new MetaWaits(deps.meta, deps.timers);
-  }
-
-  get admin(): ClusterAdmin {
-    return this.#deps.admin;
   }
 
   /** The meta group applied entries, or changed its leader. */

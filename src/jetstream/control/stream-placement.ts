@@ -12,7 +12,7 @@ import { resourcesExceeded } from "../resources.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
-import type { DecodedStream } from "./cluster-streams.ts";
+import { type DecodedStream, metaStreamOf } from "./cluster-streams.ts";
 
 const idLength = 8;
 
@@ -94,26 +94,15 @@ export class StreamPlacement {
     if (isGathering && nearest !== undefined && !this.#hasServers(nearest)) {
       return apiErrors.clusterNotAvail;
     }
-    const isInMemory = config.storage === "memory";
-    const kind = `R${config.replicas}${isInMemory ? "M" : "F"}`;
+    const kind = `R${config.replicas}${config.storage === "memory" ? "M" : "F"}`;
     const group = `S-${kind}-${newToken(storage.random, idLength)}`;
     const clusters = isGathering ? near.slice(0, 1) : near;
     const initialMembers = this.#choose(group, config, { staying: [], excluded: [] }, clusters);
     if (!initialMembers.ok) {
       return apiErrors.clusterNoPeers(initialMembers.refusal);
     }
-    const createdNanos = storage.clock.wallNanos();
-    const description = encodeStreamDescription({ config, createdNanos });
-    const maxBytes = Math.max(config.maxBytes, 0);
-    const stream = {
-      group,
-      account,
-      name: config.name,
-      initialMembers: initialMembers.value,
-      description,
-      isInMemory,
-      maxBytes,
-    };
+    const identity = { group, account, initialMembers: initialMembers.value };
+    const stream = metaStreamOf(identity, { config, createdNanos: storage.clock.wallNanos() });
     return this.#propose(stream, config, initialMembers.value);
   }
 

@@ -36,11 +36,11 @@ import {
   type MemberMessage,
   type MetaMessage,
   readMetaMessage,
+  readSavedBootstrap,
 } from "./meta-message.ts";
 import { type MetaHistory, type MetaListener, MetaReplica, metaHistory } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
-import { fileName, groupMark, isMetaGroup, savedBootstrap } from "./saved-bootstrap.ts";
 
 const groupNameLength = 12;
 /** Requests and reports that had no effect are repeated at this interval. */
@@ -51,9 +51,10 @@ const joinTicks = 50;
 const currentTicks = 2;
 
 export interface MetaGroupDeps {
+  /** Storage for the cluster's own files. */
   readonly storage: LogDeps;
   readonly directory: string;
-  /** Encrypts the meta state and the log entries on disk. */
+  /** Encrypts the meta state and the log entries on disk. Null if streams are not encrypted. */
   readonly sealer: Sealer | null;
   readonly replicator: Replicator;
   /** Carries meta messages between servers. Raft traffic uses a separate transport. */
@@ -68,6 +69,10 @@ export interface MetaGroupDeps {
   /** Called when `presentGroup` has changed, possibly inside a Raft group's callback. */
   readonly onGroupChanged: () => void;
 }
+
+/** The prefix of meta group names. No other group has it. */
+const groupMark = "M-";
+const fileName = "founding";
 
 export class MetaGroup {
   readonly #deps: MetaGroupDeps;
@@ -125,7 +130,7 @@ export class MetaGroup {
       frame: (from, bytes) => this.#onMessage(from, this.#decodeMetaMessage(bytes)),
       connected: (peer) => {
         this.#peers.add(peer);
-        this.#ask(peer);
+        this.#ask([peer]);
         // The peer may not be able to send its own `ask` yet, so reply as if it had.
         this.#bootstrap.receive(peer, { kind: "ask" });
         this.#work();
@@ -618,8 +623,10 @@ export class MetaGroup {
     return isVoter && !hasOthers && this.#deps.replicator.names.every(isMetaGroup);
   }
 
-  #ask(peer: PeerId): void {
-    this.#send(peer, { kind: "ask" });
+  #ask(peers: Iterable<PeerId>): void {
+    for (const peer of peers) {
+      this.#send(peer, { kind: "ask" });
+    }
   }
 
   // --- members
@@ -659,16 +666,12 @@ export class MetaGroup {
     // A server that still wants to join repeats its request.
     this.#joining.clear();
     if (this.#isAlone) {
-      for (const peer of this.#peers) {
-        this.#ask(peer);
-      }
+      this.#ask(this.#peers);
     }
     const isIn = group !== null && isMember(group, group.id);
     // A server that sees no leader may have been removed from the group while it was down.
     if (!isIn || group.leader.length === 0) {
-      for (const peer of this.#peers) {
-        this.#ask(peer);
-      }
+      this.#ask(this.#peers);
       this.#askToJoin();
       return;
     }
@@ -747,4 +750,36 @@ export class MetaGroup {
       this.report({ kind: "server", server });
     }
   }
+}
+
+export function isMetaGroup(name: string): boolean {
+  return name.startsWith(groupMark);
+}
+
+/**
+ * Reads which meta group this server belongs to. The journal is a second source, used when the bootstrap file (`founding`) is
+ * damaged or missing. Throws DiskError.
+ */
+function savedBootstrap(
+  { storage, directory, replicator }: MetaGroupDeps,
+  file: ReplacedFile,
+): SavedBootstrap {
+  const path = `${directory}/${fileName}`;
+  const groups = replicator.names.filter(isMetaGroup);
+  const read = readSavedBootstrap(file.read() ?? new Uint8Array(0));
+  if (read !== null) {
+    // A server that lost its replica of the meta group looks for a group as a new server does.
+    const isLost = read.saved.group !== "" && groups.length === 0;
+    return read.owner === replicator.peer && !isLost ? read.saved : notBootstrapped;
+  }
+  if (storage.disk.exists(path)) {
+    storage.log.warn(
+      `JetStream cluster: ${path} is damaged; it is restored from the journal and from the other servers`,
+    );
+  }
+  // A group with entries has had a leader, so its bootstrap is complete.
+  const group = groups.find(
+    (name) => replicator.snapshotIndex(name) > 0 || replicator.entriesOf(name).length > 0,
+  );
+  return { ...notBootstrapped, group: group ?? "" };
 }

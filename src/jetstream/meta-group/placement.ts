@@ -4,14 +4,12 @@
 import type { IntegerSource } from "../../base/ids.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
+import type { MetaServer } from "./meta-entry.ts";
 
 /** Servers with this tag get no replicas. */
 const excludingTag = "!jetstream";
 
-export interface Candidate {
-  readonly peer: PeerId;
-  readonly cluster: string;
-  readonly tags: readonly string[];
+export interface Candidate extends Pick<MetaServer, "peer" | "cluster" | "tags"> {
   readonly isOnline: boolean;
   /** Unreserved space of the storage type that the stream uses. */
   readonly availableBytes: number;
@@ -20,7 +18,15 @@ export interface Candidate {
   readonly replicated: number;
 }
 
-export interface PlacementRequest {
+/** Placement rules for all streams, from the meta leader's configuration. */
+export interface PlacementRules {
+  /** No two replicas of a stream are on servers that share a tag with this prefix; "" disables the rule. */
+  readonly uniqueTag: string;
+  /** The most replicated streams that one server may have; 0 means no limit. */
+  readonly maxReplicatedStreams: number;
+}
+
+export interface PlacementRequest extends PlacementRules {
   readonly replicas: number;
   /** All replicas go to one cluster: the first of these that has enough eligible servers. */
   readonly clusters: readonly string[];
@@ -28,10 +34,6 @@ export interface PlacementRequest {
   readonly tags: readonly string[];
   /** The stream's `max_bytes`; 0 means no limit. */
   readonly maxBytes: number;
-  /** No two chosen servers share a tag with this prefix; "" disables the rule. */
-  readonly uniqueTag: string;
-  /** The most replicated streams that one server may have; 0 means no limit. */
-  readonly maxReplicatedStreams: number;
   /** Servers that keep their replica. */
   readonly staying: readonly PeerId[];
   readonly excluded: readonly PeerId[];

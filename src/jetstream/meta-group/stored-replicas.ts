@@ -3,8 +3,6 @@
 
 import { failureOf } from "../../base/server-error.ts";
 import { peerOf } from "../../replication/replica-id.ts";
-import type { Replicator } from "../../replication/replicator.ts";
-import type { LogDeps } from "../../storage/log/log-deps.ts";
 import {
   type FoundStream,
   type ReplicaMarker,
@@ -13,16 +11,13 @@ import {
   type StreamLocation,
 } from "../store/stores.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
-import type { MetaGroup } from "./meta-group.ts";
+import type { MetaGroup, MetaGroupDeps } from "./meta-group.ts";
 import type { MetaState, PlacedStream } from "./meta-state.ts";
 
-export interface StoredReplicasDeps {
-  readonly storage: LogDeps;
-  /** The cluster's own directory. */
-  readonly directory: string;
+export interface StoredReplicasDeps
+  extends Pick<MetaGroupDeps, "storage" | "directory" | "replicator"> {
   readonly stores: Stores;
   readonly meta: MetaGroup;
-  readonly replicator: Replicator;
   readonly markers: MarkerRegistry;
 }
 

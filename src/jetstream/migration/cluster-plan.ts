@@ -28,10 +28,7 @@ export interface ClusterPlan {
   readonly conflicts: number;
 }
 
-export interface PlannedStream {
-  readonly account: string;
-  readonly name: string;
-  readonly description: Uint8Array;
+export interface PlannedStream extends Pick<HeldStream, "account" | "name" | "description"> {
   /** The server whose replica is used. Null for a memory stream, which is created empty, as after a restart of nats-server. */
   readonly server: ServerInventory | null;
   /** The IDs of the servers that had its replicas, if they are known. */

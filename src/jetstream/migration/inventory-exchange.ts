@@ -3,9 +3,7 @@
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import type { PassingMessage } from "../../broker/message.ts";
-import type { Log } from "../../ports/log.ts";
-import type { Timers } from "../../ports/timers.ts";
-import type { AccountClient } from "../client/account-client.ts";
+import type { ApiContext } from "../api/api-context.ts";
 import { bytes, type Codec, decode, encode, number, record, text } from "../meta-group/codec.ts";
 import type { ServerInventory } from "./cluster-plan.ts";
 import { type Inventory, inventoryCodec } from "./inventory.ts";
@@ -34,11 +32,8 @@ const partCodec: Codec<Part> = record<Part>({
   content: bytes,
 });
 
-export interface ExchangeDeps {
-  readonly systemClient: AccountClient;
-  readonly timers: Timers;
-  readonly log: Log;
-  readonly serverName: string;
+export interface ExchangeDeps
+  extends Pick<ApiContext, "systemClient" | "timers" | "log" | "serverName"> {
   /** The ID that nats-server derives from the server's name. */
   readonly peer: string;
 }

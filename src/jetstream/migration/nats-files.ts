@@ -104,19 +104,17 @@ export class NatsFiles {
   /** Decrypts the content of `meta.inf`, `index.db` or `o.dat`, if the asset is encrypted. */
   decrypted(name: string, bytes: Uint8Array): Uint8Array {
     const found = this.keyIn("meta.key", "");
-    const plain = found === null ? bytes : this.#open(found.key, found.nonce.length, bytes);
-    if (plain === null) {
-      throw new UnreadableFileError(`${name} cannot be decrypted`);
-    }
-    return plain;
+    return found === null ? bytes : this.#decrypt(name, found, bytes);
   }
 
   /** Reads a file that is sealed with the key and nonce of a block, if there is such a key. */
   readSealed(name: string, key: FileKey | null): Uint8Array {
     const bytes = this.read(name);
-    const plain = key
-      ? this.#open(key.key, key.nonce.length, concatBytes([key.nonce, bytes]))
-      : bytes;
+    return key === null ? bytes : this.#decrypt(name, key, concatBytes([key.nonce, bytes]));
+  }
+
+  #decrypt(name: string, { key, nonce }: FileKey, bytes: Uint8Array): Uint8Array {
+    const plain = this.#open(key, nonce.length, bytes);
     if (plain === null) {
       throw new UnreadableFileError(`${name} cannot be decrypted`);
     }

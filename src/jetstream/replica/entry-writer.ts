@@ -5,7 +5,6 @@ import { type CopyBytes, copyBytes, utf8Bytes } from "../../base/bytes.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { MessageContent } from "../../storage/log/record.ts";
-import type {} from "../store/message-store.ts";
 import { isFastBatchReplyAt } from "../stream/batch/fast-batch-reply.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import type { MessageDraft } from "../stream/publish/message-draft.ts";

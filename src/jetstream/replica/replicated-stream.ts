@@ -481,20 +481,12 @@ export function readProgress(bytes: Uint8Array): SavedProgress {
 
 /** Encodes the contents of a replica's progress file. */
 export function progressOf(progress: ReplicaProgress): Uint8Array {
-  const {
-    index,
-    stored,
-    lastSequence,
-    idsIndex = 0,
-    removals = 0,
-    configuration,
-    entries,
-  } = progress;
+  const { index, stored, configuration, entries } = progress;
   const sequence = new VarintWriter();
   sequence.byte(sequenceRecordTag);
-  sequence.number(lastSequence);
-  sequence.number(idsIndex);
-  sequence.number(removals);
+  sequence.number(progress.lastSequence);
+  sequence.number(progress.idsIndex ?? 0);
+  sequence.number(progress.removals ?? 0);
   sequence.number(progress.isUnverified === true ? 1 : 0);
   const writer = new VarintWriter();
   writer.number(index);

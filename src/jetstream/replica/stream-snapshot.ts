@@ -2,6 +2,7 @@
 // each preceded by its length. Changes during the snapshot do no harm: the entries after its index follow it, and applying an entry
 // twice changes nothing. Every sequence appears as a message, as removed, or as lost; snapshot-receiver.ts reads the result.
 
+import { concatBytes } from "../../base/bytes.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { SnapshotSource } from "../../replication/replicated-state.ts";
@@ -187,11 +188,8 @@ function recordOf(kind: number, numbers: readonly number[]): Uint8Array {
 
 function idsOf({ ids }: Stream, from: number, below: number): readonly Uint8Array[] {
   const found = idsBetween(ids.duplicates, from, below);
-  const isEmpty = readIds(found).length === 0;
-  const record = new Uint8Array(found.length + 2);
-  record.set([snapshotTag, recordKind.ids]);
-  record.set(found, 2);
-  return isEmpty ? [] : [record];
+  const head = Uint8Array.of(snapshotTag, recordKind.ids);
+  return readIds(found).length === 0 ? [] : [concatBytes([head, found])];
 }
 
 /** Whether the entry holds consumer or source state, which is applied only after all of the snapshot's messages. */

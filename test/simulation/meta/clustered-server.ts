@@ -2,8 +2,8 @@
 // place of a stream.
 
 import { ClusterService } from "../../../src/jetstream/meta-group/cluster-service.ts";
+import { isMetaGroup } from "../../../src/jetstream/meta-group/meta-group.ts";
 import type { ReplicaHost } from "../../../src/jetstream/meta-group/placed-replicas.ts";
-import { isMetaGroup } from "../../../src/jetstream/meta-group/saved-bootstrap.ts";
 import type { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import type { PeerId } from "../../../src/replication/replica-id.ts";
 import type { LogDeps } from "../../../src/storage/log/log-deps.ts";

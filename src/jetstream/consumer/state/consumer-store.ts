@@ -3,6 +3,7 @@
 
 import type { Lease } from "../../../replication/lease.ts";
 import type { ConsumerConfig } from "../config/consumer-config.ts";
+import type { ConsumerDescription } from "../config/consumer-config-json.ts";
 import type { ConsumerLedger, LedgerRecorder } from "./consumer-ledger.ts";
 import { readSnapshot, type SnapshotDeps, type StateClock } from "./consumer-state.ts";
 
@@ -59,10 +60,7 @@ export const noConsumerStore: ConsumerStore = {
   close: () => Promise.resolve(),
 };
 
-export interface LoggedConsumer {
-  readonly name: string;
-  readonly createdNanos: bigint;
-  readonly config: ConsumerConfig;
+export interface LoggedConsumer extends ConsumerDescription {
   readonly ledger: ConsumerLedger;
   readonly clock: StateClock;
   /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */

@@ -1,5 +1,5 @@
 // Manages the stream replicas on a clustered server. It turns the meta group's assignments into the transitions of
-// jetstream/control/hosting/replica-state.ts. A stream with one replica runs without a Raft group, as on a standalone server.
+// jetstream/control/hosting/replica-registry.ts. A stream with one replica runs without a Raft group, as on a standalone server.
 
 import { equalBytes } from "../../../base/bytes.ts";
 import { failureOf } from "../../../base/server-error.ts";
@@ -15,15 +15,16 @@ import type { ReplicaHost } from "../../meta-group/placed-replicas.ts";
 import type { OnDone } from "../../store/stores.ts";
 import { type DecodedStream, descriptionOf } from "../cluster-streams.ts";
 import { createStandalone, filesOf, openReplicated, replicasDirectory } from "./replica-opening.ts";
-import { type LocalReplicasDeps, ReplicaRegistry } from "./replica-registry.ts";
-import { demote, openDemoted, promote } from "./replica-scaling.ts";
 import {
   isClosed,
   isIdle,
+  type LocalReplicasDeps,
   type Recovered,
   type Replica,
+  ReplicaRegistry,
   type Standalone,
-} from "./replica-state.ts";
+} from "./replica-registry.ts";
+import { demote, openDemoted, promote } from "./replica-scaling.ts";
 import { UnassignedStreams } from "./unassigned-streams.ts";
 
 /** The time that the other initial members get to open their replicas before the first one campaigns. */

@@ -14,8 +14,7 @@ import { readProgress, type SavedProgress } from "../../replica/replicated-strea
 import { replicaFiles, type StreamLocation } from "../../store/stores.ts";
 import { encodeStreamDescription } from "../../stream/config/stream-config-json.ts";
 import { descriptionOf } from "../cluster-streams.ts";
-import type { ReplicaRegistry } from "./replica-registry.ts";
-import type { Replica, Replicated } from "./replica-state.ts";
+import type { Replica, ReplicaRegistry, Replicated } from "./replica-registry.ts";
 
 /** Holds the progress file of each replica that has a Raft group. */
 export const replicasDirectory = "replicas";

@@ -1,32 +1,33 @@
-// Lists the stream replicas on a clustered server by id and by name, and records their transitions between the states of
-// jetstream/control/hosting/replica-state.ts.
+// Lists the stream replicas on a clustered server by id and by name, with the state of each. LocalReplicas makes the transitions.
+//
+//    assigned as R1                        assigned as R2 or more
+//          |                                         |
+//          v                scaled up                v       account disabled
+//       opening ---> standalone ---> promoting ---> replicated <-----------> halted
+//          ^          ^    ^                         |
+//          |          |    +---> updating            | last replica of its group
+//          |      recovered <-- found on disk        v
+//          +------------------------------------ demoting
+//
+// Every state leads to `erasing` when the meta group releases the replica. A promotion or demotion that fails leads to `halted`.
 
 import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
-import type { Sealer } from "../../../storage/crypto/sealing.ts";
-import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import type { AccountDeps } from "../../assets/account-deps.ts";
+import type { AccountStream } from "../../assets/account-stream.ts";
+import type { LocalReplica } from "../../assets/local-replica.ts";
 import type { ClusterService } from "../../meta-group/cluster-service.ts";
 import type { StreamLocation } from "../../store/stores.ts";
 import type { Stream } from "../../stream/stream.ts";
 import type { StreamSettings } from "../../stream/stream-deps.ts";
+import type { ClusterBasis } from "../cluster-deps.ts";
 import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
-import {
-  isClosed,
-  type Recovered,
-  type Replica,
-  type ReplicaState,
-  type Standalone,
-} from "./replica-state.ts";
 
-export interface LocalReplicasDeps {
-  readonly storage: LogDeps;
-  readonly directory: string;
-  readonly sealer: Sealer | null;
+export interface LocalReplicasDeps
+  extends Pick<ClusterBasis, "storage" | "directory" | "sealer" | "account"> {
   readonly accountDeps: AccountDeps;
-  readonly account: (name: string) => AccountAssets | null;
   readonly service: () => ClusterService;
   readonly markers: ReplicaMarkers;
   /** A replica became its group's leader. */
@@ -37,6 +38,42 @@ export interface LocalReplicasDeps {
 
 /** If the stream has not reopened by then, the publishers have timed out, and their messages are dropped. */
 const maxHoldTicks = 30;
+
+/** `description` is the assignment that it last applied. */
+export type Standalone = {
+  kind: "standalone";
+  local: AccountStream;
+  description: Uint8Array | null;
+};
+/** It may have been deleted or updated while this server was down, so it takes no messages yet. */
+export type Recovered = Omit<Standalone, "kind"> & { kind: "recovered" };
+/** `followed` is the assignment that it last applied as leader. What it proposed in an earlier term may be lost. */
+export type Replicated = {
+  kind: "replicated";
+  followed: { description: Uint8Array; term: number } | null;
+} & LocalReplica;
+
+type ReplicaState =
+  | Standalone
+  | Recovered
+  | Replicated
+  /** Its configuration or its marker file is being written. */
+  | { kind: "updating"; local: AccountStream; from: Standalone | Recovered }
+  | ({ kind: "demoting" } & LocalReplica)
+  /** With a `group` it resumes when its account is enabled again; otherwise after a restart. */
+  | { kind: "halted"; group: string | null }
+  | { kind: "opening" | "promoting" | "erasing" };
+
+export interface Replica {
+  id: ReplicaId;
+  readonly account: AccountAssets;
+  /** The stream's own directory. A replicated stream's files may be elsewhere, see ReplicaMarkers. */
+  readonly location: StreamLocation;
+  state: ReplicaState;
+  nameClashes: number;
+  /** Erases it, when the transition in progress has ended. */
+  onSettled: (() => void) | null;
+}
 
 export class ReplicaRegistry {
   readonly deps: LocalReplicasDeps;
@@ -212,4 +249,12 @@ export class HeldPublishes implements Subscriber {
     this.#subscriptions.dispose();
     return this.#messages;
   }
+}
+
+export function isIdle(state: ReplicaState): state is Standalone | Recovered {
+  return state.kind === "standalone" || state.kind === "recovered";
+}
+
+export function isClosed({ account, state }: Replica): boolean {
+  return "local" in state && account.stream(state.local.name) !== state.local;
 }

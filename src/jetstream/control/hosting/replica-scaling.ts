@@ -16,8 +16,7 @@ import {
   reopenStandalone,
   savedProgress,
 } from "./replica-opening.ts";
-import type { ReplicaRegistry } from "./replica-registry.ts";
-import type { Replica, Replicated } from "./replica-state.ts";
+import type { Replica, ReplicaRegistry, Replicated } from "./replica-registry.ts";
 
 /** The log index of the state with which a promoted stream starts its group. */
 const firstIndex = 1;

@@ -8,13 +8,16 @@ import type { AssetFailure } from "../../assets/account-deps.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
 import type { PlacedStream } from "../../meta-group/meta-state.ts";
+import { decodeStreamDescription } from "../../stream/config/stream-config-json.ts";
+import { descriptionOf, metaStreamOf } from "../cluster-streams.ts";
 import {
-  decodeStreamDescription,
-  encodeStreamDescription,
-} from "../../stream/config/stream-config-json.ts";
-import { descriptionOf } from "../cluster-streams.ts";
-import type { LocalReplicasDeps, ReplicaRegistry } from "./replica-registry.ts";
-import { isIdle, type Recovered, type Replica, type Standalone } from "./replica-state.ts";
+  isIdle,
+  type LocalReplicasDeps,
+  type Recovered,
+  type Replica,
+  type ReplicaRegistry,
+  type Standalone,
+} from "./replica-registry.ts";
 
 /** Without a meta leader to confirm that it still exists, a recovered stream starts after this long, unless its configuration is in doubt. */
 const confirmationWaitMillis = 5000;
@@ -137,23 +140,13 @@ export class UnassignedStreams {
 
   #report(replica: Replica, state: Standalone | Recovered): void {
     const { id } = replica;
-    const { account, name, config, createdNanos } = state.local.access;
+    const { account, config, createdNanos } = state.local.access;
     const isInMemory = config.storage === "memory";
-    const description = encodeStreamDescription({ config, createdNanos });
+    const group = `S-R1${isInMemory ? "M" : "F"}-${id.slice(-groupSuffixLength)}`;
+    const stream = metaStreamOf({ group, account, initialMembers: [id] }, { config, createdNanos });
     if (!isInMemory && this.#deps.markers.locationOf(id) === null) {
       this.#writeMarker(replica, state, id);
-    } else if (decodeStreamDescription(description).ok) {
-      const group = `S-R1${isInMemory ? "M" : "F"}-${id.slice(-groupSuffixLength)}`;
-      const maxBytes = Math.max(config.maxBytes, 0);
-      const stream = {
-        group,
-        account,
-        name,
-        initialMembers: [id],
-        isInMemory,
-        maxBytes,
-        description,
-      };
+    } else if (decodeStreamDescription(stream.description).ok) {
       this.#deps.service().meta.report({ kind: "brought", stream });
     }
   }

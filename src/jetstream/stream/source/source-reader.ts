@@ -11,7 +11,7 @@ import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { readsHeader } from "../config/read-config.ts";
-import type { StreamSourceConfig, SubjectTransformConfig } from "../config/stream-config.ts";
+import type { StreamSourceConfig } from "../config/stream-config.ts";
 import type { StreamCore } from "../stream-core.ts";
 import { SourceDelivery } from "./source-delivery.ts";
 import {
@@ -86,17 +86,14 @@ export interface OriginSink {
 const maxStalledHeartbeats = 3;
 
 /** The status of a mirror or source, as reported in stream info. */
-export interface SourceStatus {
-  readonly name: string;
-  readonly external: StreamSourceConfig["external"];
+export interface SourceStatus
+  extends Pick<StreamSourceConfig, "name" | "external" | "filterSubject" | "subjectTransforms"> {
   readonly lag: number;
   /** The origin sequence of the last stored message. 0 if there is none, and for a mirror, whose own last sequence shows it. */
   readonly sequence: number;
   /** The time since the origin was last heard from, or null if it never was. */
   readonly activeNanos: bigint | null;
   readonly error: ApiError | null;
-  readonly filterSubject: string;
-  readonly subjectTransforms: readonly SubjectTransformConfig[];
 }
 
 export class SourceReader implements Subscriber {
