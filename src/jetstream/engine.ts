@@ -7,10 +7,7 @@ import { haltReason } from "../base/input-guard.ts";
 import { TurnWork } from "../base/turn-work.ts";
 import type { ClientInfo } from "../broker/imports/request-info.ts";
 import type { PassingMessage } from "../broker/message.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Log } from "../ports/log.ts";
 import type { Random } from "../ports/random.ts";
-import type { Timers } from "../ports/timers.ts";
 import { type ApiConsumer, type ApiContext, ApiCounts, type ApiStream } from "./api/api-context.ts";
 import { ApiRouter } from "./api/api-router.ts";
 import { ApiWatch } from "./api/api-watch.ts";
@@ -20,7 +17,6 @@ import type { AccountDeps, AssetFailure, Tenant } from "./assets/account-deps.ts
 import { recoverStream } from "./assets/account-recovery.ts";
 import type { AccountStream } from "./assets/account-stream.ts";
 import type { NatsHashOf } from "./backup/message-block.ts";
-import type { AccountClient } from "./client/account-client.ts";
 import { Advisories } from "./client/advisories.ts";
 import { InterestWatch } from "./consumer/receive/interest-watch.ts";
 import { TurnQueue } from "./consumer/turn-queue.ts";
@@ -43,20 +39,17 @@ interface TurnEnd {
 }
 
 /** What the server provides to the JetStream engine. */
-interface EngineDeps {
+interface EngineDeps
+  extends Pick<
+    ApiContext,
+    "timers" | "version" | "log" | "clock" | "serverId" | "systemClient" | "serverName"
+  > {
   readonly settings: EngineSettings;
   /** `wake` requests an end of turn. Throws if the store directory cannot be opened. */
   readonly openStores: (wake: () => void) => Stores;
-  readonly clock: Clock;
-  readonly timers: Timers;
   readonly random: Random;
-  readonly log: Log;
-  readonly serverName: string;
-  readonly serverId: string;
-  readonly version: string;
   readonly tenants: readonly Tenant[];
   readonly isOperatorMode?: boolean;
-  readonly systemClient: AccountClient;
   /** Whether any client is connected to the system account. */
   readonly hasWatchers: () => boolean;
   readonly turnEnd: TurnEnd;

@@ -3,12 +3,11 @@
 
 import type { PeerTransport } from "../../replication/peer-transport.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
-import type { Replicator } from "../../replication/replicator.ts";
 import type { ApiContext } from "../api/api-context.ts";
 import type { AccountAssets } from "../assets/account-assets.ts";
 import type { AccountDeps } from "../assets/account-deps.ts";
+import type { ClusterHealthDeps } from "../meta-group/cluster-health.ts";
 import type { ClusterServiceDeps } from "../meta-group/cluster-service.ts";
-import type { MetaGroup } from "../meta-group/meta-group.ts";
 import type { PlacementRules } from "../meta-group/placement.ts";
 import type { DecodedStream } from "./cluster-streams.ts";
 
@@ -47,11 +46,8 @@ export interface ClusterBasis
 /** What every part of the cluster's control layer is constructed with. */
 export interface ControlDeps
   extends ClusterBasis,
+    Pick<ClusterHealthDeps, "meta" | "replicator" | "isLocalUnreplicated">,
     Pick<AccountDeps, "clock" | "timers" | "random" | "log" | "hashOf"> {
-  readonly meta: MetaGroup;
-  readonly replicator: Replicator;
   /** Keyed by account and stream name, separated by a space. */
   readonly streams: () => ReadonlyMap<string, DecodedStream>;
-  /** Whether the stream runs here without a Raft group. */
-  readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
 }

@@ -6,7 +6,7 @@ import { readableText } from "../../base/byte-text.ts";
 import { failureOf, messageOf, messageOrRethrow, ServerError } from "../../base/server-error.ts";
 import { goJson } from "../../formats/go-json.ts";
 import type { ClusterStatus } from "../api/cluster-status.ts";
-import { errorIn, requestApi } from "../api/internal-request.ts";
+import { errorIn, type InternalRequest, requestApi } from "../api/internal-request.ts";
 import {
   consumerConfigJson,
   decodeConsumerDescription,
@@ -27,11 +27,7 @@ const requestTimeoutMillis = 5000;
 const requestRetryMillis = 500;
 const maxRequestAttempts = 20;
 
-interface ApiRequest {
-  readonly account: string;
-  readonly subject: string;
-  readonly body: string;
-}
+type ApiRequest = Pick<InternalRequest, "account" | "subject" | "body">;
 
 /** What remains to be done once the plan has been applied to this server's files. */
 interface Remainder {

@@ -109,50 +109,50 @@ export function recoverSnapshot(
 export class LogConsumerStore implements ConsumerStore {
   readonly failure: null = null;
   readonly lease: Lease | undefined;
-  readonly #log: ConsumerLog;
-  readonly #consumer: StoredConsumer;
+  protected readonly log: ConsumerLog;
+  protected readonly consumer: StoredConsumer;
   #snapshot: Uint8Array | null;
 
   /** `snapshot` is the committed state, or null for a new consumer. */
   constructor(log: ConsumerLog, snapshot: Uint8Array | null, consumer: StoredConsumer) {
     this.lease = log.lease;
-    this.#log = log;
+    this.log = log;
     this.#snapshot = snapshot;
-    this.#consumer = consumer;
+    this.consumer = consumer;
   }
 
   recover(report: (problem: string) => void): number | null {
     const snapshot = this.#snapshot;
     this.#snapshot = null;
-    return snapshot === null ? null : recoverSnapshot(this.#consumer, snapshot, report);
+    return snapshot === null ? null : recoverSnapshot(this.consumer, snapshot, report);
   }
 
   started(): void {
-    this.#consumer.ledger.recorder = this.#log.began(this.#consumer.logged);
+    this.consumer.ledger.recorder = this.log.began(this.consumer.logged);
   }
 
   moved(): void {
-    this.#log.moved(this.#consumer.logged);
+    this.log.moved(this.consumer.logged);
   }
 
   configured(): void {
-    this.#log.configured(this.#consumer.logged);
+    this.log.configured(this.consumer.logged);
   }
 
   deleted(): void {
-    this.#log.ended(this.#consumer.logged.name);
+    this.log.ended(this.consumer.logged.name);
   }
 
   settle(): void {
-    this.#log.turnEnded();
+    this.log.turnEnded();
   }
 
   whenDurable(onDone: (failure: string | null) => void): void {
-    this.#log.whenCommitted(() => onDone(null), this.#consumer.logged.name);
+    this.log.whenCommitted(() => onDone(null), this.consumer.logged.name);
   }
 
   close(): Promise<void> {
-    this.#consumer.ledger.recorder = null;
+    this.consumer.ledger.recorder = null;
     return Promise.resolve();
   }
 }
@@ -174,8 +174,6 @@ export interface LazyStoreOptions {
  * After an unplanned one the consumer repeats its last messages with their consumer sequences, which ordered consumers detect.
  */
 export class LazyLogConsumerStore extends LogConsumerStore {
-  readonly #log: ConsumerLog;
-  readonly #consumer: StoredConsumer;
   readonly #options: LazyStoreOptions;
   readonly #write = (): void => this.#writeState();
   #isRunning = false;
@@ -193,8 +191,6 @@ export class LazyLogConsumerStore extends LogConsumerStore {
     options: LazyStoreOptions,
   ) {
     super(log, snapshot, consumer);
-    this.#log = log;
-    this.#consumer = consumer;
     this.#options = options;
   }
 
@@ -217,14 +213,14 @@ export class LazyLogConsumerStore extends LogConsumerStore {
 
   override deleted(): void {
     this.#isRunning = false;
-    this.#log.catchUp(this.#write);
+    this.log.catchUp(this.#write);
     if (this.#recorder !== null) {
       super.deleted();
     }
   }
 
   override settle(): void {
-    if (this.#consumer.ledger.deliveredConsumer !== this.#logged) {
+    if (this.consumer.ledger.deliveredConsumer !== this.#logged) {
       this.#postpone(maxLagMillis);
     }
   }
@@ -237,22 +233,22 @@ export class LazyLogConsumerStore extends LogConsumerStore {
 
   /** Logs the state within about this time, or at once if it is null. */
   #postpone(millis: number | null): void {
-    this.#log.postpone(this.#write);
+    this.log.postpone(this.#write);
     if (millis === null || this.lease?.isLeaving === true || !this.#options.mayLag()) {
-      this.#log.catchUp(this.#write);
+      this.log.catchUp(this.#write);
     } else if (this.#dueMillis === null) {
-      this.#dueMillis = this.#consumer.now + millis;
+      this.#dueMillis = this.consumer.now + millis;
       this.#awaitDue();
     }
   }
 
   #awaitDue(): void {
-    this.#consumer.writeLater(() => {
-      if (this.#isRunning && this.#consumer.now < (this.#dueMillis ?? 0)) {
+    this.consumer.writeLater(() => {
+      if (this.#isRunning && this.consumer.now < (this.#dueMillis ?? 0)) {
         this.#awaitDue();
       } else {
         this.#dueMillis = null;
-        this.#log.catchUp(this.#write);
+        this.log.catchUp(this.#write);
       }
     });
   }
@@ -261,12 +257,12 @@ export class LazyLogConsumerStore extends LogConsumerStore {
     if (!this.#isRunning) {
       return;
     }
-    const { deliveredConsumer } = this.#consumer.ledger;
+    const { deliveredConsumer } = this.consumer.ledger;
     if (this.#recorder === null) {
-      this.#recorder = this.#log.began(this.#consumer.logged);
+      this.#recorder = this.log.began(this.consumer.logged);
     } else if (deliveredConsumer !== this.#logged) {
       this.#recorder.moved();
-      this.#log.turnEnded();
+      this.log.turnEnded();
     }
     this.#logged = deliveredConsumer;
   }
