@@ -18,6 +18,10 @@ function create(file: string): void {
   const path = join(root, "jetstream", file);
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, "{}");
+  if (file.endsWith("meta.inf")) {
+    // Without its checksum file, a stream that has no messages is a leftover, which the import skips.
+    writeFileSync(join(dirname(path), "meta.sum"), "0");
+  }
 }
 
 function listing(): readonly string[] {

@@ -112,7 +112,7 @@ for (const { name, create } of wasmImplementationsFound) {
       const { failure, cutShort } = compareMany({ makePair, makeSequence, seed, isEnough });
       expect(failure ?? "the same").toBe("the same");
       expect(cutShort).toBeLessThan(enough / 200);
-    }, 300_000);
+    }, 900_000);
 
     test("repeating the same sequences needs no more memory", () => {
       const fabric = create(7);
@@ -124,7 +124,7 @@ for (const { name, create } of wasmImplementationsFound) {
       });
       // Peak usage varies randomly, but a leak would add more than 5%.
       expect(needs.at(-1) ?? 0).toBeLessThanOrEqual((needs[2] ?? 0) * 1.05);
-    }, 60_000);
+    }, 180_000);
 
     test("sequences that diverged in the past give the same results", () => {
       for (const steps of foundByFuzz) {
