@@ -2,16 +2,17 @@
 // core NATS. Sessions implement the protocols; connections and the fabric move the bytes.
 
 import type { Account } from "../accounts/account.ts";
-import type { AccountChanges } from "../accounts/account-registry.ts";
+import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { assert } from "../base/assert.ts";
 import { byteTextOf } from "../base/byte-text.ts";
 import { TurnWork } from "../base/turn-work.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
-import type { AccountIndex, Fabric } from "../wasm/fabric.ts";
+import type { AccountIndex, Fabric, SlotIndex } from "../wasm/fabric.ts";
 import { Admissions } from "./admission/admissions.ts";
 import { ClosingSlots } from "./connection/closing-slots.ts";
 import type { Connection, ConnectionDeps } from "./connection/connection.ts";
@@ -27,7 +28,6 @@ import { Lingering } from "./connection/lingering.ts";
 import { type LinkShare, LinkShares } from "./connection/link-share.ts";
 import { linkSlotOptions } from "./connection/slot-options.ts";
 import { SlowConsumers, slowConsumerError } from "./connection/slow-consumer.ts";
-import { writableWatch } from "./connection/writable-watch.ts";
 import { AccountImports } from "./imports/account-imports.ts";
 import { InterestFeed } from "./interest-feed.ts";
 import { type InternalClient, InternalClients, type InternalDelivery } from "./internal-client.ts";
@@ -37,8 +37,8 @@ import { ClientSessions, type ClientSessionsDeps } from "./session/client-sessio
 import { SlotRequesters } from "./session/requesters.ts";
 import type { SessionFactory } from "./session/session.ts";
 import type { BrokerLimits } from "./session/session-deps.ts";
-import type { MessageTraces } from "./trace/message-trace.ts";
-import { openTraces } from "./trace/open-traces.ts";
+import { MessageTraces } from "./trace/message-trace.ts";
+import { connectionKind } from "./trace/trace-record.ts";
 
 /**
  * The time that publishers may use in one turn. One socket read normally takes less, unless its messages cause more work than
@@ -71,6 +71,14 @@ export interface BrokerStatus {
   readonly ofLinks: LinkShare;
   /** The number of times a publisher was stalled. */
   readonly stalledClients: number;
+}
+
+interface TraceDeps {
+  readonly internalDelivery: InternalDelivery;
+  readonly clock: Clock;
+  readonly accounts: AccountRegistry;
+  readonly connections: ConnectionRegistry;
+  readonly imports: AccountImports;
 }
 
 export class Broker {
@@ -354,12 +362,8 @@ export class Broker {
   // --- dependencies of connections
 
   #openAdmissions(): Admissions {
-    const { fabric, clock, timers, log } = this.#deps;
     return new Admissions({
-      fabric,
-      clock,
-      timers,
-      log,
+      ...this.#deps,
       authenticator: () => this.#authenticator,
       serverLimits: () => this.#limits,
       accountNamed: (name) => this.accountNamed(name),
@@ -422,4 +426,57 @@ export class Broker {
     const what = slowConsumerError(reason, limits, this.fabric.pendingBytes(connection.slot));
     this.#deps.log.notice(`${connection.label} - Slow Consumer Detected: ${what}`);
   }
+}
+
+/** Returns a function that calls `onWritable` once, when the slot has space, stops making progress or is closed. */
+function writableWatch(
+  connections: ConnectionRegistry,
+  slowConsumers: SlowConsumers,
+  timers: Timers,
+): (slot: SlotIndex, onWritable: () => void) => void {
+  return (slot, onWritable) => {
+    const receiver = connections.at(slot)?.connection;
+    receiver?.flush();
+    if (receiver === undefined || !slowConsumers.mustWait(receiver)) {
+      timers.endOfTurn(onWritable);
+    } else {
+      slowConsumers.addWaiter(receiver, { resumeInput: onWritable });
+    }
+  };
+}
+
+/** Connects message tracing to the imports and connections of one broker. */
+function openTraces(deps: TraceDeps): MessageTraces {
+  const { internalDelivery, clock, accounts, connections, imports } = deps;
+  const { fabric, random } = internalDelivery;
+  return new MessageTraces(internalDelivery, {
+    clock,
+    deps: {
+      fabric,
+      random,
+      receiverAt: (slot) => {
+        const opened = connections.clientAt(slot);
+        if (opened === undefined) {
+          return null;
+        }
+        const { connection, session } = opened;
+        const { name, account } = session.details;
+        const { permissionSet, hasEcho } = session;
+        const { cid } = connection;
+        const traced = { kind: connectionKind.client, cid, name, account };
+        return { connection: traced, permissionSet, hasEcho };
+      },
+      linkAt: (slot) => {
+        const session = connections.at(slot)?.session;
+        return session !== undefined && "remoteName" in session ? session : null;
+      },
+      shadowOf: (detail, exporter) => imports.shadowOf(detail, exporter),
+      internalReceiverAt: (subscription) =>
+        internalDelivery.internalReceivers?.get(subscription) ?? null,
+      forwarderAt: (account, subscription) => imports.services.forwarderAt(account, subscription),
+    },
+    mappedSubject: (account, subject) => imports.mappedSubject(account, subject),
+    routeTraced: (trace) => imports.services.routeTraced(trace),
+    isSystemAccount: (account) => accounts.isSystem(account),
+  });
 }

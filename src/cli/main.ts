@@ -204,10 +204,7 @@ async function main(): Promise<number> {
         return await runRequest(parseArguments(process.argv.slice(2)));
     }
   } catch (failure) {
-    if (failure instanceof ServerError) {
-      return fail(failure.message);
-    }
-    throw failure;
+    return fail(messageOrRethrow(failure));
   }
 }
 

@@ -4,9 +4,8 @@
 import { utf8Bytes } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
+import type { Host } from "../ports/host.ts";
 import type { SocketHandlers } from "../ports/network.ts";
-import type { Random } from "../ports/random.ts";
-import type { Timers } from "../ports/timers.ts";
 import { headerEntries, statusOf } from "../protocol/headers.ts";
 import { type ServerLine, WireReader } from "./wire-reader.ts";
 
@@ -29,10 +28,7 @@ const noHeaders: Uint8Array = new Uint8Array(0);
 /** A subject or name must have no whitespace or control characters, so that it stays one protocol argument. */
 export const protocolWord: RegExp = /^[^\s\p{Cc}]+$/u;
 
-export interface ClientDeps {
-  readonly timers: Timers;
-  readonly random: Random;
-}
+export type ClientDeps = Pick<Host, "timers" | "random">;
 
 export interface Transport {
   /** Accepts all the bytes. */

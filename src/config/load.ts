@@ -2,11 +2,12 @@
 
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Crypto } from "../ports/crypto.ts";
+import { ConfigError } from "./config-error.ts";
 import { applyFlags, type Flags, notesOnFlags } from "./flags.ts";
+import type { LeafnodeRemote } from "./options/leafnode-options.ts";
 import { defaultOptions, type Options } from "./options/options.ts";
 import { Diagnostics } from "./sections/diagnostics.ts";
 import { type Draft, finished } from "./sections/draft.ts";
-import { withExpandedPath } from "./sections/expand-path.ts";
 import { readOperators } from "./sections/operator-mode.ts";
 import { decodeTopLevel } from "./sections/top-level.ts";
 import { digestOf } from "./syntax/digest.ts";
@@ -121,4 +122,27 @@ export function* optionsOf(
     configFile: path,
     configDigest: yield* digestOf(entries, ports.crypto),
   };
+}
+
+/** Expands environment variables and a leading ~ in the credentials path of a leaf node remote. */
+function withExpandedPath(remote: LeafnodeRemote, environment: Environment): LeafnodeRemote {
+  const { credentialsFile: file } = remote;
+  return file === null ? remote : { ...remote, credentialsFile: expandPath(file, environment) };
+}
+
+/** Throws ConfigError if the path starts with ~ and $HOME is not set. */
+function expandPath(path: string, environment: Environment): string {
+  const expanded = path.replace(
+    /\$(?:\{([^{}]*)\}|([A-Za-z0-9_]+))/g,
+    (_, braced: string | undefined, bare: string | undefined) =>
+      environment(braced ?? bare ?? "") ?? "",
+  );
+  if (!expanded.startsWith("~")) {
+    return expanded;
+  }
+  const home = environment("HOME");
+  if (!home) {
+    throw new ConfigError(`the path ${path} needs a home directory, but $HOME is not set`);
+  }
+  return `${home}/${expanded.slice(1).replace(/^\/+/, "")}`;
 }

@@ -1,11 +1,15 @@
 // Serves the dashboard page and its private endpoints on the monitoring port. `answer` returns null for any other request.
 
 import builtPage from "../../web/dashboard.txt" with { type: "text" };
+import { FirstInOrder } from "../base/first-in-order.ts";
+import { forEachInBatches, type Gradual } from "../base/gradual.ts";
+import { GradualValue } from "../formats/gradual-json.ts";
 import { relativeRootPath } from "../monitor/pages/root.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import type { Host } from "../ports/host.ts";
 import type { HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
-import { accountsPage } from "./accounts-page.ts";
+import { accountCountBody } from "../system/account-counts.ts";
+import type { AccountTraffic } from "../system/server-stats.ts";
 import { ClusterPages } from "./cluster/cluster-pages.ts";
 import type { ClusterQueries } from "./cluster/cluster-queries.ts";
 import { History } from "./history.ts";
@@ -29,6 +33,16 @@ export interface DashboardDeps {
 
 type Answer = (query: URLSearchParams) => HttpReply;
 
+const maxRows = 200;
+const scanBatchSize = 100;
+
+interface AccountsQuery {
+  /** A substring of the name; "" matches all. */
+  readonly search: string;
+  readonly offset: number;
+  readonly limit: number;
+}
+
 export class Dashboard implements Disposable {
   readonly #view: ServerView;
   readonly #root: string;
@@ -45,17 +59,8 @@ export class Dashboard implements Disposable {
     this.#page = new DashboardPage(builtPage, rootPath, host.crypto, host.compression);
     this.#history = new History(view, host.clock, host.timers);
     this.#cluster = new ClusterPages(view, queries, host.timers);
-    const { clock, timers, random, crypto, openPipe } = host;
     const loginPolicy = (): LoginPolicy => loginPolicyOf(view, isGuarded());
-    this.#sessions = new SessionPages({
-      accept,
-      openPipe,
-      clock,
-      timers,
-      random,
-      crypto,
-      loginPolicy,
-    });
+    this.#sessions = new SessionPages({ ...host, accept, loginPolicy });
     this.#answers = new Map<string, Answer>([
       ["history", (query) => jsonResponse(this.#history.since(numberOf(query, "since", 0)))],
       ["cluster", async () => jsonResponse(await this.#cluster.status())],
@@ -132,4 +137,31 @@ function numberOf(query: URLSearchParams, name: string, otherwise: number): numb
 
 function windowOf(query: URLSearchParams): { readonly offset: number; readonly limit: number } {
   return { offset: numberOf(query, "offset", 0), limit: numberOf(query, "limit", usualRows) };
+}
+
+/** Lists accounts for the dashboard, paginated and sorted by connection count. There may be very many, most of them idle. */
+function accountsPage(view: ServerView, wanted: AccountsQuery): object {
+  return new GradualValue(() => pageOf(view, wanted));
+}
+
+function* pageOf(view: ServerView, { search, offset, limit }: AccountsQuery): Gradual<object> {
+  const part = search.toLowerCase();
+  const first = new FirstInOrder(busiestFirst, offset + Math.min(limit, maxRows));
+  let total = 0;
+  yield* forEachInBatches(view.accountNames(), scanBatchSize, (name) => {
+    const traffic = name.toLowerCase().includes(part) ? view.accountTraffic(name) : undefined;
+    if (traffic !== undefined) {
+      first.add(traffic);
+      total += 1;
+    }
+  });
+  return { total, accounts: first.items().slice(offset).map(accountCountBody) };
+}
+
+function busiestFirst(one: AccountTraffic, other: AccountTraffic): number {
+  return (
+    other.connections + other.leafnodes - one.connections - one.leafnodes ||
+    other.received.messages - one.received.messages ||
+    (one.name < other.name ? -1 : 1)
+  );
 }

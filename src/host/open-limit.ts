@@ -56,12 +56,7 @@ export class OpenLimit {
   }
 
   #evictOne(): boolean {
-    for (const giveUp of this.#waiters) {
-      if (giveUp()) {
-        return true;
-      }
-    }
-    return this.#closeKept();
+    return this.#waiters.values().some((giveUp) => giveUp()) || this.#closeKept();
   }
 
   /** Adjusts the reserve to the requested size, or to as many descriptors as the system currently grants. */

@@ -102,15 +102,12 @@ export class Cluster {
     });
     this.#missingLog = new MissingLinkLog(host, () => this.mesh.missing);
     this.#dials = new RouteDials({
+      ...host,
       network: meshDialler(host, deps.tls, {
         kind: "route",
         tls: () => this.#options.tls,
         configured: deps.options().cluster?.routes ?? [],
       }),
-      timers: host.timers,
-      random: host.random,
-      clock: host.clock,
-      log: host.log,
       options: deps.options,
       resolver: host.network,
       mesh: () => this.mesh,
@@ -268,7 +265,7 @@ export class Cluster {
     tls: TlsSession | null,
   ): SocketHandlers {
     const { broker, host } = this.#deps;
-    const deps = { broker, clock: host.clock, random: host.random, log: host.log };
+    const deps = { ...host, broker };
     const timing = this.#listener.timing(dialTarget !== null);
     const { compression } = this.#options;
     return broker.open(socket, {

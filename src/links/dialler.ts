@@ -4,10 +4,8 @@
 import type { NetworkError } from "../base/server-error.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
 import { hostAndPort } from "../formats/address.ts";
-import type { Clock } from "../ports/clock.ts";
+import type { Host } from "../ports/host.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
-import type { Random } from "../ports/random.ts";
-import type { Timers } from "../ports/timers.ts";
 import { tlsError } from "../tls/dial-security.ts";
 
 export const firstRetryMillis = 25;
@@ -22,11 +20,8 @@ export const stableMillis = 1000;
 /** Each wait is shortened at random by up to this share, so that servers do not retry in step. */
 const jitterShare = 0.25;
 
-export interface DiallerDeps {
+export interface DiallerDeps extends Pick<Host, "clock" | "timers" | "random"> {
   readonly network: Pick<Network, "dial">;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
 }
 
 export interface DialUrl extends LinkUrl {

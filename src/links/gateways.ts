@@ -56,10 +56,7 @@ export class Gateways implements GatewayGossip, Disposable {
     });
     this.mesh = new GatewayMesh({
       dials: {
-        timers: host.timers,
-        random: host.random,
-        clock: host.clock,
-        log: host.log,
+        ...host,
         options: () => server.options,
         networkFor: (cluster, configured) =>
           meshDialler(host, server.tls, {
@@ -185,7 +182,7 @@ export class Gateways implements GatewayGossip, Disposable {
     onOpened: (session: GatewaySession) => void = () => undefined,
   ): SocketHandlers {
     const { broker, host } = this.#server;
-    const deps = { broker, clock: host.clock, random: host.random, log: host.log };
+    const deps = { ...host, broker };
     const timing = this.#listener.timing(dialTarget !== null);
     return broker.open(socket, {
       open: (connection: Connection) => {

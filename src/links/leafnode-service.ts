@@ -103,21 +103,18 @@ export class LeafnodeService {
 
   constructor(server: LeafnodeServiceDeps) {
     const { host, broker, accounts } = server;
-    const { clock, random, log } = host;
     this.#server = server;
-    this.#madeMillis = clock.monotonicMillis();
+    this.#madeMillis = host.clock.monotonicMillis();
     this.#listener = new LinkListener("leafnode", {
       host,
       broker,
       serverOptions: server.options,
       options: () => this.#options,
     });
-    this.leafnodes = new Leafnodes(random);
+    this.leafnodes = new Leafnodes(host.random);
     this.#deps = {
+      ...host,
       broker,
-      clock,
-      random,
-      log,
       leafnodes: this.leafnodes,
       info: () => this.#info(),
       isSystemAccount: (account) => accounts.isSystem(account),
@@ -316,16 +313,10 @@ export class LeafnodeService {
   }
 
   #sessions(): SessionFactory {
-    const { host } = this.#server;
+    const { host, tls, onRefused } = this.#server;
     const { minVersion } = this.#options;
-    const deps: AcceptedDeps = {
-      ...this.#deps,
-      minVersion,
-      refused: this.#server.onRefused,
-    };
-    const { clock, log } = host;
-    const security = this.#server.tls.leafnodes;
-    const handshake = { clock, log, security, peers: "leafnode" } as const;
+    const deps: AcceptedDeps = { ...this.#deps, minVersion, refused: onRefused };
+    const handshake = { ...host, security: tls.leafnodes, peers: "leafnode" } as const;
     return {
       open: (connection) => {
         const session = new AcceptedLeafnode(deps, connection, this.#listener.timing(false));
@@ -349,18 +340,13 @@ export class LeafnodeService {
       return;
     }
     const { host } = this.#server;
-    const { network, timers, random, crypto, disk } = host;
     const { reconnectMillis, dialTimeoutMillis } = this.#options;
     const deps: HubDeps = {
-      clock: host.clock,
-      network,
-      timers,
-      random,
-      crypto,
+      ...host,
       reconnectMillis,
       dialTimeoutMillis,
       sessions: this.#deps,
-      readText: (path) => disk.readText(path),
+      readText: (path) => host.disk.readText(path),
       timing: () => this.#listener.timing(true),
       securityOf: (current) =>
         new DialSecurity(

@@ -15,9 +15,8 @@ import type { Requester } from "../broker/imports/request-info.ts";
 import type { Link } from "../broker/session/session.ts";
 import type { TraceLimits } from "../broker/trace/message-trace.ts";
 import { goQuote } from "../formats/go-quote.ts";
-import type { Clock } from "../ports/clock.ts";
+import type { Host } from "../ports/host.ts";
 import type { Log } from "../ports/log.ts";
-import type { Random } from "../ports/random.ts";
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import { redactedInput } from "../protocol/redaction.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
@@ -50,10 +49,8 @@ const nothing: Uint8Array = new Uint8Array(0);
 const space = 0x20;
 const tab = 0x09;
 
-export interface LinkDeps {
+export interface LinkDeps extends Pick<Host, "clock" | "random"> {
   readonly broker: Broker;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly log: Log;
 }
 

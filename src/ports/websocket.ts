@@ -35,11 +35,8 @@ export type UpgradeResponse =
     };
 
 /** One open websocket. */
-export interface Wire {
-  readonly remoteAddress: string;
-  readonly remotePort: number;
-  readonly localAddress: string;
-  readonly localPort: number;
+export interface Wire
+  extends Pick<Socket, "remoteAddress" | "remotePort" | "localAddress" | "localPort"> {
   /** Bytes passed to `send` that the operating system has not accepted yet. */
   readonly bufferedBytes: number;
   /** Sends one binary message, compressed if that was negotiated. The caller may reuse the bytes afterwards. */

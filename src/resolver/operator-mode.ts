@@ -8,23 +8,25 @@ import { definitionAt } from "../auth/jwt/account-definition.ts";
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import { decodeJwtOf, issueTimeOf, timeError } from "../auth/jwt/jwt.ts";
 import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/jwt-users.ts";
-import type { Trust } from "../auth/jwt/trust.ts";
+import { Trust, type TrustContext } from "../auth/jwt/trust.ts";
+import { readUserClaims } from "../auth/jwt/user-claims.ts";
+import { isUnspecified } from "../auth/jwt/user-grants.ts";
 import { minOf } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOf } from "../base/server-error.ts";
 import { Expiries } from "../broker/admission/expiries.ts";
 import type { OperatorModeOptions } from "../config/options/operator-mode-options.ts";
-import type { ExportOptions } from "../config/options/options.ts";
-import { emptyAccount, type Options } from "../config/options/options.ts";
+import { type ExportOptions, emptyAccount, type Options } from "../config/options/options.ts";
 import { goQuote } from "../formats/go-quote.ts";
 import { isPublicNkey } from "../formats/nkey.ts";
+import type { Crypto } from "../ports/crypto.ts";
 import type { Host } from "../ports/host.ts";
 import type { TlsSettings } from "../ports/tls.ts";
+import { serverVersion } from "../protocol/version.ts";
 import { systemExports } from "../system/system-imports.ts";
 import { inDefaultDomain } from "./default-domains.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";
 import { olderJwtError, type PushTarget } from "./jwt-updates.ts";
-import { operatorTrustOf, trustContextOf } from "./operator-trust.ts";
 import { Resolvers } from "./resolvers.ts";
 
 /** The parts of the server to which account changes are applied. */
@@ -59,12 +61,18 @@ const accountMissing = "account missing";
 
 type Lookup = Result<TrustedAccount, string>;
 
+interface OperatorTrust {
+  readonly trust: Trust;
+  /** "" if there is none. */
+  readonly systemAccount: string;
+}
+
 export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   readonly #host: Host;
   #trust: Trust;
   #jwts: AccountResolver;
   readonly #sources: Resolvers;
-  readonly #systemAccount: string;
+  readonly systemAccount: string;
   readonly #known: Map<string, KnownAccount> = new Map();
   readonly #names: Map<number, string> = new Map();
   readonly #loading: Map<string, Promise<Lookup>> = new Map();
@@ -86,7 +94,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#options = options;
     this.#defaultDomains = defaultDomains;
     this.#trust = trust;
-    this.#systemAccount = system;
+    this.systemAccount = system;
     const url = trust.accountServerUrl;
     this.#sources = new Resolvers(host, {
       resolver: options.resolver ?? (url === null ? { kind: "memory" } : { kind: "url", url }),
@@ -124,7 +132,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
 
   /** Adds the system account, as defined by its JWT, to the options. That account must exist from startup. */
   withSystemAccount(options: Options): Options {
-    const name = this.#systemAccount;
+    const name = this.systemAccount;
     const known = this.#known.get(name);
     return name === ""
       ? options
@@ -163,7 +171,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return (
       pinnedAccounts === null ||
       pinnedAccounts.includes(publicKey) ||
-      publicKey === this.#systemAccount
+      publicKey === this.systemAccount
     );
   }
 
@@ -196,7 +204,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   /** Does the setup that had to wait until after construction. Returns a startup error or null. Rejects with DiskError. */
   async start(): Promise<string | null> {
     this.directory?.open();
-    const name = this.#systemAccount;
+    const name = this.systemAccount;
     const system = name === "" || this.#known.has(name) ? null : await this.#load(name);
     if (system?.ok === false && system.refusal === accountMissing && this.directory !== null) {
       // The account stays empty, and admits no user, until its JWT arrives.
@@ -277,10 +285,6 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
 
   // --- JWT updates
 
-  get systemAccount(): string {
-    return this.#systemAccount;
-  }
-
   trusts(issuer: string): boolean {
     return this.#trust.trusts(issuer) && this.expiryError(issuer) === null;
   }
@@ -302,7 +306,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     keep: () => Promise<void>,
   ): Promise<string | null> {
     const former = this.#known.get(publicKey);
-    const isInUse = former !== undefined || publicKey === this.#systemAccount;
+    const isInUse = former !== undefined || publicKey === this.systemAccount;
     const taken = isInUse ? await this.#take(publicKey, text) : null;
     if (taken?.ok === false) {
       return taken.refusal;
@@ -452,7 +456,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   #definitionOf({ claims, isStrict }: KnownAccount): ReturnType<typeof definitionAt> {
     const defined = definitionAt(claims, isStrict, this.#nowSeconds);
     const { subject } = claims;
-    if (subject === this.#systemAccount) {
+    if (subject === this.systemAccount) {
       // The system account never has streams, and lets every account import the requests about itself.
       const own = defined.options.exports;
       const implied = ownRequestExports.filter(
@@ -507,7 +511,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
    * Returns an error if the system account cannot be loaded. Null if it was loaded, will be fetched later, or is not configured.
    */
   #openSystemAccount(): string | null {
-    const name = this.#systemAccount;
+    const name = this.systemAccount;
     if (name === "" || this.#sources.isRemote) {
       return null;
     }
@@ -522,4 +526,50 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#keep(claims.value, text ?? "");
     return null;
   }
+}
+
+function trustContextOf({ crypto, clock }: Pick<Host, "crypto" | "clock">): TrustContext {
+  return { crypto, nowSeconds: Math.floor(clock.wallMillis() / 1000), serverVersion };
+}
+
+/** Determines the trusted operators and the system account. On failure, returns a configuration error. */
+function operatorTrustOf(
+  mode: OperatorModeOptions,
+  configuredSystem: string | null,
+  host: Pick<Host, "crypto" | "clock">,
+): Result<OperatorTrust, string> {
+  const trust = Trust.open(mode, trustContextOf(host));
+  if (!trust.ok) {
+    return trust;
+  }
+  if (mode.resolver === null && trust.value.accountServerUrl === null) {
+    return refused("operators require an account resolver to be configured");
+  }
+  const { defaultSentinel: sentinel } = mode;
+  const sentinelText = sentinel === null ? null : sentinelError(sentinel, host.crypto);
+  if (sentinelText !== null) {
+    return refused(sentinelText);
+  }
+  const named = trust.value.systemAccounts;
+  const systemAccount = configuredSystem ?? named[0] ?? "";
+  return named.length > 0 && !named.includes(systemAccount)
+    ? refused("system_account in config and operator JWT must be identical")
+    : accepted({ trust: trust.value, systemAccount });
+}
+
+/**
+ * Validates default_sentinel, the JWT used for clients that present none. It must be a bearer JWT, because those clients cannot
+ * sign the nonce. Returns a configuration error, or null if the JWT is usable.
+ */
+function sentinelError(text: string, crypto: Crypto): string | null {
+  const jwt = decodeJwtOf("user", text, crypto);
+  const claims = jwt.ok ? readUserClaims(jwt.value) : jwt;
+  if (!jwt.ok || !claims.ok) {
+    return "default sentinel JWT not valid";
+  }
+  // The permissions of a scoped user are unknown until its account is loaded.
+  const isScoped = jwt.value.issuerAccount !== "" && isUnspecified(claims.value.grants);
+  return claims.value.grants.isBearer || isScoped
+    ? null
+    : "default sentinel must be a bearer token";
 }

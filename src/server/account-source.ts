@@ -1,7 +1,7 @@
 // Manages the source of accounts and users, which is either the configuration file or operator JWTs. Creates the authenticator
 // and the accounts for both, and applies JWT updates to the running server.
 
-import type { AccountChanges } from "../accounts/account-registry.ts";
+import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
 import { Authenticator } from "../auth/authenticator.ts";
 import { CalloutService, type CalloutTransport } from "../auth/callout/callout-service.ts";
 import {
@@ -14,15 +14,18 @@ import type { ServerIdentity } from "../auth/server-identity.ts";
 import type { Gradual } from "../base/gradual.ts";
 import { accepted, type Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
-import { type CalloutTransportDeps, calloutTransport } from "../broker/callout-transport.ts";
+import type { Broker } from "../broker/broker.ts";
 import { LogThrottle } from "../broker/log-throttle.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
+import { authTimeoutMillis } from "../config/options/auth-timeout.ts";
 import type { Options } from "../config/options/options.ts";
 import { isPublicNkey } from "../formats/nkey.ts";
 import type { Host } from "../ports/host.ts";
+import { serverVersion } from "../protocol/version.ts";
 import { withDefaultDomains } from "../resolver/default-domains.ts";
 import { JwtUpdates } from "../resolver/jwt-updates.ts";
 import { OperatorMode } from "../resolver/operator-mode.ts";
+import { calloutReplyPrefix, calloutSubject } from "../subjects/reserved.ts";
 import type { ClaimsStore } from "../system/claims-requests.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
@@ -34,6 +37,14 @@ import type { SystemService } from "./system-service.ts";
 const missingMillis = 5000;
 /** Maximum number of failed fetches remembered. */
 const maxMissingAccounts = 1024;
+
+interface CalloutTransportDeps {
+  readonly name: string;
+  readonly options: Options;
+  readonly accounts: AccountRegistry;
+  readonly broker: Broker;
+  readonly clusterName: { readonly text: string };
+}
 
 /** The operator JWTs are invalid or cannot be trusted. */
 export class OperatorError extends ServerError {}
@@ -222,4 +233,37 @@ function applyChanges(modules: AccountModules, changes: AccountChanges): Promise
   modules.broker.applyAccounts(changes);
   modules.system?.importIntoAccounts([...changes.added, ...changes.changed, ...changes.rerouted]);
   return modules.jetStream.applyAccounts(changes);
+}
+
+/** Sends auth callout requests to the callout service, as NATS requests in the account where it subscribes. */
+function calloutTransport({
+  options,
+  name,
+  accounts,
+  broker,
+  clusterName,
+}: CalloutTransportDeps): CalloutTransport {
+  const timeoutMillis = authTimeoutMillis(options);
+  return {
+    timeoutMillis,
+    server: {
+      name,
+      host: options.client.host,
+      version: serverVersion,
+      cluster: clusterName.text,
+      tags: options.serverTags,
+    },
+    request: (where, body, headers) => {
+      const account = accounts.find(where);
+      if (account === null || !account.isOpen) {
+        return Promise.resolve(null);
+      }
+      const client = broker.internalClient(account);
+      return new Promise((resolve) => {
+        const onReply = (reply: { readonly body: Uint8Array } | null): void =>
+          resolve(reply?.body.slice() ?? null);
+        client.request(calloutSubject, body, timeoutMillis, onReply, headers, calloutReplyPrefix);
+      });
+    },
+  };
 }

@@ -315,7 +315,6 @@ export class JetStreamService implements Service {
 
   #makeEngine(): Engine {
     const { host, broker, serverName, serverId, accounts } = this.#deps;
-    const { clock, timers, random, log } = host;
     if (accounts.system !== null && accounts.system.options.jetStream !== null) {
       const text = "Not allowed to enable JetStream on the system account";
       throw new JetStreamError("accounts", text);
@@ -323,12 +322,9 @@ export class JetStreamService implements Service {
     try {
       const settings = this.#prepare();
       this.#engine = new Engine({
+        ...host,
         settings,
         openStores: (wake) => this.#openStores(wake),
-        clock,
-        timers,
-        random,
-        log,
         serverName,
         serverId,
         version: serverVersion,

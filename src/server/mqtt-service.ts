@@ -76,7 +76,7 @@ export class MqttService implements Service {
 
   #openBroker(first: MqttOptions): MqttBroker {
     const deps = this.#deps;
-    const { clock, timers, random, log } = deps.host;
+    const { timers } = deps.host;
     const { cluster, gateway, leafnodes, defaultJetStreamDomains } = deps.options;
     const options = (): MqttOptions => deps.options.mqtt ?? first;
     const domainOf = (account: string): string | null =>
@@ -85,11 +85,8 @@ export class MqttService implements Service {
         ? defaultJetStreamDomains[account] || null
         : null);
     const serverDeps = {
+      ...deps.host,
       broker: deps.broker,
-      clock,
-      timers,
-      random,
-      log,
       serverName: deps.name,
       isLinked: cluster !== null || gateway !== null || leafnodes !== null,
       hasImportedStore: isImported(storeDirectoryOf(deps.options.jetStream, deps.host)),

@@ -2,6 +2,7 @@
 // collected from the server's modules on demand.
 
 import type { Account } from "../accounts/account.ts";
+import type { Broker } from "../broker/broker.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
@@ -14,13 +15,15 @@ import type { MappingOptions, Options } from "../config/options/options.ts";
 import { domainNames } from "../jetstream/api/domain-subjects.ts";
 import { apiLevel } from "../jetstream/engine-settings.ts";
 import type { Cluster } from "../links/cluster.ts";
+import type { GatewaySession } from "../links/gateway/gateway-session.ts";
 import type { Gateways } from "../links/gateways.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { MissingLink } from "../links/missing-links.ts";
-import { gatewayStatus } from "../monitor/gateway-status.ts";
 import type {
   AccountDetail,
+  AccountInterest,
   BuildInfo,
+  GatewayRecord,
   GatewaysView,
   JetStreamView,
   LeafnodeRecord,
@@ -435,4 +438,44 @@ export class ServerStatus implements ServerView {
       connectionId: opened?.connection.cid ?? 0,
     };
   }
+}
+
+/** Collects gateway status for monitoring: the inbound and outbound connections, and each account's remote interest. */
+function gatewayStatus(
+  gateways: Gateways,
+  broker: Broker,
+  accounts: () => readonly string[],
+): GatewaysView {
+  const { mesh, port, host, name } = gateways;
+  const recordOf = (gateway: GatewaySession): GatewayRecord => ({
+    connection: gateway.record(),
+    cluster: gateway.cluster,
+    serverId: gateway.info.serverId,
+    isConfigured: gateway.isDialled && mesh.clusterNamed(gateway.cluster)?.isConfigured === true,
+    interest: (account) =>
+      gateway.isDialled
+        ? interestOf(gateway, broker, account)
+        : accounts()
+            .filter((one) => account === "" || one === account)
+            .map((one) => ({ name: one, subscriptions: [] })),
+  });
+  return {
+    name,
+    host,
+    port,
+    outbound: mesh.outbound.map(recordOf),
+    inbound: mesh.inbound.map(recordOf),
+    urlsOf: (cluster) => mesh.clusterNamed(cluster)?.urls ?? [],
+  };
+}
+
+function interestOf(
+  { connection }: GatewaySession,
+  broker: Broker,
+  wanted: string,
+): readonly AccountInterest[] {
+  const all = broker.fabric.subscriptionsOf(connection.slot).filter(({ isShadow }) => !isShadow);
+  return [...Map.groupBy(all, ({ account }) => broker.nameOf(account) ?? "")]
+    .filter(([name]) => wanted === "" || name === wanted)
+    .map(([name, subscriptions]) => ({ name, subscriptions }));
 }

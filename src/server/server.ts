@@ -337,14 +337,10 @@ export class Server implements RunningState {
   }
 
   #openBroker(): Broker {
-    const { clock, timers, random, log } = this.host;
-    const seed = new DataView(random.bytes(seedBytes).buffer).getUint32(0);
+    const seed = new DataView(this.host.random.bytes(seedBytes).buffer).getUint32(0);
     return new Broker({
+      ...this.host,
       fabric: openFabric(this.host, seed),
-      clock,
-      timers,
-      random,
-      log,
       limits: brokerLimitsOf(this.#options),
       accounts: this.accounts,
       security: this.tls.clients,

@@ -5,7 +5,7 @@ import type { Account } from "../accounts/account.ts";
 import { globalAccountName } from "../accounts/account-registry.ts";
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
-import { ServerError } from "../base/server-error.ts";
+import { messageOrRethrow } from "../base/server-error.ts";
 import { TurnWork } from "../base/turn-work.ts";
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
 import { closeExcessAccountClients } from "../broker/reloading.ts";
@@ -88,10 +88,7 @@ function controlsOf({ broker, reload }: SystemServiceDeps): SystemControls {
       try {
         await reload();
       } catch (failure) {
-        if (!(failure instanceof ServerError)) {
-          throw failure;
-        }
-        respond(failure.message);
+        respond(messageOrRethrow(failure));
         return;
       }
       respond(null);

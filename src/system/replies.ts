@@ -6,9 +6,8 @@ import type { TurnWork } from "../base/turn-work.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import { goJson } from "../formats/go-json.ts";
 import { isGradual, jsonPieces } from "../formats/gradual-json.ts";
-import type { Clock } from "../ports/clock.ts";
 import type { Compression } from "../ports/compression.ts";
-import type { Timers } from "../ports/timers.ts";
+import type { Host } from "../ports/host.ts";
 import { headerBlock, headerValue } from "../protocol/headers.ts";
 import type { ReplyError, Stamps } from "./envelope.ts";
 import type { EventIds } from "./event-id.ts";
@@ -28,14 +27,12 @@ export interface ReplyContent {
 export type Request = Pick<PassingMessage, "subject" | "reply" | "headers" | "body">;
 
 /** What the publishers of events and the handlers of requests share. Each picks the parts that it uses. */
-export interface SystemParts {
+export interface SystemParts extends Pick<Host, "clock" | "timers"> {
   readonly channel: SystemChannel;
   readonly stamps: Stamps;
   readonly replies: Replies;
   readonly ids: EventIds;
   readonly view: SystemView;
-  readonly clock: Clock;
-  readonly timers: Timers;
 }
 
 export class Replies {

@@ -51,15 +51,12 @@ export interface TrafficStats {
   readonly pinnedFailures?: number;
 }
 
-export interface AccountTraffic {
+export interface AccountTraffic
+  extends Pick<TrafficStats, "subscriptions" | "received" | "sent" | "slowConsumers"> {
   readonly name: string;
   /** Client connections only. */
   readonly connections: number;
   readonly leafnodes: number;
-  readonly subscriptions: number;
-  readonly received: MessageCount;
-  readonly sent: MessageCount;
-  readonly slowConsumers: number;
 }
 
 /** A subscription in an account. Its strings are byte text. */

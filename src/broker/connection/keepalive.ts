@@ -1,9 +1,8 @@
 // Pings clients once soon after CONNECT to measure the round-trip time, then periodically while they are silent, and closes those
 // that do not reply. Deadlines are kept in the shared wheel and measurements on the connection.
 
-import type { Clock } from "../../ports/clock.ts";
+import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
-import type { Random } from "../../ports/random.ts";
 import { violation } from "../../protocol/violation.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import type { Connection } from "./connection.ts";
@@ -25,10 +24,8 @@ export interface KeepaliveLimits {
   readonly websocketPingIntervalMillis: number;
 }
 
-export interface KeepaliveDeps {
+export interface KeepaliveDeps extends Pick<Host, "clock" | "random"> {
   readonly fabric: Fabric;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly log: Log;
   readonly wheel: DeadlineWheel<Connection>;
 }

@@ -138,14 +138,10 @@ export class AccountImports implements ImportRouting {
     if (imports.length === 0) {
       return [];
     }
-    const found: InternalShadow[] = [];
-    for (const shadowSpec of shadowsFor(readableText(subject), imports)) {
+    return shadowsFor(readableText(subject), imports).flatMap((shadowSpec) => {
       const exporter = this.#registry.find(shadowSpec.exporter);
-      if (exporter?.isOpen) {
-        found.push({ account: exporter.index, shadowSpec });
-      }
-    }
-    return found;
+      return exporter?.isOpen ? [{ account: exporter.index, shadowSpec }] : [];
+    });
   }
 
   publishMapped(slot: SlotIndex, account: AccountIndex, subject: string): number {

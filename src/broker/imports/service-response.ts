@@ -4,9 +4,7 @@
 import type { Account } from "../../accounts/account.ts";
 import { assert } from "../../base/assert.ts";
 import { base62, newToken } from "../../base/ids.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Random } from "../../ports/random.ts";
-import type { Timers } from "../../ports/timers.ts";
+import type { Host } from "../../ports/host.ts";
 import { matches } from "../../subjects/overlap.ts";
 import { serviceReplyPrefix } from "../../subjects/reserved.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -127,11 +125,8 @@ export interface PendingRequest {
   readonly isSingle: boolean;
 }
 
-export interface ResponseDeps {
+export interface ResponseDeps extends Pick<Host, "clock" | "timers" | "random"> {
   readonly fabric: Fabric;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly interests: InterestFeed;
 }
 

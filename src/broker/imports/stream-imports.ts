@@ -24,14 +24,10 @@ export function shadowsFor(
   subject: string,
   imports: readonly StreamImport[],
 ): readonly ShadowSpec[] {
-  const found: ShadowSpec[] = [];
-  for (const one of imports) {
+  return imports.flatMap((one) => {
     const seen = sharedPart(subject, one.to);
-    if (seen !== null) {
-      found.push(shadowFor(one, seen));
-    }
-  }
-  return found;
+    return seen === null ? [] : [shadowFor(one, seen)];
+  });
 }
 
 /** Returns the intersection of the subscription and the import, in the importer's subjects, or null if there is none. */

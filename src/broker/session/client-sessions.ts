@@ -3,10 +3,9 @@
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import { type Authenticator, type LoginRequirements, makeNonce } from "../../auth/authenticator.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import type { Random } from "../../ports/random.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import type { ServerInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
@@ -43,9 +42,7 @@ interface SessionBroker
   readonly authenticator: Authenticator;
 }
 
-export interface ClientSessionsDeps {
-  readonly clock: Clock;
-  readonly random: Random;
+export interface ClientSessionsDeps extends Pick<Host, "clock" | "random"> {
   readonly log: Log;
   readonly accounts: AccountRegistry;
   /** The INFO fields common to all clients. The broker derives auth_required, headers and max_payload. */

@@ -4,7 +4,7 @@
 import type { Account } from "../../accounts/account.ts";
 import { decoratedValues } from "../../base/decorated-text.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
-import { type NetworkError, ServerError } from "../../base/server-error.ts";
+import { messageOrRethrow, type NetworkError } from "../../base/server-error.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import { ignoringHandlers } from "../../broker/connection/connection-opener.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
@@ -359,10 +359,7 @@ function byFile(
   try {
     text = readText(path);
   } catch (failure) {
-    if (failure instanceof ServerError) {
-      return refused(failure.message);
-    }
-    throw failure;
+    return refused(messageOrRethrow(failure));
   }
   const [jwt, seed] = decoratedValues(text);
   if (jwt === undefined || seed === undefined) {

@@ -4,10 +4,8 @@ import type { Account } from "../../accounts/account.ts";
 import type { Broker } from "../../broker/broker.ts";
 import type { SessionDeps } from "../../broker/session/session-deps.ts";
 import type { MqttOptions } from "../../config/options/mqtt-options.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
-import type { Random } from "../../ports/random.ts";
-import type { Timers } from "../../ports/timers.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 import type { RowMessages } from "../message/row-messages.ts";
 import type { FrameBuffer } from "../packet/frame-buffer.ts";
@@ -18,11 +16,8 @@ import type { RetainedMessages } from "../store/retained-messages.ts";
 const defaultApiTimeoutMillis = 5000;
 
 /** The parts of the server that the MQTT module is given. */
-export interface MqttServerDeps {
+export interface MqttServerDeps extends Pick<Host, "clock" | "timers" | "random"> {
   readonly broker: Broker;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly log: Log;
   readonly serverName: string;
   /** Whether the server is configured with routes, gateways or leaf nodes. */

@@ -1,11 +1,10 @@
 // Keeps the session log short. When the log is several times as large as the state, a server writes a snapshot into it and purges
 // the messages before. If two servers do that at once, only the first head is stored.
 
-import type { Clock } from "../../ports/clock.ts";
-import type { LogReader } from "./log-reader.ts";
+import type { LogWriterDeps } from "./log-writer.ts";
 import { encode } from "./record-codec.ts";
 import { headCodec, type SnapshotHead, snapshotChunks } from "./snapshot.ts";
-import { overdraftLine, type StreamClient } from "./stream-client.ts";
+import { overdraftLine } from "./stream-client.ts";
 import { logStream } from "./streams.ts";
 
 /** A snapshot is written when the log exceeds this size plus `growthFactor` times the size of the state. */
@@ -22,12 +21,8 @@ const minGainBytes = 4096;
 /** Covers the snapshot and the entries that were written beyond the limit before it. */
 const urgentLine: string = overdraftLine(2 * maxUrgentSnapshotBytes);
 
-export interface LogCompactionDeps {
-  readonly streams: StreamClient;
-  readonly reader: LogReader;
-  readonly clock: Clock;
-  readonly server: string;
-  readonly isShared: boolean;
+export interface LogCompactionDeps
+  extends Pick<LogWriterDeps, "streams" | "reader" | "clock" | "server" | "isShared"> {
   /** Called with the sequence of a new head. */
   onWritten(sequence: number): void;
 }

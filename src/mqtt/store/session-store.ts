@@ -5,8 +5,7 @@ import { readableText } from "../../base/byte-text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { goQuote } from "../../formats/go-quote.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Timers } from "../../ports/timers.ts";
+import type { Host } from "../../ports/host.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 import type { Message } from "../message/message.ts";
 import { isCopy, type RowMessages } from "../message/row-messages.ts";
@@ -27,12 +26,10 @@ import type { StreamClient } from "./stream-client.ts";
 const collectionMillis = 5;
 const noGroups: readonly string[] = [];
 
-export interface SessionStoreDeps {
+export interface SessionStoreDeps extends Pick<Host, "clock" | "timers"> {
   readonly client: InternalClient;
   readonly streams: StreamClient;
   readonly rows: RowMessages;
-  readonly clock: Clock;
-  readonly timers: Timers;
   readonly logId: string;
   readonly server: string;
   readonly serverName: string;

@@ -1,8 +1,7 @@
 // Proposes the operations that time causes: delayed wills, session expiry, and detaching the sessions of servers that have stopped.
 // Every server proposes them, and the first entry takes effect.
 
-import type { Clock } from "../../ports/clock.ts";
-import type { Timers } from "../../ports/timers.ts";
+import type { Host } from "../../ports/host.ts";
 import type { LogReader } from "./log-reader.ts";
 import type { LogWriter } from "./log-writer.ts";
 import { maxEntryOperations } from "./session-state.ts";
@@ -16,9 +15,7 @@ const silentTicks = 5;
 const scanMillis = 100;
 const longestWaitMillis = 60 * 60 * 1000;
 
-export interface SessionTimersDeps {
-  readonly clock: Clock;
-  readonly timers: Timers;
+export interface SessionTimersDeps extends Pick<Host, "clock" | "timers"> {
   readonly reader: LogReader;
   readonly writer: LogWriter;
   readonly server: string;

@@ -1,11 +1,8 @@
 // Lists the dependencies and limits that all logs and journals of a server share.
 
 import type { CopyBytes } from "../../base/bytes.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Disk } from "../../ports/disk.ts";
+import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
-import type { Random } from "../../ports/random.ts";
-import type { Timers } from "../../ports/timers.ts";
 import type { BlockCache } from "../block/block-cache.ts";
 import type { OpenAssets } from "../file/clean-end.ts";
 import type { Directories } from "../file/directories.ts";
@@ -16,11 +13,7 @@ import type { Rewriting } from "../rewriting.ts";
 import type { SegmentLimits } from "../segment/segment-size.ts";
 import type { RecordChecksum } from "./record-checksum.ts";
 
-export interface LogDeps {
-  readonly disk: Disk;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
+export interface LogDeps extends Pick<Host, "disk" | "clock" | "timers" | "random"> {
   readonly log: Log;
   readonly checksum: RecordChecksum;
   readonly copyBytes: CopyBytes;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { withAccountOfLink } from "../../../../src/links/leafnode/claimed-requester.ts";
+import { withAccountOfLink } from "../../../../src/links/leafnode/leafnode-session.ts";
 
 const info = (json: string): string => `Nats-Request-Info: ${json}\r\n`;
 const own = info('{"acc":"A"}');
