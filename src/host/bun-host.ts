@@ -14,10 +14,21 @@ import { BunNetwork } from "./bun-network.ts";
 import { BunProcess } from "./bun-process.ts";
 import { BunRandom } from "./bun-random.ts";
 import { BunTls } from "./bun-tls.ts";
-import { checksumModule, compressionModule, fabricModule } from "./bun-wasm.ts";
 import { BunWebsockets } from "./bun-websocket.ts";
 import { ConsoleLog } from "./console-log.ts";
 import { openPipe } from "./in-process-network.ts";
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import checksumPath from "../../wasm/checksum.wasm" with { type: "file" };
+import compressionPath from "../../wasm/compression.wasm" with { type: "file" };
+import fabricPath from "../../wasm/fabric.wasm" with { type: "file" };
+
+const modules: Map<string, WebAssembly.Module> = new Map();
+
+/** Finds the WASM modules beside the sources or inside the compiled program, and compiles them. */
+export const fabricModule = (): WebAssembly.Module => compiled(fabricPath);
+export const checksumModule = (): WebAssembly.Module => compiled(checksumPath);
+const compressionModule = (): WebAssembly.Module => compiled(compressionPath);
 
 export class BunHost implements Host {
   readonly clock: BunClock = new BunClock();
@@ -66,4 +77,12 @@ export class BunCompression implements Compression {
   get s2Module(): WebAssembly.Module {
     return compressionModule();
   }
+}
+
+/** Compiles once, however many servers a program starts. In a bundle, `path` is relative to the bundle's directory. */
+function compiled(path: string): WebAssembly.Module {
+  const module =
+    modules.get(path) ?? new WebAssembly.Module(readFileSync(resolve(import.meta.dir, path)));
+  modules.set(path, module);
+  return module;
 }

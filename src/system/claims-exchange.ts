@@ -5,7 +5,7 @@ import { equalBytes } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { ClaimsStore } from "./claims-requests.ts";
-import type { SystemChannel } from "./system-channel.ts";
+import type { SystemChannel } from "./replies.ts";
 
 export interface ClaimsExchangeDeps {
   readonly channel: SystemChannel;

@@ -11,8 +11,9 @@ import type { Host } from "../ports/host.ts";
 import { headerBlock, headerValue } from "../protocol/headers.ts";
 import type { ReplyError, Stamps } from "./envelope.ts";
 import type { EventIds } from "./event-id.ts";
-import type { SystemChannel } from "./system-channel.ts";
 import type { SystemView } from "./system-view.ts";
+import type { InternalPublishOptions } from "../broker/internal-client.ts";
+import type { Subscriber } from "../broker/subscriber.ts";
 
 const noHeaders = new Uint8Array(0);
 const acceptEncoding = "Accept-Encoding";
@@ -33,6 +34,25 @@ export interface SystemParts extends Pick<Host, "clock" | "timers"> {
   readonly replies: Replies;
   readonly ids: EventIds;
   readonly view: SystemView;
+}
+
+/**
+ * Defines access to the system account: an internal client in it, and a check for subscription interest. Subjects are byte text,
+ * as in messages.
+ */
+export interface SystemChannel {
+  /** Returns the number of receivers; each remote server counts as one. */
+  publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
+  /**
+   * Whether a receiver was too full for what was published. If so, `onWritable` is called once, when it drains or disconnects.
+   */
+  mustWait(onWritable: () => void): boolean;
+  /** Disposing ends the subscription. */
+  subscribe(subject: string, subscriber: Subscriber, queue?: string): Disposable;
+  /** Like `subscribe`, but not advertised to other servers. For requests that only this server may answer. */
+  subscribeHere(subject: string, subscriber: Subscriber): Disposable;
+  /** Whether the subject has any subscriber. Events without subscribers are not built. */
+  hasInterest(subject: string): boolean;
 }
 
 export class Replies {

@@ -7,9 +7,9 @@ import { countOf } from "./account-counts.ts";
 import { jetStreamBody } from "./jetstream-stats.ts";
 import { matchesServerFilter, OptionReader } from "./option-reader.ts";
 import type { Request, SystemParts } from "./replies.ts";
-import { roundedPercent } from "./server-stats.ts";
+import { roundedPercent, type TrafficStats } from "./server-stats.ts";
 import type { GatewayStatus, SystemView } from "./system-view.ts";
-import { clientTraffic, countsByKind } from "./traffic-by-kind.ts";
+import type { LinkCounts } from "../broker/connection/link-share.ts";
 
 const firstMillis = 250;
 const longestMillis = 10_000;
@@ -152,4 +152,22 @@ function gatewayBody({ cluster, outbound, inbound }: GatewayStatus): object {
     received: countOf({ messages: received("messages"), bytes: received("bytes") }),
     inbound_connections: inbound.length,
   };
+}
+
+/**
+ * Splits traffic and error counters between clients and links to other servers, for monitoring endpoints and statistics. The
+ * clients' count is the total minus the counts of the links.
+ */
+export function countsByKind(total: number, links: LinkCounts | undefined): object {
+  const { route = 0, gateway = 0, leafnode = 0 } = links ?? {};
+  const clients = total - route - gateway - leafnode;
+  return { clients, routes: route, gateways: gateway, leafs: leafnode };
+}
+
+export function clientTraffic(traffic: TrafficStats): Pick<TrafficStats, "received" | "sent"> {
+  const ofClients = (way: "received" | "sent"): MessageCount => ({
+    messages: traffic[way].messages - (traffic.ofLinks?.[way].messages ?? 0),
+    bytes: traffic[way].bytes - (traffic.ofLinks?.[way].bytes ?? 0),
+  });
+  return { received: ofClients("received"), sent: ofClients("sent") };
 }

@@ -2,7 +2,7 @@
 // direction is an internal subscriber; their common state is in SharedServiceState.
 
 import type { Account } from "../../accounts/account.ts";
-import type { ServiceImport } from "../../accounts/imports.ts";
+import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
 import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -11,7 +11,6 @@ import { type Fabric, noSlot, type SlotIndex, type SubscriptionRef } from "../..
 import type { PassingMessage } from "../message.ts";
 import { mappedSubject, nowhere } from "../session/mapped-publish.ts";
 import type { Subscriber } from "../subscriber.ts";
-import { importKey } from "./import-key.ts";
 import type { LatencyReporter, Measurement } from "./latency-reporter.ts";
 import { isPullRequest } from "./pull-replies.ts";
 import type { Disclosure, Publisher, RequestInfo } from "./request-info.ts";
@@ -127,6 +126,8 @@ const directGet = /^\$JS\.(?:[^.]+\.)?API\.DIRECT\.GET\./;
 const acting = /^\$JS\.(?:ACK|FC|SNAPSHOT|EVENT|(?:[^.]*\.)?API)\./;
 /** The prefix that a gateway adds to a reply subject, with two hashes of six characters each. */
 const gatewayPrefix = "_GR_.cccccc.ssssss.";
+
+export type ImportKind = "stream" | "service";
 
 /** One service import of one account. */
 export class ServiceImportForwarder implements Subscriber {
@@ -579,4 +580,16 @@ function isForJetStream(reply: string): boolean {
     at += gatewayPrefix.length;
   }
   return reply.startsWith("$JS.", at);
+}
+
+/**
+ * Identifies an import by its effect, so that two servers can tell whether they define the same one. `exporter` replaces the
+ * exporting account's name, which may differ between a leaf node and its hub.
+ */
+export function importKey(
+  kind: ImportKind,
+  one: StreamImport | ServiceImport,
+  exporter: string = one.exporter,
+): string {
+  return JSON.stringify([kind, exporter, one.from, one.to, one.transform?.destination ?? ""]);
 }

@@ -14,8 +14,7 @@ import { parseFile } from "../syntax/parser.ts";
 import { type ConfigEntries, type ConfigNode, locationOf } from "../syntax/tree.ts";
 import { checkImportsAndExports, errorsIn } from "../validate.ts";
 import { type ConfigDiagnostic, diagnosticAt, diagnosticIn } from "./diagnostic.ts";
-import { nodeOf } from "./nodes.ts";
-import { warningsIn } from "./warnings.ts";
+import { nodeOf, warningsIn } from "./warnings.ts";
 
 export interface CheckedConfig {
   readonly remarks: readonly ConfigDiagnostic[];

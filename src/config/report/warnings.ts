@@ -9,7 +9,6 @@ import type { AccountOptions, Options } from "../options/options.ts";
 import type { SubjectLists, UserOptions } from "../options/user-options.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { type ConfigDiagnostic, diagnosticAt } from "./diagnostic.ts";
-import { nodeOf } from "./nodes.ts";
 
 const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
 const loopback = /^(?:127\.|::1$|localhost$)/i;
@@ -221,4 +220,35 @@ function* ofDomain(
     const reason = `the domain ${goQuote(domain)} is reserved: subjects under $JS.${domain} have another purpose, choose a different name`;
     yield [nodeOf(entries, "jetstream", "domain"), reason];
   }
+}
+
+/**
+ * Finds a node in the configuration tree by its key path, so that a diagnostic can report its location. Each step is a key, or
+ * space-separated alternatives of which the last in the file wins. Returns null if a step is missing.
+ */
+export function nodeOf(
+  from: ConfigEntries | ConfigNode | null,
+  ...steps: readonly string[]
+): ConfigNode | null {
+  let entries = from !== null && "content" in from ? entriesIn(from) : (from ?? []);
+  let node: ConfigNode | null = null;
+  for (const step of steps) {
+    node = find(entries, step);
+    entries = node === null ? [] : entriesIn(node);
+  }
+  return node;
+}
+
+/** Tries an exact match first, because a key may itself contain spaces. */
+function find(entries: ConfigEntries, step: string): ConfigNode | null {
+  const names = step.split(" ");
+  return (
+    entries.find(({ key }) => key === step) ??
+    entries.findLast(({ key }) => names.includes(key.toLowerCase())) ??
+    null
+  );
+}
+
+function entriesIn({ content }: ConfigNode): ConfigEntries {
+  return content.kind === "map" ? content.entries : [];
 }

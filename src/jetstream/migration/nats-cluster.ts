@@ -1,7 +1,7 @@
 // Reads what a nats-server store knows about its cluster: the servers, and the streams and consumers that the meta group has
 // assigned. The assignments identify the leftovers of deleted assets, and define those that have no files, such as memory streams.
 
-import { byteTextOf } from "../../base/byte-text.ts";
+import { byteTextOf, byteTextAt } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
@@ -14,7 +14,6 @@ import type { Assigned, AssignedStream, Assignments } from "./inventory.ts";
 import { consumerConfigOf, createdAt, jsonIn, objectIn, streamConfigOf } from "./nats-assets.ts";
 import { NatsFiles, namesIn } from "./nats-files.ts";
 import { asUnreadable, NatsMessages } from "./nats-messages.ts";
-import { entryType, readLog, readPeers, readSnapshot } from "./nats-raft.ts";
 import {
   attempt,
   groupsDirectory,
@@ -24,6 +23,7 @@ import {
   reportOn,
   streamLabel,
 } from "./nats-store.ts";
+import type { BlockRecord } from "../backup/message-block.ts";
 
 const metaGroup = "_meta_";
 const maxDecompressedBytes = 512 * 1024 * 1024;
@@ -47,6 +47,14 @@ interface RawStream {
   readonly json: JsonValue;
   readonly consumers: Map<string, JsonValue>;
 }
+
+const peerIdBytes = 8;
+const snapshotName = /^snap\.(\d+)\.(\d+)$/;
+/** The leader's ID, its term, the commit index, and the previous term and index. */
+const batchHeadBytes = 40;
+
+/** Other types change the group's membership. */
+const entryType = { normal: 0, snapshot: 6 } as const;
 
 export class NatsCluster {
   readonly peers: readonly string[];
@@ -310,4 +318,63 @@ function decompressedStream(bytes: Uint8Array): Uint8Array {
   const parts: Uint8Array[] = [];
   asUnreadable(() => new S2StreamReader((part) => parts.push(part)).write(bytes));
   return concatBytes(parts);
+}
+
+/**
+ * Reads the files of one Raft group of nats-server: its peers, its latest snapshot and the entries of its log. Every function
+ * throws ServerError if a file cannot be read.
+ */
+function readPeers(files: NatsFiles): readonly string[] {
+  const reader = fieldsOf(files.read("peers.idx"), "peers.idx");
+  reader.skip(4);
+  const peers = new Set<string>();
+  for (let left = reader.fixed(4); left > 0; left--) {
+    peers.add(byteTextAt(reader.take(peerIdBytes), 0, peerIdBytes));
+  }
+  return [...peers];
+}
+
+/** Without a snapshot, the index is 0 and the data is empty. */
+function readSnapshot(
+  files: NatsFiles,
+  group: string,
+): { readonly index: number; readonly data: Uint8Array } {
+  const [latest] = files
+    .list("snapshots")
+    .flatMap((name) => {
+      const [, term, index] = snapshotName.exec(name) ?? [];
+      return term === undefined ? [] : { name, term: Number(term), index: Number(index) };
+    })
+    .sort((one, other) => other.term - one.term || other.index - one.index);
+  if (latest === undefined) {
+    return { index: 0, data: new Uint8Array(0) };
+  }
+  const reader = fieldsOf(files.readChecked(`snapshots/${latest.name}`, group), latest.name);
+  reader.skip(8);
+  const index = reader.fixed(8);
+  reader.skip(reader.fixed(4));
+  return { index, data: reader.rest() };
+}
+
+/** Visits the entries after the index `after`. Several entries may share an index. */
+function readLog(
+  files: NatsFiles,
+  group: string,
+  after: number,
+  visit: (index: number, type: number, data: Uint8Array) => void,
+): void {
+  const report: Report = (severity, text) => {
+    if (severity === "error") {
+      throw new UnreadableFileError(text);
+    }
+  };
+  const visitBatch = ({ sequence, bytes, bodyStart, bodyLength }: BlockRecord): void => {
+    const reader = fieldsOf(bytes.subarray(bodyStart, bodyStart + bodyLength), `entry ${sequence}`);
+    reader.skip(batchHeadBytes);
+    for (let left = sequence > after ? reader.fixed(2) : 0; left > 0; left--) {
+      const entry = reader.take(reader.fixed(4));
+      visit(sequence, entry[0] ?? -1, entry.subarray(1));
+    }
+  };
+  Array.from(new NatsMessages(files, group).read(visitBatch, report));
 }

@@ -17,9 +17,10 @@ import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import { type MissingLink, MissingLinkLog } from "../missing-links.ts";
 import { gatewayStoreConflict } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
-import { gatewayHash } from "./gateway-hash.ts";
 import type { GatewayDialTarget, GatewayManager, GatewaySession } from "./gateway-session.ts";
 import { type ClusterDialDeps, type ClusterOwner, RemoteCluster } from "./remote-cluster.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
+import { digestToken } from "../../base/ids.ts";
 
 /** Further discovered clusters are ignored. */
 const maxClusters = 1024;
@@ -49,6 +50,8 @@ export interface GatewayMeshDeps {
   /** Sends an INFO to the other servers of this cluster. */
   readonly gossipToCluster: (info: LinkInfo) => void;
 }
+
+const length = 6;
 
 export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListener, Disposable {
   readonly #deps: GatewayMeshDeps;
@@ -435,4 +438,12 @@ export function dialTlsOf(
   cluster: string,
 ): DialTlsOptions | null {
   return gateways.find(({ name }) => name === cluster)?.tls ?? tls;
+}
+
+/**
+ * Computes the six-character hash of a cluster name or server ID that routes replies across gateways. It is the same on every
+ * server.
+ */
+export function gatewayHash(name: string, crypto: Pick<Crypto, "sha256">): string {
+  return digestToken(crypto.sha256(utf8Bytes(name)), length);
 }

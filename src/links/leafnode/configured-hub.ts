@@ -28,8 +28,7 @@ import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
 import { throughProxy } from "../proxy-tunnel.ts";
-import { type DialledContext, DialledLeafnode } from "./dialled-leafnode.ts";
-import { gateFirstInfo } from "./first-info-gate.ts";
+import { type DialledContext, DialledLeafnode, gateFirstInfo } from "./dialled-leafnode.ts";
 import type { LeafnodeDeps } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 

@@ -11,7 +11,6 @@ import type { DialSecurity } from "../../tls/dial-security.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import { type LinkInfo, linkInfoLine } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
-import type { GatedSession } from "./first-info-gate.ts";
 import {
   allowsIncoming,
   allowsOutgoing,
@@ -22,6 +21,7 @@ import {
 } from "./leafnode-permissions.ts";
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
+import type { SocketHandlers } from "../../ports/network.ts";
 
 /** The time allowed from CONNECT to the INFO that confirms it. */
 const answerMillis = 2000;
@@ -52,6 +52,14 @@ export interface DialledContext {
    * closed the link in order to send a new CONNECT.
    */
   ended(pauseMillis: number, isOutdated: boolean): void;
+}
+
+const lineFeed = 0x0a;
+
+interface GatedSession {
+  readonly phase: "awaiting-info" | "handshake" | "open";
+  /** Closes the connection. */
+  rejectPlaintext(): void;
 }
 
 export class DialledLeafnode extends LeafnodeSession implements GatedSession {
@@ -330,5 +338,33 @@ function advertisedPermissions(
     incoming: denying(parseSubjectLists(info.import), [...remote.denyImports, ...hidden]),
     outgoing: denying(parseSubjectLists(info.export), [...remote.denyExports, ...hidden]),
     responses: remote.isHub ? null : parseResponses(info.responses),
+  };
+}
+
+/**
+ * Feeds a hub's first bytes to the connection one line at a time, until its first INFO has been read. That INFO may start a TLS
+ * handshake, and plaintext that follows it must never reach the parser, not even as the beginning of a line.
+ */
+export function gateFirstInfo(connection: SocketHandlers, session: GatedSession): SocketHandlers {
+  return {
+    data: (chunk) => {
+      let start = 0;
+      while (session.phase === "awaiting-info" && start < chunk.length) {
+        const end = chunk.indexOf(lineFeed, start) + 1 || chunk.length;
+        // A copy, because the connection may release the memory of a chunk.
+        connection.data(chunk.slice(start, end));
+        start = end;
+      }
+      if (start === chunk.length) {
+        return;
+      }
+      if (session.phase === "handshake") {
+        session.rejectPlaintext();
+      } else {
+        connection.data(start === 0 ? chunk : chunk.slice(start));
+      }
+    },
+    drain: () => connection.drain(),
+    close: (error) => connection.close(error),
   };
 }

@@ -6,7 +6,7 @@ import type { Account } from "../../accounts/account.ts";
 import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import type { Broker } from "../../broker/broker.ts";
-import { type ImportKind, importKey } from "../../broker/imports/import-key.ts";
+import { type ImportKind, importKey } from "../../broker/imports/service-import-forwarder.ts";
 import { shadowsFor } from "../../broker/imports/stream-imports.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { SlotIndex, SubscriptionRef } from "../../wasm/fabric.ts";

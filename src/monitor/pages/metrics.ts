@@ -4,13 +4,13 @@ import type { HistogramView } from "../../base/histogram.ts";
 import type { HttpResponse } from "../../ports/http.ts";
 import type { LocalDiagnosis } from "../diagnosis/local-diagnosis.ts";
 import { connectionMetrics } from "../metrics/connection-metrics.ts";
-import { Exposition, inSeconds, labelled } from "../metrics/exposition.ts";
+import { Exposition, inSeconds, labelled, type Columns } from "../metrics/exposition.ts";
 import { jetStreamMetrics } from "../metrics/jetstream-metrics.ts";
-import { mqttMetrics } from "../metrics/mqtt-metrics.ts";
 import { type MetricsOptions, Scrape } from "../metrics/scrape.ts";
 import { diagnosisMetrics, serverMetrics } from "../metrics/server-metrics.ts";
 import type { ServerView } from "../server-view.ts";
 import type { RequestCounts } from "./varz.ts";
+import type { MqttAccountStatus } from "../../mqtt/mqtt-broker.ts";
 
 /** The inputs that come from the monitoring port rather than from the ServerView. */
 export interface MetricsRequest {
@@ -19,6 +19,24 @@ export interface MetricsRequest {
   readonly diagnosis: LocalDiagnosis | null;
   readonly accept: string;
 }
+
+const columns: Columns<MqttAccountStatus> = {
+  connections: ["MQTT clients connected to this server", (row) => row.connections],
+  sessions: ["Persistent MQTT sessions in the cluster, connected or not", (row) => row.sessions],
+  queued_messages: [
+    "Unacknowledged QoS 1 and 2 messages of persistent MQTT sessions",
+    (row) => row.queuedMessages,
+  ],
+  queued_bytes: [
+    "Memory that the messages of persistent MQTT sessions use",
+    (row) => row.queuedBytes,
+  ],
+  dropped_messages: [
+    "Messages dropped because the queue of a persistent MQTT session was full",
+    (row) => row.droppedMessages,
+    "counter",
+  ],
+};
 
 export function metricsPage(
   view: ServerView,
@@ -57,4 +75,16 @@ function* everything(
     ([kind]) => `${serverLabel},${labelled({ kind })}`,
   );
   yield exposition.end();
+}
+
+/** Produces the MQTT metrics of each account that uses MQTT. */
+function mqttMetrics(scrape: Scrape): Generator<string> {
+  const { accounts } = scrape.view.mqtt();
+  const rows = accounts.length === 0 ? [] : scrape.limited("mqtt", accounts);
+  return scrape.exposition.table(
+    "midge_mqtt_",
+    columns,
+    rows,
+    ({ account }) => `${scrape.serverLabel},${scrape.accountLabels(account)}`,
+  );
 }

@@ -9,7 +9,7 @@ import { omitEmpty, sortedMap } from "../../formats/go-json.ts";
 import { goTime, goUptime } from "../../formats/go-time.ts";
 import { type JetStreamStats, jetStreamBody } from "../../system/jetstream-stats.ts";
 import { roundedPercent } from "../../system/server-stats.ts";
-import { clientTraffic, countsByKind } from "../../system/traffic-by-kind.ts";
+import { clientTraffic, countsByKind } from "../../system/statistics.ts";
 import { reportedJetStreamStats } from "../reported-jetstream-stats.ts";
 import type { ServerView } from "../server-view.ts";
 

@@ -8,7 +8,7 @@ import type { Random } from "../../../src/ports/random.ts";
 import { AccountCounts } from "../../../src/system/account-counts.ts";
 import { Stamps } from "../../../src/system/envelope.ts";
 import { EventIds } from "../../../src/system/event-id.ts";
-import { Replies } from "../../../src/system/replies.ts";
+import { Replies, type SystemChannel } from "../../../src/system/replies.ts";
 import type {
   AccountTraffic,
   InterestStats,
@@ -17,7 +17,6 @@ import type {
   TrafficStats,
 } from "../../../src/system/server-stats.ts";
 import { ServerStatistics } from "../../../src/system/statistics.ts";
-import type { SystemChannel } from "../../../src/system/system-channel.ts";
 import type { SystemView } from "../../../src/system/system-view.ts";
 import { PlainFabric } from "../../reference/plain-fabric.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
