@@ -7,7 +7,7 @@ import type { AccountLimits, AccountOptions } from "../config/options/options.ts
 import type { PermissionOptions } from "../config/options/user-options.ts";
 import { type ImportsAndExports, mappedImports, type StreamImport } from "./imports.ts";
 import { isLimitReached } from "./limits.ts";
-import type { Mappings } from "./mappings.ts";
+import { lost, type Mappings } from "./mappings.ts";
 
 /** The index of an account in the fabric (the WASM core). */
 export type AccountNumber = Brand<number, "AccountIndex">;
@@ -24,6 +24,9 @@ interface RemoteCounts {
   readonly clients: number;
   readonly leafnodes: number;
 }
+
+/** A subject that matches nothing, so a message published to it is dropped. */
+export const nowhere = "";
 
 export class Account {
   readonly name: string;
@@ -144,4 +147,13 @@ export class Account {
     this.#compiled = compiled;
     this.#streamImports = null;
   }
+}
+
+/**
+ * Selects the destination subject of a publish in an account with mappings. The caller checks permissions and delivers the
+ * message. Returns the subject after the account's mappings, or null if a mapping drops the message.
+ */
+export function mappedSubject(account: Account, subject: string, cluster: string): string | null {
+  const selected = account.mappings.select(subject, cluster);
+  return selected === lost ? null : selected;
 }

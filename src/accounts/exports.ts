@@ -126,11 +126,8 @@ const indexes: WeakMap<readonly Export[], ExportIndex> = new WeakMap();
  * by one with the same subject.
  */
 function indexOf(exports: readonly Export[]): PatternTrie<number> {
-  let index = indexes.get(exports);
-  if (index === undefined) {
-    index = { positions: new PatternTrie(), count: 0 };
-    indexes.set(exports, index);
-  }
+  const index = indexes.get(exports) ?? { positions: new PatternTrie(), count: 0 };
+  indexes.set(exports, index);
   for (const { subject } of exports.slice(index.count)) {
     index.positions.add(subject, index.count);
     index.count += 1;

@@ -9,13 +9,11 @@ import type { Random } from "../ports/random.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
 import { type AuthResult, failed, refusal, violationOf } from "./auth-result.ts";
-import { withCalloutSubjectsDenied } from "./callout/callout-subject.ts";
-import type { ConfiguredCallout } from "./callout/configured-callout.ts";
+import { type ConfiguredCallout, withCalloutSubjectsDenied } from "./callout/configured-callout.ts";
 import { ConfiguredLogin } from "./configured-login.ts";
 import { hasSecret, type Identity } from "./identity.ts";
 import type { JwtAuthResult, JwtUsers } from "./jwt/jwt-users.ts";
-import { KnownUsers } from "./known-users.ts";
-import { realmOf } from "./realm.ts";
+import { KnownUsers, realmOf } from "./realm.ts";
 import { isMqtt, type TransportInfo } from "./transport-info.ts";
 import { proxyRequired, TrustedProxies } from "./trusted-proxies.ts";
 

@@ -2,15 +2,17 @@
 // websocket and mqtt blocks can replace the single user, the token and no_auth_user, the leafnodes block can replace all users, and each
 // listener has its own verify_and_map.
 
+import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Options } from "../config/options/options.ts";
 import type { ConnectionType } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
-import type { KnownUsers } from "./known-users.ts";
-import { Password } from "./password.ts";
+import { Password, Passwords } from "./password.ts";
 import { isLeafnode, isMqtt } from "./transport-info.ts";
 import {
   type ConfiguredUser,
   globalAccount,
+  listLeafnodeUsers,
+  listUsers,
   mapsCertificates,
   type UserList,
 } from "./user-list.ts";
@@ -119,4 +121,29 @@ export function allowsAnonymousGlobal(options: Options): boolean {
 
 function isGiven(text: string | null): boolean {
   return text !== null && text !== "";
+}
+
+/** Builds the user list of a configuration and hashes its passwords ahead of use, because that is slow with very many users. */
+export class KnownUsers {
+  readonly #passwords: Passwords;
+  readonly #lists: WeakMap<Options, UserList> = new WeakMap();
+
+  constructor(crypto: Crypto) {
+    this.#passwords = new Passwords(crypto);
+  }
+
+  *prepare(options: Options): Gradual<void> {
+    this.#lists.set(options, yield* listUsers(options, this.#passwords));
+  }
+
+  of(options: Options): UserList {
+    const list = this.#lists.get(options) ?? atOnce(listUsers(options, this.#passwords));
+    this.#lists.set(options, list);
+    return list;
+  }
+
+  /** Null if the leafnodes block defines no users. */
+  ofLeafnodes(options: Options): UserList | null {
+    return listLeafnodeUsers(options, this.#passwords);
+  }
 }

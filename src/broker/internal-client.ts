@@ -317,11 +317,9 @@ export class InternalClients {
   }
 
   of(account: AccountIndex): InternalClient {
-    let client = this.#clients.get(account);
-    if (client === undefined) {
-      client = new InternalClient(this.#delivery, account, this.#shadowsOf);
-      this.#clients.set(account, client);
-    }
+    const client =
+      this.#clients.get(account) ?? new InternalClient(this.#delivery, account, this.#shadowsOf);
+    this.#clients.set(account, client);
     return client;
   }
 

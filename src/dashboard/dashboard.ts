@@ -13,8 +13,7 @@ import type { AccountTraffic } from "../system/server-stats.ts";
 import { ClusterPages } from "./cluster/cluster-pages.ts";
 import type { ClusterQueries } from "./cluster/cluster-queries.ts";
 import { History } from "./history.ts";
-import { jsonResponse } from "./json-response.ts";
-import { DashboardPage, prefersHtml } from "./page.ts";
+import { DashboardPage, jsonResponse, prefersHtml } from "./page.ts";
 import { type LoginPolicy, SessionPages } from "./session/session-pages.ts";
 import type { SessionsDeps } from "./session/sessions.ts";
 

@@ -1,7 +1,9 @@
 // Serves the dashboard's self-contained HTML page, with a content security policy that allows no external resources and only the
-// page's own scripts and styles.
+// page's own scripts and styles, and builds the JSON responses that the page fetches.
 
 import { utf8Bytes } from "../base/bytes.ts";
+import { goJson } from "../formats/go-json.ts";
+import { isGradual, jsonPieces } from "../formats/gradual-json.ts";
 import { preferencesIn } from "../monitor/metrics/exposition.ts";
 import { escaped } from "../monitor/pages/root.ts";
 import type { Compression } from "../ports/compression.ts";
@@ -78,4 +80,14 @@ function policyOf(page: string, crypto: Crypto): string {
     "form-action 'none'",
     "frame-ancestors 'none'",
   ].join("; ");
+}
+
+/** Builds JSON responses for the dashboard page only: they are not readable cross-origin and are not cached. */
+export function jsonResponse(body: object, status = 200): HttpResponse {
+  return {
+    status,
+    contentType: "application/json",
+    body: isGradual(body) ? jsonPieces(body) : goJson(body),
+    headers: { "Cache-Control": "no-store", "X-Content-Type-Options": "nosniff" },
+  };
 }

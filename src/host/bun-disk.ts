@@ -1,17 +1,41 @@
 // Implements the disk port with node:fs, mostly with its synchronous calls.
 
 import { dlopen, FFIType, type Pointer, read } from "bun:ffi";
-import { closeSync, existsSync, fstatSync, fsync, fsyncSync, mkdirSync, openSync, readdirSync, readFileSync, renameSync, rmSync, statfsSync, statSync, writeFileSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  fsync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
+import { constants } from "node:os";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import type { DiskError } from "../base/server-error.ts";
 import { decodeText } from "../formats/decode-text.ts";
-import type { AppendFile, Disk, DiskFile, DiskSpace, FileAccess, FileLock, OnSynced } from "../ports/disk.ts";
+import type {
+  AppendFile,
+  Disk,
+  DiskFile,
+  DiskSpace,
+  FileAccess,
+  FileLock,
+  OnSynced,
+} from "../ports/disk.ts";
 import { BunDiskFile } from "./bun-disk-file.ts";
 import { attempt, diskFailure, failureOf } from "./disk-failure.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { OpenLimit } from "./open-limit.ts";
-import { constants } from "node:os";
 
 /** Log files are readable by the owner and the group. */
 const appendMode = 0o640;
@@ -42,7 +66,7 @@ const unknown: ReadonlySet<number> = new Set([
   errno.ENOLCK,
 ]);
 
-let found: Flock | null | undefined;
+let cachedFlock: Flock | null | undefined;
 
 class BunAppendFile implements AppendFile {
   readonly #path: string;
@@ -289,8 +313,8 @@ export class SharedSyncs {
 }
 
 function systemFlock(): Flock | null {
-  found ??= findFlock();
-  return found;
+  cachedFlock ??= findFlock();
+  return cachedFlock;
 }
 
 /** Null where the system has no flock. */

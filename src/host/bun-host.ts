@@ -1,5 +1,10 @@
 // Bundles the Bun implementations of all ports into a `Host`.
 
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import checksumPath from "../../wasm/checksum.wasm" with { type: "file" };
+import compressionPath from "../../wasm/compression.wasm" with { type: "file" };
+import fabricPath from "../../wasm/fabric.wasm" with { type: "file" };
 import type { Compression } from "../ports/compression.ts";
 import type { Host } from "../ports/host.ts";
 import type { Pipe, Socket } from "../ports/network.ts";
@@ -17,11 +22,6 @@ import { BunTls } from "./bun-tls.ts";
 import { BunWebsockets } from "./bun-websocket.ts";
 import { ConsoleLog } from "./console-log.ts";
 import { openPipe } from "./in-process-network.ts";
-import { readFileSync } from "node:fs";
-import { resolve } from "node:path";
-import checksumPath from "../../wasm/checksum.wasm" with { type: "file" };
-import compressionPath from "../../wasm/compression.wasm" with { type: "file" };
-import fabricPath from "../../wasm/fabric.wasm" with { type: "file" };
 
 const modules: Map<string, WebAssembly.Module> = new Map();
 

@@ -16,7 +16,6 @@ import { rethrowFatal } from "./fatal-errors.ts";
 import { listenOn } from "./listening.ts";
 import { loopTurns } from "./loop-turns.ts";
 import { plainAddress } from "./network-failure.ts";
-import { targetOf } from "./request-target.ts";
 
 type RequestHandler = (request: HttpRequest) => HttpReply;
 
@@ -24,6 +23,16 @@ type RequestHandler = (request: HttpRequest) => HttpReply;
 const partLength = 64 * 1024;
 
 const { work } = loopTurns;
+
+interface RequestTarget {
+  /** Not percent-decoded. */
+  readonly path: string;
+  /** The text after the question mark, or "" if there is none. */
+  readonly query: string;
+}
+
+const origin = /^[a-z][a-z\d+.-]*:\/\/[^/?#]*/i;
+const parts = /^([^?#]*)(?:\?([^#]*))?/s;
 
 /** A path with invalid percent escapes is returned unchanged. */
 function decodedPath(path: string): string {
@@ -212,4 +221,13 @@ function streamOf(pieces: Iterator<string>, first: Part): ReadableStream<Uint8Ar
       pieces.return?.();
     },
   });
+}
+
+/**
+ * Splits an HTTP request target into path and query. Bun supplies a full URL only if the request has a usable Host header;
+ * otherwise it supplies the raw target, which the URL class cannot parse.
+ */
+export function targetOf(url: string): RequestTarget {
+  const found = parts.exec(url.replace(origin, ""));
+  return { path: found?.[1] || "/", query: found?.[2] ?? "" };
 }

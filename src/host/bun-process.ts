@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { availableParallelism, hostname, totalmem } from "node:os";
 import { basename, resolve } from "node:path";
 import { microsPerSecond } from "../base/time-units.ts";
-import type { ProcessInfo } from "../ports/process.ts";
+import type { ProcessInfo } from "../ports/host.ts";
 
 /** Over a shorter interval, the work of serving the monitoring request itself would distort the CPU percentage. */
 const minSampleMillis = 500;

@@ -17,9 +17,9 @@ import type {
   Wire,
   WireHandlers,
 } from "../ports/websocket.ts";
+import { targetOf } from "./bun-http.ts";
 import { BunNetwork } from "./bun-network.ts";
 import { exitingOnError } from "./fatal-errors.ts";
-import { targetOf } from "./request-target.ts";
 import { keySuffix, unmaskedHeader, WebsocketRequester } from "./websocket-request.ts";
 import { type MessageCompression, WebsocketWire } from "./websocket-wire.ts";
 

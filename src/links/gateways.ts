@@ -17,7 +17,7 @@ import { serverVersion } from "../protocol/version.ts";
 import { acceptMeshPeer, meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import type { Cluster, GatewayGossip } from "./cluster.ts";
-import { gatewayHash, dialTlsOf, GatewayMesh } from "./gateway/gateway-mesh.ts";
+import { dialTlsOf, GatewayMesh, gatewayHash } from "./gateway/gateway-mesh.ts";
 import { type GatewayDialTarget, GatewaySession } from "./gateway/gateway-session.ts";
 import type { RemoteCluster } from "./gateway/remote-cluster.ts";
 import { emptyLinkInfo, type JetStreamInfo, type LinkInfo, linkProtocol } from "./link-info.ts";

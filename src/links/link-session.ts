@@ -31,7 +31,7 @@ import {
 } from "../wasm/fabric.ts";
 import type { LinkCompression } from "./compression/link-compression.ts";
 import { type LinkConnect, readLinkConnect } from "./link-connect.ts";
-import { type LinkInfo, readLinkInfo } from "./link-info.ts";
+import { type LinkInfo, linkInfoLine, readLinkInfo } from "./link-info.ts";
 
 /** The first PING measures the round-trip time. It is delayed at random by up to a fifth. */
 const firstPingMillis = 1000;
@@ -348,6 +348,10 @@ export abstract class LinkSession implements Link {
   /** Called after the round-trip time was measured. */
   protected onRoundTrip(): void {
     // The base class has no use for it.
+  }
+
+  sendInfo(info: LinkInfo): void {
+    this.connection.write(linkInfoLine(info));
   }
 
   ping(): void {

@@ -9,7 +9,6 @@ import type { HttpClient } from "./http-client.ts";
 import type { AdjustableLog } from "./log.ts";
 import type { Memory } from "./memory.ts";
 import type { Network, Pipe, Socket } from "./network.ts";
-import type { ProcessInfo } from "./process.ts";
 import type { Random } from "./random.ts";
 import type { Timers } from "./timers.ts";
 import type { Tls } from "./tls.ts";
@@ -43,4 +42,21 @@ export interface Host {
   readonly checksumModule: WebAssembly.Module;
   /** The address space in bytes that a fabric reserves, which is the most memory it can ever use. */
   readonly fabricBytes: number;
+}
+
+/** Defines the interface for information about the server's process and machine. */
+export interface ProcessInfo {
+  readonly pid: number;
+  readonly executableName: string;
+  readonly hostName: string;
+  readonly cores: number;
+  /** The machine's memory in bytes, or the process's memory limit if that is lower. */
+  readonly memoryBytes: number;
+  /** The current resident set size. */
+  residentBytes(): number;
+  /** Recent CPU use as a percentage of one core, measured since an earlier call at least half a second ago. */
+  cpuPercent(): number;
+  /** CPU time used since the process started, summed over all cores. */
+  cpuSeconds(): number;
+  environment(name: string): string | undefined;
 }

@@ -1,7 +1,6 @@
 // Encodes the INFO message. The field order and the omission of empty fields match nats-server byte for byte, because clients and
 // their tests depend on them.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { emptyRecord, type WireTable, writeRecord } from "./wire-record.ts";
 
 /** Fields that are null, false, 0, "" or empty are omitted, except those in `alwaysSent`. */
@@ -93,11 +92,6 @@ export const alwaysSent: ReadonlySet<keyof SharedInfo> = new Set([
   "headers",
   "maxPayload",
 ] as const);
-
-/** Returns the complete protocol line: `INFO {...} ` followed by CRLF. */
-export function infoLine(info: ServerInfo): Uint8Array {
-  return utf8Bytes(`INFO ${infoJson(info)} \r\n`);
-}
 
 export function infoJson(info: ServerInfo): string {
   return escapedForHtml(writeRecord(table, info, alwaysSent));

@@ -49,12 +49,7 @@ type ClosingName =
   | "headersNotSupported"
   | "badArguments";
 
-type OpenName =
-  | "invalidPublishSubject"
-  | "invalidSubject"
-  | "invalidSubscription"
-  | "tooManySubscriptions"
-  | "failedAccountRegistration";
+type OpenName = "invalidSubject" | "tooManySubscriptions" | "failedAccountRegistration";
 
 export const violation: Readonly<Record<ClosingName, ClosingViolation>> &
   Readonly<Record<OpenName, OpenViolation>> = {
@@ -100,9 +95,7 @@ export const violation: Readonly<Record<ClosingName, ClosingViolation>> &
   /** A wrong argument count or size, or an unparsable CONNECT. Not sent to the client. */
   badArguments: silent("bad or missing arguments"),
 
-  invalidPublishSubject: open("Invalid Publish Subject"),
   invalidSubject: open("Invalid Subject"),
-  invalidSubscription: open("Invalid Subscription"),
   tooManySubscriptions: open("maximum subscriptions exceeded"),
   failedAccountRegistration: open("Failed Account Registration"),
 };

@@ -337,11 +337,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
 
   /** Concurrent callers share one fetch. */
   #load(publicKey: string): Promise<Lookup> {
-    let loading = this.#loading.get(publicKey);
-    if (loading === undefined) {
-      loading = this.#fetch(publicKey).finally(() => this.#loading.delete(publicKey));
-      this.#loading.set(publicKey, loading);
-    }
+    const loading =
+      this.#loading.get(publicKey) ??
+      this.#fetch(publicKey).finally(() => this.#loading.delete(publicKey));
+    this.#loading.set(publicKey, loading);
     return loading;
   }
 

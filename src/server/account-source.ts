@@ -9,7 +9,7 @@ import {
   type ConfiguredCalloutDeps,
 } from "../auth/callout/configured-callout.ts";
 import { JwtUsers } from "../auth/jwt/jwt-users.ts";
-import { KnownUsers } from "../auth/known-users.ts";
+import { KnownUsers } from "../auth/realm.ts";
 import type { ServerIdentity } from "../auth/server-identity.ts";
 import type { Gradual } from "../base/gradual.ts";
 import { accepted, type Result } from "../base/result.ts";

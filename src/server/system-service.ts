@@ -23,7 +23,7 @@ import { EventIds } from "../system/event-id.ts";
 import { SystemEvents } from "../system/events.ts";
 import { InfoRequests } from "../system/info-requests.ts";
 import { type OtherServer, OtherServers } from "../system/other-servers.ts";
-import { Replies, type SystemParts, type SystemChannel } from "../system/replies.ts";
+import { Replies, type SystemChannel, type SystemParts } from "../system/replies.ts";
 import { SystemRequests } from "../system/requests.ts";
 import { ServerStatistics } from "../system/statistics.ts";
 import { addSystemImports } from "../system/system-imports.ts";

@@ -11,7 +11,6 @@ import { goJson, omitEmpty } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
 import { type AccountCounts, countOf } from "./account-counts.ts";
 import type { SystemParts } from "./replies.ts";
-import { roundedRttNanos } from "./round-trip.ts";
 
 const connectType = "io.nats.server.advisory.v1.client_connect";
 const calloutErrorSubject = "$SYS.ACCOUNT.CLIENT.AUTH.ERR";
@@ -25,6 +24,9 @@ export interface EventDeps extends Pick<SystemParts, "channel" | "stamps" | "ids
   /** Publishes in another account. Null if there is no such account. */
   readonly channelOf: (account: string) => EventChannel | null;
 }
+
+const micro = 1000;
+const milli = 1_000_000;
 
 export class SystemEvents implements ConnectionListener {
   readonly #deps: EventDeps;
@@ -131,4 +133,9 @@ function clientBody(connection: ConnectionRecord, stopNanos: bigint | null): obj
     client_type: connection.kind === undefined ? connection.type : undefined,
     client_id: omitEmpty(connection.mqttClient),
   };
+}
+
+/** Rounds round-trip times for display: those below a millisecond are truncated to whole microseconds. */
+export function roundedRttNanos(nanos: number): number {
+  return nanos > micro && nanos < milli ? Math.floor(nanos / micro) * micro : nanos;
 }

@@ -3,7 +3,9 @@
 
 import { utf8Bytes } from "../base/bytes.ts";
 import type { TurnWork } from "../base/turn-work.ts";
+import type { InternalPublishOptions } from "../broker/internal-client.ts";
 import type { PassingMessage } from "../broker/message.ts";
+import type { Subscriber } from "../broker/subscriber.ts";
 import { goJson } from "../formats/go-json.ts";
 import { isGradual, jsonPieces } from "../formats/gradual-json.ts";
 import type { Compression } from "../ports/compression.ts";
@@ -12,8 +14,6 @@ import { headerBlock, headerValue } from "../protocol/headers.ts";
 import type { ReplyError, Stamps } from "./envelope.ts";
 import type { EventIds } from "./event-id.ts";
 import type { SystemView } from "./system-view.ts";
-import type { InternalPublishOptions } from "../broker/internal-client.ts";
-import type { Subscriber } from "../broker/subscriber.ts";
 
 const noHeaders = new Uint8Array(0);
 const acceptEncoding = "Accept-Encoding";

@@ -1,6 +1,7 @@
 // Publishes the server's statistics (STATSZ): soon after startup, then at growing intervals, and on request.
 
 import type { ConnectionRecord, MessageCount } from "../broker/connection/connection-record.ts";
+import type { LinkCounts } from "../broker/connection/link-share.ts";
 import { goJson, omitEmpty } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
 import { countOf } from "./account-counts.ts";
@@ -9,7 +10,6 @@ import { matchesServerFilter, OptionReader } from "./option-reader.ts";
 import type { Request, SystemParts } from "./replies.ts";
 import { roundedPercent, type TrafficStats } from "./server-stats.ts";
 import type { GatewayStatus, SystemView } from "./system-view.ts";
-import type { LinkCounts } from "../broker/connection/link-share.ts";
 
 const firstMillis = 250;
 const longestMillis = 10_000;

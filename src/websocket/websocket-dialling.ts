@@ -4,8 +4,7 @@ import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
 import { hostAndPort } from "../formats/address.ts";
 import type { Network } from "../ports/network.ts";
 import type { Websockets } from "../ports/websocket.ts";
-import { websocketCloseCode } from "./websocket-close-code.ts";
-import { WebsocketSocket } from "./websocket-socket.ts";
+import { WebsocketSocket, websocketCloseCode } from "./websocket-socket.ts";
 
 const leafnodePath = "leafnode";
 

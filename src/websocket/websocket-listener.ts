@@ -17,8 +17,7 @@ import type {
 import type { ListenerSecurity } from "../tls/listener-security.ts";
 import { SecuredSocket } from "../tls/secured-socket.ts";
 import { type UpgradeResult, validateUpgrade } from "./upgrade.ts";
-import { websocketCloseCode } from "./websocket-close-code.ts";
-import { WebsocketSocket } from "./websocket-socket.ts";
+import { WebsocketSocket, websocketCloseCode } from "./websocket-socket.ts";
 
 /** After reconnecting, a client sends its whole reconnect buffer (8 MiB by default) as one message. */
 const minCompressedLimit = 32 * 1024 * 1024;

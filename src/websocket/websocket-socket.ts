@@ -4,12 +4,43 @@
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
 import type { Wire, WireHandlers } from "../ports/websocket.ts";
+import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 
 /** Browsers handle many small frames better than one large frame. */
 const browserFrameBytes = 4096;
 const frameBytes = 64 * 1024;
 /** Compression would only enlarge a payload shorter than this. */
 const compressFrom = 65;
+
+const normalClosure = 1000;
+const goingAway = 1001;
+const protocolError = 1002;
+const policyViolation = 1008;
+const messageTooBig = 1009;
+const internalError = 1011;
+
+const codes: ReadonlyMap<string, number> = new Map<ClosedReason, number>([
+  [closedReason.clientClosed, normalClosure],
+  [closedReason.authenticationTimeout, policyViolation],
+  [closedReason.authenticationViolation, policyViolation],
+  [closedReason.slowConsumerPendingBytes, policyViolation],
+  [closedReason.slowConsumerWriteDeadline, policyViolation],
+  [closedReason.maxAccountConnectionsExceeded, policyViolation],
+  [closedReason.maxConnectionsExceeded, policyViolation],
+  [closedReason.maxControlLineExceeded, policyViolation],
+  [closedReason.maxSubscriptionsExceeded, policyViolation],
+  [closedReason.missingAccount, policyViolation],
+  [closedReason.authenticationExpired, policyViolation],
+  [closedReason.revocation, policyViolation],
+  [closedReason.parseError, protocolError],
+  [closedReason.protocolViolation, protocolError],
+  [closedReason.badClientProtocolVersion, protocolError],
+  [closedReason.maxPayloadExceeded, messageTooBig],
+  [closedReason.writeError, goingAway],
+  [closedReason.readError, goingAway],
+  [closedReason.staleConnection, goingAway],
+  [closedReason.serverShutdown, goingAway],
+]);
 
 export class WebsocketSocket implements Socket, WireHandlers {
   readonly kind = "websocket";
@@ -125,4 +156,12 @@ export class WebsocketSocket implements Socket, WireHandlers {
       handlers?.close(error);
     }
   }
+}
+
+/**
+ * Maps the reason for closing a connection to the status code of a WebSocket close frame. An empty reason maps to a normal
+ * closure.
+ */
+export function websocketCloseCode(reason: string): number {
+  return reason === "" ? normalClosure : (codes.get(reason) ?? internalError);
 }

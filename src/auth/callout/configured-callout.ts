@@ -1,17 +1,18 @@
 // Implements the auth callout of the configuration file: it decides which clients go to the service and derives their identity
 // from its response.
 
+import { withDenied } from "../../accounts/permissions.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { AuthCalloutOptions, PermissionOptions } from "../../config/options/user-options.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
+import { calloutSubject, calloutSubjects } from "../../subjects/reserved.ts";
 import { type Claim, claimOf, displayUser } from "../claim.ts";
 import type { Identity } from "../identity.ts";
 import { calloutProof, identityOfJwt } from "../jwt/jwt-identity.ts";
 import type { TransportInfo } from "../transport-info.ts";
 import { globalAccount } from "../user-list.ts";
 import type { CalloutService } from "./callout-service.ts";
-import { withCalloutSubjectsDenied } from "./callout-subject.ts";
 
 export interface ConfiguredCalloutDeps {
   readonly service: CalloutService;
@@ -109,4 +110,16 @@ export class ConfiguredCallout {
     const identity = identityOfJwt(granted, client, this.#deps.nowMillis());
     return identity.ok ? accepted(this.restricted(identity.value)) : identity;
   }
+}
+
+/**
+ * Keeps auth callout traffic private: only the server may send requests, and only the service may receive them and reply. Adds
+ * the denials that apply to every user in the account of a callout service.
+ */
+export function withCalloutSubjectsDenied(identity: Identity, isService: boolean): Identity {
+  const permissions = withDenied(identity.permissions, {
+    publish: isService ? [calloutSubject] : calloutSubjects,
+    subscribe: isService ? [] : calloutSubjects,
+  });
+  return permissions === identity.permissions ? identity : { ...identity, permissions };
 }

@@ -8,7 +8,7 @@ import type { Crypto } from "../../ports/crypto.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
 import type { CalloutResponse, CalloutService } from "../callout/callout-service.ts";
-import { withCalloutSubjectsDenied } from "../callout/callout-subject.ts";
+import { withCalloutSubjectsDenied } from "../callout/configured-callout.ts";
 import { type Claim, claimOf } from "../claim.ts";
 import type { Identity, Proof } from "../identity.ts";
 import type { TransportInfo } from "../transport-info.ts";

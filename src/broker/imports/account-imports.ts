@@ -1,7 +1,7 @@
 // Applies the imports and mappings of open accounts to their clients' publishes and subscriptions. It implements ImportRouting
 // for the sessions and identifies connections only by slot.
 
-import type { Account } from "../../accounts/account.ts";
+import { type Account, mappedSubject, nowhere } from "../../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../../accounts/account-registry.ts";
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import type {
@@ -11,7 +11,6 @@ import type {
   SubscriptionDetail,
   SubscriptionRef,
 } from "../../wasm/fabric.ts";
-import { mappedSubject, nowhere } from "../session/mapped-publish.ts";
 import type { ImportRouting } from "./import-routing.ts";
 import type { InternalShadow } from "./internal-subscription.ts";
 import { type ServiceDeps, ServiceImports } from "./service-imports.ts";

@@ -1,7 +1,7 @@
 // Forwards both directions of a service import: requests into the exporting account, and responses back to the requester. Each
 // direction is an internal subscriber; their common state is in SharedServiceState.
 
-import type { Account } from "../../accounts/account.ts";
+import { type Account, mappedSubject, nowhere } from "../../accounts/account.ts";
 import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
 import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
@@ -9,7 +9,6 @@ import { hasWildcard } from "../../subjects/subject.ts";
 import type { SubjectTransform } from "../../subjects/transform.ts";
 import { type Fabric, noSlot, type SlotIndex, type SubscriptionRef } from "../../wasm/fabric.ts";
 import type { PassingMessage } from "../message.ts";
-import { mappedSubject, nowhere } from "../session/mapped-publish.ts";
 import type { Subscriber } from "../subscriber.ts";
 import type { LatencyReporter, Measurement } from "./latency-reporter.ts";
 import { isPullRequest } from "./pull-replies.ts";

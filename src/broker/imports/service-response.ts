@@ -468,11 +468,8 @@ class LostListeners {
   }
 
   #add(account: Account, subject: string): void {
-    let lost = this.#lost.get(account);
-    if (lost === undefined) {
-      lost = { subjects: new Set(), patterns: [] };
-      this.#lost.set(account, lost);
-    }
+    const lost = this.#lost.get(account) ?? { subjects: new Set(), patterns: [] };
+    this.#lost.set(account, lost);
     if (!hasWildcard(subject)) {
       lost.subjects.add(subject);
     } else if (lost.patterns.length <= maxPatterns) {

@@ -109,11 +109,8 @@ export class InfoLines {
 
   #line(key: string, personal: PersonalInfo, info: () => ServerInfo): Uint8Array {
     const kind = personal.tls === "configured" ? key : `${personal.tls} ${key}`;
-    let template = this.#templates.get(kind);
-    if (template === undefined) {
-      template = new InfoTemplate(withTls(info(), personal.tls));
-      this.#templates.set(kind, template);
-    }
+    const template = this.#templates.get(kind) ?? new InfoTemplate(withTls(info(), personal.tls));
+    this.#templates.set(kind, template);
     return template.line(personal);
   }
 }

@@ -71,11 +71,8 @@ export class PermissionSets {
 
   /** The JSON is a usable key because one decoder creates all options, so their fields are in the same order. */
   #contentOf(options: PermissionOptions): string {
-    let content = this.#contents.get(options);
-    if (content === undefined) {
-      content = JSON.stringify(options);
-      this.#contents.set(options, content);
-    }
+    const content = this.#contents.get(options) ?? JSON.stringify(options);
+    this.#contents.set(options, content);
     return content;
   }
 }

@@ -11,7 +11,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { HttpRequest, HttpResponse } from "../../ports/http.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { violation } from "../../protocol/violation.ts";
-import { jsonResponse } from "../json-response.ts";
+import { jsonResponse } from "../page.ts";
 import { LiveSubscriptions } from "./live-subscriptions.ts";
 import { Sessions, type SessionsDeps, tooManyLogins } from "./sessions.ts";
 

@@ -9,13 +9,12 @@ import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import {
   emptyMessage,
   type MessageStore,
-  messageTag,
   type NewMessage,
   runOfOne,
 } from "../store/message-store.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { expiryOf, parseTtl } from "../stream/publish/message-ttl.ts";
-import { NatsHeaders, natsHeader } from "../stream/publish/nats-headers.ts";
+import { NatsHeaders, natsHeader, tagsOf } from "../stream/publish/nats-headers.ts";
 import { maxHeaderBytes } from "../stream/publish/rules/headers.ts";
 import { BackupError } from "./backup-error.ts";
 import type { BlockRecord, NatsHash } from "./message-block.ts";
@@ -104,15 +103,7 @@ export class RestoredMessages {
     const headers = this.#headers;
     const message = this.#message;
     headers.read(record.bytes, record.headerStart, record.headerLength);
-    if (headers.hasValue(natsHeader.messageId)) {
-      message.tags |= messageTag.messageId;
-    }
-    if (headers.has(natsHeader.streamSource)) {
-      message.tags |= messageTag.sourced;
-    }
-    if (headers.hasValue(natsHeader.schedule)) {
-      message.tags |= messageTag.schedule;
-    }
+    message.tags |= tagsOf(headers);
     if (this.#hasTtl && headers.has(natsHeader.ttl)) {
       const seconds = parseTtl(headers.text(natsHeader.ttl)) ?? 0;
       message.expiresMicros = expiryOf(message.timeMicros, seconds);

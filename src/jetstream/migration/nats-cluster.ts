@@ -1,12 +1,13 @@
 // Reads what a nats-server store knows about its cluster: the servers, and the streams and consumers that the meta group has
 // assigned. The assignments identify the leftovers of deleted assets, and define those that have no files, such as memory streams.
 
-import { byteTextOf, byteTextAt } from "../../base/byte-text.ts";
+import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
 import { decodeS2 } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
+import type { BlockRecord } from "../backup/message-block.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import { fieldsOf, type Report, UnreadableFileError } from "./import-problem.ts";
@@ -23,7 +24,6 @@ import {
   reportOn,
   streamLabel,
 } from "./nats-store.ts";
-import type { BlockRecord } from "../backup/message-block.ts";
 
 const metaGroup = "_meta_";
 const maxDecompressedBytes = 512 * 1024 * 1024;

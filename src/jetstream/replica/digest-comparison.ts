@@ -15,8 +15,7 @@ import {
   takeInventory,
   uniformRanges,
 } from "./range-inventory.ts";
-import type { RepairContext } from "./repair-context.ts";
-import type { Compare, Compared, Inventory } from "./repair-message.ts";
+import type { Compare, Compared, Inventory, RepairContext } from "./repair-message.ts";
 
 const firstPassMillis = 5000;
 const shallowPauseMillis = 15_000;

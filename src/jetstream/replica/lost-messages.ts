@@ -11,8 +11,7 @@ import { MessageDraft } from "../stream/publish/message-draft.ts";
 import { readEntry } from "./entry-reader.ts";
 import { EntryWriter } from "./entry-writer.ts";
 import { runAt } from "./range-inventory.ts";
-import type { RepairContext } from "./repair-context.ts";
-import { addRun, eachRun, type Fetched, type Runs } from "./repair-message.ts";
+import { addRun, eachRun, type Fetched, type RepairContext, type Runs } from "./repair-message.ts";
 import { draftedFrom, eachEntry } from "./stream-snapshot.ts";
 
 const maxWantedRuns = 500;

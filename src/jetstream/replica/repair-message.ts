@@ -6,6 +6,9 @@
 
 import { Decoder, Encoder } from "@msgpack/msgpack";
 import { isJsonObject } from "../../formats/json-fields.ts";
+import type { ReplicaId } from "../../replication/replica-id.ts";
+import type { StoreIntegrity } from "../store/store-integrity.ts";
+import type { Stream } from "../stream/stream.ts";
 
 /** Ascending, disjoint ranges of sequences, as a flat list: first, last, first, last. */
 export type Runs = readonly number[];
@@ -66,6 +69,21 @@ const prefixBytes = 8;
 const prefixByte = 0xff;
 const encoder: Encoder = new Encoder();
 const decoder: Decoder = new Decoder({ maxArrayLength: maxListLength, maxMapLength: 32 });
+
+/** Declares what fetching lost messages and comparing digests both need from the replica they work for. */
+export interface RepairContext {
+  readonly stream: Stream;
+  readonly integrity: StoreIntegrity;
+  /** Whether this replica has found its own files damaged or incomplete since the server started. */
+  hasSeenDamage(): boolean;
+  /** The other members of the replica group. */
+  peers(): readonly ReplicaId[];
+  send(to: ReplicaId, message: RepairMessage): void;
+  /** Removes a present message that a committed entry is known to have removed. */
+  drop(sequence: number): void;
+  /** Names the stream in log lines. */
+  readonly where: string;
+}
 
 export function encodeRepair(message: RepairMessage): Uint8Array {
   const body = encoder.encodeSharedRef(message);

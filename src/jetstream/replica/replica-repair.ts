@@ -8,8 +8,12 @@ import type { StoreIntegrity } from "../store/store-integrity.ts";
 import type { Stream } from "../stream/stream.ts";
 import { DigestComparison, type LogPosition } from "./digest-comparison.ts";
 import { LostMessageRepair } from "./lost-messages.ts";
-import type { RepairContext } from "./repair-context.ts";
-import { decodeRepair, encodeRepair, isRepairMessage } from "./repair-message.ts";
+import {
+  decodeRepair,
+  encodeRepair,
+  isRepairMessage,
+  type RepairContext,
+} from "./repair-message.ts";
 
 /** A snapshot can contain changes after its index. The replica is not compared until the log has had time to bring them. */
 const settleTicks = 3;

@@ -6,12 +6,11 @@ import { concatBytes } from "../../base/bytes.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { SnapshotSource } from "../../replication/replicated-state.ts";
-import { messageTag } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
-import { type NatsHeaders, natsHeader } from "../stream/publish/nats-headers.ts";
+import { tagsOf } from "../stream/publish/nats-headers.ts";
 import { idsBetween, readIds } from "../stream/publish/removed-ids.ts";
 import type { Stream } from "../stream/stream.ts";
 import { entryKind } from "./entry-layout.ts";
@@ -147,14 +146,6 @@ export function draftedFrom(view: MessageView, draft: MessageDraft): MessageDraf
   draft.expiresMicros = view.expiresMicros;
   draft.tags = tagsOf(draft.headers);
   return draft;
-}
-
-function tagsOf(headers: NatsHeaders): number {
-  return (
-    (headers.hasValue(natsHeader.messageId) ? messageTag.messageId : 0) |
-    (headers.has(natsHeader.streamSource) ? messageTag.sourced : 0) |
-    (headers.hasValue(natsHeader.schedule) ? messageTag.schedule : 0)
-  );
 }
 
 /** The first byte of a snapshot record. A log entry has its version there, which is never 0. */

@@ -3,6 +3,8 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
+import { digestToken } from "../../base/ids.ts";
 import type { AccountListener } from "../../broker/broker.ts";
 import type { GatewayOptions } from "../../config/options/gateway-options.ts";
 import type { DialTlsOptions, LinkUrl } from "../../config/options/link-options.ts";
@@ -19,8 +21,6 @@ import { gatewayStoreConflict } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
 import type { GatewayDialTarget, GatewayManager, GatewaySession } from "./gateway-session.ts";
 import { type ClusterDialDeps, type ClusterOwner, RemoteCluster } from "./remote-cluster.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
-import { digestToken } from "../../base/ids.ts";
 
 /** Further discovered clusters are ignored. */
 const maxClusters = 1024;

@@ -8,7 +8,7 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import { violation } from "../../protocol/violation.ts";
 import { linkKind } from "../../wasm/fabric.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
-import { emptyLinkInfo, type LinkInfo, linkInfoLine } from "../link-info.ts";
+import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
 
 /** Manages the gateways of this server. */
@@ -94,10 +94,6 @@ export class GatewaySession extends LinkSession {
         `Creating outbound gateway connection to ${goQuote(this.dialTarget.name)}`,
       );
     }
-  }
-
-  sendInfo(info: LinkInfo): void {
-    this.connection.write(linkInfoLine(info));
   }
 
   /** Registers an outbound connection after the peer's INFO. Messages may be sent from now on. */

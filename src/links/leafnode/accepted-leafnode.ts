@@ -13,7 +13,7 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
 import type { LinkConnect } from "../link-connect.ts";
-import { type LinkInfo, linkInfoLine } from "../link-info.ts";
+import type { LinkInfo } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
 import { denying, permissionsOfUser, subjectListsForInfo } from "./leafnode-permissions.ts";
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
@@ -46,8 +46,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
 
   #sendInfo(more: Partial<LinkInfo>): void {
     const compression = this.compression?.advertisedMode ?? "off";
-    const info = { ...this.#deps.info(), clientId: this.connection.cid, compression, ...more };
-    this.connection.write(linkInfoLine(info));
+    this.sendInfo({ ...this.#deps.info(), clientId: this.connection.cid, compression, ...more });
   }
 
   override record(): ConnectionRecord {

@@ -4,12 +4,13 @@
 import type { Account } from "../../accounts/account.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
+import type { SocketHandlers } from "../../ports/network.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { violation } from "../../protocol/violation.ts";
 import { calloutSubjects } from "../../subjects/reserved.ts";
 import type { DialSecurity } from "../../tls/dial-security.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
-import { type LinkInfo, linkInfoLine } from "../link-info.ts";
+import type { LinkInfo } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
 import {
   allowsIncoming,
@@ -21,7 +22,6 @@ import {
 } from "./leafnode-permissions.ts";
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
-import type { SocketHandlers } from "../../ports/network.ts";
 
 /** The time allowed from CONNECT to the INFO that confirms it. */
 const answerMillis = 2000;
@@ -172,7 +172,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   /** This INFO only negotiates compression. CONNECT identifies the server. */
   #answer(clientId: number): void {
     const compression = this.compression?.advertisedMode ?? "off";
-    this.connection.write(linkInfoLine({ ...this.own.info(), clientId, compression }));
+    this.sendInfo({ ...this.own.info(), clientId, compression });
   }
 
   #meet(info: LinkInfo, trustsUrls = true): void {

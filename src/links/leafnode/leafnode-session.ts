@@ -1,7 +1,7 @@
 // Implements what both ends of a leaf node link share: binding it to one account, advertising interest, enforcing permissions and
 // detecting loops. The subclasses AcceptedLeafnode and DialledLeafnode implement the handshake.
 
-import type { Account } from "../../accounts/account.ts";
+import { type Account, mappedSubject } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { makeNonce } from "../../auth/authenticator.ts";
@@ -11,7 +11,6 @@ import type { Admission, AdmittedSession } from "../../broker/admission/admissio
 import type { Connection } from "../../broker/connection/connection.ts";
 import { type ConnectionRecord, wallNanos } from "../../broker/connection/connection-record.ts";
 import { type Requester, requestInfoHeader } from "../../broker/imports/request-info.ts";
-import { mappedSubject } from "../../broker/session/mapped-publish.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { goQuote } from "../../formats/go-quote.ts";

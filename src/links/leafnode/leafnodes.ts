@@ -83,11 +83,9 @@ export class Leafnodes<Link extends JoinedLink> {
 
   /** The subject advertised on all leaf node links of the account. A server that receives its own has found a loop. */
   loopSubjectOf(account: Account): string {
-    let subject = this.#loopSubjects.get(account);
-    if (subject === undefined) {
-      subject = `$LDS.${this.#random.bytes(loopSubjectBytes).toHex()}`;
-      this.#loopSubjects.set(account, subject);
-    }
+    const subject =
+      this.#loopSubjects.get(account) ?? `$LDS.${this.#random.bytes(loopSubjectBytes).toHex()}`;
+    this.#loopSubjects.set(account, subject);
     return subject;
   }
 }

@@ -7,7 +7,7 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import { violation } from "../../protocol/violation.ts";
 import { type AccountShare, linkKind, type SlotOptions } from "../../wasm/fabric.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
-import { emptyLinkInfo, type LinkInfo, linkInfoLine } from "../link-info.ts";
+import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
 import type { RouteDialTarget } from "./route-target.ts";
 
@@ -101,10 +101,6 @@ export class RouteSession extends LinkSession {
       this.connection.write(linkConnectLine(this.#manager.connectTo(this.dialTarget), false));
     }
     this.log("notice", "Route connection created");
-  }
-
-  sendInfo(info: LinkInfo): void {
-    this.connection.write(linkInfoLine(info));
   }
 
   #open(takesOrigin: boolean, namesAccount: boolean, isOnly = false): void {

@@ -11,11 +11,7 @@ import type { ScrubStatus } from "../../jetstream/store/scrubber.ts";
 import type { IntegrityCounts } from "../../jetstream/store/store-integrity.ts";
 import type { SourceStatus } from "../../jetstream/stream/source/source-reader.ts";
 import type { JetStreamStats } from "../../system/jetstream-stats.ts";
-import {
-  reportedConsumerCount,
-  reportedConsumers,
-  reportedPending,
-} from "../reported-consumers.ts";
+import { reportedConsumerCount, reportedConsumers, reportedPending } from "../pages/jsz.ts";
 import type { JetStreamView } from "../server-view.ts";
 import { type Column, type Columns, inSeconds, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";

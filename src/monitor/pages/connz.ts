@@ -15,7 +15,7 @@ import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
 import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import { collide } from "../../subjects/overlap.ts";
-import { roundedRttNanos } from "../../system/round-trip.ts";
+import { roundedRttNanos } from "../../system/events.ts";
 import type { ServerView } from "../server-view.ts";
 import type { PageResult } from "./page-result.ts";
 import { type Window, windowOf } from "./window.ts";

@@ -1,27 +1,22 @@
-// Renders /jsz: JetStream totals and, on request, the details of accounts, streams and consumers.
+// Renders the JetStream endpoints: /jsz, with totals and the details of accounts, streams and consumers, and /raftz.
 
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { sorted } from "../../base/gradual-sort.ts";
 import { accepted, refused } from "../../base/result.ts";
 import { exactInteger } from "../../formats/exact-json.ts";
-import { omitEmpty } from "../../formats/go-json.ts";
+import { omitEmpty, sortedMap } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import type { ApiAccount, ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
-import { consumerInfoJson } from "../../jetstream/api/consumer-info.ts";
+import { consumerInfoJson, replicasOf } from "../../jetstream/api/consumer-info.ts";
 import { sourceStatusJson, stateJson } from "../../jetstream/api/stream-info.ts";
 import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
 import {
+  type JetStreamStats,
   jetStreamConfigBody,
   jetStreamLimitsBody,
   jetStreamStatsBody,
 } from "../../system/jetstream-stats.ts";
-import {
-  reportedConsumerCount,
-  reportedConsumers,
-  reportedPending,
-} from "../reported-consumers.ts";
-import { reportedJetStreamStats } from "../reported-jetstream-stats.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";
 import type { PageResult } from "./page-result.ts";
 import { sliceWindow, windowOf } from "./window.ts";
@@ -44,6 +39,8 @@ export interface JszOptions {
   readonly raft: boolean;
   readonly streamLeaderOnly: boolean;
 }
+
+export const noRaftNodes = "No Raft nodes registered";
 
 /** Whether this server is the meta leader. A standalone server counts as one. */
 export function isMetaLeader(jetStream: JetStreamView | null): boolean {
@@ -270,4 +267,71 @@ function streamBody(
         ? undefined
         : omitEmpty(listed.map(({ name }) => ({ name, raft_group: group }))),
   };
+}
+
+/**
+ * Selects the consumers that /jsz and /metrics report on this server. Dashboards sum these values over all servers, so a follower
+ * reports what it does in nats-server: no pending count, and nothing about a consumer that is configured with one replica.
+ */
+export function* reportedConsumers(stream: ApiStream): Generator<ApiConsumer> {
+  for (const consumer of stream.consumers()) {
+    if (consumer.isFollower !== true || replicasOf(stream.access, consumer.config) > 1) {
+      yield consumer;
+    }
+  }
+}
+
+export function reportedConsumerCount(stream: ApiStream): number {
+  return stream.access.config.replicas > 1
+    ? reportedConsumers(stream).reduce((count) => count + 1, 0)
+    : stream.consumerCount;
+}
+
+/** `pending` is the consumer's number of undelivered messages. */
+export function reportedPending<Count>(consumer: ApiConsumer, pending: Count): Count | 0 {
+  return consumer.isFollower === true ? 0 : pending;
+}
+
+/**
+ * Adjusts JetStream's stats for the monitoring endpoints, which show the store directory as configured, not as an absolute path.
+ * Returns null if JetStream is disabled.
+ */
+export function reportedJetStreamStats(view: ServerView): JetStreamStats | null {
+  const stats = view.jetStreamStats();
+  const { storeDir } = view.options().jetStream;
+  if (stats === null || stats.storeDirectory === "" || storeDir === null) {
+    return stats;
+  }
+  return storeDir.startsWith("/")
+    ? stats
+    : { ...stats, storeDirectory: shortest(`${storeDir}/jetstream`) };
+}
+
+/** Normalises the path by resolving `.`, `..` and empty segments. */
+function shortest(relativePath: string): string {
+  const steps: string[] = [];
+  for (const step of relativePath.split("/")) {
+    if (step === ".." && steps.length > 0 && steps.at(-1) !== "..") {
+      steps.pop();
+    } else if (step !== "" && step !== ".") {
+      steps.push(step);
+    }
+  }
+  return steps.join("/");
+}
+
+/**
+ * Renders /raftz: the Raft groups that this server is a member of. Keyed by account, then by group name. "" selects the system
+ * account, or all groups. Returns null on a standalone server.
+ */
+export function raftz(view: ServerView, account: string, group: string): object | null {
+  const cluster = view.jetStream()?.context.cluster ?? null;
+  const owner = account === "" ? (view.systemAccount() ?? "") : account;
+  if (cluster === null) {
+    return null;
+  }
+  const groups = Object.entries(cluster.status.groups(owner)).filter(
+    ([name]) => group === "" || name === group,
+  );
+  return groups.length > 0 ? { [owner]: sortedMap(Object.fromEntries(groups)) } : {};
 }

@@ -1,16 +1,16 @@
 // Renders /metrics for Prometheus-compatible collectors. The response is generated while it is being sent.
 
 import type { HistogramView } from "../../base/histogram.ts";
+import type { MqttAccountStatus } from "../../mqtt/mqtt-broker.ts";
 import type { HttpResponse } from "../../ports/http.ts";
 import type { LocalDiagnosis } from "../diagnosis/local-diagnosis.ts";
 import { connectionMetrics } from "../metrics/connection-metrics.ts";
-import { Exposition, inSeconds, labelled, type Columns } from "../metrics/exposition.ts";
+import { type Columns, Exposition, inSeconds, labelled } from "../metrics/exposition.ts";
 import { jetStreamMetrics } from "../metrics/jetstream-metrics.ts";
 import { type MetricsOptions, Scrape } from "../metrics/scrape.ts";
 import { diagnosisMetrics, serverMetrics } from "../metrics/server-metrics.ts";
 import type { ServerView } from "../server-view.ts";
 import type { RequestCounts } from "./varz.ts";
-import type { MqttAccountStatus } from "../../mqtt/mqtt-broker.ts";
 
 /** The inputs that come from the monitoring port rather than from the ServerView. */
 export interface MetricsRequest {

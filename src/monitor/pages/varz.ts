@@ -10,8 +10,8 @@ import { goTime, goUptime } from "../../formats/go-time.ts";
 import { type JetStreamStats, jetStreamBody } from "../../system/jetstream-stats.ts";
 import { roundedPercent } from "../../system/server-stats.ts";
 import { clientTraffic, countsByKind } from "../../system/statistics.ts";
-import { reportedJetStreamStats } from "../reported-jetstream-stats.ts";
 import type { ServerView } from "../server-view.ts";
+import { reportedJetStreamStats } from "./jsz.ts";
 
 /** Number of HTTP requests for each endpoint, by path. */
 export type RequestCounts = Readonly<Record<string, number>>;

@@ -2,7 +2,6 @@
 // levels that would be NATS wildcards. All strings are byte text.
 
 import { isValidString } from "../packet/packet-reader.ts";
-import { RecentResults } from "./recent-results.ts";
 
 /** The prefix of the subjects that the MQTT service itself uses. MQTT clients can neither publish nor subscribe there. */
 export const internalPrefix = "$MQTT.";
@@ -24,6 +23,41 @@ const escapes: Readonly<Record<string, string>> = {
   "/3E": ">",
   "/": "",
 };
+
+/** When this many results are remembered, all are forgotten. */
+const capacity = 4096;
+const longestKey = 256;
+
+/** Remembers the results of a function of a topic or subject, because a device sends the same few again and again. */
+export class RecentResults<Result extends object | string | null> {
+  readonly #compute: (key: string) => Result;
+  readonly #results: Map<string, Result> = new Map();
+
+  constructor(compute: (key: string) => Result) {
+    this.#compute = compute;
+  }
+
+  of(key: string): Result {
+    const known = this.#results.get(key);
+    if (known !== undefined) {
+      return known;
+    }
+    const result = this.#compute(key);
+    if (this.#results.size === capacity) {
+      this.clear();
+    }
+    if (key.length <= longestKey) {
+      this.#results.set(key, result);
+    }
+    return result;
+  }
+
+  clear(): void {
+    if (this.#results.size > 0) {
+      this.#results.clear();
+    }
+  }
+}
 
 export function hasUnprintable(text: string): boolean {
   return unprintable.test(text);

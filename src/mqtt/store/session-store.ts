@@ -11,8 +11,8 @@ import type { Message } from "../message/message.ts";
 import { isCopy, type RowMessages } from "../message/row-messages.ts";
 import { patternsOf } from "../message/topics.ts";
 import { LogCompaction } from "./log-compaction.ts";
-import { LogReader } from "./log-reader.ts";
-import { LogWriter, type OnStored, type Submission } from "./log-writer.ts";
+import { LogReader, type LogReaderDeps } from "./log-reader.ts";
+import { LogWriter, type LogWriterDeps, type OnStored, type Submission } from "./log-writer.ts";
 import type { Entry, Will } from "./operations.ts";
 import { RetainedMessages } from "./retained-messages.ts";
 import { serveSessionApi } from "./session-api.ts";
@@ -20,21 +20,17 @@ import type { SessionState, StateListener } from "./session-state.ts";
 import { SessionTimers } from "./session-timers.ts";
 import type { Group } from "./stored-interest.ts";
 import { dueAtMillis, type StoredSession } from "./stored-session.ts";
-import type { StreamClient } from "./stream-client.ts";
 
 /** Acknowledgements wait this long for another operation, since an entry of their own would delay the next publish by a sync. */
 const collectionMillis = 5;
 const noGroups: readonly string[] = [];
 
-export interface SessionStoreDeps extends Pick<Host, "clock" | "timers"> {
+export interface SessionStoreDeps
+  extends Pick<Host, "clock" | "timers">,
+    Pick<LogReaderDeps, "streams" | "logId" | "onTrouble" | "warn">,
+    Pick<LogWriterDeps, "server" | "serverName" | "isShared" | "onRewound"> {
   readonly client: InternalClient;
-  readonly streams: StreamClient;
   readonly rows: RowMessages;
-  readonly logId: string;
-  readonly server: string;
-  readonly serverName: string;
-  /** Whether this server has links, so that other servers may use the same streams. */
-  readonly isShared: boolean;
   /** Whether an MQTT client of this account on this server published the row. */
   isFromOwnClient(row: PassingMessage): boolean;
   /** Returns the callback for a write that the connection's current acknowledgement then waits for. */
@@ -47,10 +43,6 @@ export interface SessionStoreDeps extends Pick<Host, "clock" | "timers"> {
   onWill(will: Will): void;
   /** This server has appended to the log. */
   onAppended(): void;
-  /** JetStream did not reply. The streams may have been deleted. */
-  onTrouble(): void;
-  onRewound(): void;
-  warn(text: string): void;
 }
 
 /** Collects acknowledgements, and submits them as one operation when the next entry is put together. */

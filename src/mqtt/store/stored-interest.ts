@@ -2,8 +2,8 @@
 
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { Message } from "../message/message.ts";
-import { RecentResults } from "../message/recent-results.ts";
 import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
+import { RecentResults } from "../message/topics.ts";
 import { subscriptionOption } from "../packet/client-packets.ts";
 import { qosIn } from "../packet/codes.ts";
 import type { StoredSession } from "./stored-session.ts";

@@ -1,10 +1,10 @@
-import { describe, expect, test, afterAll } from "bun:test";
-import { DiskError } from "../../../src/base/server-error.ts";
-import { SharedSyncs, BunDisk, BunFileLock } from "../../../src/host/bun-disk.ts";
-import type { OnSynced } from "../../../src/ports/disk.ts";
+import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
+import { DiskError } from "../../../src/base/server-error.ts";
+import { BunDisk, BunFileLock, SharedSyncs } from "../../../src/host/bun-disk.ts";
+import type { OnSynced } from "../../../src/ports/disk.ts";
 
 interface Stage {
   /** Requests a sync of `key` under a name. Returns whether a separate sync was started. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { createConnection } from "node:net";
 import { NetworkError } from "../../../src/base/server-error.ts";
-import { BunHttp } from "../../../src/host/bun-http.ts";
+import { BunHttp, targetOf } from "../../../src/host/bun-http.ts";
 import type { HttpRequest } from "../../../src/ports/http.ts";
 import { waitUntil } from "../../support/wait-until.ts";
 
@@ -128,3 +128,19 @@ function rawAnswer(port: number, request: string): Promise<string> {
   socket.on("close", () => resolve(text));
   return promise;
 }
+
+const rows: readonly (readonly [string, string, string])[] = [
+  ["http://127.0.0.1:8222/connz?limit=1&x=%", "/connz", "limit=1&x=%"],
+  ["http://127.0.0.1:8222", "/", ""],
+  ["http://[/varz", "/varz", ""],
+  ["http://a:99999/varz?a=http://b/c?d", "/varz", "a=http://b/c?d"],
+  ["/healthz", "/healthz", ""],
+  ["//a//b?#c", "//a//b", ""],
+  ["/%zz#?x", "/%zz", ""],
+  ["b:80", "b:80", ""],
+  ["", "/", ""],
+];
+
+test.each(rows)("of %j the path is %j and the query %j", (url, path, query) => {
+  expect(targetOf(url)).toEqual({ path, query });
+});

@@ -1,7 +1,7 @@
 // Tests the small containers of the MQTT module against what they stand in for.
 
 import { expect, test } from "bun:test";
-import { RecentResults } from "../../../src/mqtt/message/recent-results.ts";
+import { RecentResults } from "../../../src/mqtt/message/topics.ts";
 import { SmallMap } from "../../../src/mqtt/session/subscriptions.ts";
 import { Dice } from "../../fuzz/delivery-dice.ts";
 

@@ -1,11 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { emptyServerInfo, infoLine, type ServerInfo } from "../../../src/protocol/server-info.ts";
+import { emptyServerInfo, infoJson, type ServerInfo } from "../../../src/protocol/server-info.ts";
 
-const decoder = new TextDecoder();
 const id = "NDUSWCUVM3IEH6AZAMORBYRR5ARHYTFHBW5UZQ4ZIFJKDILKV6RZZHBT";
 
 function line(said: Partial<ServerInfo>): string {
-  return decoder.decode(infoLine({ ...emptyServerInfo, ...said }));
+  return `INFO ${infoJson({ ...emptyServerInfo, ...said })} \r\n`;
 }
 
 describe("INFO", () => {

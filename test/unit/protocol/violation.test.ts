@@ -55,9 +55,7 @@ describe("errors", () => {
     const open = Object.values(violation).filter((told) => !told.closes);
     expect(open.map((told) => told.text).sort()).toEqual([
       "Failed Account Registration",
-      "Invalid Publish Subject",
       "Invalid Subject",
-      "Invalid Subscription",
       "maximum subscriptions exceeded",
     ]);
     expect(publishViolation("a").closes).toBe(false);

@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { SocketHandlers } from "../../../src/ports/network.ts";
 import type { Wire } from "../../../src/ports/websocket.ts";
-import { WebsocketSocket } from "../../../src/websocket/websocket-socket.ts";
+import { closedReason } from "../../../src/protocol/closed-reason.ts";
+import { WebsocketSocket, websocketCloseCode } from "../../../src/websocket/websocket-socket.ts";
 
 /** A fake wire whose kernel buffer accepts `room` bytes. Anything beyond that is queued here. */
 class ScriptedWire implements Wire {
@@ -202,4 +203,29 @@ test("the peer's address comes from the underlying connection", () => {
     40_000,
   ]);
   expect([socket.localAddress, socket.localPort]).toEqual(["127.0.0.1", 8080]);
+});
+
+const rows: readonly (readonly [string, number])[] = [
+  ["", 1000],
+  [closedReason.clientClosed, 1000],
+  [closedReason.serverShutdown, 1001],
+  [closedReason.staleConnection, 1001],
+  [closedReason.protocolViolation, 1002],
+  [closedReason.badClientProtocolVersion, 1002],
+  [closedReason.authenticationViolation, 1008],
+  [closedReason.slowConsumerPendingBytes, 1008],
+  [closedReason.maxConnectionsExceeded, 1008],
+  [closedReason.maxPayloadExceeded, 1009],
+  [closedReason.kicked, 1011],
+];
+
+test.each(rows)("%j is sent as close code %d", (reason, code) => {
+  expect(websocketCloseCode(reason)).toBe(code);
+});
+
+test("every reason fits into a close frame", () => {
+  for (const reason of Object.values(closedReason)) {
+    expect(Buffer.byteLength(reason)).toBeLessThanOrEqual(123);
+    expect(websocketCloseCode(reason)).toBeWithin(1000, 1012);
+  }
 });

@@ -5,6 +5,7 @@ import type { Brand } from "../../../base/brand.ts";
 import { byteTextAt } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
+import { messageTag } from "../../store/message-store.ts";
 
 const keys = {
   messageId: "Nats-Msg-Id",
@@ -210,4 +211,13 @@ function knownKeys(): readonly (readonly KnownKey[])[] {
     byLength[bytes.length] = [...(byLength[bytes.length] ?? []), { header, bytes }];
   }
   return byLength;
+}
+
+/** The store's tags for a message with these headers. */
+export function tagsOf(headers: NatsHeaders): number {
+  return (
+    (headers.hasValue(natsHeader.messageId) ? messageTag.messageId : 0) |
+    (headers.has(natsHeader.streamSource) ? messageTag.sourced : 0) |
+    (headers.hasValue(natsHeader.schedule) ? messageTag.schedule : 0)
+  );
 }

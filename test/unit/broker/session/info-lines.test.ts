@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { InfoLines, type PersonalInfo } from "../../../../src/broker/session/info-lines.ts";
 import {
   emptyServerInfo,
-  infoLine,
+  infoJson,
   type ServerInfo,
 } from "../../../../src/protocol/server-info.ts";
 
@@ -26,6 +26,10 @@ const personal: PersonalInfo = {
   tls: "configured",
 };
 const decoder = new TextDecoder();
+
+function infoLine(whole: ServerInfo): Uint8Array {
+  return new TextEncoder().encode(`INFO ${infoJson(whole)} \r\n`);
+}
 
 function text(line: Uint8Array): string {
   return decoder.decode(line);

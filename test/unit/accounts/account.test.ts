@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { describeFabrics } from "../../../contract/fabric/fabric-implementations.ts";
-import { account } from "../../accounts/account-options.ts";
-import { AccountTable } from "../account-table.ts";
+import { describeFabrics } from "../../contract/fabric/fabric-implementations.ts";
+import { AccountTable } from "../broker/account-table.ts";
+import { account } from "./account-options.ts";
 
 describeFabrics("mapped publishes", ({ create }) => {
   function mapped(

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { reportedJetStreamStats } from "../../../src/monitor/reported-jetstream-stats.ts";
-import type { JetStreamStats } from "../../../src/system/jetstream-stats.ts";
-import { FakeView } from "./fake-view.ts";
+import { reportedJetStreamStats } from "../../../../src/monitor/pages/jsz.ts";
+import type { JetStreamStats } from "../../../../src/system/jetstream-stats.ts";
+import { FakeView } from "../fake-view.ts";
 
 function shownDirectory(storeDir: string | null, storeDirectory: string): string | undefined {
   const view = new FakeView();

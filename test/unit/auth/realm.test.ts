@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { KnownUsers } from "../../../src/auth/known-users.ts";
+import { KnownUsers } from "../../../src/auth/realm.ts";
 import { BunCrypto } from "../../../src/host/bun-crypto.ts";
 import { optionsOf } from "../config/loading.ts";
 
