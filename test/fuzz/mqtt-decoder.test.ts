@@ -19,8 +19,8 @@ import { PacketError, packetType } from "../../src/mqtt/packet/codes.ts";
 import { PacketReader } from "../../src/mqtt/packet/packet-reader.ts";
 import { damaged, sampleConnect, samplePackets } from "../support/mqtt-samples.ts";
 import { type Level, packet } from "../support/raw-mqtt.ts";
-import { Dice } from "./delivery-dice.ts";
 import { scaled, seedOr } from "../support/seeds.ts";
+import { Dice } from "./delivery-dice.ts";
 
 const seed = seedOr(1);
 /** Fewer rounds do not reach every kind of rejection. */

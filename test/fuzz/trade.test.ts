@@ -10,11 +10,11 @@ import { definitionAt } from "../../src/auth/jwt/account-definition.ts";
 import { decodeJwt, type Jwt } from "../../src/auth/jwt/jwt.ts";
 import type { AccountOptions } from "../../src/config/options/options.ts";
 import { encodeNkeySeed } from "../../src/formats/nkey.ts";
+import { scaled, seedOr } from "../support/seeds.ts";
 import { signToken } from "../support/tokens.ts";
 import { TestCrypto } from "../unit/auth/test-crypto.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../unit/broker/broker-rig.ts";
 import { allows, type Lists, reachable, type Taking, type Trader } from "./trade-model.ts";
-import { scaled, seedOr } from "../support/seeds.ts";
 
 const crypto = new TestCrypto();
 const accounts = [1, 2, 3, 4].map((byte) =>

@@ -2,7 +2,12 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { maxSessionQueueBytes } from "../../../src/mqtt/message/delivery-queue.ts";
 import type { Message } from "../../../src/mqtt/message/message.ts";
-import { type Entry, entryCodec, type Operation, receipt } from "../../../src/mqtt/store/operations.ts";
+import {
+  type Entry,
+  entryCodec,
+  type Operation,
+  receipt,
+} from "../../../src/mqtt/store/operations.ts";
 import { decode, encode } from "../../../src/mqtt/store/record-codec.ts";
 import { maxEntryOperations, SessionState } from "../../../src/mqtt/store/session-state.ts";
 import { SnapshotReader, snapshotChunks } from "../../../src/mqtt/store/snapshot.ts";
