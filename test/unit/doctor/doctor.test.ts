@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,7 +15,7 @@ import { plainConfig } from "../jetstream/stream/stream-rig.ts";
 const host = new BunHost("midge");
 let directory = "";
 
-beforeAll(async () => {
+beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), "midge-doctor-"));
   const stores = openStores({
     host,
@@ -47,7 +47,7 @@ beforeAll(async () => {
   await stores.close();
 });
 
-afterAll(() => {
+afterEach(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
