@@ -95,7 +95,8 @@ test.skipIf(previousReleaseProblem(olderRelease) !== null)(
     const create = (): Promise<unknown> => ask(client, "STREAM.CREATE.S", stream).catch(() => null);
     await waitUntil("the stream is created", create, limitMillis);
 
-    for (const leader of ["old", "new"]) {
+    // The new server goes first: it protects an old meta leader only after that server's first heartbeat has shown its level.
+    for (const leader of ["new", "old", "new"]) {
       await moveMetaLeader(server, system, leader);
       const config = { ...backup.config, metadata: linearizable };
       for (const attempt of [
