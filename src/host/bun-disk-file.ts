@@ -1,5 +1,5 @@
-// Implements positional file I/O with the synchronous calls of node:fs. Only syncs run in the thread pool, because their duration
-// depends on the disk.
+// Implements positional file I/O with the synchronous calls of node:fs. Only syncs run in the background, because their duration
+// depends on the disk: in the kernel's queue if possible, and otherwise in the thread pool.
 
 import {
   closeSync,
@@ -13,26 +13,41 @@ import {
   writevSync,
 } from "node:fs";
 import type { DiskFile, FileAccess, OnSynced } from "../ports/disk.ts";
-import { attempt, failureOf } from "./disk-failure.ts";
+import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { exitingOnError } from "./fatal-errors.ts";
+import { type KernelSyncs, kernelSyncs } from "./kernel-syncs.ts";
 import type { OpenLimit } from "./open-limit.ts";
 
 const flags: Readonly<Record<FileAccess, string>> = { read: "r", update: "r+", create: "w+" };
 /** Message data is readable only by the file's owner. */
 const fileMode = 0o600;
+/**
+ * A sync of more bytes uses the thread pool. The kernel's queue runs on the event loop's CPU, and writing many pages takes more
+ * CPU time than the hand-off to another one.
+ */
+const maxKernelSyncBytes = 128 * 1024;
 
 export class BunDiskFile implements DiskFile {
   readonly path: string;
   readonly #limit: OpenLimit;
+  readonly #kernel: KernelSyncs;
   readonly #descriptor: number;
   /**
    * Descriptors available for syncs. Concurrent syncs need one each, because the system reports a failure once per descriptor.
    */
   readonly #idle: number[];
   readonly #waiting: OnSynced[] = [];
+  /** The bytes written since the last sync began. */
+  #unsyncedBytes = 0;
   #open = true;
 
-  constructor(path: string, access: FileAccess, limit: OpenLimit) {
+  constructor(
+    path: string,
+    access: FileAccess,
+    limit: OpenLimit,
+    kernel: KernelSyncs = kernelSyncs,
+  ) {
+    this.#kernel = kernel;
     this.path = path;
     this.#limit = limit;
     this.#descriptor = attempt("open", path, () => openSync(path, flags[access], fileMode));
@@ -66,6 +81,7 @@ export class BunDiskFile implements DiskFile {
   }
 
   write(bytes: Uint8Array, start: number, length: number, position: number): void {
+    this.#unsyncedBytes += length;
     let count = 0;
     try {
       while (count < length) {
@@ -87,6 +103,7 @@ export class BunDiskFile implements DiskFile {
     const count = attempt("write", this.path, () =>
       parts.length === 0 ? 0 : writevSync(this.#descriptor, parts, position),
     );
+    this.#unsyncedBytes += count;
     if (count < total) {
       this.#writeRest(parts, position, count);
     }
@@ -102,15 +119,24 @@ export class BunDiskFile implements DiskFile {
       this.#waiting.push(onDone);
       return;
     }
-    fdatasync(descriptor, (cause) => {
+    const onEnded: OnSynced = (failure) => {
       this.#idle.push(descriptor);
       const next = this.#waiting.shift();
       if (next !== undefined) {
         this.sync(next);
       }
-      const isDone = cause === null || cause === undefined;
-      exitingOnError(() => onDone(isDone ? null : failureOf("sync", this.path, cause)));
-    });
+      onDone(failure);
+    };
+    const isSmall = this.#unsyncedBytes <= maxKernelSyncBytes;
+    this.#unsyncedBytes = 0;
+    const onResult = (errno: number): void =>
+      onEnded(errno === 0 ? null : diskFailure("sync", this.path, errnoName(errno)));
+    if (!(isSmall && this.#kernel.start(descriptor, onResult))) {
+      fdatasync(descriptor, (cause) => {
+        const isDone = cause === null || cause === undefined;
+        exitingOnError(() => onEnded(isDone ? null : failureOf("sync", this.path, cause)));
+      });
+    }
   }
 
   syncNow(): void {

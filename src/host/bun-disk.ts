@@ -32,7 +32,7 @@ import type {
   OnSynced,
 } from "../ports/disk.ts";
 import { BunDiskFile } from "./bun-disk-file.ts";
-import { attempt, diskFailure, failureOf } from "./disk-failure.ts";
+import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { OpenLimit } from "./open-limit.ts";
@@ -353,7 +353,7 @@ export class BunFileLock implements FileLock {
     this.isExclusive = code === 0;
     if (code !== 0 && !unknown.has(code)) {
       closeSync(this.#descriptor);
-      throw diskFailure("lock", path, nameOf(code));
+      throw diskFailure("lock", path, errnoName(code));
     }
   }
 
@@ -363,11 +363,4 @@ export class BunFileLock implements FileLock {
       closeSync(this.#descriptor);
     }
   }
-}
-
-function nameOf(code: number): string {
-  if (code === errno.EWOULDBLOCK || code === errno.EAGAIN) {
-    return "EWOULDBLOCK";
-  }
-  return Object.entries(errno).find(([, number]) => number === code)?.[0] ?? `error ${code}`;
 }

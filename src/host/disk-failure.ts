@@ -1,5 +1,6 @@
 // Converts the system errors of file operations into DiskError.
 
+import { constants } from "node:os";
 import { DiskError } from "../base/server-error.ts";
 
 /** The message for each error code, worded as nats-server prints it. */
@@ -40,4 +41,13 @@ export function diskFailure(
   cause?: unknown,
 ): DiskError {
   return new DiskError(code, `${action} ${path}: ${words[code] ?? code}`, cause);
+}
+
+/** Returns the error code for an errno value. */
+export function errnoName(code: number): string {
+  const { errno } = constants;
+  if (code === errno.EWOULDBLOCK || code === errno.EAGAIN) {
+    return "EWOULDBLOCK";
+  }
+  return Object.entries(errno).find(([, number]) => number === code)?.[0] ?? `error ${code}`;
 }
