@@ -84,6 +84,9 @@ export interface ResponseGate {
   hold(request: string, response: PassingMessage, requester: Account, reply: string): boolean;
 }
 
+/** Returns whether the requester waits for the acknowledgement of a stream in the exporting account, and this response is not it. */
+export type PrecedesStreamAck = (request: PendingResponse, response: PassingMessage) => boolean;
+
 /** The state shared by all forwarders of a server. */
 export interface SharedServiceState {
   readonly fabric: Fabric;
@@ -92,6 +95,7 @@ export interface SharedServiceState {
   readonly latency: LatencyReporter;
   readonly clusterName: string;
   readonly gate: ResponseGate | null;
+  readonly precedesStreamAck: PrecedesStreamAck | null;
   isSystem(account: Account): boolean;
   publisherOf(origin: SlotIndex, subject: string): Publisher;
   /** Returns the hop that produced this row, if forwarding produced it. Call once per row. */
@@ -444,7 +448,13 @@ export class ReplyForwarder implements Subscriber {
       shared.latency.answered(answered.measurement, origin);
       answered.measurement = null;
     }
-    const isLast = answered.isSingle || (answered.endsByEmpty && isBare(message));
+    const isFinal =
+      answered.isAnswered || answered.isSingle || (answered.endsByEmpty && isBare(message));
+    const isLast = isFinal && shared.precedesStreamAck?.(answered, message) !== true;
+    if (answered.isAnswered && !isLast) {
+      return;
+    }
+    answered.isAnswered = isFinal;
     const hop = this.#hopBack(message, answered, origin);
     const { requester } = answered;
     const target = this.#targetOf(answered);

@@ -20,6 +20,7 @@ import {
   type Hop,
   type HopStart,
   type ImportTrace,
+  type PrecedesStreamAck,
   ReplyForwarder,
   type ResponseGate,
   ServiceImportForwarder,
@@ -53,6 +54,7 @@ export class ServiceImports implements SharedServiceState {
   readonly latency: LatencyReporter;
   readonly pending: PendingResponses;
   gate: ResponseGate | null = null;
+  precedesStreamAck: PrecedesStreamAck | null = null;
   readonly #open: Map<Account, OpenAccount> = new Map();
   /** By subscription, to distinguish import subscriptions from others when deciding whether to send "no responders". */
   readonly #forwarders: Map<SubscriptionRef, ServiceImportForwarder> = new Map();

@@ -82,6 +82,8 @@ export class PendingResponse {
   readonly isSingle: boolean;
   /** Whether an empty message ends the response. */
   endsByEmpty = true;
+  /** The responder has finished, and the only further response that is forwarded is the acknowledgement of a stream. */
+  isAnswered = false;
   measurement: Measurement | null = null;
   /** For a pull request: the prefix of its `_R_` subject, which has a dedicated subscription. */
   pullPrefix: string | null = null;

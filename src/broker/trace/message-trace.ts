@@ -20,6 +20,7 @@ import {
   readTraceRequest,
   type TraceRequest,
   traceDestination,
+  traceOnly,
   tracingDisabled,
 } from "./trace-headers.ts";
 import { connectionKind, type TracedConnection, TraceRecord } from "./trace-record.ts";
@@ -190,6 +191,23 @@ export class MessageTraces {
       }
     }
     this.#send(account, validated, record, limits);
+  }
+
+  /** Sends a trace-only message for the server itself. Only the other servers on its path send their traces to `destination`. */
+  survey(account: Account, subject: string, destination: string): void {
+    const headers = headerBlock([
+      [traceDestination, destination],
+      [traceOnly, "true"],
+    ]);
+    const wanted = readTraceRequest(headers);
+    if (wanted !== null) {
+      const origin = { kind: connectionKind.client, cid: 0, name: "", account: account.name };
+      const record = this.#recordOf(origin, wanted, headers.length, subject);
+      const message = { destination, headers, reply: "", body: noHeaders };
+      const trace = new DeliveryTrace(this.#routing.deps, record, noSlot, message);
+      trace.survey({ account, subject, groups: null });
+      this.#delivery.wantFlush();
+    }
   }
 
   // --- deciding whether to trace

@@ -12,7 +12,7 @@ const versionLine = "NATS/1.0\r\n";
 /** The path that a message took: the number of the link at each server, separated by dots. */
 export const traceHop = "Nats-Trace-Hop";
 
-const traceOnly = "Nats-Trace-Only";
+export const traceOnly = "Nats-Trace-Only";
 const originAccount = "Nats-Trace-Origin-Account";
 const acceptEncoding = "Accept-Encoding";
 const traceParent = /^traceparent$/i;

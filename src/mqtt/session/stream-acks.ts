@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextBytes, byteTextOf, readableText } from "../../base/byte-text.ts";
+import type { PendingResponse } from "../../broker/imports/service-response.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -23,6 +24,8 @@ const checkMillis = 100;
 const stallMillis = 250;
 const repeatMillis = 2000;
 const leaderTimeoutMillis = 500;
+/** Follows a reply subject in the destination of a trace. */
+const traceSuffix = ".trace";
 /** The most response topics of captured messages to which replies are passed on. */
 export const maxForwardedRequests = 4096;
 /** The JetStream errors for a full stream, account or server. */
@@ -50,8 +53,8 @@ export interface PendingAck {
   streams: readonly CapturingStream[];
   repeatAtMillis: number;
   isStalled: boolean;
-  /** A subscriber has replied. */
-  hasResponse: boolean;
+  /** The hub has been asked where it sends the subject, since the message was last published. */
+  isTraced: boolean;
 }
 
 /** This server's access to the streams of one account. */
@@ -71,11 +74,39 @@ function isSame(one: CapturingStream, other: CapturingStream): boolean {
 
 /** A reply through a service import arrives in the publisher's account, and a hub may map the subject to another of its streams. */
 function repliesAs(expected: CapturingStream, replier: CapturingStream): boolean {
-  return expected.responseType !== undefined
+  return expected.isImported === true
     ? isSame(expected, { ...replier, account: expected.account })
     : expected.isRemote === true &&
         expected.account === replier.account &&
         replier.domain === (expected.domain ?? "");
+}
+
+/** Returns the stream that sent this reply, or null if it is not the acknowledgement or refusal of a stream. */
+function replierOf(account: Account, reply: Reply): CapturingStream | null {
+  if (reply.kind === "none" || (reply.kind === "ok" && !("seq" in reply.body))) {
+    return null;
+  }
+  const { stream, domain } = reply.body;
+  return typeof stream === "string"
+    ? {
+        account,
+        name: byteTextOf(stream),
+        domain: reply.kind === "ok" ? String(domain ?? "") : null,
+      }
+    : null;
+}
+
+/** Returns the subject to which a trace says that its server has mapped the message, or null. */
+function mappingIn(trace: Reply): string | null {
+  const events = trace.kind === "ok" ? trace.body["events"] : null;
+  const to = Array.isArray(events)
+    ? events.filter(isJsonObject).find(({ type }) => type === "sm")?.["to"]
+    : null;
+  return typeof to === "string" ? byteTextOf(to) : null;
+}
+
+function withoutSuffix(subject: string, suffix: string): string {
+  return subject.endsWith(suffix) ? subject.slice(0, -suffix.length) : subject;
 }
 
 export class StreamAcks implements Disposable {
@@ -98,6 +129,8 @@ export class StreamAcks implements Disposable {
       streamOn: (account, subject) =>
         deps.localStreamOn(account, subject) ?? this.#remoteStreamOn(account, subject),
     });
+    deps.broker.imports.services.precedesStreamAck = (request, response) =>
+      this.#precedesAck(request, response);
   }
 
   [Symbol.dispose](): void {
@@ -179,7 +212,7 @@ export class StreamAcks implements Disposable {
       streams: [],
       repeatAtMillis: sentMillis + repeatMillis,
       isStalled: false,
-      hasResponse: false,
+      isTraced: false,
     };
     this.open(account);
     // A stream in an importing account replies in that account.
@@ -209,7 +242,11 @@ export class StreamAcks implements Disposable {
 
   #receive(account: Account, row: PassingMessage): void {
     const { subject } = row;
-    const key = subject.endsWith(repeatSuffix) ? subject.slice(0, -repeatSuffix.length) : subject;
+    if (subject.endsWith(traceSuffix)) {
+      this.#onTrace(withoutSuffix(subject, traceSuffix), replyOf(row));
+      return;
+    }
+    const key = withoutSuffix(subject, repeatSuffix);
     const request = this.#requests.get(key);
     const pending = this.#pending.get(key);
     const reply = pending === undefined ? null : replyOf(row);
@@ -221,21 +258,38 @@ export class StreamAcks implements Disposable {
     if (pending === undefined || reply === null) {
       return;
     }
+    const stream = replierOf(account, reply);
     if (isStatus || (reply.kind === "error" && reply.isTemporary)) {
       // The leader is stepping down, or has too much buffered.
       pending.repeatAtMillis = this.#deps.clock.monotonicMillis();
       this.#stall(pending);
-    } else if (
-      reply.kind !== "none" &&
-      typeof reply.body["stream"] === "string" &&
-      (reply.kind === "error" || "seq" in reply.body)
-    ) {
-      const name = byteTextOf(reply.body["stream"]);
-      const domain = reply.kind === "ok" ? String(reply.body["domain"] ?? "") : null;
-      pending.replies.push({ stream: { account, name, domain }, reply });
+    } else if (stream !== null) {
+      pending.replies.push({ stream, reply });
       this.#settle(pending);
-    } else {
-      pending.hasResponse = true;
+    }
+  }
+
+  /** Keeps a service import open for the acknowledgement of its stream, although a subscriber has sent the last response. */
+  #precedesAck({ reply, host }: PendingResponse, response: PassingMessage): boolean {
+    const pending =
+      this.#pending.size === 0 ? undefined : this.#pending.get(withoutSuffix(reply, repeatSuffix));
+    const awaited = pending?.streams.find((one) => one.isImported && one.account === host);
+    return awaited !== undefined && replierOf(host, replyOf(response))?.name !== awaited.name;
+  }
+
+  /** A leaf node does not know the mappings of its hub, which may take the subject out of all streams. A trace shows that. */
+  #trace(pending: PendingAck, subject: string): void {
+    if (!pending.isTraced && pending.streams.some(({ isRemote }) => isRemote)) {
+      pending.isTraced = true;
+      this.#deps.broker.traces.survey(pending.account, subject, pending.reply + traceSuffix);
+    }
+  }
+
+  #onTrace(key: string, trace: Reply): void {
+    const pending = this.#pending.get(key);
+    const mapped = mappingIn(trace);
+    if (pending?.isTraced && mapped !== null && !this.open(pending.account).remote?.on(mapped)) {
+      pending.streams = pending.streams.filter(({ isRemote }) => !isRemote);
       this.#settle(pending);
     }
   }
@@ -255,8 +309,7 @@ export class StreamAcks implements Disposable {
       }
       pending.streams = pending.streams.filter((one) => one !== replied);
     }
-    // An import that passes a single response discards the stream's after that of a service, and a repetition would call the service again.
-    if (pending.streams.every((one) => pending.hasResponse && one.responseType === "single")) {
+    if (pending.streams.length === 0) {
       this.#pending.delete(pending.reply);
       pending.waiter.onDone(reasonCode.success);
     }
@@ -288,6 +341,7 @@ export class StreamAcks implements Disposable {
         this.#pending.delete(pending.reply);
       } else if (pending.sent !== null) {
         this.#stall(pending);
+        this.#trace(pending, pending.sent.subject);
         for (const stream of pending.repeatAtMillis <= now ? pending.streams : []) {
           this.#probe(pending, pending.sent.subject, stream);
         }
@@ -328,6 +382,7 @@ export class StreamAcks implements Disposable {
       const { sent, account, waiter, streams, isStalled } = pending;
       if (sent && isStalled && !waiter.isClosed() && streams.some((one) => isSame(one, stream))) {
         pending.repeatAtMillis = repeatAtMillis;
+        pending.isTraced = false;
         const options = { reply: pending.reply + repeatSuffix, headers: byteTextBytes(sent.block) };
         this.open(account).client.publish(sent.subject, sent.payload, options);
       }

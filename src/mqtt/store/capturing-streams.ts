@@ -1,7 +1,6 @@
 // Finds the streams that store a message which an MQTT client publishes: in its own account, and in others through imports.
 
 import type { Account } from "../../accounts/account.ts";
-import type { ServiceExport } from "../../accounts/exports.ts";
 import type { ServiceImport } from "../../accounts/imports.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import { shadowsFor, shownSubject } from "../../broker/imports/stream-imports.ts";
@@ -20,8 +19,8 @@ export interface CapturingStream {
   readonly name: string;
   /** Its JetStream domain, or null if that is not known. */
   readonly domain: string | null;
-  /** The response type of the service import through which the message reaches it. */
-  readonly responseType?: ServiceExport["responseType"];
+  /** The message reaches it through a service import. */
+  readonly isImported?: boolean;
   /** It is in a JetStream that this server is not part of. */
   readonly isRemote?: boolean;
 }
@@ -90,7 +89,7 @@ export class CapturingStreams {
       return null;
     }
     const stream = this.#deps.streamOn(exporter, only);
-    return stream && { ...stream, responseType: one.offer?.responseType ?? "stream" };
+    return stream && { ...stream, isImported: true };
   }
 }
 

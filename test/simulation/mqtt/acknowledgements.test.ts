@@ -178,19 +178,46 @@ describe.each(["one server", "a cluster"] as const)("with accounts on %s", (shap
     expect(device.take()).toEqual([ack(puback, 1), ack(puback, 1, "\x97")]);
   });
 
-  test("a service that sends the only permitted response before the stream does not stall the publisher", async () => {
-    const world = await MqttWorld.start(shape, "", accounts);
-    const service = await createStream(world, {}, "c");
-    const requests: string[] = [];
-    service.subscribe("s.x", ({ reply, body }) => {
-      requests.push(body);
-      service.publish(reply, "done");
-    });
-    const device = await world.connect("device", { level: 5, user: "a" });
-    device.send(send("call/x"));
-    await world.run(3000);
-    expect([device.take(), requests]).toEqual([[ack(puback, 1)], ["m"]]);
-  });
+  test.each([
+    ["singleton", "done"],
+    ["stream", ""],
+  ])(
+    "a stream behind a service import is waited for although a %s service has sent its last response",
+    async (type, last) => {
+      const exported = `{ service: "s.*", response_type: ${type} }`;
+      const world = await MqttWorld.start(
+        shape,
+        "",
+        accounts.replace('{ service: "s.*" }', exported),
+      );
+      const service = await createStream(world, { max_msgs: 1, discard: "new" }, "c");
+      const requests: string[] = [];
+      service.subscribe("s.x", ({ reply, body }) => {
+        requests.push(body);
+        service.publish(reply, last);
+        service.publish(reply, "surplus");
+      });
+      const device = await world.connect("device", { level: 5, user: "a" }, 0);
+      await world.say(device, subscribePacket("back", 0, 5));
+      const properties = `\x08${field("back")}`;
+      const ask = (body: string): string =>
+        publish("call/x", body, { level: 5, qos: 1, properties });
+      await world.run(3000);
+      const { pending } = world.servers.at(0).broker.imports.services;
+      const otherRequests = pending.count;
+      device.send(ask("a") + ask("b"));
+      await world.run(3000);
+      const received = device.take();
+      expect(received.filter((one) => one[0] === "@")).toEqual([
+        ack(puback, 1),
+        ack(puback, 1, "\x97"),
+      ]);
+      expect(received).toContain(publish("back", last, { level: 5 }));
+      expect(received.join()).not.toContain("surplus");
+      expect(requests).toEqual(["a", "b"]);
+      expect(pending.count).toBe(otherRequests);
+    },
+  );
 
   test("a session in an importing account is waited for", async () => {
     const world = await MqttWorld.start(shape, "", accounts);
@@ -301,6 +328,20 @@ test("a leaf node accepts the reply of another stream, to which the hub maps the
   await world.request(nats, "$JS.API.STREAM.CREATE.T", { name: "T", subjects: ["t.>"] });
   const device = await world.connect("device");
   expect(await world.say(device, publish("s/old", "m", { qos: 1 }))).toEqual([ack(puback, 1)]);
+});
+
+test("a leaf node does not wait for a stream out of which the hub maps the subject", async () => {
+  const world = await MqttWorld.start("leaf nodes without JetStream");
+  world.servers.reload(0, world.config(0, "", 'mappings { "s.old": "elsewhere" }'));
+  const [hub, leaf] = [await createStream(world, {}), await world.nats()];
+  const seen: string[] = [];
+  hub.subscribe("elsewhere", ({ body }) => seen.push(`hub ${body}`));
+  leaf.subscribe("s.old", ({ body }) => seen.push(`leaf ${body}`));
+  const device = await world.connect("device", {}, 1);
+  device.send(publish("s/old", "a", { qos: 1 }) + publish("s/new", "b", { qos: 1, id: 2 }));
+  await world.run(1000);
+  expect(device.take()).toEqual([ack(puback, 1), ack(puback, 2)]);
+  expect([seen, await bodiesIn(world, hub)]).toEqual([["leaf a", "hub a"], ["b"]]);
 });
 
 test("a subscriber that echoes the name of the stream does not acknowledge for it", async () => {
