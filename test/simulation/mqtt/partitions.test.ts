@@ -1,0 +1,86 @@
+// Tests what devices see while their server is cut off from the session log, and after the partition has healed.
+
+import { describe, expect, test } from "bun:test";
+import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
+import { ip } from "../cluster/configured-servers.ts";
+import { ack, type Hello, MqttWorld } from "./mqtt-world.ts";
+
+const publish = (topic: string, payload: string, qos = 1, retain = false): string =>
+  publishPacket(topic, payload, { level: 5, qos, retain });
+const subscribe = (filter: string, qos = 0): string => subscribePacket(filter, qos, 5);
+const puback = ack(0x40, 1);
+const clean: Hello = { level: 5 };
+const kept: Hello = { level: 5, expiry: 600 };
+/** QoS 1 and retained. */
+const will = { topic: "state", flags: 0x28 };
+
+describe.each(["a cluster", "leaf nodes without JetStream"] as const)("on %s", (shape) => {
+  /** Server 1 is the one that is cut off, and server 2 keeps the session log. */
+  async function start() {
+    const world = await MqttWorld.start(shape);
+    const { network } = world.servers.simulation;
+    const cut = (): void => {
+      network.cut(ip(1), ip(0));
+      network.cut(ip(1), ip(2));
+    };
+    const heal = (): Promise<void> => {
+      network.healAll();
+      return world.run(15_000);
+    };
+    const retained = async (): Promise<string | undefined> =>
+      (await world.say(await world.connect("late", clean, 1), subscribe("state")))[1]?.slice(-4);
+    return { world, cut, heal, retained };
+  }
+
+  test("QoS 0 keeps flowing, and QoS 1 is acknowledged and queued once when the partition has healed", async () => {
+    const { world, cut, heal } = await start();
+    await world.say(await world.connect("away", kept, 2), subscribe("data", 1), "\xe0\0");
+    const [from, near] = [
+      await world.connect("from", clean, 1),
+      await world.connect("near", clean, 1),
+    ];
+    await world.say(near, subscribe("local"));
+    cut();
+    from.send(publish("data", "m") + publish("local", "m", 0));
+    await world.run(8000);
+    expect([from.take(), near.take()]).toEqual([[], [publish("local", "m", 0)]]);
+    await heal();
+    expect(from.take()).toEqual([puback]);
+    expect((await world.connect("away", kept, 2)).take()).toEqual([publish("data", "m")]);
+  });
+
+  test.each([
+    ["clean", clean],
+    ["persistent", kept],
+  ])("a %s session that moves to the other side stays online", async (_, fields) => {
+    const { world, cut, heal, retained } = await start();
+    const old = await world.connect("device", { ...fields, will }, 1);
+    cut();
+    await world.run(5000);
+    const moved = await world.connect("device", { ...fields, will }, 2);
+    expect(await world.say(moved, publish("state", "here", 1, true))).toEqual([puback]);
+    await heal();
+    expect([old.take(), moved.take()]).toEqual([["\xe0\x01\x8e", "closed"], []]);
+    expect(await retained()).toBe("here");
+  });
+
+  test("a device that the other side has declared gone is disconnected, and resumes with the messages that it missed", async () => {
+    const { world, cut, heal, retained } = await start();
+    const [device, from] = [
+      await world.connect("device", { ...kept, will }, 1),
+      await world.connect("from", clean, 2),
+    ];
+    await world.say(device, subscribe("orders", 1), publish("state", "here", 1, true));
+    await world.say(from, subscribe("state"));
+    cut();
+    await world.run(25_000);
+    expect(await world.say(from, publish("orders", "m"))).toEqual([
+      publish("state", "gone", 0),
+      puback,
+    ]);
+    await heal();
+    expect([device.isClosed, from.take(), await retained()]).toEqual([true, [], "gone"]);
+    const resumed = await world.connect("device", kept, 1);
+    expect(resumed.take().map((one) => one.at(-1))).toEqual(["m"]);
+  });
+});
