@@ -3,7 +3,7 @@
 
 import { concatBytes } from "../base/bytes.ts";
 export const opcode = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
-export const closeCode = { protocol: 1002, notText: 1007, tooLong: 1009 } as const;
+export const closeCode = { protocol: 1002, wrongType: 1003, notText: 1007, tooLong: 1009 } as const;
 
 /** Reserved status codes that must not appear in a close frame. */
 const neverSent: ReadonlySet<number> = new Set([1004, 1005, 1006]);
@@ -42,6 +42,7 @@ export interface Inflating {
 }
 
 export class FrameReader {
+  acceptsText = true;
   readonly #handlers: FrameHandlers;
   readonly #inflating: Inflating | null;
   readonly #wantsMasks: boolean;
@@ -113,6 +114,8 @@ export class FrameReader {
     const error = this.#begin();
     if (error !== null) {
       this.#fail(chunk, closeCode.protocol, error);
+    } else if (this.#kind === opcode.text && !this.acceptsText) {
+      this.#fail(chunk, closeCode.wrongType, "only binary messages are accepted");
     }
     return at;
   }

@@ -90,6 +90,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
     }
     const handlers = open(this);
     this.#handlers = handlers;
+    this.#reader.acceptsText = handlers.isBinaryOnly !== true;
     if (this.#isClosed) {
       handlers.close();
     }

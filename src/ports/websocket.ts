@@ -51,6 +51,8 @@ export interface Wire
 }
 
 export interface WireHandlers {
+  /** A text message closes the WebSocket. This is read once, when it opens. */
+  readonly isBinaryOnly?: boolean;
   /**
    * Delivers the next payload bytes of binary or text messages as they arrive, regardless of message boundaries. The receiver may
    * keep the bytes.

@@ -27,6 +27,7 @@ export type UpgradeResult =
       readonly isUnmasked: boolean;
     };
 
+/** In order of preference. */
 const mqttSubprotocols: readonly string[] = ["mqtt", "mqttv3.1", "mqttv3.1.1"];
 const keyForm = /^[A-Za-z0-9+/]{21}[AQgw]==$/;
 const octet = /^(?:25[0-5]|2[0-4]\d|1?\d?\d)$/;
@@ -41,7 +42,7 @@ export function validateUpgrade(
   const offered = (request.header("sec-websocket-protocol") ?? "")
     .split(",")
     .map((name) => name.trim());
-  const subprotocol = offered.find((name) => mqttSubprotocols.includes(name)) ?? null;
+  const subprotocol = mqttSubprotocols.find((name) => offered.includes(name)) ?? null;
   const isMqtt = request.path.endsWith("/mqtt") || (hasMqtt && !isLeafnode && subprotocol !== null);
   const refused =
     isMqtt && !hasMqtt

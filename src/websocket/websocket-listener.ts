@@ -105,6 +105,7 @@ function answerTo(request: UpgradeRequest, deps: WebsocketListenerDeps): Upgrade
     open: (wire) => {
       const socket = new WebsocketSocket(wire, result.isBrowser, websocketCloseCode);
       socket.tls = request.tls;
+      socket.isBinaryOnly = result.isMqtt;
       socket.answer((opened) =>
         result.isLeafnode
           ? deps.acceptLeafnode(opened)

@@ -45,6 +45,7 @@ const codes: ReadonlyMap<string, number> = new Map<ClosedReason, number>([
 export class WebsocketSocket implements Socket, WireHandlers {
   readonly kind = "websocket";
   tls: TlsSession | null = null;
+  isBinaryOnly = false;
   readonly #wire: Wire;
   readonly #maxFrame: number;
   readonly #closeCodeOf: (reason: string) => number;

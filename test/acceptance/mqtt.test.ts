@@ -10,9 +10,18 @@ import {
   type IPublishPacket,
   type MqttClient,
 } from "mqtt";
+import { issueCertificate, localNames } from "../support/certificate-authority.ts";
 import { certificateFiles } from "../support/certificate-files.ts";
-import { connectPacket, publishPacket, RawMqtt } from "../support/raw-mqtt.ts";
+import {
+  connectPacket,
+  pingRequest,
+  pingResponse,
+  publishPacket,
+  RawMqtt,
+} from "../support/raw-mqtt.ts";
+import { frame, handshake, opcode, RawWebsocket } from "../support/raw-websocket.ts";
 import { ServerProcess } from "../support/server-process.ts";
+import { waitUntil } from "../support/wait-until.ts";
 
 const plain = 'mqtt { listen: "127.0.0.1:-1" }';
 
@@ -58,6 +67,16 @@ test("a device may publish and close without waiting for CONNACK", async () => {
   expect((await received).map(({ topic }) => topic)).toEqual(Array(20).fill("sleepy/data"));
 });
 
+test("a websocket carries packets in any binary frames, and is closed by a text frame", async () => {
+  await using server = await start(`${plain}\nwebsocket { listen: "127.0.0.1:-1", no_tls: true }`);
+  using peer = await RawWebsocket.request(server.websocketPort, handshake({}, "/mqtt"));
+  const sent = Buffer.from(connectPacket("device") + pingRequest, "latin1");
+  peer.send(frame(opcode.binary, sent.subarray(0, 5)), frame(opcode.binary, sent.subarray(5)));
+  await peer.until(pingResponse);
+  peer.send(frame(opcode.text, publishPacket("a", "m")));
+  expect(await peer.untilClosed()).toBe("1003 only binary messages are accepted");
+});
+
 describe.each([4, 5] as const)("MQTT.js with protocol level %d", (protocolVersion) => {
   test("connects over TLS and over a websocket, and exchanges messages with a NATS client", async () => {
     await using server = await start(`
@@ -85,6 +104,54 @@ describe.each([4, 5] as const)("MQTT.js with protocol level %d", (protocolVersio
       { topic: "plant/7/valve", qos: 1, retain: false },
     ]);
     await nats.close();
+  });
+
+  test("logs in with a client certificate, and moves its session from TLS to a secure websocket", async () => {
+    const authority = issueCertificate({ subject: "authority", isCa: true });
+    const own = issueCertificate({ issuer: authority, subject: "server", names: localNames });
+    const tls =
+      "tls { cert_file: own.pem, key_file: own.key, ca_file: ca.pem, verify_and_map: true }";
+    await using server = await ServerProcess.start({
+      config: `jetstream { store_dir: js }
+        mqtt { listen: "127.0.0.1:-1", ${tls} }
+        websocket { listen: "127.0.0.1:-1", ${tls} }
+        authorization { users: [{ user: "CN=sensor", permissions { publish: "none" } }, { user: "CN=control" }] }`,
+      files: { "ca.pem": authority.certificate, "own.pem": own.certificate, "own.key": own.key },
+      monitoring: true,
+    });
+    const as = (subject: string, issuer = authority): IClientOptions => {
+      const { certificate: cert, key } = issueCertificate({ issuer, subject });
+      const properties = { sessionExpiryInterval: 600 };
+      const tlsOptions = { cert, key, ca: authority.certificate };
+      return { protocolVersion, clientId: subject, clean: false, properties, ...tlsOptions };
+    };
+    const url = await urlOf(server, "mqtts");
+    const stranger = issueCertificate({ subject: "authority", isCa: true });
+    await expect(open(url, as("sensor", stranger))).rejects.toThrow();
+    await expect(open(url, as("unknown"))).rejects.toThrow("Not authorized");
+    const sensor = await open(url, as("sensor"));
+    await sensor.subscribeAsync("orders/+", { qos: 1 });
+    // Only version 5 reports the denial.
+    await sensor.publishAsync("orders/own", "denied", { qos: 1 }).catch(() => undefined);
+    await sensor.endAsync();
+    await using control = await open(url, as("control"));
+    await control.publishAsync("orders/new", "open", { qos: 1 });
+
+    const { cert = "", key = "" } = as("sensor");
+    const socket = new WebSocket(`wss://localhost:${server.websocketPort}/mqtt`, {
+      protocols: ["mqtt"],
+      tls: { cert, key, ca: authority.certificate },
+    });
+    const fields = { level: protocolVersion, isPersistent: true };
+    socket.onopen = () => socket.send(Buffer.from(connectPacket("sensor", fields), "latin1"));
+    let input = "";
+    socket.onmessage = ({ data }) => {
+      input += Buffer.from(data).toString("latin1");
+    };
+    const queued = publishPacket("orders/new", "open", { level: protocolVersion, qos: 1 });
+    await waitUntil("the queued message", () => input.endsWith(queued), 30_000);
+    socket.close();
+    expect(input.slice(2, 4)).toBe("\x01\0");
   });
 
   test("gets every acknowledged message in its session after kill -9", async () => {

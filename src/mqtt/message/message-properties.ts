@@ -81,7 +81,8 @@ function linesOf(properties: Properties): string {
     lines += line(header.correlation, toBase64(correlation));
   }
   for (const [name, value] of properties.user) {
-    const fits = headerName.test(name) && !name.startsWith(ownPrefix) && !unfitValue.test(value);
+    const isReserved = name.startsWith(ownPrefix) || value.startsWith(ackInboxPrefix);
+    const fits = headerName.test(name) && !isReserved && !unfitValue.test(value);
     lines += fits ? line(name, value) : line(header.user, `${toBase64(name)}:${toBase64(value)}`);
   }
   return lines;

@@ -8,7 +8,7 @@ import { isCopy, isPlainQos1 } from "../message/row-messages.ts";
 import { type Subscription, type Terms, termsOf } from "../message/subscription.ts";
 import { interestOf } from "../message/topics.ts";
 import { type Subscribe, subscriptionOption } from "../packet/client-packets.ts";
-import { lowerQos, qosIn, reasonCode } from "../packet/codes.ts";
+import { lowerQos, PacketError, qosIn, reasonCode } from "../packet/codes.ts";
 import { suback, unsuback } from "../packet/server-packets.ts";
 import type { Operation } from "../store/operations.ts";
 import type { Device } from "./device.ts";
@@ -73,6 +73,7 @@ export class Receiver implements Subscriber {
     }
   }
 
+  /** Throws PacketError. */
   onSubscribe({ packetId, id, filters }: Subscribe): void {
     const { stored } = this.#device;
     const { version, protocol, deps } = this.#device.session;
@@ -108,6 +109,8 @@ export class Receiver implements Subscriber {
       }
       return refusal ?? qos;
     });
+    const packet = suback(version, packetId, codes);
+    this.#checkSize(packet);
     const hasRepeats = new Set(accepted.map(({ filter }) => filter)).size < accepted.length;
     const changed = accepted.filter(({ filter, options }) => {
       const known = stored?.subscriptions.get(filter);
@@ -125,7 +128,6 @@ export class Receiver implements Subscriber {
         this.subscriptions.put(subscription);
         this.#watchStats(subscription);
       }
-      const packet = suback(version, packetId, codes);
       if (retained.length === 0) {
         this.#device.session.connection.write(packet);
       } else {
@@ -188,6 +190,7 @@ export class Receiver implements Subscriber {
     this.#replay.add(subscriptions, packet);
   }
 
+  /** Throws PacketError. */
   onUnsubscribe(packetId: number, filters: readonly string[]): void {
     const { stored } = this.#device;
     const { version, connection } = this.#device.session;
@@ -201,7 +204,19 @@ export class Receiver implements Subscriber {
       this.subscriptions.remove(filter);
       return exists ? reasonCode.success : reasonCode.noSubscriptionExisted;
     });
-    this.#store(operations, () => connection.write(unsuback(version, packetId, codes)));
+    const packet = unsuback(version, packetId, codes);
+    this.#checkSize(packet);
+    this.#store(operations, () => connection.write(packet));
+  }
+
+  /** SUBACK and UNSUBACK grow with the number of filters, and can be neither split nor left out. */
+  #checkSize(packet: Uint8Array): void {
+    if (packet.length > this.#device.limits.maxPacketBytes) {
+      throw new PacketError(
+        reasonCode.packetTooLarge,
+        "the acknowledgement of these filters exceeds the client's maximum packet size",
+      );
+    }
   }
 
   /** Calls `onStored` when the operations are durable, or at once for a clean session. No packet is read meanwhile. */

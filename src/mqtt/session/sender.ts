@@ -159,7 +159,9 @@ export class Sender implements Collector {
       const end = this.#delayed.findIndex(({ due }) => due > next);
       for (const { message, terms } of this.#delayed.splice(0, end < 0 ? Infinity : end)) {
         this.#delayedBytes -= delayedOverheadBytes + messageBytes(message);
-        this.#write(message, terms, 0, false);
+        if (!hasExpired(message, this.#device.session.deps.clock.wallMillis())) {
+          this.#write(message, terms, 0, false);
+        }
       }
       this.#delayTimer?.[Symbol.dispose]();
       this.#delayTimer =

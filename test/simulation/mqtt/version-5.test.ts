@@ -287,3 +287,54 @@ test("a client that exceeds the server's Receive Maximum is disconnected", async
   const received = await world.say(await world.connect("greedy", { level: 5 }), ...sent);
   expect(received.slice(8191)).toEqual([ack(0x50, 8192), ...closedWith(0x93)]);
 });
+
+test("a SUBACK or UNSUBACK that exceeds the client's Maximum Packet Size closes the connection", async () => {
+  const world = await MqttWorld.start("one server");
+  const limited = { level: 5, properties: `\x27${fourBytes(20)}` } as const;
+  for (const [first, filter, code] of [
+    [0x82, `${field("a")}\0`, "\0"],
+    [0xa2, field("a"), "\x11"],
+  ] as const) {
+    const device = await world.connect("device", limited);
+    const filters = (count: number): string => ack(first, 1, `\0${filter.repeat(count)}`);
+    expect(await world.say(device, filters(15), filters(16))).toEqual([
+      ack(first + 0x0e, 1, `\0${code.repeat(15)}`),
+      ...closedWith(0x95),
+    ]);
+  }
+});
+
+test("a user property that looks like the message id of the server is forwarded", async () => {
+  const world = await MqttWorld.start("one server");
+  const device = await world.connect("device", { level: 5 });
+  await world.say(device, subscribe("a"));
+  const sent = publish("a", "m", { properties: user("note", "$MQTT.ack.1") });
+  expect(await world.say(device, sent)).toEqual([sent]);
+});
+
+test("a QoS 0 message that expires while it waits for a QoS 1 message is not delivered", async () => {
+  const world = await MqttWorld.start("one server", "max_ack_pending: 1");
+  const [to, from] = [
+    await world.connect("to", { level: 5 }),
+    await world.connect("from", { level: 5 }),
+  ];
+  await world.say(to, subscribe("a", 1));
+  await world.say(from, publish("a", "1", { qos: 1 }), publish("a", "2", { qos: 1, id: 2 }));
+  await world.say(from, publish("a", "stale", { properties: expiry(0) }), publish("a", "3"));
+  expect((await world.say(to, ack(0x40, 1))).map((one) => one.at(-1))).toEqual([..."123"]);
+});
+
+test("a packet of the announced size leaves space for all headers of the server, and 128 bytes of correlation data", async () => {
+  const world = await MqttWorld.start("a cluster", "", "max_payload: 4096");
+  await world.request(await world.nats(), "$JS.API.STREAM.CREATE.S", {
+    name: "S",
+    subjects: ["s"],
+  });
+  const device = await world.connect("device", { level: 5 });
+  expect(device.connack).toContain(`\x27${fourBytes(3840)}`);
+  const properties = `\x01\x01${expiry(0xffffffff)}\x03${field("t")}\x08${field("r")}\x09${field("c".repeat(128))}`;
+  const sized = (bytes: number): string =>
+    publish("s", "x".repeat(bytes), { qos: 1, retain: true, properties });
+  const sent = sized(3840 - sized(0).length);
+  expect([sent.length, await world.say(device, sent)]).toEqual([3840, [ack(0x40, 1)]]);
+});

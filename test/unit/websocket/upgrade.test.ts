@@ -214,6 +214,7 @@ describe("other client details in the request", () => {
 test.each([
   ["/", "mqtt", true, "mqtt"],
   ["/mqtt", "other, mqttv3.1", true, "mqttv3.1"],
+  ["/mqtt", "mqttv3.1, mqtt", true, "mqtt"],
   ["/mqtt", "other", true, null],
   ["/", "other", false, null],
   ["/leafnode", "mqtt", false, null],
