@@ -2,6 +2,7 @@
 // when a reload changes users or accounts. Its texts for the log contain no secrets.
 
 import { accepted, type Result, refused } from "../base/result.ts";
+import { hasSameTags } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import type { ConnectionType } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
@@ -163,8 +164,10 @@ export class Authenticator {
       return result.ok ? result : refused(result.refusal.violation);
     }
     if (identity.token !== null) {
-      // The decision of an auth callout holds as long as the same service is configured.
-      const isSame = callout?.isSame(former.#deps.callout) === true;
+      // The decision of an auth callout holds as long as the same service is configured and would be told the same server tags.
+      const isSame =
+        callout?.isSame(former.#deps.callout) === true &&
+        hasSameTags(former.#options, this.#options);
       return isSame ? accepted(identity) : refused(violation.authorization);
     }
     const { realm } = former.#loginFor(connectionType);

@@ -15,7 +15,8 @@ export type Request =
   /** An unrecognized command. */
   | { readonly kind: "refused"; readonly message: string }
   | { readonly kind: "signal"; readonly command: string }
-  | { readonly kind: "check"; readonly flags: Flags }
+  /** `reloadTo` is a configuration file that a server with this configuration should be able to reload. */
+  | { readonly kind: "check"; readonly flags: Flags; readonly reloadTo?: string }
   | { readonly kind: "serve"; readonly flags: Flags };
 
 type Value = string | number | boolean;
@@ -70,6 +71,12 @@ function requestOf(scan: Scan): Request {
   }
   // The cast is safe: each field was set by a flag whose definition has the matching type.
   const flags = scan.fields as Flags;
+  const reloadTo = givenValue(scan, "test_reload");
+  if (typeof reloadTo === "string" && reloadTo !== "") {
+    return hasFlag("t")
+      ? { kind: "check", flags, reloadTo }
+      : { kind: "refused", message: "--test_reload can only be used together with -t" };
+  }
   return { kind: hasFlag("t") ? "check" : "serve", flags };
 }
 
@@ -122,7 +129,8 @@ function takeFlag(scan: Omit<Scan, "words">, arg: string, next: string | undefin
   }
   const attached = separatorAt < 0 ? undefined : text.slice(separatorAt + 1);
   if (definition.kind === "boolean") {
-    record(scan, definition, booleanOf(name, attached ?? "true"));
+    const word = attached?.toLowerCase() ?? "";
+    record(scan, definition, word === definition.word ? word : booleanOf(name, attached ?? "true"));
     return 0;
   }
   const given = attached ?? next;

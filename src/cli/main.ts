@@ -4,6 +4,7 @@
 import { failureOf, messageOrRethrow, ServerError } from "../base/server-error.ts";
 import "./prepare-runtime.ts";
 import type { Gradual } from "../base/gradual.ts";
+import { changesBetween } from "../config/diff/changes.ts";
 import type { Flags } from "../config/flags.ts";
 import {
   type ConfigPorts,
@@ -26,8 +27,10 @@ import { tlsHelp, usage } from "./usage.ts";
 
 const host: BunHost = new BunHost("midge");
 const program: string = host.process.executableName;
-/** The exit code for an internal error. Every other failure exits with 1. */
+/** The exit code for an internal error. Most other failures exit with 1. */
 const errorExitCode = 2;
+/** The exit code of `--test_reload` for a valid configuration that needs a restart. */
+const restartExitCode = 3;
 
 /** The result of the last write. A pipe takes a long text in parts, and exiting drops the rest. */
 let printed: Promise<NodeJS.ErrnoException | null | undefined> = Promise.resolve(null);
@@ -83,7 +86,7 @@ function* readAgain(flags: Flags): Gradual<Options> {
   return options;
 }
 
-function check(flags: Flags): 0 | 1 {
+function check(flags: Flags, reloadTo: string | undefined): number {
   if ((flags.config ?? "") === "") {
     return fail("must specify [-c, --config] option to check configuration file syntax");
   }
@@ -93,10 +96,31 @@ function check(flags: Flags): 0 | 1 {
     return fail(warnings.join("\n"));
   }
   // Some errors are only detected when the accounts' imports and exports are connected.
-  makeServer(loaded, null);
+  const server = makeServer(loaded, null);
+  const obstacles =
+    reloadTo === undefined ? [] : reloadObstacles(server, { ...flags, config: reloadTo });
+  if (obstacles.length > 0) {
+    fail(obstacles.join("; "));
+    return restartExitCode;
+  }
   const what = `configuration file ${options.configFile} is valid (${options.configDigest})`;
   process.stderr.write(`${program}: ${what}\n`);
+  if (reloadTo !== undefined) {
+    process.stderr.write(`${program}: configuration file ${reloadTo} can be reloaded\n`);
+  }
   return 0;
+}
+
+/** Lists the changes that need a restart. Throws ServerError if the new configuration is invalid. */
+function reloadObstacles(server: Server, flags: Flags): readonly string[] {
+  const next = readOptions(flags);
+  makeServer(next, null);
+  const { unsupported } = changesBetween(server.options, next.options);
+  if (unsupported.length > 0) {
+    return unsupported;
+  }
+  const operators = server.accountSource.prepareOperators(next.options);
+  return operators.ok ? [] : [operators.refusal];
 }
 
 /** Throws ServerError. Account errors are prefixed with the location of the accounts in the configuration file. */
@@ -168,7 +192,7 @@ function runRequest(request: Request): number | Promise<number> {
       return sent.ok ? 0 : fail(sent.refusal);
     }
     case "check":
-      return check(request.flags);
+      return check(request.flags, request.reloadTo);
     case "serve":
       return serve(request.flags);
   }

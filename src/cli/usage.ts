@@ -17,6 +17,7 @@ Server
     -n, --name, --server_name NAME   server name (default: the server ID)
     -c, --config FILE                configuration file; flags override its settings
     -t                               check the configuration file, then exit
+        --test_reload FILE           with -t, check that a reload can switch to this file (exit code 3 if not)
     -m, --http_port PORT             HTTP monitoring port
     -ms,--https_port PORT            HTTPS monitoring port
     -P, --pid FILE                   write the process ID to this file
@@ -58,7 +59,7 @@ Authorization
 
 TLS
         --tlscert FILE --tlskey FILE server certificate and private key; enables TLS for clients
-        --tlsverify                  require and verify client certificates
+        --tlsverify[=optional]       require and verify client certificates; optional: verify those that are given
         --tlscacert FILE             CA certificate for verifying clients
         --tls                        enable TLS (implied by the files); --tls=false disables it, overriding the configuration
         --help_tls                   show help for the tls block, cipher suites and curves

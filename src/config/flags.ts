@@ -52,7 +52,7 @@ export interface Flags extends ClusterFlags {
   readonly clusterName?: string;
   /** False disables TLS, overriding both the file and the four flags below. */
   readonly tls?: boolean;
-  readonly tlsVerify?: boolean;
+  readonly tlsVerify?: boolean | "optional";
   /** --tlscert, --tlskey and --tlscacert: files. */
   readonly tlsCertificate?: string;
   readonly tlsKey?: string;
@@ -71,7 +71,8 @@ export interface Flags extends ClusterFlags {
 export interface FlagDefinition {
   readonly names: readonly string[];
   readonly kind: "string" | "integer" | "port" | "boolean";
-
+  /** A word that a boolean flag accepts besides true and false. */
+  readonly word?: string;
   /** The fields of Flags that the value sets. */
   readonly fields: readonly (keyof Flags)[];
 }
@@ -119,7 +120,7 @@ export const flagDefinitions: readonly FlagDefinition[] = [
   option("boolean", ["no_advertise"], "noAdvertise"),
   option("integer", ["connect_retries"], "connectRetries"),
   option("boolean", ["tls"], "tls"),
-  option("boolean", ["tlsverify"], "tlsVerify"),
+  { ...option("boolean", ["tlsverify"], "tlsVerify"), word: "optional" },
   option("string", ["tlscert"], "tlsCertificate"),
   option("string", ["tlskey"], "tlsKey"),
   option("string", ["tlscacert"], "tlsAuthority"),
@@ -128,6 +129,7 @@ export const flagDefinitions: readonly FlagDefinition[] = [
   option("string", ["default_store_dir"], "defaultStoreDir"),
   option("integer", ["profile"], "profilePort"),
   option("boolean", ["t"]),
+  option("string", ["test_reload"]),
   option("string", ["sl", "signal"]),
   option("boolean", ["h", "help"]),
   option("boolean", ["v", "version"]),
@@ -230,7 +232,8 @@ function tlsOf(fromFile: TlsOptions | null, flags: Flags): TlsOptions | null {
     location,
     certificates: [{ certificate: tlsCertificate, key: tlsKey }],
     authorityFile: tlsAuthority || null,
-    verifiesClients: tlsVerify ?? false,
+    verifiesClients: tlsVerify === true,
+    verifiesIfGiven: tlsVerify === "optional",
   };
 }
 

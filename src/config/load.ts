@@ -1,7 +1,9 @@
 // Loads Options from a configuration file or text. `configure` also applies the command-line flags and validates the result.
 
+import { assert } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Crypto } from "../ports/crypto.ts";
+import { AccountHashes } from "./account-hashes.ts";
 import { ConfigError } from "./config-error.ts";
 import { applyFlags, type Flags, notesOnFlags } from "./flags.ts";
 import type { LeafnodeRemote } from "./options/leafnode-options.ts";
@@ -101,9 +103,39 @@ export function* draftOf(
   const draft = yield* decodeTopLevel(entries, diagnostics);
   readOperators(draft, ports.disk, diagnostics);
   if (!diagnostics.hasErrors) {
+    yield* resolveAccountHashes(entries, draft, diagnostics, ports);
     yield* checkImportsAndExports(draft, diagnostics);
   }
   return draft;
+}
+
+/** A remote's deny lists are only checked here, because the hub names its account when it is connected. */
+function* resolveAccountHashes(
+  entries: ConfigEntries,
+  draft: Draft,
+  diagnostics: Diagnostics,
+  { crypto }: ConfigPorts,
+): Gradual<void> {
+  const hashes = new AccountHashes(crypto);
+  const reportAt = (block: RegExp): void => {
+    const node = entries.find(({ key }) => block.test(key));
+    for (const error of hashes.errors.splice(0)) {
+      assert(node !== undefined, "a subject was decoded without its block");
+      diagnostics.error(node, error);
+    }
+  };
+  const own = "$G";
+  draft.mappings = hashes.inMappings(draft.mappings, own);
+  reportAt(/^map/i);
+  for (const [at, account] of draft.accounts.entries()) {
+    draft.accounts[at] = hashes.inAccount(account);
+    yield;
+  }
+  reportAt(/^accounts/i);
+  for (const { denyImports, denyExports } of draft.leafnodes?.remotes ?? []) {
+    hashes.inSubjects([...denyImports, ...denyExports], { own, remote: own });
+  }
+  reportAt(/^leaf/i);
 }
 
 export function* optionsOf(

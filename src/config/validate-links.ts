@@ -55,18 +55,18 @@ export function gatewayError({ gateway }: Options): string | null {
 }
 
 export function leafnodesError(options: Options): string | null {
-  const { leafnodes, gateway, systemAccount } = options;
+  const { leafnodes, gateway, systemAccount, operatorMode } = options;
   if (leafnodes === null) {
     return null;
   }
   const error =
-    options.operatorMode === null
-      ? strangeAccountError(options, leafnodes)
-      : publicKeysError(leafnodes);
+    operatorMode === null ? strangeAccountError(options, leafnodes) : publicKeysError(leafnodes);
   if (error !== null) {
     return error;
   }
-  return leafnodes.listen !== null && gateway !== null && systemAccount === null
+  // An operator JWT can name the system account.
+  const hasSystemAccount = systemAccount !== null || (operatorMode?.operators.length ?? 0) > 0;
+  return leafnodes.listen !== null && gateway !== null && !hasSystemAccount
     ? "leaf nodes and gateways (both being defined) require a system account to also be configured"
     : advertiseError(leafnodes.advertise, "LeafNode.Advertise");
 }

@@ -53,6 +53,9 @@ const chainErrors: ReadonlyMap<string, readonly [alert: number, text: string]> =
 export function verifyPeer(handshake: Handshake, peer: PeerEvidence): Rejection | null {
   const { side, settings, serverName } = handshake;
   const { certificate, error } = peer;
+  if (certificate === null && side === "server" && settings.isCertificateOptional === true) {
+    return null;
+  }
   if (certificate === null) {
     const absent = `tls: ${side === "server" ? "client" : "server"} didn't provide a certificate`;
     return { alert: alert.certificateRequired, error: new NetworkError("EPROTO", absent) };

@@ -16,6 +16,7 @@ import {
 } from "../broker/connection/connection-record.ts";
 import { startHandshake } from "../broker/connection/handshake.ts";
 import type { SessionFactory } from "../broker/session/session.ts";
+import { AccountHashes } from "../config/account-hashes.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { LinkChange } from "../config/diff/link-changes.ts";
 import {
@@ -122,6 +123,8 @@ export class LeafnodeService {
       isClustered: server.options().cluster !== null,
       streamsOf: (account) => this.#streamsOf(account),
       isolatesInterest: server.options().leafnodes?.isolatesInterest ?? false,
+      withHashes: (subjects, hashed) =>
+        new AccountHashes(server.host.crypto).inSubjects(subjects, hashed),
       joined: (session) => server.onJoined(session.record()),
       left: (session, reason) =>
         server.onLeft(closedRecordOf(session.record(), [], server.host.clock.wallNanos(), reason)),

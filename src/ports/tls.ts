@@ -14,6 +14,8 @@ export interface TlsSettings {
   readonly authorities: string | null;
   /** If true, the peer must present a certificate signed by one of the CAs. Otherwise any certificate, or none, is accepted. */
   readonly verifiesPeer: boolean;
+  /** With `verifiesPeer`, a server also accepts a client that presents no certificate. */
+  readonly isCertificateOptional?: boolean;
   readonly minVersion: "1.2" | "1.3";
   /** The cipher suites allowed below TLS 1.3, by OpenSSL name. If absent, safe defaults apply. */
   readonly ciphers?: readonly string[];

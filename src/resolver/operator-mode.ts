@@ -12,9 +12,11 @@ import { Trust, type TrustContext } from "../auth/jwt/trust.ts";
 import { readUserClaims } from "../auth/jwt/user-claims.ts";
 import { isUnspecified } from "../auth/jwt/user-grants.ts";
 import { minOf } from "../base/lists.ts";
+import { loggable } from "../base/loggable.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOf } from "../base/server-error.ts";
 import { Expiries } from "../broker/admission/expiries.ts";
+import { AccountHashes } from "../config/account-hashes.ts";
 import type { OperatorModeOptions } from "../config/options/operator-mode-options.ts";
 import { type ExportOptions, emptyAccount, type Options } from "../config/options/options.ts";
 import { goQuote } from "../formats/go-quote.ts";
@@ -453,7 +455,12 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   #definitionOf({ claims, isStrict }: KnownAccount): ReturnType<typeof definitionAt> {
-    const defined = definitionAt(claims, isStrict, this.#nowSeconds);
+    const { options, until } = definitionAt(claims, isStrict, this.#nowSeconds);
+    const hashes = new AccountHashes(this.#host.crypto);
+    const defined = { options: hashes.inAccount(options), until };
+    for (const error of hashes.errors) {
+      this.#host.log.warn(`Account ${goQuote(claims.subject)}: ${loggable(error)}`);
+    }
     const { subject } = claims;
     if (subject === this.systemAccount) {
       // The system account never has streams, and lets every account import the requests about itself.

@@ -3,12 +3,11 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges } from "../accounts/account-registry.ts";
-import { utf8Bytes } from "../base/bytes.ts";
-import { digestToken } from "../base/ids.ts";
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import { type ClientInfo, clientInfo, type Requester } from "../broker/imports/request-info.ts";
 import type { PassingMessage } from "../broker/message.ts";
+import { nameHash } from "../config/account-hashes.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import { formatDuration, friendlyBytes } from "../config/syntax/quantity.ts";
@@ -44,7 +43,6 @@ import {
 import { clusterSealer, natsHashes, openClusterStorage, openStores } from "./jetstream-stores.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
 
-const hashLength = 8;
 /** Appended to the store directory's path to name the directory that holds the Raft state. */
 const clusterEnding = "-cluster";
 /** Below this much free space, a failed write means that storage is full for all streams, not just one. */
@@ -187,7 +185,7 @@ export class JetStreamService implements Service {
       timers: host.timers,
       log: host.log,
       serverName,
-      peer: hashOf(host, serverName),
+      peer: nameHash(host.crypto, serverName),
       clusterName: () => this.#deps.clusterName.text,
       files: clusterImportFiles(host, options().jetStream, parent),
       stores,
@@ -248,8 +246,8 @@ export class JetStreamService implements Service {
   reload({ kind }: ConfigChange): void {
     if (kind === "jetstream") {
       this.#switchByReload();
-    } else if (kind === "jetstream-limits") {
-      this.#applyLimits();
+    } else if (kind === "jetstream-limits" || kind === "feature-flags") {
+      this.#applySettings();
     }
   }
 
@@ -272,7 +270,7 @@ export class JetStreamService implements Service {
     }
   }
 
-  #applyLimits(): void {
+  #applySettings(): void {
     const engine = this.#engine;
     if (engine !== null) {
       const { options, host } = this.#deps;
@@ -336,7 +334,7 @@ export class JetStreamService implements Service {
           want: () => broker.flushList.want(),
           beforeFlush: (action) => broker.flushList.beforeFlush(action),
         },
-        hashOf: (name) => hashOf(host, name),
+        hashOf: (name) => nameHash(host.crypto, name),
         natsHashOf: natsHashes(host),
         flushLinksTo: this.#deps.flushLinksTo,
         requester: (message, account) => this.#requester(message, account),
@@ -523,10 +521,6 @@ export class JetStreamService implements Service {
     const inside: Requester = { ...internalRequester, account, startNanos: this.#startNanos };
     return clientInfo(requester ?? inside, fullDisclosure, names);
   }
-}
-
-function hashOf({ crypto }: Host, name: string): string {
-  return digestToken(crypto.sha256(utf8Bytes(name)), hashLength);
 }
 
 /** Creates the directory and syncs its parent: files in it are only durable if its own entry is. */

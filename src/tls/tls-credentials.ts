@@ -34,8 +34,11 @@ export function readCredentials(options: TlsOptions | null, host: Sources): TlsC
   if (options === null) {
     return null;
   }
-  const common = commonSettings(options, host, options.verifiesClients);
-  const { certificates } = options;
+  const { certificates, verifiesClients, verifiesIfGiven } = options;
+  const common = {
+    ...commonSettings(options, host, verifiesClients || verifiesIfGiven),
+    isCertificateOptional: verifiesIfGiven,
+  };
   const credentials = certificates.map((files, index): Credential => {
     const which = certificates.length > 1 ? ` ${index + 1}/${certificates.length}` : "";
     const { settings, details: certificate } = readPair(options, host, common, files, which);

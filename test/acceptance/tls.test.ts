@@ -85,6 +85,15 @@ describe("clients over TLS", () => {
     });
   });
 
+  test("may omit the certificate if verification is optional, but not present a wrong one", async () => {
+    await using server = await start("verify: optional");
+    const [known, anonymous] = [await dial(server, ann), await dial(server, { ca: authority })];
+    const listed = (await connections(server, "auth=1")) as { tls_peer_certs?: unknown[] }[];
+    expect(listed.map((one) => one.tls_peer_certs?.length)).toEqual([1, undefined]);
+    await Promise.all([known.close(), anonymous.close()]);
+    await expect(dial(server, other)).rejects.toThrow();
+  });
+
   test("are the users that their certificates name", async () => {
     const users = 'authorization { users: [{user: "ann@example.com"}, {user: bob, password: b}] }';
     await using server = await start("verify_and_map: true", users);

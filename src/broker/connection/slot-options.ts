@@ -24,7 +24,12 @@ export function openingSlotOptions(deps: SessionDeps, account: Account): SlotOpt
     options: connectDefaults,
     reportsFirstPing: false,
   };
-  return { ...connectedSlotOptions(deps, opening), connected: !deps.login.isRequired };
+  return {
+    ...connectedSlotOptions(deps, opening),
+    connected: !deps.login.isRequired,
+    // The fabric has one limit for all lines. The session checks a CONNECT against a lower `maxConnectLine`.
+    maxControlLine: Math.max(deps.limits.maxControlLine, deps.limits.maxConnectLine),
+  };
 }
 
 export function connectedSlotOptions(

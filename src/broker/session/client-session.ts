@@ -238,6 +238,11 @@ export class ClientSession implements Client, AdmittedSession {
     if (!hasJoined) {
       this.#deps.keepalive.onConnect(connection);
     }
+    if (json.length > this.#deps.limits.maxConnectLine) {
+      this.#error(violation.maxControlLine.text);
+      connection.sendViolation(violation.maxControlLine);
+      return opResult.stop;
+    }
     const decoded = decodeConnect(json, this.#options);
     if (!decoded.ok) {
       this.#error(decoded.refusal);

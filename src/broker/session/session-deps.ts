@@ -4,7 +4,7 @@ import type { Account } from "../../accounts/account.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import type { LoginRequirements } from "../../auth/authenticator.ts";
 import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
-import type { Options } from "../../config/options/options.ts";
+import { defaultOptions, type Options } from "../../config/options/options.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Fabric, PendingOp } from "../../wasm/fabric.ts";
 import type { Admissions } from "../admission/admissions.ts";
@@ -37,6 +37,7 @@ type LimitOptions = Pick<Options, (typeof limitOptions)[number]>;
 
 /** The configuration values that the broker enforces. */
 export interface BrokerLimits extends LimitOptions {
+  readonly maxConnectLine: number;
   readonly authTimeoutMillis: number;
   /** The overrides for WebSocket clients. With 0, the general value applies. */
   readonly websocketAuthTimeoutMillis: number;
@@ -45,9 +46,20 @@ export interface BrokerLimits extends LimitOptions {
   readonly maxTracedMessageLength: number;
 }
 
+/** The default limit for CONNECT where it may carry a JWT or a token for an auth callout. */
+const maxConnectLineWithJwt = 64 * 1024;
+
+function maxConnectLineOf(options: Options): number {
+  const { maxConnectLine, maxControlLine, operatorMode, authorization } = options;
+  const takesJwts = operatorMode !== null || authorization.callout !== null;
+  const isRaised = takesJwts && maxControlLine >= defaultOptions.maxControlLine;
+  return maxConnectLine || Math.max(maxControlLine, isRaised ? maxConnectLineWithJwt : 0);
+}
+
 export function brokerLimitsOf(options: Options): BrokerLimits {
   return {
     ...(Object.fromEntries(limitOptions.map((name) => [name, options[name]])) as LimitOptions),
+    maxConnectLine: maxConnectLineOf(options),
     authTimeoutMillis: authTimeoutMillis(options),
     websocketAuthTimeoutMillis: options.websocket?.authTimeoutMillis ?? 0,
     websocketPingIntervalMillis: options.websocket?.pingIntervalMillis ?? 0,

@@ -4,6 +4,7 @@
 import { atOnce } from "../../base/gradual.ts";
 import { pushAll } from "../../base/lists.ts";
 import { authTimeoutMillis } from "../options/auth-timeout.ts";
+import { reportedFeatureFlags } from "../options/feature-flags.ts";
 import type { ListenOptions } from "../options/listen-options.ts";
 import type { MqttOptions } from "../options/mqtt-options.ts";
 import type { OperatorModeOptions } from "../options/operator-mode-options.ts";
@@ -42,8 +43,10 @@ type SimpleKind =
   | "cluster-name"
   | "connect-error-reports"
   | "fast-producer-stall"
+  | "feature-flags"
   | "http-auth"
   | "lame-duck"
+  | "max-connect-line"
   | "max-connections"
   | "max-control-line"
   | "max-payload"
@@ -81,6 +84,7 @@ export function changesBetween(
       ...tlsChangeTexts(old, next).map((text): ConfigChange => ({ kind: "tls", text })),
       ...numberChanges(old, next),
       ...otherChanges(old, next),
+      ...featureFlagChanges(old.featureFlags, next.featureFlags),
       ...mqttChanges(old.mqtt, next.mqtt),
       ...jetStreamChanges(old.jetStream, next.jetStream),
       ...links.changes,
@@ -143,7 +147,9 @@ function authorizationChanges(
     changes.push(of("by certificate"));
   }
   pushAll(changes, proxyChanges(old.trustedProxies, next.trustedProxies));
-  if (!sameValue(before.callout, after.callout)) {
+  // A callout service is told the server's tags, so its decisions may depend on them.
+  const areDecisionsOutdated = after.callout !== null && !hasSameTags(old, next);
+  if (areDecisionsOutdated || !sameValue(before.callout, after.callout)) {
     changes.push(of("callout"));
   }
   const timeoutMillis = authTimeoutMillis(next);
@@ -155,6 +161,10 @@ function authorizationChanges(
     changes.push({ kind: "no-auth-user", text: set("no_auth_user", next.noAuthUser ?? "") });
   }
   return changes;
+}
+
+export function hasSameTags(old: Options, next: Options): boolean {
+  return sameValue(old.serverTags.toSorted(), next.serverTags.toSorted());
 }
 
 function proxyChanges(old: readonly string[], next: readonly string[]): readonly ConfigChange[] {
@@ -180,6 +190,7 @@ const numberSettings = [
   ["ping-interval", "pingIntervalMillis", "ping_interval", formatDuration],
   ["ping-max", "pingMax", "ping_max", String],
   ["max-control-line", "maxControlLine", "max_control_line", String],
+  ["max-connect-line", "maxConnectLine", "max_connect_line", String],
   ["max-payload", "maxPayload", "max_payload", String],
   ["write-deadline", "writeDeadlineMillis", "write_deadline", formatDuration],
   ["lame-duck", "lameDuckDurationMillis", "lame_duck_duration", formatDuration],
@@ -192,6 +203,21 @@ function numberChanges(old: Options, next: Options): readonly ConfigChange[] {
   return numberSettings
     .filter(([, field]) => old[field] !== next[field])
     .map(([kind, field, name, format]) => ({ kind, text: set(name, format(next[field])) }));
+}
+
+function featureFlagChanges(
+  old: Options["featureFlags"],
+  next: Options["featureFlags"],
+): readonly ConfigChange[] {
+  const before = reportedFeatureFlags(old);
+  const texts = Object.entries(reportedFeatureFlags(next))
+    .filter(([flag, isOn]) => isOn !== before[flag])
+    .map(([flag, isOn]) => set(`feature_flags ${flag}`, isOn));
+  const unknown = Object.keys(next).filter((flag) => !Object.hasOwn(before, flag));
+  if (unknown.length > 0 && !sameValue(old, next)) {
+    texts.push(`Reloaded: feature_flags, unsupported: ${unknown.sort().join(", ")}`);
+  }
+  return texts.map((text) => ({ kind: "feature-flags", text }));
 }
 
 function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
@@ -227,7 +253,7 @@ function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
     const text = set("ports_file_dir", next.portsFileDir ?? "");
     changes.push({ kind: "ports-file-dir", old: old.portsFileDir, text });
   }
-  if (!sameValue([...old.serverTags].sort(), [...next.serverTags].sort())) {
+  if (!hasSameTags(old, next)) {
     changes.push({ kind: "tags", text: "Reloaded: tags" });
   }
   if (!sameValue(old.serverMetadata, next.serverMetadata)) {
@@ -265,7 +291,6 @@ function fixedOptions(options: Options): readonly (readonly [string, unknown])[]
     ["LogMaxFiles", options.log.maxFiles],
     ["WriteTimeout", options.writeTimeout],
     ["MaxClosedClients", options.maxClosedClients],
-    ["FeatureFlags", options.featureFlags],
     ["JsAccDefaultDomain", options.defaultJetStreamDomains],
   ];
 }

@@ -240,6 +240,8 @@ export interface Options {
   /** Null if there is no MQTT listener. */
   readonly mqtt: MqttOptions | null;
   readonly maxControlLine: number;
+  /** The limit for a client's CONNECT. With 0, it is derived from the other options. */
+  readonly maxConnectLine: number;
   readonly maxPayload: number;
   readonly maxPending: number;
   /** -1 is no limit. */
@@ -384,6 +386,7 @@ export const defaultOptions: Options = {
   websocket: null,
   mqtt: null,
   maxControlLine: 4096,
+  maxConnectLine: 0,
   maxPayload: 1024 * 1024,
   maxPending: 64 * 1024 * 1024,
   maxConnections: 64 * 1024,

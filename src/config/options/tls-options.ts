@@ -14,6 +14,8 @@ export interface TlsOptions {
   readonly authorityFile: string | null;
   /** Require clients to present a valid certificate. */
   readonly verifiesClients: boolean;
+  /** Request a certificate from clients and verify it, but also accept clients without one. */
+  readonly verifiesIfGiven: boolean;
   /** Map each client's certificate to a user. */
   readonly mapsUsers: boolean;
   /** Hex SHA-256 digests of public keys. If the list is not empty, the peer's key must be in it. */
@@ -38,6 +40,7 @@ export const defaultTlsOptions: TlsOptions = {
   certificates: [],
   authorityFile: null,
   verifiesClients: false,
+  verifiesIfGiven: false,
   mapsUsers: false,
   pinnedKeys: [],
   minVersion: "1.2",

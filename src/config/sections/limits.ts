@@ -25,6 +25,7 @@ const largestTokenCount = 255;
 const shortestLameDuckMillis = 30_000;
 
 const sizeForm = "a size like 8MB";
+const sizeBelow2Gb = "a size like 8MB, below 2GB";
 
 function count(option: NumberKey, takes?: string): BlockKey<Draft> {
   return (draft, node) => {
@@ -35,7 +36,7 @@ function count(option: NumberKey, takes?: string): BlockKey<Draft> {
 function size(option: NumberKey): BlockKey<Draft> {
   return (draft, node) => {
     draft[option] =
-      integerBetween(node, Number.NEGATIVE_INFINITY, largestInt32, "a size like 8MB, below 2GB") ||
+      integerBetween(node, Number.NEGATIVE_INFINITY, largestInt32, sizeBelow2Gb) ||
       defaultOptions[option];
   };
 }
@@ -66,6 +67,9 @@ function readLameDuckGrace(draft: Draft, node: ConfigNode, diagnostics: Diagnost
 
 export const limitKeys: BlockKeys<Draft> = {
   max_control_line: size("maxControlLine"),
+  max_connect_line: field("maxConnectLine", (node) =>
+    integerBetween(node, 0, largestInt32, sizeBelow2Gb),
+  ),
   max_payload: size("maxPayload"),
   max_pending: count("maxPending", sizeForm),
   ...aliases("max_connections max_conn", (draft, node, diagnostics) => {

@@ -3,6 +3,7 @@
 import { goQuote } from "../../formats/go-quote.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
 import { SubjectTransform } from "../../subjects/transform.ts";
+import { withAnyAccountHash } from "../account-hashes.ts";
 import type { MappingDestination, MappingOptions } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { aliases, type BlockKeys, field, readEntries, type Writable } from "./block-keys.ts";
@@ -97,7 +98,7 @@ function destinationsError(
     if (total > 100) {
       return "total weight needs to be <= 100";
     }
-    const transform = SubjectTransform.parseMapping(source, destination);
+    const transform = SubjectTransform.parseMapping(source, withAnyAccountHash(destination));
     if (!transform.ok) {
       return transform.refusal;
     }

@@ -92,7 +92,11 @@ const readers: BlockKeys<Reading> = {
   certs: certificates,
   certificates,
   insecure: field("isInsecure", booleanOf),
-  verify: field("verifiesClients", booleanOf),
+  verify: (reading, node) => {
+    const { content } = node;
+    reading.verifiesIfGiven = content.kind === "string" && /^optional$/i.test(content.text);
+    reading.verifiesClients = !reading.verifiesIfGiven && booleanOf(node);
+  },
   verify_and_map: field("mapsUsers", booleanOf),
   verify_cert_and_check_known_urls: (reading, node, diagnostics) => {
     reading.checksKnownUrls = booleanOf(node);
@@ -163,7 +167,8 @@ export function decodeLinkTls(
     return null;
   }
   const { isInsecure, checksKnownUrls } = reading;
-  return { tls: { ...finished(reading), verifiesClients: true, isInsecure }, checksKnownUrls };
+  const always = { verifiesClients: true, verifiesIfGiven: false };
+  return { tls: { ...finished(reading), ...always, isInsecure }, checksKnownUrls };
 }
 
 function readTls(node: ConfigNode, peers: TlsPeers, diagnostics: Diagnostics): Reading | null {
@@ -198,6 +203,9 @@ function errorOf(reading: Reading): string | null {
   const { certificateFile, keyFile, weakCiphers } = reading;
   if (reading.certificates.length > 0 && certificateFile !== "") {
     return "error parsing tls config, cannot combine 'cert_file' option with 'certs' option";
+  }
+  if (reading.verifiesIfGiven && (reading.mapsUsers || reading.checksKnownUrls)) {
+    return "error parsing tls config, cannot combine 'verify: optional' with options requiring client certificates";
   }
   if (!reading.allowsWeakCiphers && weakCiphers.length > 0) {
     return `insecure cipher suites configured without 'allow_insecure_cipher_suites' option set: ${weakCiphers.join(", ")}`;

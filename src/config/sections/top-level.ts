@@ -2,6 +2,7 @@
 // to their decoders, and rejects unknown and unsupported keys.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import { parseSyslogAddress, syslogForm } from "../../formats/syslog-address.ts";
 import type { LogOptions } from "../options/options.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
@@ -37,7 +38,6 @@ import { decodeMappings } from "./mappings.ts";
 import { readMqtt } from "./mqtt.ts";
 import { networkKeys, readProxies } from "./network.ts";
 import { operatorModeKeys } from "./operator-mode.ts";
-import { refuseUnlessOff, unimplementedTopKeys } from "./unsupported.ts";
 import { readWebsocket } from "./websocket.ts";
 import { wrongValue } from "./wrong-value.ts";
 
@@ -98,7 +98,7 @@ const keys: LongBlockKeys<Draft> = {
   ...readers,
   accounts: readAccounts,
   authorization: readAuthorization,
-  ...aliases(unimplementedTopKeys.join(" "), refuseUnlessOff),
+  allowed_algorithms: readAlgorithms,
 };
 
 export const topLevelKeys: readonly string[] = Object.keys(keys);
@@ -149,4 +149,23 @@ function readFeatureFlags(draft: Draft, node: ConfigNode, diagnostics: Diagnosti
     diagnostics.guard(() => booleanOf(value)),
   ]);
   draft.featureFlags = { ...draft.featureFlags, ...Object.fromEntries(flags) };
+}
+
+const postQuantumAlgorithms: readonly string[] = ["ML-DSA-44", "ML-DSA-65", "ML-DSA-87"];
+
+/** Ed25519 is the only algorithm that is implemented, so the list must allow it. */
+function readAlgorithms(_: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
+  const names = stringsOf(node);
+  const classical = names.filter((name) => /^ed25519(?:-nkey)?$/i.test(name));
+  const unknown = names.find((name) => ![...classical, ...postQuantumAlgorithms].includes(name));
+  if (unknown !== undefined) {
+    diagnostics.error(node, `unsupported algorithm ${goQuote(unknown)} in allowed_algorithms`);
+  } else if (classical.length === 0) {
+    diagnostics.error(
+      node,
+      "allowed_algorithms must include ed25519-nkey: ML-DSA is not supported",
+    );
+  } else if (classical.length < names.length || classical.every((name) => name.includes("-"))) {
+    diagnostics.noEffect(node, "Ed25519 is accepted in JWTs of both versions, and ML-DSA never");
+  }
 }

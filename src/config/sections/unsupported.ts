@@ -1,20 +1,9 @@
-// Rejects the keys of unimplemented features, so that operators do not assume they are in effect. A value that disables the
-// feature is accepted.
+// Recognizes values that disable a feature. The key of an unimplemented feature is accepted only with such a value.
 
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
-import type { Diagnostics } from "./diagnostics.ts";
 
 const offWord = /^(?:|disabled?)$/i;
 const switchName = /^enabled?$/i;
-
-/** The top-level keys of nats-server for features that Midge does not implement. */
-export const unimplementedTopKeys: readonly string[] = ["max_connect_line", "allowed_algorithms"];
-
-export function refuseUnlessOff(_: unknown, node: ConfigNode, diagnostics: Diagnostics): void {
-  if (!isOff(node)) {
-    diagnostics.notSupported(node, node.key);
-  }
-}
 
 export function isOff(node: ConfigNode): boolean {
   const content = node.content;

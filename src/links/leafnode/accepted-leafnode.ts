@@ -175,13 +175,14 @@ export class AcceptedLeafnode extends LeafnodeSession {
     this.isSpoke = connect.isHub;
     this.introduction = { name: connect.name, version: connect.version, user: identity.user };
     const { incoming, outgoing, responses } = permissionsOfUser(identity.permissions);
+    const hashed = { own: connect.remoteAccount, remote: account.name };
     this.account = account;
     const twin = this.#deps.leafnodes.twinOf(this);
     this.#sendAcceptedInfo(account, identity);
     this.join(account, {
       permissions: {
         incoming,
-        outgoing: denying(outgoing, connect.denyPublish),
+        outgoing: denying(outgoing, this.#deps.withHashes(connect.denyPublish, hashed)),
         responses: this.isSpoke ? null : responses,
       },
       headers: connect.headers,

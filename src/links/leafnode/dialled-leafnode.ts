@@ -225,11 +225,11 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       return;
     }
     this.#hidesCallout = this.#mustHideCallout(account);
-    const permissions = advertisedPermissions(
-      info,
-      remote,
-      this.#hidesCallout ? calloutSubjects : [],
-    );
+    const hashed = { own: account.name, remote: this.remoteAccount };
+    const permissions = advertisedPermissions(info, remote, (denied) => [
+      ...this.own.withHashes(denied, hashed),
+      ...(this.#hidesCallout ? calloutSubjects : []),
+    ]);
     const isExtending = this.#extendedGroup !== "" && this.#extendedGroup === info.streamGroup;
     const isOfServers = info.isSystemAccount && carriesServers(permissions);
     if (isExtending && this.own.isSystemAccount(account) && !isOfServers) {
@@ -332,11 +332,11 @@ function carriesServers(permissions: LeafnodePermissions): boolean {
 function advertisedPermissions(
   info: LinkInfo,
   remote: LeafnodeRemote,
-  hidden: readonly string[],
+  completed: (denied: readonly string[]) => readonly string[],
 ): LeafnodePermissions {
   return {
-    incoming: denying(parseSubjectLists(info.import), [...remote.denyImports, ...hidden]),
-    outgoing: denying(parseSubjectLists(info.export), [...remote.denyExports, ...hidden]),
+    incoming: denying(parseSubjectLists(info.import), completed(remote.denyImports)),
+    outgoing: denying(parseSubjectLists(info.export), completed(remote.denyExports)),
     responses: remote.isHub ? null : parseResponses(info.responses),
   };
 }

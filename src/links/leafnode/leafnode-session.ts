@@ -11,6 +11,7 @@ import type { Admission, AdmittedSession } from "../../broker/admission/admissio
 import type { Connection } from "../../broker/connection/connection.ts";
 import { type ConnectionRecord, wallNanos } from "../../broker/connection/connection-record.ts";
 import { type Requester, requestInfoHeader } from "../../broker/imports/request-info.ts";
+import type { HashedAccounts } from "../../config/account-hashes.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -78,6 +79,8 @@ export interface LeafnodeDeps extends LinkDeps {
   left(session: LeafnodeSession, reason: ClosedReason): void;
   /** Whether all links of this server are isolated from each other. */
   readonly isolatesInterest: boolean;
+  /** Resolves `{{account-hash()}}` and its variants in a remote's deny list. */
+  withHashes(subjects: readonly string[], accounts: HashedAccounts): readonly string[];
 }
 
 const key: Uint8Array = utf8Bytes(`${requestInfoHeader}:`);

@@ -53,6 +53,7 @@ function limits(view: ServerView): object {
     https_port: options.https === null ? 0 : view.monitorPort(),
     auth_timeout: authTimeoutMillis(options) / millisPerSecond,
     max_control_line: options.maxControlLine,
+    max_connect_line: omitEmpty(options.maxConnectLine),
     max_payload: options.maxPayload,
     max_pending: options.maxPending,
     cluster: clusterJson(view),

@@ -1,6 +1,9 @@
 // Tests what keeps working, and what is rejected, after a start, a reload or the shutdown of another server.
 
 import { expect, test } from "bun:test";
+import { TestOperator } from "../../support/tokens.ts";
+import { connect, pub, say, talk } from "../../unit/config/key-effects/probe.ts";
+import { errorOf, load } from "../../unit/config/loading.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
@@ -130,4 +133,53 @@ test("default_js_domain reaches a leaf node although the hub runs JetStream in t
   await servers.run(2000);
   const reply = await servers.finish(client.request("$JS.API.STREAM.CREATE.S", '{"name":"S"}'));
   expect(reply?.body).toContain('"did_create":true');
+});
+
+test("max_connect_line limits CONNECT, and max_control_line the lines after it", async () => {
+  const servers = new ConfiguredServers();
+  const long = connect({ name: "n".repeat(5000) });
+  servers.start(0, "");
+  expect(await talk(long)(servers)).toContain("maximum control line");
+  servers.reload(0, "max_connect_line: 6000");
+  expect(await talk(long, "PING\r\n", pub("s".repeat(5000)))(servers)).toMatch(
+    /PONG.*maximum control line/s,
+  );
+});
+
+test("in operator mode, CONNECT may be longer than other lines by default", async () => {
+  const servers = new ConfiguredServers();
+  servers.start(0, new TestOperator().config({}));
+  expect(await talk(connect({ jwt: "j".repeat(60_000) }))(servers)).toContain("Authorization");
+  expect(await talk(connect({ jwt: "j".repeat(70_000) }))(servers)).toContain("control line");
+});
+
+test("the operator's system account is enough for a server with gateways and leaf nodes", async () => {
+  const servers = new ConfiguredServers();
+  const links = "gateway { name: g, port: 7222 }, leafnodes { port: 7422 }, http: 8222\n";
+  servers.start(0, links + new TestOperator().config({}));
+  await servers.run(100);
+  expect(await servers.get(0, "/healthz")).toContain('"ok"');
+});
+
+test("a reload of feature_flags changes the acknowledgement subjects of new consumers", async () => {
+  const servers = new ConfiguredServers();
+  const config = "jetstream { store_dir: /data }\n";
+  servers.start(0, config);
+  await servers.run(500);
+  servers.reload(0, `${config}feature_flags { js_ack_fc_v2: true }`);
+  const conversation = say(
+    "SUB r 1\r\n",
+    pub("$JS.API.STREAM.CREATE.S", { name: "S" }, "r"),
+    pub("$JS.API.CONSUMER.CREATE.S.C", consumer, "r"),
+    pub("S"),
+    pub("$JS.API.CONSUMER.MSG.NEXT.S.C", "1", "r"),
+  );
+  expect(await conversation(servers)).toContain("$JS.ACK._.");
+});
+
+test("allowed_algorithms must allow Ed25519, and reports entries that change nothing", () => {
+  expect(load("allowed_algorithms: [ed25519]").notes).toEqual([]);
+  expect(load("allowed_algorithms: [ed25519-nkey, ML-DSA-65]").notes).toHaveLength(1);
+  expect(errorOf("allowed_algorithms: [ML-DSA-65]")).toContain("must include ed25519-nkey");
+  expect(errorOf("allowed_algorithms: [rsa]")).toContain('unsupported algorithm "rsa"');
 });

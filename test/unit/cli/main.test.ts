@@ -12,7 +12,9 @@ beforeAll(() => {
     "good.conf": "port: -1\n",
     "unknown.conf": "port: -1\nfoo: 1\n",
     "broken.conf": "port: -1\nlisten: [\n",
-    "unbuilt.conf": "port: -1\nmax_connect_line: 1\n",
+    "unbuilt.conf": "port: -1\njetstream { tpm { keys_file: x } }\n",
+    "louder.conf": "port: -1\ndebug: true\n",
+    "renamed.conf": "port: -1\nserver_name: other\n",
     "accounts.conf":
       'accounts {\n A { imports: [{ stream: { account: "Z", subject: "x" } }] }\n}\n',
   };
@@ -97,8 +99,19 @@ describe("the program", () => {
   test("rejects unsupported features", () => {
     const byFile = run("-c", "unbuilt.conf");
     expect(byFile.code).toBe(1);
-    expect(byFile.err).toContain("unbuilt.conf:2:1");
+    expect(byFile.err).toContain("unbuilt.conf:2:13");
     expect(byFile.err).toContain("not supported yet");
+  });
+
+  test("checks whether a reload can switch to another file", () => {
+    const to = (file: string) => run("-t", "-c", "good.conf", "--test_reload", file);
+    const [louder, renamed] = [to("louder.conf"), to("renamed.conf")];
+    expect(louder.code).toBe(0);
+    expect(louder.err).toEndWith("configuration file louder.conf can be reloaded\n");
+    expect(renamed.code).toBe(3);
+    expect(renamed.err).toContain("config reload not supported for ServerName");
+    expect(to("broken.conf").code).toBe(1);
+    expect(run("--test_reload", "good.conf").err).toContain("only be used together with -t");
   });
 
   test("checks a file without serving it", () => {

@@ -128,7 +128,6 @@ describe("changes between two configurations", () => {
     ["debug: false", "max_subscriptions: 5", "MaxSubs: old=0, new=5"],
     ["debug: false", "no_header_support: true", "NoHeaderSupport: old=false, new=true"],
     ["http: 1", "http: 2", "HTTPPort: old=1, new=2"],
-    ["debug: false", "feature_flags {a: true}", "FeatureFlags: old=map[], new=map[a:true]"],
     ["debug: false", "system_account: A", "SystemAccount: old=$SYS, new=A"],
   ];
   test.each(fixed)("from %j to %j need a restart", (before, after, what) => {

@@ -135,6 +135,12 @@ export const clientProbes: readonly Probe<Observe>[] = [
     effect: /control line/i,
   },
   {
+    keys: "max_connect_line",
+    config: "«max_connect_line: 10»",
+    observe: say(),
+    effect: /control line/i,
+  },
+  {
     keys: "max_connections",
     config: "«max_connections: 1»",
     observe: all(say(), say()),

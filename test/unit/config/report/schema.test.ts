@@ -49,6 +49,6 @@ describe("the schema of configurations", () => {
   });
 
   test("says what is not supported", () => {
-    expect(at("max_connect_line").description).toBe("is not supported yet");
+    expect(at("jetstream", "tpm").description).toBe("is not supported yet");
   });
 });

@@ -2,12 +2,6 @@ import { describe, expect, test } from "bun:test";
 import { errorOf } from "../loading.ts";
 
 describe("keys of unsupported features", () => {
-  const refused: readonly string[] = ["max_connect_line: 65536", "allowed_algorithms: [ed25519]"];
-  test.each(refused)("%j is rejected with its name and location", (text) => {
-    const key = text.split(/[: ]/)[0];
-    expect(errorOf(text)).toBe(`t.conf:1:0: "${key}" is not supported yet`);
-  });
-
   const off: readonly string[] = [
     "cluster {}",
     "gateway {}",
