@@ -22,8 +22,8 @@ import { Progress } from "./progress.ts";
 const maxMessageBytes = 256 * 1024;
 /** New proposals are rejected while more than this many proposed bytes are not yet applied. */
 const maxProposedBytes = 64 * 1024 * 1024;
-/** Entries of this size show a stream of batches, for which throughput matters more than the latency of one entry. */
-const minDeferredEntryBytes = 4 * 1024;
+/** A follower outside the quorum gets its entries once there are this many, even if they do not fill a message. */
+const maxDeferredEntries = 64;
 /** With more uncommitted entries than this, the followers that form the quorum are too slow, and no other is deferred. */
 const maxDeferredUncommitted = 4;
 /** A learner can be promoted to voter if it is at most this many entries behind. */
@@ -59,7 +59,12 @@ export class Leadership {
   readonly #store: MemberStore;
   readonly #outbox: Outbox;
   readonly #silent: ReadonlySet<MemberId>;
-  readonly #progress: Map<MemberId, Progress> = new Map();
+  #followers: readonly Progress[] = [];
+  /** Counts the responses that advanced a follower's match index. */
+  #advances = 0;
+  /** The total size of this leadership's proposals. */
+  #appendedBytes = 0;
+  readonly #matchOf = (id: MemberId): number => this.matchOf(id);
   readonly #reads: Reads = new Reads();
   #proposedBytes = 0;
   /** Uncommitted ranges of entries that commit in one step, in log order. */
@@ -82,14 +87,19 @@ export class Leadership {
 
   /** The highest index up to which the member's durable log matches the leader's. */
   matchOf(id: MemberId): number {
-    return id === this.#self ? this.#store.storedIndex : (this.#progress.get(id)?.match ?? 0);
+    return id === this.#self ? this.#store.storedIndex : (this.#progressOf(id)?.match ?? 0);
+  }
+
+  /** Whether the follower has all committed entries, apart from deferred ones: a message in flight and the one being collected. */
+  isCurrent(id: MemberId): boolean {
+    const progress = this.#progressOf(id);
+    const allowed = progress?.isDeferred === true ? 2 * maxDeferredEntries : 0;
+    return this.#store.committed - (progress?.match ?? 0) <= allowed;
   }
 
   /** Whether every reachable follower has applied the log up to `index`. */
   isAppliedByAll(index: number): boolean {
-    return [...this.#progress].every(
-      ([id, { applied }]) => this.#silent.has(id) || applied >= index,
-    );
+    return this.#followers.every(({ id, applied }) => this.#silent.has(id) || applied >= index);
   }
 
   /** True while the leader waits for a leadership transfer, a read, or a response from a reachable follower. */
@@ -97,8 +107,8 @@ export class Leadership {
     if (this.#transferee !== noMember || this.#reads.areWaiting) {
       return true;
     }
-    for (const [id, progress] of this.#progress) {
-      if (this.#isUnfinished(id, progress)) {
+    for (const progress of this.#followers) {
+      if (this.#isUnfinished(progress)) {
         return true;
       }
     }
@@ -107,8 +117,8 @@ export class Leadership {
 
   tick(): void {
     this.#tickCommitted = this.#store.committed;
-    for (const [id, progress] of this.#progress) {
-      if (this.#isUnfinished(id, progress)) {
+    for (const progress of this.#followers) {
+      if (this.#isUnfinished(progress)) {
         progress.tick();
       }
     }
@@ -120,7 +130,7 @@ export class Leadership {
 
   /** Probes a member, because messages to it may have been lost or it may not know the leader. */
   probe(id: MemberId): void {
-    this.#progress.get(id)?.probe();
+    this.#progressOf(id)?.probe();
   }
 
   // --- requests
@@ -138,6 +148,7 @@ export class Leadership {
 
   propose(bytes: Uint8Array): number {
     this.#proposedBytes += bytes.length;
+    this.#appendedBytes += bytes.length;
     return this.#append(entryKind.data, bytes);
   }
 
@@ -208,55 +219,66 @@ export class Leadership {
     const { round } = this.#reads;
     const last = Math.min(log.lastIndex, maxSendableIndex);
     const sent = committed === log.lastIndex && !holdsCommit ? committed : this.#tickCommitted;
-    const minMatch = mayDefer ? this.#quorumMatch() : 0;
+    const isSteady = mayDefer && this.#isSteady;
     this.isDeferring = false;
-    for (const [id, progress] of this.#progress) {
-      const isDeferred = progress.match < minMatch && this.#mayWait(progress);
-      this.isDeferring ||= isDeferred && !this.#silent.has(id);
-      while (!this.#silent.has(id) && progress.isDue(isDeferred ? 0 : last, sent, round)) {
-        this.#sendNext(id, progress, round);
+    for (const progress of this.#followers) {
+      if (this.#silent.has(progress.id)) {
+        continue;
+      }
+      const isDeferred = isSteady && this.#mayWait(progress) && this.#isOutsideQuorum(progress);
+      this.isDeferring ||= isDeferred;
+      progress.isDeferred = isDeferred || (progress.isDeferred && progress.match < log.lastIndex);
+      while (progress.isDue(isDeferred ? 0 : last, sent, round)) {
+        this.#sendNext(progress, round);
       }
     }
     // Wait until all earlier proposals are committed, so that their proposers get the result from this leader.
     const isTransfereeReady =
-      committed === log.lastIndex && this.#progress.get(this.#transferee)?.match === committed;
+      committed === log.lastIndex && this.#progressOf(this.#transferee)?.match === committed;
     if (isTransfereeReady && !this.#hasAskedTransferee) {
       this.#hasAskedTransferee = true;
       this.#outbox.sendStored(this.#transferee, { kind: "takeOver", term: this.term });
     }
   }
 
-  /**
-   * The match index of the most up-to-date followers that form a quorum with the leader. Followers below it get several entries in one
-   * message, which saves socket writes and syncs. Returns 0 if every follower must get each entry at once.
-   */
-  #quorumMatch(): number {
+  /** Whether the followers that form the quorum keep up, and the membership is not changing. */
+  get #isSteady(): boolean {
     const { log, committed } = this.#store;
-    const { voters, leaving, learners } = log.members;
-    const isSteady =
-      (log.at(log.lastIndex)?.bytes.length ?? 0) >= minDeferredEntryBytes &&
+    const { leaving, learners } = log.members;
+    return (
       log.lastIndex - committed <= maxDeferredUncommitted &&
       log.membersIndex <= committed &&
-      leaving.length + learners.length === 0;
-    if (!isSteady) {
-      return 0;
-    }
-    const matches = [...this.#progress]
-      .filter(([id, { mode }]) => mode === "replicating" && !this.#silent.has(id))
-      .map(([, { match }]) => match)
-      .sort((one, other) => other - one);
-    return matches[Math.floor(voters.length / 2) - 1] ?? 0;
-  }
-
-  /** Whether the follower has unsent entries that do not fill a message yet. */
-  #mayWait({ mode, next }: Progress): boolean {
-    const { log } = this.#store;
-    return (
-      mode === "replicating" && next <= log.lastIndex && log.indexBefore(maxMessageBytes) < next
+      leaving.length + learners.length === 0
     );
   }
 
-  #sendNext(to: MemberId, progress: Progress, round: number): void {
+  /**
+   * Whether the leader forms a quorum with followers that are ahead of this one, or reached the same index earlier. It then gets several
+   * entries in one message, which saves socket writes and syncs.
+   */
+  #isOutsideQuorum({ match, advancedAt }: Progress): boolean {
+    let ahead = 0;
+    for (const other of this.#followers) {
+      const isAhead =
+        other.match > match || (other.match === match && other.advancedAt < advancedAt);
+      ahead += isAhead && other.mode === "replicating" && !this.#silent.has(other.id) ? 1 : 0;
+    }
+    return ahead > 0 && ahead >= this.#store.log.members.voters.length >> 1;
+  }
+
+  /** Whether the follower has unsent entries that do not fill a message yet. */
+  #mayWait({ mode, next, sentUpToBytes }: Progress): boolean {
+    const unsent = this.#store.log.lastIndex + 1 - next;
+    return (
+      mode === "replicating" &&
+      unsent > 0 &&
+      unsent < maxDeferredEntries &&
+      this.#appendedBytes - sentUpToBytes < maxMessageBytes
+    );
+  }
+
+  #sendNext(progress: Progress, round: number): void {
+    const to = progress.id;
     const { log, committed } = this.#store;
     const { term } = this;
     const previousIndex = progress.next - 1;
@@ -278,16 +300,22 @@ export class Leadership {
     });
     const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
     progress.appendSent(previousIndex + entries.length, bytes, committed, round);
+    if (progress.next > log.lastIndex) {
+      progress.sentUpToBytes = this.#appendedBytes;
+    }
   }
 
   // --- responses
 
   answered(from: MemberId, message: Appended): void {
     const { log } = this.#store;
-    const progress = this.#progress.get(from);
+    const progress = this.#progressOf(from);
     // Ignore responses from members that have left the group.
     if (progress === undefined || message.index > log.lastIndex) {
       return;
+    }
+    if (message.isAccepted && message.index > progress.match) {
+      progress.advancedAt = ++this.#advances;
     }
     progress.answered(message);
     if (message.isAccepted) {
@@ -308,7 +336,7 @@ export class Leadership {
   commitAgreed(): void {
     const { log, committed } = this.#store;
     const agreed = this.#withoutPartialGroup(
-      quorumIndex(log.quorumMembers, (id) => this.matchOf(id), log.loweredQuorum),
+      quorumIndex(log.quorumMembers, this.#matchOf, log.loweredQuorum),
     );
     if (agreed <= committed || log.termAt(agreed) !== this.term) {
       return;
@@ -356,8 +384,11 @@ export class Leadership {
 
   /** Removes and returns the tickets of the reads that can be served from the applied state. */
   takeReadable(applied: number): readonly number[] {
+    if (!this.#reads.areWaiting) {
+      return none;
+    }
     return this.#reads.take(this.#store.log, applied, (id) =>
-      id === this.#self ? this.#reads.round : (this.#progress.get(id)?.round ?? 0),
+      id === this.#self ? this.#reads.round : (this.#progressOf(id)?.round ?? 0),
     );
   }
 
@@ -376,20 +407,27 @@ export class Leadership {
 
   /** Starts probing new members and drops the progress of removed ones. */
   #follow(members: Members): void {
-    const ids = allOf(members);
-    for (const id of [...this.#progress.keys()].filter((known) => !ids.includes(known))) {
-      this.#progress.delete(id);
-    }
-    for (const id of ids) {
-      if (id !== this.#self && !this.#progress.has(id)) {
-        this.#progress.set(id, new Progress(this.#store.log.lastIndex + 1));
-      }
-    }
+    const next = this.#store.log.lastIndex + 1;
+    this.#followers = allOf(members)
+      .filter((id) => id !== this.#self)
+      .map((id) => this.#progressOf(id) ?? new Progress(id, next));
   }
 
-  #isUnfinished(id: MemberId, progress: Progress): boolean {
+  #progressOf(id: MemberId): Progress | undefined {
+    for (const progress of this.#followers) {
+      if (progress.id === id) {
+        return progress;
+      }
+    }
+    return undefined;
+  }
+
+  #isUnfinished(progress: Progress): boolean {
     const { log, committed } = this.#store;
-    return !this.#silent.has(id) && !progress.isDone(log.lastIndex, committed, this.#reads.round);
+    return (
+      !this.#silent.has(progress.id) &&
+      !progress.isDone(log.lastIndex, committed, this.#reads.round)
+    );
   }
 
   /** Picks the most up-to-date reachable voter. Ties go to the next voter in the list, so that leadership rotates. */
@@ -442,9 +480,6 @@ class Reads {
     applied: number,
     roundOf: (id: MemberId) => number,
   ): readonly number[] {
-    if (this.#waiting.length === 0) {
-      return none;
-    }
     const isReady = ({ index, round }: Read): boolean =>
       index <= applied && isQuorum(quorumMembers, (id) => roundOf(id) >= round, loweredQuorum);
     const count = this.#waiting.findIndex((read) => !isReady(read));

@@ -1,6 +1,7 @@
 // Tracks the leader's view of one follower and limits the data in flight to it. A follower whose log position is unknown is
 // probed with one message at a time. A follower that needs compacted entries must install a snapshot first.
 
+import type { MemberId } from "./members.ts";
 import type { Appended } from "./message.ts";
 
 /** Limits on the unacknowledged entries in flight to one follower. */
@@ -15,6 +16,7 @@ interface Sent {
 }
 
 export class Progress {
+  readonly id: MemberId;
   /** The follower's durable log matches the leader's up to this index. */
   match = 0;
   /** The index of the next entry to send. */
@@ -22,6 +24,12 @@ export class Progress {
   mode: "probing" | "replicating" | "snapshot" = "probing";
   /** The last read round that the follower confirmed. */
   round = 0;
+  /** True from the time the leader keeps entries for a later message until the follower catches up or is probed. */
+  isDeferred = false;
+  /** Orders the followers by when their match index last advanced. */
+  advancedAt = 0;
+  /** The total size of the leader's proposals when the follower was last sent the end of the log. */
+  sentUpToBytes = 0;
   #knownCommitted = 0;
   #sentRound = 0;
   #sentCommitted = 0;
@@ -30,7 +38,8 @@ export class Progress {
   #sentBytes = 0;
   #ticks = 0;
 
-  constructor(next: number) {
+  constructor(id: MemberId, next: number) {
+    this.id = id;
     this.next = next;
   }
 
@@ -116,6 +125,7 @@ export class Progress {
       this.next = this.match + 1;
     }
     this.mode = "probing";
+    this.isDeferred = false;
     this.#isAwaited = false;
     this.#ticks = 0;
     this.#forget(Number.POSITIVE_INFINITY);

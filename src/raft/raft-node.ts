@@ -143,7 +143,7 @@ export class RaftNode {
   /** The leader's view of its followers, or null if this node is not the leader. */
   get followers(): Pick<
     Leadership,
-    "matchOf" | "isDeferring" | "isAppliedByAll" | "transfereeOf" | "commitTogether"
+    "matchOf" | "isCurrent" | "isDeferring" | "isAppliedByAll" | "transfereeOf" | "commitTogether"
   > | null {
     return this.#leadership;
   }

@@ -338,6 +338,11 @@ export class ReplicaGroup {
     return this.#node.followers?.matchOf(id) ?? 0;
   }
 
+  /** Whether a member keeps up with the leader. Only the leader knows of members that do not. */
+  isCurrent(id: MemberId): boolean {
+    return this.#node.followers?.isCurrent(id) ?? true;
+  }
+
   /** Whether every reachable follower has applied the log up to `index`. Only meaningful on the leader. */
   isAppliedByAll(index: number): boolean {
     return this.#node.followers?.isAppliedByAll(index) ?? false;

@@ -270,7 +270,7 @@ export class ClusterView implements ClusterStatus {
     const lag = group.isLeading && !isHere ? Math.max(0, group.committed - group.matchOf(id)) : 0;
     return {
       name: this.nameOf(id),
-      current: isHere || (lag === 0 && !isSilent && !isPending),
+      current: isHere || (group.isCurrent(id) && !isSilent && !isPending),
       offline: omitEmpty(isSilent && !isHere),
       // At least 1 ms, because 0 would mean that the peer was never seen.
       active: isHere ? 0 : Math.round(Math.max(millis, 1) * nanosPerMilli),

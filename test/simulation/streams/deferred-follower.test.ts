@@ -1,4 +1,4 @@
-// A busy leader sends large entries in batches to the follower that the quorum does not wait for. That must delay no acknowledgement
+// A busy leader sends entries in batches to the follower that the quorum does not wait for. That must delay no acknowledgement
 // for long, and the follower must still get everything.
 
 import { expect, spyOn, test } from "bun:test";
@@ -6,7 +6,7 @@ import { Replicator } from "../../../src/replication/replicator.ts";
 import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
-const body = "x".repeat(5000);
+const body = "x".repeat(100);
 const warmUp = 50;
 
 /** Returns the stream's leader and its followers. All servers are 1 ms apart, except the slow follower. */
@@ -69,6 +69,23 @@ test.each([0, 1] as const)(
     });
   },
 );
+
+test("of two equally fast followers, one gets the entries in batches and is reported as current", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    const [leader = 0, , other = 0] = await prepare(cluster, 0);
+    cluster.delayFrom(other, leader, 1);
+    await publish(cluster, leader, warmUp);
+    using sent = spyOn(Replicator.prototype, "send");
+    await publish(cluster, leader, 200, 1);
+    const appends = sent.mock.calls.filter(([, , message]) => message.kind === "append");
+    expect(appends.length).toBeLessThan(220);
+    const info = await cluster.client(leader).request("$JS.API.STREAM.INFO.S", "");
+    const { replicas } = JSON.parse(info?.body ?? "").cluster;
+    expect(replicas).toMatchObject([{ current: true }, { current: true }]);
+    expect(replicas).toContainEqual(expect.objectContaining({ lag: expect.any(Number) }));
+  });
+});
 
 test("if the faster follower is cut off, an acknowledgement takes at most 15 ms longer", async () => {
   const cluster = new StreamCluster(2);

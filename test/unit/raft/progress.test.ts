@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
+import type { MemberId } from "../../../src/raft/members.ts";
 import { Progress } from "../../../src/raft/progress.ts";
 
 function matchedUpTo(index: number): Progress {
-  const progress = new Progress(index + 1);
+  const progress = new Progress("b" as MemberId, index + 1);
   const position = { index, hintIndex: 0, hintTerm: 0 };
   progress.answered({
     kind: "appended",
