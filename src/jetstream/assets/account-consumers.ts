@@ -35,6 +35,7 @@ import type { ConsumerSettings } from "../consumer/consumer-deps.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
 import {
+  acceptsLag,
   type ConsumerLog,
   isShortLived,
   LazyLogConsumerStore,
@@ -424,10 +425,12 @@ export class AccountConsumers implements ConsumerChanges {
 
   #storeOf(name: string, config: ConsumerConfig, snapshot: Uint8Array | null): OpenConsumerStore {
     const { accountDeps, location, log, stream } = this.#deps;
-    if (log !== undefined && isShortLived(config) && stream.config.retention === "limits") {
+    if (log !== undefined && acceptsLag(config) && stream.config.retention === "limits") {
+      // Flow control requires heartbeats, by which the client notices a lost consumer.
+      const mayBeLost = config.memoryStorage || config.flowControl;
       // Without a commit, only the lease confirms the start position, and linearizable reads trust no clock.
       const postponesCreation =
-        config.memoryStorage && snapshot === null && readModeOf(stream.config) !== "linearizable";
+        mayBeLost && snapshot === null && readModeOf(stream.config) !== "linearizable";
       const mayLag = (): boolean => stream.config.retention === "limits";
       return (consumer) =>
         new LazyLogConsumerStore(log, snapshot, consumer, { postponesCreation, mayLag });

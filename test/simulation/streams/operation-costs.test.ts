@@ -101,7 +101,7 @@ test.each([
 test.each([
   [1, "memory", { diskWrites: 0, syncs: 0, socketWrites: 2, turns: 5 }],
   [3, "memory", { diskWrites: 0, syncs: 0, socketWrites: 20, turns: 23 }],
-  [3, "file", { diskWrites: 12, syncs: 6, socketWrites: 26, turns: 34 }],
+  [3, "file", { diskWrites: 0, syncs: 0, socketWrites: 20, turns: 23 }],
 ])("with %d replicas, a watch in %s that reads 100 keys", async (replicas, storage, bounds) => {
   const cluster = clusterFor(replicas);
   await cluster.play(async () => {
@@ -130,5 +130,21 @@ test("an open watch adds no sync to a replicated publish", async () => {
     const costs = await costsOf(cluster, () => cluster.ask(leader, "k.a", "value", success));
     expect(watcher.deliveries).toHaveLength(7);
     expectWithin(costs, { diskWrites: 6, syncs: 3, socketWrites: 9, turns: 12 });
+  });
+});
+
+test("a consumer in memory adds no sync to a replicated publish that it acknowledges", async () => {
+  const cluster = clusterFor(3);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: 3 });
+    const watcher = new Watcher(cluster, leader);
+    await watcher.open({ ack_policy: "explicit" });
+    await cluster.pause(500);
+    const costs = await costsOf(cluster, async () => {
+      await cluster.ask(leader, "k.a", "value", success);
+      await watcher.acknowledge();
+    });
+    expect(watcher.deliveries).toHaveLength(7);
+    expectWithin(costs, { diskWrites: 6, syncs: 3, socketWrites: 10, turns: 13 });
   });
 });

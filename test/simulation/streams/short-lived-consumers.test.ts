@@ -37,6 +37,12 @@ function play(
 
 const linearizable = { allow_direct: true, metadata: { "midge.reads": "linearizable" } };
 
+const acked = { ack_policy: "explicit", ack_wait: 600e9 };
+
+async function stateOf({ cluster, at }: Scene): Promise<object> {
+  return JSON.parse(await cluster.ask(at, "$JS.API.CONSUMER.INFO.S.W", "", success));
+}
+
 function inOrder(count: number): [number, number][] {
   return Array.from({ length: count }, (_, at) => [at + 1, at + 1]);
 }
@@ -102,6 +108,56 @@ test.each(Object.keys(plannedChanges))(
     }),
 );
 
+const laterEvents: Record<string, (scene: Scene) => Promise<unknown>> = {
+  ...plannedChanges,
+  "a crash a second later": async ({ cluster, leader }) => {
+    await cluster.pause(1200);
+    cluster.kill(leader);
+  },
+};
+
+test.each(Object.keys(laterEvents))(
+  "a consumer in memory keeps its acknowledgements after %s",
+  (name) =>
+    play({ consumer: acked }, async (scene) => {
+      const { cluster, watcher, put } = scene;
+      await put("b");
+      await cluster.pause(2000);
+      await watcher.acknowledge();
+      await laterEvents[name]?.(scene);
+      await cluster.pause(3000);
+      expect(await stateOf(scene)).toMatchObject({
+        num_ack_pending: 1,
+        ack_floor: { stream_seq: 0 },
+      });
+      await watcher.acknowledge(0);
+      expect(await stateOf(scene)).toMatchObject({
+        num_ack_pending: 0,
+        ack_floor: { stream_seq: 2 },
+      });
+      expect(watcher.deliveries).toEqual(inOrder(2));
+    }),
+);
+
+test("a consumer in memory commits every acknowledgement once it has a dead letter subject", () =>
+  play({ consumer: acked }, async (scene) => {
+    const { cluster, leader, watcher, put } = scene;
+    await watcher.open({
+      ...acked,
+      max_deliver: 3,
+      metadata: { "midge.dead_letter.subject": "dead" },
+    });
+    await put("b");
+    await cluster.pause(10);
+    await watcher.acknowledge();
+    cluster.kill(leader);
+    await cluster.pause(3000);
+    expect(await stateOf(scene)).toMatchObject({
+      num_ack_pending: 1,
+      delivered: { stream_seq: 2 },
+    });
+  }));
+
 test("after a crash, a watch that was idle continues exactly", () =>
   play({}, async ({ cluster, leader, watcher, put }) => {
     await cluster.pause(200);
@@ -125,9 +181,23 @@ test("after a crash, a busy watch repeats its last messages with their consumer 
   }));
 
 test.each([
-  ["a consumer with file storage", { consumer: { mem_storage: false } }, ["W"]],
+  [
+    "a consumer with file storage",
+    { consumer: { mem_storage: false, flow_control: false } },
+    ["W"],
+  ],
+  ["a watch with file storage", { consumer: { mem_storage: false } }, []],
   ["a durable consumer", { consumer: { durable_name: "W" } }, ["W"]],
-  ["a consumer with acknowledgements", { consumer: { ack_policy: "explicit" } }, ["W"]],
+  [
+    "a consumer with acknowledgements on file",
+    { consumer: { ...acked, mem_storage: false } },
+    ["W"],
+  ],
+  [
+    "a consumer of an interest stream",
+    { stream: { retention: "interest" }, consumer: { ...acked, num_replicas: 0 } },
+    ["W"],
+  ],
   ["a consumer of a linearizable stream", { stream: linearizable }, ["W"]],
   ["a consumer in memory", {}, []],
 ])("a crash right after creating %s", (_name, configs, expected) =>

@@ -18,6 +18,8 @@ export async function createBucket(cluster: StreamCluster, config: object): Prom
 export class Watcher {
   /** The stream sequence and the consumer sequence of each delivery. */
   readonly deliveries: [number, number][] = [];
+  /** The subject that acknowledges each delivery. */
+  readonly ackSubjects: string[] = [];
   readonly #cluster: StreamCluster;
   readonly #at: number;
   readonly #subscription: Disposable;
@@ -29,6 +31,7 @@ export class Watcher {
       if (!isStatus(message)) {
         const [stream, consumer] = message.reply.split(".").slice(-4);
         this.deliveries.push([Number(stream), Number(consumer)]);
+        this.ackSubjects.push(message.reply);
       }
     });
   }
@@ -49,6 +52,13 @@ export class Watcher {
     };
     const request = { stream_name: "S", config };
     await this.#cluster.ask(this.#at, "$JS.API.CONSUMER.CREATE.S.W", request, success);
+  }
+
+  /** Acknowledges a delivery, by default the last one, and waits for the confirmation. */
+  async acknowledge(delivery = -1): Promise<void> {
+    await this.#cluster.ask(this.#at, this.ackSubjects.at(delivery) ?? "", "+ACK", (reply) =>
+      isStatus(reply) ? null : true,
+    );
   }
 
   async close(): Promise<void> {

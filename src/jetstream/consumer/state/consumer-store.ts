@@ -4,6 +4,8 @@
 import type { Lease } from "../../../replication/lease.ts";
 import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { ConsumerDescription } from "../config/consumer-config-json.ts";
+import { deadLetterSubjectOf } from "../config/dead-letter-config.ts";
+import { keyOrderOf } from "../config/key-order-config.ts";
 import type { ConsumerLedger, LedgerRecorder } from "./consumer-ledger.ts";
 import { readSnapshot, type SnapshotDeps, type StateClock } from "./consumer-state.ts";
 
@@ -46,6 +48,8 @@ const ignore = (): void => {};
 
 /** How long the position of a short-lived consumer may be missing from the log. */
 const maxLagMillis = 1000;
+/** A lazily logged state lists all pending messages. With more than these, logging each change is cheaper. */
+const maxLazyPending = 10_000;
 
 /** A store that persists nothing. It is used for direct consumers, which their clients recreate after a restart. */
 export const noConsumerStore: ConsumerStore = {
@@ -162,6 +166,16 @@ export function isShortLived({ durable, ackPolicy, replicas, direct }: ConsumerC
   return durable === "" && ackPolicy === "none" && replicas === 1 && !direct;
 }
 
+/** Whether the consumer has asked for so little durability that its state may be logged with a delay. */
+export function acceptsLag(config: ConsumerConfig): boolean {
+  const { durable, replicas, memoryStorage, direct, sourcing } = config;
+  const isTransient = durable === "" && replicas === 1 && memoryStorage && !direct && !sourcing;
+  return (
+    isShortLived(config) ||
+    (isTransient && keyOrderOf(config) === null && deadLetterSubjectOf(config) === "")
+  );
+}
+
 export interface LazyStoreOptions {
   /** Whether a new consumer is logged only once it has outlived `writeLater`. Until then, it is lost with its leader. */
   readonly postponesCreation: boolean;
@@ -170,8 +184,9 @@ export interface LazyStoreOptions {
 }
 
 /**
- * Logs the position of a short-lived consumer periodically instead of after every delivery, and before a planned leader change.
+ * Logs the state of a consumer that `acceptsLag` periodically instead of after every delivery, and before a planned leader change.
  * After an unplanned one the consumer repeats its last messages with their consumer sequences, which ordered consumers detect.
+ * Once the state may no longer lag, every change is logged, as in the base class.
  */
 export class LazyLogConsumerStore extends LogConsumerStore {
   readonly #options: LazyStoreOptions;
@@ -179,8 +194,9 @@ export class LazyLogConsumerStore extends LogConsumerStore {
   #isRunning = false;
   /** Null until the consumer's creation is logged. */
   #recorder: LedgerRecorder | null = null;
-  /** The last consumer sequence in the log. */
+  /** The last consumer sequence in the log, and the number of messages that were pending then. */
   #logged = 0;
+  #loggedPending = 0;
   /** When postponed changes must be logged, or null if no `writeLater` is pending. */
   #dueMillis: number | null = null;
 
@@ -220,8 +236,17 @@ export class LazyLogConsumerStore extends LogConsumerStore {
   }
 
   override settle(): void {
-    if (this.consumer.ledger.deliveredConsumer !== this.#logged) {
+    const { ledger } = this.consumer;
+    if (ledger.recorder !== null) {
+      super.settle();
+    } else if (
+      ledger.deliveredConsumer !== this.#logged ||
+      ledger.pending.size !== this.#loggedPending
+    ) {
       this.#postpone(maxLagMillis);
+    } else if (ledger.pending.size > 0) {
+      // Redelivery times may have changed. They are logged only with another change or before a planned leader change.
+      this.log.postpone(this.#write);
     }
   }
 
@@ -233,8 +258,15 @@ export class LazyLogConsumerStore extends LogConsumerStore {
 
   /** Logs the state within about this time, or at once if it is null. */
   #postpone(millis: number | null): void {
+    const { ledger, logged } = this.consumer;
     this.log.postpone(this.#write);
-    if (millis === null || this.lease?.isLeaving === true || !this.#options.mayLag()) {
+    if (
+      !(this.#options.mayLag() && acceptsLag(logged.config)) ||
+      ledger.pending.size > maxLazyPending
+    ) {
+      this.log.catchUp(this.#write);
+      ledger.recorder = this.#recorder;
+    } else if (millis === null || this.lease?.isLeaving === true) {
       this.log.catchUp(this.#write);
     } else if (this.#dueMillis === null) {
       this.#dueMillis = this.consumer.now + millis;
@@ -254,16 +286,19 @@ export class LazyLogConsumerStore extends LogConsumerStore {
   }
 
   #writeState(): void {
-    if (!this.#isRunning) {
+    const { ledger, logged } = this.consumer;
+    if (!this.#isRunning || ledger.recorder !== null) {
       return;
     }
-    const { deliveredConsumer } = this.consumer.ledger;
     if (this.#recorder === null) {
-      this.#recorder = this.log.began(this.consumer.logged);
-    } else if (deliveredConsumer !== this.#logged) {
+      this.#recorder = this.log.began(logged);
+    } else if (logged.config.ackPolicy !== "none") {
+      this.log.moved(logged);
+    } else if (ledger.deliveredConsumer !== this.#logged) {
       this.#recorder.moved();
       this.log.turnEnded();
     }
-    this.#logged = deliveredConsumer;
+    this.#logged = ledger.deliveredConsumer;
+    this.#loggedPending = ledger.pending.size;
   }
 }
