@@ -17,10 +17,15 @@ export class ConfigIndex {
   readonly totals: Map<number, StreamTotals> = new Map();
   /** Stream names, keyed by subject. */
   readonly #subjects: PatternTrie<string> = new PatternTrie();
+  /** The last lookup. MQTT makes one for every QoS 1 and 2 message, and a publisher usually repeats its subject. */
+  #lastSubject = "";
+  #lastOwner = "";
 
   /** Null removes the stream. */
   set(name: string, config: StreamConfig | null): void {
     const former = this.configs.get(name);
+    this.#lastSubject = "";
+    this.#lastOwner = "";
     if (former !== undefined) {
       this.#count(former, -1);
       this.#release(former);
@@ -45,7 +50,11 @@ export class ConfigIndex {
 
   /** The name of the stream that stores messages published on this subject; "" if there is none. */
   ownerOf(subject: string): string {
-    return this.#subjects.match(subject)[0] ?? "";
+    if (subject !== this.#lastSubject) {
+      this.#lastSubject = subject;
+      this.#lastOwner = this.#subjects.match(subject)[0] ?? "";
+    }
+    return this.#lastOwner;
   }
 
   #claim({ name, subjects }: Pick<StreamConfig, "name" | "subjects">): void {
