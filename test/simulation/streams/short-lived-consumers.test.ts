@@ -142,6 +142,8 @@ test.each(Object.keys(laterEvents))(
 test("a consumer in memory commits every acknowledgement once it has a dead letter subject", () =>
   play({ consumer: acked }, async (scene) => {
     const { cluster, leader, watcher, put } = scene;
+    const dead = { name: "D", subjects: ["dead"] };
+    await cluster.ask(leader, "$JS.API.STREAM.CREATE.D", dead, success);
     await watcher.open({
       ...acked,
       max_deliver: 3,
