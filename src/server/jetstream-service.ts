@@ -377,6 +377,7 @@ export class JetStreamService implements Service {
         const { uniqueTag, limits } = options().jetStream;
         return { uniqueTag, maxReplicatedStreams: Math.max(limits.maxHaAssets, 0) };
       },
+      balancesLeaders: () => options().jetStream.balancesLeaders,
       onGroupChanged: this.#deps.onGroupChanged,
       holdsRequests: () => this.#clusterImport?.holdsRequests === true,
       onDismissed: () => {

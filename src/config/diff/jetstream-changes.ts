@@ -38,6 +38,10 @@ export function jetStreamChanges(
     const text = `Reloaded: JetStream default_max_consumers = ${defaultMaxConsumers}`;
     changes.push({ kind: "jetstream-limits", text });
   }
+  if (old.balancesLeaders !== next.balancesLeaders && next.isEnabled) {
+    const text = `Reloaded: JetStream balance_leaders = ${next.balancesLeaders}`;
+    changes.push({ kind: "jetstream-limits", text });
+  }
   return changes;
 }
 

@@ -145,6 +145,8 @@ export interface JetStreamOptions {
   readonly previousKey: string | null;
   readonly cipher: "chachapoly" | "aes";
   readonly uniqueTag: string;
+  /** Whether the server transfers and accepts stream leaderships to even out the load in its cluster. */
+  readonly balancesLeaders: boolean;
   /** Limits on the publishes that a stream has received but not yet stored. Further publishes are rejected. */
   readonly maxBufferedBytes: number;
   readonly maxBufferedMessages: number;
@@ -335,6 +337,7 @@ export const defaultJetStreamOptions: JetStreamOptions = {
   previousKey: null,
   cipher: "chachapoly",
   uniqueTag: "",
+  balancesLeaders: true,
   maxBufferedBytes: 0,
   maxBufferedMessages: 0,
   requestQueueLimit: 0,

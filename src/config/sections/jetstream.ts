@@ -88,6 +88,7 @@ const readers: BlockKeys<JetStreamOptions> = {
   limits: section("limits", limitsOf),
   tpm: (_, node, diagnostics) => diagnostics.notSupported(node, node.key),
   unique_tag: field("uniqueTag", (node) => stringOf(node).trim().toLowerCase()),
+  balance_leaders: field("balancesLeaders", booleanOf),
   max_outstanding_catchup: (_, node, diagnostics) => {
     sizeOf(node);
     diagnostics.noEffect(node, "catch-up traffic has its own flow control");

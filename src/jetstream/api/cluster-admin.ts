@@ -21,8 +21,26 @@ export interface StreamMove {
   readonly tags: readonly string[];
 }
 
+/** The move of one replica between two servers, which are given by name. */
+export interface ReplicaMove {
+  readonly account: string;
+  readonly stream: string;
+  readonly from: string;
+  readonly to: string;
+}
+
+/** Evens out the numbers of replicas on the servers of each cluster. */
+export interface Rebalancing {
+  plan(): readonly ReplicaMove[];
+  /** Starts a move if the stream's placement allows it and the destination has space for `bytes`. */
+  start(move: ReplicaMove, bytes: number): ApiError | null;
+  /** The servers that a stream's replicas are assigned to, and whether they are still being changed. Null if it does not exist. */
+  progress(account: string, stream: string): { servers: readonly string[]; moving: boolean } | null;
+}
+
 /** An error result is sent as the reply. Null means that the operation has succeeded or has been started. */
 export interface ClusterAdmin {
+  readonly rebalancing: Rebalancing;
   /** Transfers the meta leadership to another server. */
   stepDown(placement: Placement | null): ApiError | null;
   /** Transfers the leadership of a stream that this server leads. */

@@ -1,6 +1,7 @@
 // Handles the administrative requests that need a cluster: leader step-downs, server removal and stream moves. A standalone
 // server rejects or ignores them.
 
+import { Fields } from "../../formats/json-fields.ts";
 import {
   decodeRequest,
   integer,
@@ -30,6 +31,8 @@ const moveKind = shape("server.JSApiMetaServerStreamMoveRequest", {
   domain: plainText,
   tags: listOf(plainText),
 });
+
+const replicaMoveKind = shape("midge.ReplicaMoveRequest", { from: plainText, to: plainText });
 
 type AdminHandler = (call: ApiCall, admin: ClusterAdmin) => void;
 
@@ -107,6 +110,32 @@ export const evacuateServer: Serve = ignoredIfStandalone((call, admin) => {
   if (server !== null) {
     call.conclude(admin.evacuateServer(server));
   }
+});
+
+/** `SERVER.REBALANCE.PLAN`, which only Midge has. */
+export const planRebalance: Serve = refusedIfStandalone((call, admin) =>
+  call.answer({ moves: admin.rebalancing.plan() }),
+);
+
+/** `SERVER.REBALANCE.MOVE.<account>.<stream>` starts one move of a plan. */
+export const moveReplica: Serve = refusedIfStandalone((call, admin) => {
+  const wanted = call.decode(replicaMoveKind);
+  const [account, stream] = [call.token(3), call.token(4)];
+  const exists = admin.rebalancing.progress(account, stream) !== null;
+  if (wanted === null || !call.check(exists, apiErrors.streamNotFound)) {
+    return;
+  }
+  requestInfo(call.context, account, `STREAM.INFO.${stream}`, (info) => {
+    const bytes = new Fields(new Fields(info ?? {}).object("state") ?? {}).number("bytes", 0);
+    const move = { account, stream, ...wanted };
+    call.conclude(info === null ? apiErrors.clusterNotAvail : admin.rebalancing.start(move, bytes));
+  });
+});
+
+/** `SERVER.REBALANCE.PROGRESS.<account>.<stream>` */
+export const moveProgress: Serve = refusedIfStandalone((call, admin) => {
+  const progress = admin.rebalancing.progress(call.token(3), call.token(4));
+  progress === null ? call.refuse(apiErrors.streamNotFound) : call.answer(progress);
 });
 
 /** `META.RESCUE`: every server executes it and replies. */

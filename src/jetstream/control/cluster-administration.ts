@@ -5,7 +5,7 @@
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
-import type { ClusterAdmin, NamedServer, StreamMove } from "../api/cluster-admin.ts";
+import type { ClusterAdmin, NamedServer, Rebalancing, StreamMove } from "../api/cluster-admin.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { MetaServer } from "../meta-group/meta-entry.ts";
 import { hasTag } from "../meta-group/placement.ts";
@@ -28,6 +28,9 @@ export interface ClusterAdministrationDeps extends ControlDeps {
   readonly placement: StreamPlacement;
   /** Starts transferring the leadership of the stream's group. Returns false if no other member can lead. */
   readonly transferLeadership: (replica: ReplicaId, to?: ReplicaId) => boolean;
+  /** `to` is null if the request did not say which server should lead the stream. */
+  readonly onSteppedDown: (group: ReplicaGroup, to: ReplicaId | null) => void;
+  readonly rebalancing: Rebalancing;
   readonly onRescued: (quorum: RescuedQuorum) => void;
 }
 
@@ -37,6 +40,7 @@ interface Removal {
 }
 
 export class ClusterAdministration implements ClusterAdmin, Disposable {
+  readonly rebalancing: Rebalancing;
   readonly #deps: ClusterAdministrationDeps;
   readonly #ticker: Disposable;
   #removals: Removal[] = [];
@@ -45,6 +49,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
 
   constructor(deps: ClusterAdministrationDeps) {
     this.#deps = deps;
+    this.rebalancing = deps.rebalancing;
     this.#ticker = deps.timers.every(tickMillis, () => this.#tick());
   }
 
@@ -77,10 +82,17 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   stepDownStream(account: string, stream: string, placement: Placement | null): ApiError | null {
     const known = this.#find(account, stream);
     const group = known && this.#deps.replicator.group(known.placed.stream.group);
-    const { transferLeadership } = this.#deps;
-    return group
-      ? this.#transferLeadership(group, placement, (to) => transferLeadership(group.id, to))
-      : null;
+    if (!group) {
+      return null;
+    }
+    return this.#transferLeadership(group, placement, (to) => {
+      const hasBegun = this.#deps.transferLeadership(group.id, to);
+      if (hasBegun) {
+        const isChoice = placement?.preferred !== "" || placement.tags.length > 0;
+        this.#deps.onSteppedDown(group, isChoice ? (to ?? null) : null);
+      }
+      return hasBegun;
+    });
   }
 
   #transferLeadership(

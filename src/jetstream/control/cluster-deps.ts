@@ -27,6 +27,7 @@ export interface ClusteredEngineDeps
   readonly hasStreams: (serverName: string) => boolean;
   readonly tags: () => readonly string[];
   readonly placementRules: () => PlacementRules;
+  readonly balancesLeaders: () => boolean;
   readonly systemAccount: string;
   /** Whether API requests must wait, because imported streams are still joining the meta group. */
   readonly holdsRequests?: () => boolean;

@@ -77,6 +77,17 @@ export class ClusterUsage implements Disposable {
     return { ...shown(total, streams), limits: granted, byTier };
   }
 
+  /** The bytes that streams of one storage type use on a server. */
+  bytesOn(peer: PeerId, storage: Storage): number {
+    const { self, accounts } = this.#deps;
+    const usages =
+      peer === self
+        ? [...accounts()].map((account) => this.#here(account))
+        : [...(this.#elsewhere.get(peer)?.values() ?? [])];
+    const total = Object.values(sumOf(usages)).reduce(added, noUsage);
+    return storage === "memory" ? total.memory : total.storage;
+  }
+
   /** Publishes the change at once, because a client that created a consumer may ask for the count next. */
   consumersChanged(account: string, replicas: number, consumers: number): void {
     const { self, systemClient } = this.#deps;

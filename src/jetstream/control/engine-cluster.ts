@@ -5,6 +5,7 @@ import type { AccountAssets } from "../assets/account-assets.ts";
 import type { AccountDeps, AssetFailure } from "../assets/account-deps.ts";
 import type { AccountStream } from "../assets/account-stream.ts";
 import type { ConfigIndex } from "../assets/config-index.ts";
+import type { LocalReplica } from "../assets/local-replica.ts";
 import { ClusterService } from "../meta-group/cluster-service.ts";
 import { StoredReplicas } from "../meta-group/stored-replicas.ts";
 import type { FoundStream } from "../store/stores.ts";
@@ -21,7 +22,9 @@ import { AssignmentReads } from "./hosting/assignment-reads.ts";
 import { LeadershipTransfer } from "./hosting/leadership-transfer.ts";
 import { LocalReplicas } from "./hosting/local-replicas.ts";
 import { ReplicaMarkers } from "./hosting/replica-markers.ts";
+import { LeaderBalancer } from "./leader-balancer.ts";
 import { MetaCatalog } from "./meta-catalog.ts";
+import { ReplicaRebalancing } from "./replica-rebalancing.ts";
 import { RequestRouting } from "./request-routing.ts";
 import { StreamPlacement } from "./stream-placement.ts";
 
@@ -46,6 +49,7 @@ export class EngineCluster {
   readonly #stored: StoredReplicas;
   readonly #replicas: LocalReplicas;
   readonly #transfer: LeadershipTransfer;
+  readonly #balancer: LeaderBalancer;
   readonly #advisories: ClusterAdvisories;
   readonly #administration: ClusterAdministration;
   /** Disposed of when the server begins to stop. */
@@ -97,17 +101,11 @@ export class EngineCluster {
     const placement = new StreamPlacement(shared);
     this.status = new ClusterView(shared);
     this.assignments = new AssignmentReads(meta, this.#replicas, storage);
-    this.#administration = this.#timedServices.use(
-      new ClusterAdministration({
-        ...shared,
-        placement,
-        transferLeadership: (id, to) => {
-          const replica = this.#replicas.withGroup(id);
-          return replica !== null && this.#transfer.begin(replica, to);
-        },
-        onRescued: (quorum) => this.#advisories.rescued(quorum),
-      }),
-    );
+    const replicas = (): Iterable<LocalReplica> => this.#replicas.replicated();
+    const transfer = this.#transfer.begin.bind(this.#transfer);
+    this.#balancer = this.#timedServices.use(new LeaderBalancer({ ...shared, replicas, transfer }));
+    const usage = this.#makeUsage(shared);
+    this.#administration = this.#makeAdministration(shared, placement, usage);
     this.#advisories = this.#timedServices.use(
       new ClusterAdvisories({
         ...shared,
@@ -115,7 +113,7 @@ export class EngineCluster {
         view: this.status,
         system: deps.systemAdvisories,
         ofAccount: (name) => deps.account(name)?.advisories ?? null,
-        replicas: () => this.#replicas.replicated(),
+        replicas,
       }),
     );
     const routing = new RequestRouting({
@@ -123,7 +121,35 @@ export class EngineCluster {
       isInTransition: (account, stream) => this.#replicas.isInTransition(account, stream),
     });
     this.dispatch = this.#makeDispatch(shared, routing);
-    this.catalog = this.#makeCatalog(shared, routing, placement);
+    this.catalog = this.#makeCatalog(shared, routing, placement, usage);
+  }
+
+  #makeUsage(shared: ControlDeps): ClusterUsage {
+    const isLocalLeader = (account: string, stream: string): boolean =>
+      this.status.leads(account, stream);
+    return this.#timedServices.use(
+      new ClusterUsage({ ...shared, self: shared.replicator.peer, isLocalLeader }),
+    );
+  }
+
+  #makeAdministration(
+    shared: ControlDeps,
+    placement: StreamPlacement,
+    usage: ClusterUsage,
+  ): ClusterAdministration {
+    return this.#timedServices.use(
+      new ClusterAdministration({
+        ...shared,
+        placement,
+        rebalancing: new ReplicaRebalancing(shared, placement, usage),
+        transferLeadership: (id, to) => {
+          const replica = this.#replicas.withGroup(id);
+          return replica !== null && this.#transfer.begin(replica, to);
+        },
+        onSteppedDown: (group, to) => this.#balancer.steppedDown(group, to),
+        onRescued: (quorum) => this.#advisories.rescued(quorum),
+      }),
+    );
   }
 
   #makeDispatch(shared: ControlDeps, routing: RequestRouting): ClusterDispatch {
@@ -146,11 +172,10 @@ export class EngineCluster {
     deps: ControlDeps,
     routing: RequestRouting,
     placement: StreamPlacement,
+    usage: ClusterUsage,
   ): MetaCatalog {
-    const { meta, replicator } = this.#service;
+    const { meta } = this.#service;
     const shared = { ...deps, timers: deps.storage.timers };
-    const isLocalLeader = (account: string, stream: string): boolean =>
-      this.status.leads(account, stream);
     return new MetaCatalog({
       ...shared,
       streamsOf: (account) => this.#streams.ofAccount(meta.state, account),
@@ -163,9 +188,7 @@ export class EngineCluster {
         adopt: (assets, local) => this.adopt(assets, local),
       }),
       admin: this.#administration,
-      usage: this.#timedServices.use(
-        new ClusterUsage({ ...shared, self: replicator.peer, isLocalLeader }),
-      ),
+      usage,
       advisories: this.#advisories,
       routing,
       dispatch: this.dispatch,
@@ -197,6 +220,7 @@ export class EngineCluster {
   }
 
   transferLeadershipsOf(account: string): void {
+    this.#balancer.decline();
     for (const replica of this.#replicas.replicated()) {
       if (replica.local.access.account === account) {
         this.#transfer.beginUnlessRecent(replica);

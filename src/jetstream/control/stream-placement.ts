@@ -24,6 +24,8 @@ export interface Relocation {
   readonly excluded: readonly PeerId[];
   /** Tags required in addition to the configured ones, for this relocation only. */
   readonly tags?: readonly string[];
+  /** The loads to assume instead of the current ones. The choice is then made without randomness, so that a plan is repeatable. */
+  readonly loads?: ServerLoads;
   /** The fewest replicas to accept if there are not enough servers. Defaults to the configured number. */
   readonly min?: number;
 }
@@ -164,6 +166,12 @@ export class StreamPlacement {
     return apiErrors.clusterNoPeers(refusal);
   }
 
+  /** Returns the replicas that `relocate` would assign, without proposing them; null if it would fail. */
+  preview({ placed, config }: DecodedStream, request: Relocation): readonly ReplicaId[] | null {
+    const chosen = this.#choose(placed.stream.group, config, request, [this.#clusterOf(placed)]);
+    return chosen.ok ? chosen.value : null;
+  }
+
   /** The stream's current servers that satisfy the new placement: the leader first, then reachable servers, then the rest. */
   #fitting({ placed }: DecodedStream, config: StreamConfig): readonly PeerId[] {
     const { meta, replicator } = this.#deps;
@@ -199,7 +207,7 @@ export class StreamPlacement {
   #choose(
     group: string,
     { replicas, maxBytes, placement, storage: kind }: StreamConfig,
-    { staying, excluded, tags = [] }: Relocation,
+    { staying, excluded, tags = [], loads: assumed }: Relocation,
     near: NearClusters,
   ): Result<readonly ReplicaId[], string> {
     const { meta, replicator, storage, placementRules } = this.#deps;
@@ -207,13 +215,14 @@ export class StreamPlacement {
     if (state === null) {
       return refused("no servers are known");
     }
-    const loads = loadsIn(state, this.proposed);
+    const loads = assumed ?? loadsIn(state, this.proposed);
     const candidates = [...state.servers.values()].map((server) => {
       const { peer, cluster, tags: ownTags } = server;
-      const { streams, replicated } = loads.of(peer);
+      const { streams, replicated, leaders } = loads.of(peer);
       const availableBytes = availableOn(server, loads, kind === "memory");
       const isOnline = !replicator.silenceOf(peer).isSilent;
-      return { peer, cluster, tags: ownTags, isOnline, availableBytes, streams, replicated };
+      const counts = { streams, replicated, leaders };
+      return { peer, cluster, tags: ownTags, isOnline, availableBytes, ...counts };
     });
     const chosen = choosePeers(
       candidates,
@@ -226,7 +235,7 @@ export class StreamPlacement {
         tags: [...(placement?.tags ?? []), ...tags],
         maxBytes: Math.max(maxBytes, 0),
       },
-      storage.random,
+      assumed === undefined ? storage.random : { below: () => 0 },
     );
     return chosen.ok ? accepted(state.replicasAt(group, chosen.value, storage.random)) : chosen;
   }

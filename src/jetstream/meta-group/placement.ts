@@ -8,6 +8,8 @@ import type { MetaServer } from "./meta-entry.ts";
 
 /** Servers with this tag get no replicas. */
 const excludingTag = "!jetstream";
+/** A server with less than this share of the space of the largest eligible one is chosen last for an unreplicated stream. */
+const minShareOfSpace = 0.1;
 
 export interface Candidate extends Pick<MetaServer, "peer" | "cluster" | "tags"> {
   readonly isOnline: boolean;
@@ -16,6 +18,8 @@ export interface Candidate extends Pick<MetaServer, "peer" | "cluster" | "tags">
   /** The number of replicas on the server, and how many of those belong to replicated streams. */
   readonly streams: number;
   readonly replicated: number;
+  /** How many replicated streams were placed with this server as their first leader. */
+  readonly leaders: number;
 }
 
 /** Placement rules for all streams, from the meta leader's configuration. */
@@ -67,7 +71,10 @@ function textOf(why: Rejections): string {
   ].join(", ");
 }
 
-/** Returns the staying servers followed by the newly chosen ones. A refusal is the text of the API error. */
+/**
+ * Returns the staying servers followed by the newly chosen ones, of which the best leader is first. A refusal is the text of the API
+ * error.
+ */
 export function choosePeers(
   candidates: readonly Candidate[],
   request: PlacementRequest,
@@ -103,11 +110,12 @@ function chooseIn(
   for (const candidate of candidates.filter(({ peer }) => staying.includes(peer))) {
     unique.take(candidate);
   }
-  return shuffled(candidates, draw)
+  const eligible = shuffled(candidates, draw)
     .filter((candidate) => candidate.cluster === cluster)
     .filter(({ peer }) => !staying.includes(peer) && !request.excluded.includes(peer))
-    .filter((candidate) => mayHave(candidate, request, why))
-    .sort((one, other) => compare(one, other, replicas > 1))
+    .filter((candidate) => mayHave(candidate, request, why));
+  return eligible
+    .sort(replicas > 1 ? forReplicated : forUnreplicated(eligible))
     .filter((candidate) => {
       const isUnique = unique.take(candidate);
       if (!isUnique) {
@@ -116,6 +124,7 @@ function chooseIn(
       return isUnique;
     })
     .slice(0, replicas - staying.length)
+    .sort((one, other) => one.leaders - other.leaders)
     .map(({ peer }) => peer);
 }
 
@@ -155,13 +164,27 @@ function mayHave(candidate: Candidate, request: PlacementRequest, why: Rejection
   return true;
 }
 
-/** Orders by fewest replicated streams (only when placing a replicated stream), then most free space, then fewest streams. */
-function compare(one: Candidate, other: Candidate, isReplicated: boolean): number {
+function forReplicated(one: Candidate, other: Candidate): number {
   return (
-    (isReplicated ? one.replicated - other.replicated : 0) ||
+    one.replicated - other.replicated ||
+    one.leaders - other.leaders ||
     other.availableBytes - one.availableBytes ||
     one.streams - other.streams
   );
+}
+
+/** Counts come before space, because a server uses one core however large its disk is. */
+function forUnreplicated(
+  eligible: readonly Candidate[],
+): (one: Candidate, other: Candidate) => number {
+  const maxSpace = eligible.reduce((max, { availableBytes }) => Math.max(max, availableBytes), 0);
+  const isSmall = (one: Candidate): number =>
+    Number(one.availableBytes < maxSpace * minShareOfSpace);
+  return (one, other) =>
+    isSmall(one) - isSmall(other) ||
+    one.streams - one.replicated - (other.streams - other.replicated) ||
+    one.leaders - other.leaders ||
+    other.availableBytes - one.availableBytes;
 }
 
 class UniqueTags {

@@ -7,6 +7,8 @@ export interface ServerLoad {
   readonly streams: number;
   /** How many of `streams` are replicated. */
   readonly replicated: number;
+  /** How many replicated streams list the server first. A new stream's first replica becomes its leader. */
+  readonly leaders: number;
   readonly reservedMemoryBytes: number;
   readonly reservedFileBytes: number;
 }
@@ -19,6 +21,7 @@ interface Assignment {
 const noLoad: ServerLoad = {
   streams: 0,
   replicated: 0,
+  leaders: 0,
   reservedMemoryBytes: 0,
   reservedFileBytes: 0,
 };
@@ -46,11 +49,12 @@ export class ServerLoads {
   }
 
   #count({ stream: { isInMemory, maxBytes }, replicas }: Assignment, change: 1 | -1): void {
-    for (const peer of replicas.map(peerOf)) {
+    for (const [index, peer] of replicas.map(peerOf).entries()) {
       const load = this.of(peer);
       this.#loads.set(peer, {
         streams: load.streams + change,
         replicated: load.replicated + (replicas.length > 1 ? change : 0),
+        leaders: load.leaders + (replicas.length > 1 && index === 0 ? change : 0),
         reservedMemoryBytes: load.reservedMemoryBytes + (isInMemory ? change * maxBytes : 0),
         reservedFileBytes: load.reservedFileBytes + (isInMemory ? 0 : change * maxBytes),
       });

@@ -128,7 +128,7 @@ export class MetaRun {
     const candidates = [...(state?.servers.values() ?? [])].map(
       ({ peer, cluster, tags, fileBytes }): Candidate => {
         const streams = state ? wantedAt(state, peer).length : 0;
-        const load = { streams, replicated: streams, availableBytes: fileBytes };
+        const load = { streams, replicated: streams, leaders: 0, availableBytes: fileBytes };
         return { peer, cluster, tags, isOnline: true, ...load };
       },
     );

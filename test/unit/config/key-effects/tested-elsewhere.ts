@@ -147,6 +147,7 @@ export const pointers: readonly Pointer[] = [
     "simulation/leafnodes/extension",
     "when extension_hint says not to extend",
   ],
+  ["jetstream: balance_leaders", "simulation/streams/balance", "can be switched off"],
   ["jetstream: scrub_rate", "simulation/storage/scrubber", "a pass keeps to its rate"],
 
   [

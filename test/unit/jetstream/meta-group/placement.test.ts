@@ -15,6 +15,7 @@ const server = (name: string, facts: Partial<Candidate> = {}): Candidate => ({
   availableBytes: 1000,
   streams: 0,
   replicated: 0,
+  leaders: 0,
   ...facts,
 });
 
@@ -48,9 +49,23 @@ test("the servers with the fewest replicated streams are chosen", () => {
   expect(chosen(servers, wish())).toEqual(["b", "c", "d"]);
 });
 
-test("a single replica is placed on the server with the most free space", () => {
-  const servers = [server("a"), server("b", { availableBytes: 2000, replicated: 9 })];
-  expect(chosen(servers, wish({ replicas: 1 }))).toEqual(["b"]);
+test("a single replica goes to the server with the fewest, unless that server is far smaller", () => {
+  const large = server("b", { availableBytes: 2000, streams: 9, replicated: 8 });
+  const single = wish({ replicas: 1 });
+  expect(chosen([server("a"), large], single)).toEqual(["a"]);
+  expect(chosen([server("a", { streams: 1 }), large], single)).toEqual(["b"]);
+  expect(chosen([server("a", { availableBytes: 199 }), large], single)).toEqual(["b"]);
+});
+
+test("the chosen server that leads the fewest streams is listed first", () => {
+  const servers = [
+    server("a", { leaders: 2, availableBytes: 2000 }),
+    server("b", { leaders: 1, replicated: 1 }),
+    server("c", { leaders: 3 }),
+  ];
+  expect(choosePeers(servers, wish(), new SimulatedRandom(1))).toMatchObject({
+    value: ["b", "a", "c"],
+  });
 });
 
 test("existing servers are kept, and the remaining replicas are placed on others", () => {

@@ -1,0 +1,422 @@
+// Spreads stream leaderships over the servers of a cluster. Each server measures the traffic of its streams and publishes its load.
+// The most loaded server that can improve the balance transfers a few leaderships, and then waits for the new loads.
+
+import type { PassingMessage } from "../../broker/message.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import type { AccountStream } from "../assets/account-stream.ts";
+import type { LocalReplica } from "../assets/local-replica.ts";
+import { decode, encode, flag, list, number, record, text } from "../meta-group/codec.ts";
+import type { ControlDeps } from "./cluster-deps.ts";
+import { type LeaderMove, type MovableLeadership, planLeaderMoves } from "./leader-plan.ts";
+
+const subject = "$MIDGE.LOAD";
+const roundMillis = 2000;
+/** An unchanged report is repeated after this many rounds, in case a server missed it. */
+const repeatRounds = 15;
+/** A load that changed by less than this share is not published. */
+const minChange = 0.02;
+/** The share of the newest sample in a stream's rate, which thus covers about 20 seconds. */
+const smoothing = 0.1;
+/**
+ * A stream becomes busy at the first rate, in operations per second, and idle again below the second. Busy streams are balanced by
+ * their rates, and idle ones by their number.
+ */
+const busyRate = 10;
+const idleRate = 2;
+/** A server accepts leaderships once it has been current, and a suitable leader, for this long. */
+const settleMillis = 10_000;
+/** An imbalance must last this many rounds before the first transfer. */
+const confirmRounds = 3;
+/** The time after transfers until all servers have published their new loads. */
+const pauseMillis = 3000;
+/** One step transfers this share of the server's leaderships, but at least the first and at most the second number. */
+const shareOfStep = 0.1;
+const minMovesPerStep = 4;
+const maxMovesPerStep = 32;
+/** A stream stays this long with the server that the balancer gave it to. */
+const movedHoldMillis = 300_000;
+/** A stream is left alone this long after a step-down that named no server, or after a publish without a reply subject. */
+const longHoldMillis = 3_600_000;
+const maxHoldsPerReport = 1000;
+
+/** A reason not to balance a stream. Of two holds for one stream, the one from the later Raft term applies. */
+interface Hold {
+  readonly group: string;
+  readonly term: number;
+  /** The hold applies while this server leads; "" means any server. */
+  readonly leader: PeerId | "";
+  /** An operator chose the leader. The hold does not expire, and the leadership returns there after a failover. */
+  readonly isChosen: boolean;
+  /** In a report, the remaining time. Otherwise, the time of expiry on the monotonic clock. */
+  readonly millis: number;
+}
+
+interface Report {
+  readonly peer: PeerId;
+  /** Changes with each start of the server. */
+  readonly serverId: string;
+  /** The sum of the rates of the busy streams that the server leads, including unreplicated ones. */
+  readonly load: number;
+  /** The number of idle replicated streams that it leads. */
+  readonly idle: number;
+  readonly isAccepting: boolean;
+  /** The server has leaderships to transfer. */
+  readonly isShedding: boolean;
+  /** The server has just begun the transfers that `holds` describes. */
+  readonly hasMoved: boolean;
+  readonly holds: readonly Hold[];
+}
+
+type Status = Pick<Report, "load" | "idle" | "isAccepting" | "isShedding">;
+
+const unavailable: Status = { load: 0, idle: 0, isAccepting: false, isShedding: false };
+
+const reportCodec = record<Report>({
+  peer: text(),
+  serverId: text(),
+  load: number,
+  idle: number,
+  isAccepting: flag,
+  isShedding: flag,
+  hasMoved: flag,
+  holds: list(
+    record<Hold>({ group: text(), term: number, leader: text(), isChosen: flag, millis: number }),
+  ),
+});
+
+/** What this server has observed of one stream. Followers measure too, so a new leader knows the stream's weight at once. */
+interface Meter {
+  /** Stored messages plus applied Raft entries, which stand for deliveries and acknowledgements. Null while catching up. */
+  operations: number | null;
+  /** Operations per second; null before the first sample. */
+  rate: number | null;
+  isBusy: boolean;
+  /** The applied index in this round and the one before. A transferee must have reached the earlier one. */
+  applied: number;
+  appliedBefore: number;
+  unconfirmedPublishes: number;
+  fixedUntil: number;
+  /** The last transfer from here. If the leadership comes back, or never left, it is not offered to the same process again soon. */
+  offered: { readonly serverId: string; readonly until: number } | null;
+}
+
+interface Leadership extends MovableLeadership {
+  readonly replica: LocalReplica;
+  readonly group: ReplicaGroup;
+  readonly meter: Meter;
+}
+
+export interface LeaderBalancerDeps extends ControlDeps {
+  readonly replicas: () => Iterable<LocalReplica>;
+  readonly transfer: (replica: LocalReplica, to: ReplicaId) => boolean;
+}
+
+export class LeaderBalancer implements Disposable {
+  readonly #deps: LeaderBalancerDeps;
+  readonly #resources: DisposableStack = new DisposableStack();
+  readonly #meters: WeakMap<AccountStream, Meter> = new WeakMap();
+  /** The latest report of each other server, without its holds. */
+  readonly #reports: Map<PeerId, Report> = new Map();
+  /** Keyed by group. Servers pass them on to each other, so they outlast a rolling restart. */
+  readonly #holds: Map<string, Hold> = new Map();
+  /** When each other server last began to accept leaderships. */
+  readonly #acceptingSince: Map<PeerId, number> = new Map();
+  /** As last published. */
+  #status: Status = unavailable;
+  #measuredAt: number;
+  #acceptsFrom: number;
+  #pausedUntil = 0;
+  #imbalancedRounds = 0;
+  #roundsUntilRepeat = 0;
+
+  constructor(deps: LeaderBalancerDeps) {
+    this.#deps = deps;
+    this.#measuredAt = this.#now;
+    this.#acceptsFrom = this.#now + settleMillis;
+    const deliver = ({ body }: PassingMessage): void => this.#receive(decode(reportCodec, body));
+    this.#resources.use(deps.systemClient.subscribe(subject, { deliver }));
+    this.#resources.use(deps.timers.every(roundMillis, () => this.#round()));
+  }
+
+  /** Call before the server transfers its leaderships to stop, so that it is not given new ones. */
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+    this.#status = unavailable;
+    this.#publish([]);
+  }
+
+  /** Called repeatedly while this server is a poor leader. */
+  decline(): void {
+    this.#acceptsFrom = this.#now + settleMillis;
+  }
+
+  /** An operator has made this server step down. `to` is null if the request left the choice to the group. */
+  steppedDown({ name, term }: ReplicaGroup, to: ReplicaId | null): void {
+    const leader = to === null ? "" : peerOf(to);
+    const millis = this.#now + longHoldMillis;
+    const hold = { group: name, term, leader, isChosen: to !== null, millis } as const;
+    this.#holds.set(name, hold);
+    this.#publish([hold], true);
+  }
+
+  get #now(): number {
+    return this.#deps.clock.monotonicMillis();
+  }
+
+  #round(): void {
+    const { meta, balancesLeaders } = this.#deps;
+    if (!meta.isSettled) {
+      this.decline();
+    }
+    const isAccepting = balancesLeaders() && this.#now >= this.#acceptsFrom;
+    const { load, led } = this.#measure();
+    const idle = led.filter(({ meter }) => !meter.isBusy).length;
+    const moves = isAccepting ? this.#plan(load, idle, led) : [];
+    this.#imbalancedRounds = moves.length > 0 ? this.#imbalancedRounds + 1 : 0;
+    const isDue = this.#imbalancedRounds >= confirmRounds && this.#hasTurn;
+    const before = this.#status;
+    const status = { load: Math.round(load), idle, isAccepting, isShedding: moves.length > 0 };
+    const isChanged =
+      Math.abs(status.load - before.load) > before.load * minChange ||
+      status.idle !== before.idle ||
+      status.isAccepting !== before.isAccepting ||
+      status.isShedding !== before.isShedding;
+    if (isDue) {
+      this.#carryOut(moves);
+    } else if (--this.#roundsUntilRepeat < 0 && meta.isCurrent) {
+      this.#roundsUntilRepeat = repeatRounds;
+      this.#status = status;
+      this.#publish(this.#currentHolds());
+    } else if (isChanged) {
+      this.#status = status;
+      this.#publish([]);
+    }
+  }
+
+  // --- measuring
+
+  /** Returns this server's load, and the replicated streams that it leads. */
+  #measure(): { readonly load: number; readonly led: readonly Leadership[] } {
+    const { accounts, replicas } = this.#deps;
+    const seconds = Math.max(this.#now - this.#measuredAt, roundMillis) / 1000;
+    this.#measuredAt = this.#now;
+    const led: Leadership[] = [];
+    let load = 0;
+    for (const account of accounts()) {
+      for (const local of account.streams()) {
+        load += local.isReplicated ? 0 : loadOf(this.#sample(local, null, seconds));
+      }
+    }
+    for (const replica of replicas()) {
+      const { group, isLeading } = replica.replicated;
+      const meter = group && this.#sample(replica.local, group, seconds);
+      if (group !== null && meter !== null && isLeading) {
+        led.push({ replica, group, meter, weight: loadOf(meter) || 1, targets: [] });
+        load += loadOf(meter);
+      }
+    }
+    return { load, led };
+  }
+
+  #sample(local: AccountStream, group: ReplicaGroup | null, seconds: number): Meter {
+    const meter = this.#meters.get(local) ?? newMeter();
+    this.#meters.set(local, meter);
+    const applied = group?.applied ?? 0;
+    const isCurrent = group === null || (group.hasCaughtUp && group.isServed);
+    const operations = isCurrent ? local.access.store.state.lastSequence + applied : null;
+    if (operations !== null && meter.operations !== null) {
+      const rate = Math.max(operations - meter.operations, 0) / seconds;
+      meter.rate = meter.rate === null ? rate : meter.rate + (rate - meter.rate) * smoothing;
+      meter.isBusy = meter.rate >= (meter.isBusy ? idleRate : busyRate);
+    }
+    meter.operations = operations;
+    meter.appliedBefore = meter.applied;
+    meter.applied = applied;
+    // A publisher that asks for no acknowledgement would not learn that its message arrived between two leaders.
+    const unconfirmed = local.stream?.ingest.unconfirmedPublishes ?? 0;
+    if (unconfirmed !== meter.unconfirmedPublishes) {
+      meter.unconfirmedPublishes = unconfirmed;
+      meter.fixedUntil = this.#now + longHoldMillis;
+    }
+    return meter;
+  }
+
+  // --- transfers
+
+  /** The reports of the running servers of this cluster. */
+  get #neighbours(): readonly Report[] {
+    const { meta, replicator, clusterName } = this.#deps;
+    return [...this.#reports.values()].filter(
+      ({ peer }) =>
+        meta.state?.servers.get(peer)?.cluster === clusterName() &&
+        !meta.state.leaving.has(peer) &&
+        !replicator.silenceOf(peer).isSilent,
+    );
+  }
+
+  /** One server transfers at a time. Otherwise several would fill the same idle server. */
+  get #hasTurn(): boolean {
+    const { load, idle } = this.#status;
+    const precedes = (other: Report): boolean =>
+      (other.load - load || other.idle - idle || Number(other.peer < this.#deps.replicator.peer)) >
+      0;
+    const isFirst = !this.#neighbours.some((other) => other.isShedding && precedes(other));
+    return isFirst && this.#now >= this.#pausedUntil;
+  }
+
+  #plan(load: number, idle: number, led: readonly Leadership[]): readonly LeaderMove<Leadership>[] {
+    const accepting = this.#neighbours.filter(({ isAccepting }) => isAccepting);
+    const step = Math.floor(led.length * shareOfStep);
+    const maxMoves = Math.min(Math.max(step, minMovesPerStep), maxMovesPerStep);
+    const returning: LeaderMove<Leadership>[] = [];
+    const movable: Leadership[] = [];
+    for (const leadership of led) {
+      const hold = this.#holdOf(leadership.group);
+      const targets = this.#targetsOf(leadership, accepting);
+      if (hold === null) {
+        movable.push({ ...leadership, targets });
+      } else if (hold.leader !== "" && targets.includes(hold.leader)) {
+        returning.push({ leadership, to: hold.leader });
+      } else if (hold.leader !== "" && !hold.isChosen) {
+        // The earlier move could not consider a server that has become available since.
+        const isNew = (peer: PeerId): boolean =>
+          (this.#acceptingSince.get(peer) ?? 0) > hold.millis - movedHoldMillis;
+        movable.push({ ...leadership, targets: targets.filter(isNew) });
+      }
+    }
+    const planFor = (key: "load" | "idle", own: number): readonly LeaderMove<Leadership>[] =>
+      planLeaderMoves(
+        own,
+        movable.filter(({ meter }) => meter.isBusy === (key === "load")),
+        new Map(accepting.map((report) => [report.peer, report[key]])),
+        maxMoves,
+      );
+    return returning.length > 0
+      ? returning.slice(0, maxMoves)
+      : [...planFor("load", load), ...planFor("idle", idle)].slice(0, maxMoves);
+  }
+
+  /** Returns null if the stream, which this server leads, may be balanced. */
+  #holdOf({ name, members }: ReplicaGroup): Hold | null {
+    const hold = this.#holds.get(name);
+    const applies = hold?.isChosen
+      ? members.voters.some((id) => peerOf(id) === hold.leader)
+      : hold !== undefined &&
+        hold.millis > this.#now &&
+        ["", this.#deps.replicator.peer].includes(hold.leader);
+    return applies ? (hold ?? null) : null;
+  }
+
+  #targetsOf({ group, meter }: Leadership, accepting: readonly Report[]): readonly PeerId[] {
+    const placed = this.#deps.meta.state?.streams.get(group.name);
+    const isStable = placed?.origin === null && placed.leaving.length === 0;
+    if (!isStable || group.refusal !== null || meter.fixedUntil > this.#now) {
+      return [];
+    }
+    const { offered, appliedBefore } = meter;
+    const refusedBy = offered !== null && offered.until > this.#now ? offered.serverId : "";
+    return group.members.voters
+      .filter((id) => group.canTransferLeadership(id) && group.matchOf(id) >= appliedBefore)
+      .map(peerOf)
+      .filter((peer) => accepting.some((one) => one.peer === peer && one.serverId !== refusedBy));
+  }
+
+  #carryOut(moves: readonly LeaderMove<Leadership>[]): void {
+    const { meta, log, transfer } = this.#deps;
+    const until = this.#now + movedHoldMillis;
+    const holds: Hold[] = [];
+    for (const { leadership, to } of moves) {
+      const { replica, group, meter } = leadership;
+      const id = group.members.voters.find((voter) => peerOf(voter) === to);
+      meter.offered = { serverId: this.#reports.get(to)?.serverId ?? "", until };
+      if (id !== undefined && transfer(replica, id)) {
+        const { name, term } = group;
+        const isChosen = this.#holdOf(group)?.isChosen === true;
+        const hold = { group: name, term, leader: to, isChosen, millis: until };
+        holds.push(hold);
+        this.#holds.set(name, hold);
+        const stream = `'${replica.local.access.account} > ${replica.local.name}'`;
+        const why = isChosen ? ", which an operator chose" : " to balance the load";
+        const server = meta.state?.servers.get(to)?.name ?? to;
+        log.notice(`JetStream cluster: moving the leader of ${stream} to "${server}"${why}`);
+      }
+    }
+    this.#pausedUntil = this.#now + pauseMillis;
+    this.#publish(holds, true);
+  }
+
+  // --- reports
+
+  /** Also forgets the holds that have expired or whose stream was deleted, and the reports of removed servers. */
+  #currentHolds(): readonly Hold[] {
+    const { state } = this.#deps.meta;
+    for (const { group, isChosen, millis } of this.#holds.values()) {
+      if (state?.streams.has(group) !== true || (!isChosen && millis <= this.#now)) {
+        this.#holds.delete(group);
+      }
+    }
+    for (const peer of this.#reports.keys()) {
+      if (state?.servers.has(peer) !== true) {
+        this.#reports.delete(peer);
+        this.#acceptingSince.delete(peer);
+      }
+    }
+    return [...this.#holds.values()];
+  }
+
+  #publish(holds: readonly Hold[], hasMoved = false): void {
+    const { systemClient, replicator, serverId } = this.#deps;
+    const head = { ...this.#status, peer: replicator.peer, serverId, hasMoved };
+    for (let first = 0; first === 0 || first < holds.length; first += maxHoldsPerReport) {
+      const some = holds
+        .slice(first, first + maxHoldsPerReport)
+        .map((hold) => ({ ...hold, millis: Math.max(Math.round(hold.millis - this.#now), 0) }));
+      systemClient.publish(subject, encode(reportCodec, { ...head, holds: some }));
+    }
+  }
+
+  #receive(report: Report | null): void {
+    if (report === null || report.peer === this.#deps.replicator.peer) {
+      return;
+    }
+    const before = this.#reports.get(report.peer);
+    if (
+      report.isAccepting &&
+      (before?.isAccepting !== true || before.serverId !== report.serverId)
+    ) {
+      this.#acceptingSince.set(report.peer, this.#now);
+    }
+    if (before?.serverId !== report.serverId) {
+      // The sender has just started, and knows neither this server's load nor the holds.
+      this.#roundsUntilRepeat = 0;
+    }
+    this.#reports.set(report.peer, { ...report, holds: [] });
+    if (report.hasMoved) {
+      this.#pausedUntil = this.#now + pauseMillis;
+    }
+    for (const hold of report.holds) {
+      const knownTerm = this.#holds.get(hold.group)?.term ?? -1;
+      if (hold.term > knownTerm || (hold.term === knownTerm && report.hasMoved)) {
+        this.#holds.set(hold.group, { ...hold, millis: this.#now + hold.millis });
+      }
+    }
+  }
+}
+
+function loadOf({ isBusy, rate }: Meter): number {
+  return isBusy ? (rate ?? 0) : 0;
+}
+
+function newMeter(): Meter {
+  return {
+    operations: null,
+    rate: null,
+    isBusy: false,
+    applied: 0,
+    appliedBefore: 0,
+    unconfirmedPublishes: 0,
+    fixedUntil: 0,
+    offered: null,
+  };
+}
