@@ -24,6 +24,7 @@ import { doctorCommand } from "./doctor-command.ts";
 import { importCommand } from "./import-command.ts";
 import { handleSignals, type ProcessTable, sendSignal } from "./signals.ts";
 import { tlsHelp, usage } from "./usage.ts";
+import { verifyCommand } from "./verify-command.ts";
 
 const host: BunHost = new BunHost("midge");
 const program: string = host.process.executableName;
@@ -220,6 +221,8 @@ async function main(): Promise<number> {
         return await importCommand(args, host, ports, print);
       case "dead-letters":
         return await deadLettersCommand(args, host, { program, print, fail });
+      case "verify":
+        return await verifyCommand(args, host, { program, print, fail });
       case "doctor":
         return await doctorCommand(args, host, ports, (text) => {
           print(text.replaceAll("PROGRAM", program));

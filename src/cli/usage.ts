@@ -8,6 +8,7 @@ Usage: PROGRAM [flags]
        PROGRAM config check|show FILE   validate a configuration, or print the effective settings
        PROGRAM config schema            print the JSON schema of the configuration file
        PROGRAM import [--check] DIR     import the store of a stopped nats-server, or only check it
+       PROGRAM verify ACTION FILE       record the streams of a running server, or compare them with a record
        PROGRAM dead-letters ACTION ...  list, resend or discard the dead letters in a stream
        PROGRAM doctor DIR|URL           diagnose a store or a running server and suggest fixes
 

@@ -221,7 +221,7 @@ export class ClientConnection {
 
   /** The size is checked here because the server would close the connection. */
   #errorFor({ subject, payload, headers = noHeaders }: Publication): string | null {
-    const maxPayload = Number(this.#info?.["max_payload"]);
+    const { maxPayload } = this;
     if (this.#isClosed) {
       return closedError;
     }
@@ -234,6 +234,10 @@ export class ClientConnection {
     return this.#pending.size + this.#flushes.length >= maxPending
       ? "too many concurrent requests"
       : null;
+  }
+
+  get maxPayload(): number {
+    return Number(this.#info?.["max_payload"]);
   }
 
   get isClosed(): boolean {

@@ -1,0 +1,173 @@
+// Implements the `verify` command, which records the streams of a running server, or compares a running server with a record.
+
+import { messageOf, ServerError } from "../base/server-error.ts";
+import { AccountSurvey, type SurveyedCluster } from "../client/account-survey.ts";
+import {
+  RecordComparison,
+  type RecordDeps,
+  RecordReader,
+  type RecordTotals,
+  type SurveyedAccount,
+  writeRecord,
+} from "../client/stream-record.ts";
+import type { Host } from "../ports/host.ts";
+import {
+  type ClientArguments,
+  type CommandOutput,
+  logIn,
+  loginUsage,
+  parseClientArguments,
+  printable,
+} from "./client-login.ts";
+
+const usage = `Usage: PROGRAM verify record FILE [flags]   record every stream, message and consumer of a running server
+       PROGRAM verify compare FILE [flags]  report how a running server differs from the record
+
+Both only read, and work with nats-server and Midge. Stop the clients first. The exit code is 1 if there is a difference.
+
+Give one login for each account by repeating a flag, such as --server or --creds. A flag that is given once applies to
+every login. With a login of the system account, the command also lists the servers and finds accounts without a login.
+
+${loginUsage}`;
+
+/** Names an account by the position of its login, if the server does not report the name. */
+const unnamedPrefix = "login #";
+
+type Logins = readonly ReadonlyMap<string, string>[];
+
+interface Reached {
+  readonly accounts: SurveyedAccount[];
+  cluster: SurveyedCluster | null;
+}
+
+/** Returns the exit code. Rejects with ServerError if the server or the file cannot be read. */
+export async function verifyCommand(
+  args: readonly string[],
+  host: Host,
+  { program, print }: CommandOutput,
+): Promise<number> {
+  const parsed = parseClientArguments(args, [], []);
+  const [action, path, ...others] = parsed?.words ?? [];
+  const isAction = action === "record" || action === "compare";
+  if (parsed === null || !isAction || path === undefined || others.length > 0) {
+    print(usage.replaceAll("PROGRAM", program));
+    return args.includes("-h") || args.includes("--help") ? 0 : 1;
+  }
+  const problem = action === "record" ? "error" : "difference";
+  const counts = { info: 0, expected: 0, problem: 0 };
+  const report: RecordDeps["report"] = (kind, text) => {
+    counts[kind]++;
+    print(
+      `${{ info: "", expected: "expected: ", problem: `${problem}: ` }[kind]}${printable(text)}\n`,
+    );
+  };
+  const deps = { disk: host.disk, crypto: host.crypto, clock: host.clock, report };
+  using resources = new DisposableStack();
+  const record = action === "compare" ? resources.use(new RecordReader(deps, path)) : null;
+  if (record === null && host.disk.exists(path)) {
+    throw new ServerError("verify", `${path} exists already: delete it to record again`);
+  }
+  const reached = await reach(host, loginsOf(parsed), record?.accounts ?? [], resources);
+  reportUnreached(reached, report);
+  let totals: RecordTotals;
+  if (record === null) {
+    reportServers(reached.cluster, report);
+    totals = await writeRecord(deps, path, reached.accounts);
+  } else {
+    const comparison = new RecordComparison(deps, record);
+    await comparison.run(reached.accounts);
+    totals = comparison.totals;
+  }
+  const { streams, messages, consumers } = totals;
+  print(
+    `${record === null ? "recorded" : "compared"} ${streams} streams with ${messages} messages and ${consumers} consumers in ${reached.accounts.length} accounts: ${counts.problem} ${problem}s, ${counts.expected} expected changes\n`,
+  );
+  return counts.problem > 0 ? 1 : 0;
+}
+
+/** The nth login has the nth value of each repeated flag. */
+function loginsOf({ flags }: ClientArguments): Logins {
+  const groups = [...Map.groupBy(flags, ([name]) => name)];
+  const count = groups.reduce((most, [, given]) => Math.max(most, given.length), 1);
+  for (const [name, { length }] of groups) {
+    if (length !== 1 && length !== count) {
+      throw new ServerError(
+        "verify",
+        `give --${name} once, or once for each of the ${count} logins`,
+      );
+    }
+  }
+  return Array.from(
+    { length: count },
+    (_, at) => new Map(groups.flatMap(([, given]) => given.slice(at % given.length).slice(0, 1))),
+  );
+}
+
+async function reach(
+  host: Host,
+  logins: Logins,
+  recorded: readonly string[],
+  resources: DisposableStack,
+): Promise<Reached> {
+  const reached: Reached = { accounts: [], cluster: null };
+  for (const [at, flags] of logins.entries()) {
+    const unnamed = `${unnamedPrefix}${at + 1}`;
+    const { client, account, prefix } = await logIn(host, flags).catch((failure: unknown) => {
+      throw new ServerError("verify", `${unnamed}: ${messageOf(failure)}`, failure);
+    });
+    resources.defer(() => client.close());
+    const survey = new AccountSurvey(host, client, prefix);
+    const streams = await survey.streamNames();
+    if (streams === null) {
+      reached.cluster ??= await survey.cluster();
+      continue;
+    }
+    const own = recorded.includes(unnamed) ? unnamed : account || (await survey.accountName());
+    // One account has separate streams in each domain.
+    const domain = own === unnamed ? "" : (flags.get("js-domain") ?? "");
+    const name = own === "" ? unnamed : [own, domain].filter(Boolean).join(" in domain ");
+    if (!reached.accounts.some((one) => one.name === name)) {
+      reached.accounts.push({ name, survey, streams });
+    }
+  }
+  if (reached.accounts.length === 0) {
+    throw new ServerError("verify", "no login reaches an account with JetStream");
+  }
+  return reached;
+}
+
+function reportUnreached({ accounts, cluster }: Reached, report: RecordDeps["report"]): void {
+  if (cluster === null) {
+    report(
+      "info",
+      "no login is of the system account, so the servers are not listed, and accounts without a login go unnoticed",
+    );
+    return;
+  }
+  const names = accounts.map(({ name }) => name.split(" in domain ")[0] ?? "");
+  const unnamed = accounts.filter(
+    ({ name, streams }) => name.startsWith(unnamedPrefix) && streams.length > 0,
+  );
+  const unreached = cluster.accountsWithStreams.filter((name) => !names.includes(name));
+  if (unreached.length > unnamed.length) {
+    const which = unnamed.length === 0 ? "none" : `only ${unnamed.length}`;
+    report(
+      "problem",
+      `the accounts ${unreached.join(", ")} have streams, and ${which} of them has a login`,
+    );
+  }
+}
+
+function reportServers(cluster: SurveyedCluster | null, report: RecordDeps["report"]): void {
+  const servers = cluster?.servers ?? [];
+  if (servers.length > 0) {
+    const each = servers.map(({ name, peer }) => (peer === "" ? name : `${name} (${peer})`));
+    report("info", `the import will wait for ${each.length} servers: ${each.sort().join(", ")}`);
+  }
+  for (const { name, peer } of servers.filter(({ isOnline }) => !isOnline)) {
+    report(
+      "problem",
+      `server ${name} is offline: start it, or remove it with "nats server cluster peer-remove ${peer}"`,
+    );
+  }
+}
