@@ -109,7 +109,7 @@ export class MqttBroker implements AccountListener {
   }
 
   *status(): Generator<MqttAccountStatus> {
-    for (const [{ name }, { clients, store }] of this.#homes) {
+    for (const [{ name }, { clients, store, dropped }] of this.#homes) {
       yield {
         account: name,
         connections: clients.size,
@@ -119,7 +119,7 @@ export class MqttBroker implements AccountListener {
             .reduce((sum, one) => sum + Number(!keepsOnlyWill(one)), 0) ?? 0,
         queuedMessages: store?.state.totals.deliveries ?? 0,
         queuedBytes: store?.state.totals.bytes ?? 0,
-        droppedMessages: store?.state.dropped ?? 0,
+        droppedMessages: dropped,
       };
     }
   }

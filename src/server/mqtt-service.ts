@@ -10,6 +10,7 @@ import type { LeafnodeService } from "../links/leafnode-service.ts";
 import { MqttBroker } from "../mqtt/mqtt-broker.ts";
 import type { CapturingStream } from "../mqtt/store/capturing-streams.ts";
 import type { Listener } from "../ports/network.ts";
+import { mqttLimitsLevel } from "../replication/frame.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { isImported, storeDirectoryOf } from "./jetstream-settings.ts";
 import type { ServerParts, Service } from "./service.ts";
@@ -109,8 +110,17 @@ export class MqttService implements Service {
       },
       replicas: () =>
         options().streamReplicas > 0 ? [options().streamReplicas] : this.#defaultReplicas(),
+      peersKnowLimits: () => this.#peersKnowLimits(),
     };
     return new MqttBroker(serverDeps, deps.tls.mqtt, () => deps.accounts.all);
+  }
+
+  #peersKnowLimits(): boolean | null {
+    const status = this.#deps.jetStream.engine?.cluster;
+    if (!status || status.serversBelow(mqttLimitsLevel)?.length === 0) {
+      return true;
+    }
+    return status.serversKnownBelow(mqttLimitsLevel).length > 0 ? false : null;
   }
 
   /** One PING on each route serves all subscriptions of this turn. */

@@ -350,20 +350,24 @@ function withoutTls(websocket: WebsocketOptions | null): ListenOptions | null {
   return websocket && { ...websocket, ...{ tls: websocket.tls !== null } };
 }
 
-/** The MQTT settings that a reload may change. They apply to new connections. */
+/** The MQTT settings that a reload may change. Except for those about queues, they apply to new connections. */
 const mqttSettings = [
   ["ackWaitMillis", "ack_wait", formatDuration],
   ["maxAckPending", "max_ack_pending", String],
   ["streamReplicas", "stream_replicas", String],
   ["inactiveThresholdMillis", "consumer_inactive_threshold", formatDuration],
   ["maxKeepaliveSeconds", "max_keepalive", String],
+  ["sessionExpiryMillis", "session_expiry", formatDuration],
+  ["maxSessionQueueBytes", "max_session_queue", String],
+  ["maxAccountQueueBytes", "max_account_queue", String],
+  ["disconnectsOnFullQueue", "disconnect_on_full_queue", (value: number) => String(value > 0)],
 ] as const;
 
 function mqttChanges(old: MqttOptions | null, next: MqttOptions | null): readonly ConfigChange[] {
   return mqttSettings.flatMap(([field, name, format]) =>
     next === null || old?.[field] === next[field]
       ? []
-      : [{ kind: "mqtt", text: set(`MQTT ${name}`, format(next[field])) }],
+      : [{ kind: "mqtt", text: set(`MQTT ${name}`, format(Number(next[field]))) }],
   );
 }
 

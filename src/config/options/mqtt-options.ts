@@ -15,6 +15,12 @@ export interface MqttOptions extends ClientListenerOptions {
   readonly streamReplicas: number;
   /** The longest time for which the session of a disconnected client is kept. */
   readonly inactiveThresholdMillis: number;
+  /** The time for which the persistent session of a disconnected version 3 client is kept. */
+  readonly sessionExpiryMillis: number;
+  readonly maxSessionQueueBytes: number;
+  readonly maxAccountQueueBytes: number;
+  /** Whether a version 3 publisher is disconnected instead of acknowledged when a full queue drops its message. */
+  readonly disconnectsOnFullQueue: boolean;
   readonly rejectsQos2Publish: boolean;
   readonly downgradesQos2Subscribe: boolean;
   /** The longest keep-alive interval that a version 5 client may use. */
@@ -29,6 +35,10 @@ export const defaultMqttOptions: MqttOptions = {
   domain: null,
   streamReplicas: 0,
   inactiveThresholdMillis: 0,
+  sessionExpiryMillis: 0,
+  maxSessionQueueBytes: 0,
+  maxAccountQueueBytes: 0,
+  disconnectsOnFullQueue: false,
   rejectsQos2Publish: false,
   downgradesQos2Subscribe: false,
   maxKeepaliveSeconds: 0,

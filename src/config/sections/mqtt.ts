@@ -18,6 +18,7 @@ import { isOff } from "./unsupported.ts";
 
 const withoutConsumers = "MQTT sessions use no consumers";
 const twoBytes = (node: ConfigNode): number => integerBetween(node, 0, 0xffff);
+const queueBytes = (node: ConfigNode): number => integerBetween(node, 1, Number.MAX_SAFE_INTEGER);
 
 const readers: BlockKeys<MqttOptions> = {
   ...listenerKeys,
@@ -31,6 +32,10 @@ const readers: BlockKeys<MqttOptions> = {
     duration("inactiveThresholdMillis", "consumer_inactive_threshold"),
   ),
   ...aliases("max_ack_pending max_pending max_inflight", field("maxAckPending", twoBytes)),
+  session_expiry: duration("sessionExpiryMillis", "session_expiry"),
+  max_session_queue: field("maxSessionQueueBytes", queueBytes),
+  max_account_queue: field("maxAccountQueueBytes", queueBytes),
+  disconnect_on_full_queue: field("disconnectsOnFullQueue", booleanOf),
   js_domain: field("domain", stringOrNull),
   stream_replicas: field("streamReplicas", (node) => integerOf(node)),
   consumer_replicas: (_reading, node, diagnostics) => {

@@ -126,7 +126,7 @@ export class LocalDiagnosis {
           subject: `MQTT in account '${account}'`,
           problem: `${droppedMessages} messages were dropped because the queue of a session was full`,
           advice:
-            "find the sessions with $MQTT.API.SESSION.LIST, and delete those that are abandoned",
+            "find the sessions with $MQTT.API.SESSION.LIST, and delete those that are abandoned, or set session_expiry or higher queue limits in the mqtt block",
         };
       }
     }

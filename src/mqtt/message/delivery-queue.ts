@@ -4,13 +4,14 @@
 import { type Message, messageBytes } from "./message.ts";
 import type { Terms } from "./subscription.ts";
 
-/** The most that one session may have queued. */
+/** The default of `max_session_queue`. */
 export const maxSessionQueueBytes: number = 256 * 1024 * 1024;
-/** Above this total for an account, only short queues accept more. It applies once to persistent and once to clean sessions. */
+/** The default of `max_account_queue`. It applies once to persistent and once to clean sessions. */
 export const maxAccountQueueBytes: number = 1024 * 1024 * 1024;
-const shortQueueBytes = 64 * 1024;
-/** Abandoned sessions that fill the account must not cost a connected client its messages. */
-const shortConnectedQueueBytes = 16 * 1024 * 1024;
+/** A queue below this size accepts messages even if its account is at the limit. */
+export const shortQueueBytes: number = 64 * 1024;
+/** So does the queue of a connected client below this part of the account's limit. */
+const shortConnectedShare = 1 / 64;
 /** Estimates of the memory that a delivery and a message use besides their contents. */
 const deliveryOverheadBytes = 96;
 const messageOverheadBytes = 160;
@@ -18,6 +19,22 @@ const messageOverheadBytes = 160;
 const compactionThreshold = 64;
 
 export const packetIdCount = 0xffff;
+
+export interface QueueLimits {
+  readonly sessionBytes: number;
+  readonly accountBytes: number;
+}
+
+export const defaultQueueLimits: QueueLimits = {
+  sessionBytes: maxSessionQueueBytes,
+  accountBytes: maxAccountQueueBytes,
+};
+
+/** The most that one queue may hold while its account is at the limit. */
+export function shortQueueLimit(limits: QueueLimits, isConnected: boolean): number {
+  const share = isConnected ? limits.accountBytes * shortConnectedShare : 0;
+  return Math.min(limits.sessionBytes, Math.max(shortQueueBytes, share));
+}
 
 export interface Delivery extends Terms {
   readonly message: Message;
@@ -38,12 +55,6 @@ export class QueueTotals {
   bytes = 0;
   deliveries = 0;
   readonly #holders: Map<Message, number> = new Map();
-
-  /** The most that one queue may hold now. */
-  limitFor(isConnected: boolean): number {
-    const shortBytes = isConnected ? shortConnectedQueueBytes : shortQueueBytes;
-    return this.bytes < maxAccountQueueBytes ? maxSessionQueueBytes : shortBytes;
-  }
 
   count(message: Message, change: 1 | -1): void {
     const before = this.#holders.get(message) ?? 0;
@@ -85,8 +96,9 @@ export class DeliveryQueue {
     return this.#base + this.#items.length;
   }
 
-  isFull(isConnected: boolean): boolean {
-    return this.bytes >= this.#totals.limitFor(isConnected);
+  isFull(limits: QueueLimits, isConnected: boolean): boolean {
+    const hasSpace = this.#totals.bytes < limits.accountBytes;
+    return this.bytes >= (hasSpace ? limits.sessionBytes : shortQueueLimit(limits, isConnected));
   }
 
   at(number: number): Delivery | null {
@@ -127,6 +139,17 @@ export class DeliveryQueue {
     for (let number = this.end - 1; number >= this.first; number--) {
       this.finish(number);
     }
+  }
+
+  /**
+   * Returns the deliveries that another member of their shared group may get when this session ends. That excludes those with QoS 2
+   * before the number `unsent`, which the client may have received.
+   */
+  transferable(unsent: number): readonly Delivery[] {
+    return this.list().filter(
+      (one, at): one is Delivery =>
+        one !== null && one.queue !== "" && (one.qos < 2 || this.first + at >= unsent),
+    );
   }
 
   /** Returns a copy of the list from `first` on. */

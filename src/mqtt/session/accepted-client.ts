@@ -151,8 +151,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     store.writer.submit({
       operation,
       isNeeded: () =>
-        !connection.isClosed &&
-        (expirySeconds > 0 || will !== null || store.state.sessions.has(client)),
+        !connection.isClosed && (expirySeconds > 0 || will !== null || store.state.knows(client)),
       onDone: (isStored) => {
         const found = store.state.sessions.get(client);
         this.#isLogged = this.#ownsSession;

@@ -8,9 +8,9 @@ import { hasUnprintable } from "../message/topics.ts";
 import type { Connect } from "../packet/client-packets.ts";
 import { PacketError, reasonCode, type Version } from "../packet/codes.ts";
 import { encodeProperty, property } from "../packet/properties.ts";
-import { neverExpires, type Will } from "../store/operations.ts";
+import type { Will } from "../store/operations.ts";
 import type { ClientLimits } from "./device.ts";
-import { grantedExpiry, type MqttDeps, uniqueId } from "./mqtt-deps.ts";
+import { grantedExpiry, type MqttDeps, uniqueId, version3Expiry } from "./mqtt-deps.ts";
 import { maxIncomingAliases, maxUnreleasedMessages } from "./publisher.ts";
 
 /** The limits of a client that sets none. The packet size is the largest that MQTT can encode. */
@@ -69,7 +69,9 @@ export function termsOfConnect(deps: MqttDeps, version: Version, connect: Connec
     maxKeepaliveSeconds > 0 &&
     (connect.keepaliveSeconds || Number.POSITIVE_INFINITY) > maxKeepaliveSeconds;
   const wanted =
-    version === 5 || cleanStart ? (properties.number(property.sessionExpiry) ?? 0) : neverExpires;
+    version === 5 || cleanStart
+      ? (properties.number(property.sessionExpiry) ?? 0)
+      : version3Expiry(deps);
   const expirySeconds = grantedExpiry(deps, wanted);
   return {
     clientId,

@@ -7,12 +7,12 @@ import { LogThrottle } from "../../broker/log-throttle.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { productVersion } from "../../protocol/version.ts";
-import { QueueTotals } from "../message/delivery-queue.ts";
+import { type QueueLimits, QueueTotals } from "../message/delivery-queue.ts";
 import { arrivedMessage, headerBlockOf, keptMessage, type Message } from "../message/message.ts";
 import { withDeathTime } from "../message/sparkplug.ts";
 import { type ReasonCode, reasonCode } from "../packet/codes.ts";
 import { InheritedSessions } from "../store/inherited-sessions.ts";
-import { neverExpires, type Will } from "../store/operations.ts";
+import type { Will } from "../store/operations.ts";
 import { type Notice, PeerNotices } from "../store/peer-notices.ts";
 import { SessionStore } from "../store/session-store.ts";
 import { tickMillis } from "../store/session-timers.ts";
@@ -24,9 +24,12 @@ import {
   apiTimeoutMillis,
   grantedExpiry,
   type MqttDeps,
+  queueLimitsOf,
   uniqueId,
+  version3Expiry,
 } from "./mqtt-deps.ts";
 import { NatsServerPeers } from "./nats-server-peers.ts";
+import { SharedGroups } from "./shared-groups.ts";
 import type { StreamAcks } from "./stream-acks.ts";
 
 /** The streams are looked up again at most this often while JetStream does not reply. */
@@ -38,6 +41,8 @@ export const maxQuickTakeovers = 10;
 const flapMillis = 1000;
 /** The topics below $SYS/broker/ are computed no more often than this. */
 const statsMillis = 1000;
+/** A server of release 1.0.0 is assumed to follow the log for this long after its last notice. */
+const olderPeerMillis = 60_000;
 
 /** A connection that has sent CONNECT. */
 export interface ConnectedClient {
@@ -86,6 +91,7 @@ export class MqttAccount implements Disposable {
   /** Null on a server without links. */
   readonly natsServers: NatsServerPeers | null;
   readonly streamAcks: StreamAcks;
+  readonly groups: SharedGroups;
   readonly #deps: MqttDeps;
   readonly #account: Account;
   readonly #client: InternalClient;
@@ -101,6 +107,9 @@ export class MqttAccount implements Disposable {
   #logId = "";
   #isLookingUp = false;
   #grownReplicas = 1;
+  #olderPeerUntilMillis = 0;
+  /** The number of messages that this server has dropped outside the session log. */
+  #lost = 0;
   #stats: { readonly atMillis: number; readonly messages: readonly Message[] } | null = null;
 
   /** `onReset` is called when the streams were deleted or replaced. The caller then disposes of this object. */
@@ -129,6 +138,21 @@ export class MqttAccount implements Disposable {
       holderOf: (clientId) => this.clients.get(clientId),
       onTurn: (client: ConnectedClient) => this.#register(client),
     });
+    this.groups = this.#owned.use(
+      new SharedGroups({
+        timers,
+        client: this.#client,
+        streams: this.#streams,
+        server: this.server,
+        totals: this.totals,
+        limits: () => queueLimitsOf(deps),
+        store: () => this.store,
+        onDropped: (queue) =>
+          this.#onLost(
+            `no member of shared group ${goQuote(readableText(queue))} can take a message, so it is dropped`,
+          ),
+      }),
+    );
   }
 
   /** Disconnects the clients, and sends what remains to be stored if `isStoring`. */
@@ -138,6 +162,7 @@ export class MqttAccount implements Disposable {
       client.end(code);
     }
     this.store?.flushWills();
+    this.groups.flush();
     if (isStoring) {
       this.#deps.broker.router.route();
       this.store?.writer.flush();
@@ -148,6 +173,24 @@ export class MqttAccount implements Disposable {
   [Symbol.dispose](): void {
     this.#notices?.[Symbol.dispose]();
     this.#owned.dispose();
+  }
+
+  get dropped(): number {
+    return (this.store?.state.dropped ?? 0) + this.#lost;
+  }
+
+  #onLost(text: string): void {
+    this.#lost += 1;
+    this.warn(text);
+  }
+
+  /** While a peer has not reported its level, for example because it is down, the last entry of the log decides. */
+  #entryLimits(): QueueLimits | undefined {
+    const deps = this.#deps;
+    const isKnown =
+      deps.clock.monotonicMillis() >= this.#olderPeerUntilMillis &&
+      (deps.peersKnowLimits() ?? this.store?.state.hadLimits);
+    return isKnown ? queueLimitsOf(deps) : undefined;
   }
 
   // --- clients
@@ -207,7 +250,10 @@ export class MqttAccount implements Disposable {
   }
 
   /** The session log settles which of two connections that it knows stays. Otherwise the later CONNECT wins. */
-  #onNotice({ server, applied, arrivals }: Notice): void {
+  #onNotice({ server, applied, arrivals, knowsLimits }: Notice): void {
+    if (!knowsLimits) {
+      this.#olderPeerUntilMillis = this.#deps.clock.monotonicMillis() + olderPeerMillis;
+    }
     this.store?.timers.onHeartbeat(server);
     this.store?.writer.follow(applied);
     for (const { client, atMillis } of arrivals) {
@@ -305,7 +351,11 @@ export class MqttAccount implements Disposable {
         !deps.hasRemoteStreams(this.#account) ||
         deps.mayReachHub(this.#account, subject),
       isConnectedHere: (client) => this.clients.has(client),
-      onWill: (will) => this.publishWill(will),
+      onWill: (will, onDone) => this.publishWill(will, onDone),
+      entryLimits: () => this.#entryLimits(),
+      takeTurn: (queue, persistentMembers) => this.groups.takeTurn(queue, persistentMembers),
+      onPassed: (message, queue) => this.groups.pass(message, queue),
+      onLost: (text) => this.#onLost(text),
       onAppended: () => this.#notices?.announce(),
       onTrouble: () => this.open(),
       onRewound: () => this.#streams.soon(() => this.#reset()),
@@ -330,7 +380,7 @@ export class MqttAccount implements Disposable {
       streams: this.#streams,
       store,
       clock,
-      expirySeconds: grantedExpiry(this.#deps, neverExpires),
+      expirySeconds: grantedExpiry(this.#deps, version3Expiry(this.#deps)),
       notice: (text) => log.notice(`MQTT in account ${goQuote(this.#account.name)}: ${text}`),
       warn: (text) => this.warn(text),
     });
@@ -350,6 +400,9 @@ export class MqttAccount implements Disposable {
     this.#notices = this.#deps.isLinked
       ? new PeerNotices({ ...deps, onNotice: (notice) => this.#onNotice(notice) })
       : null;
+    if (this.#deps.isLinked) {
+      this.groups.link(logId);
+    }
   }
 
   /** The streams may have been created before all servers had joined the cluster. */
@@ -357,7 +410,7 @@ export class MqttAccount implements Disposable {
     const [replicas = 0, fallback] = this.#deps.replicas();
     if (fallback === undefined && replicas > this.#grownReplicas) {
       this.#grownReplicas = replicas;
-      growStreams(this.#streams, replicas, () => {
+      growStreams(this.#streams, replicas, this.#deps.options().streamReplicas <= 0, () => {
         this.#grownReplicas = 1;
       });
     }
@@ -366,10 +419,10 @@ export class MqttAccount implements Disposable {
   #tick(store: SessionStore): void {
     store.timers.tick();
     this.#grow();
-    const owned = store.state.owned.get(this.server);
-    if (owned === undefined) {
+    if (!store.state.activeServers.has(this.server)) {
       return;
     }
+    const owned = store.state.owned.get(this.server) ?? [];
     this.#notices?.announce();
     // A session stays attached without a connection if JetStream rejected the entry that detached it.
     for (const { client, owner, expirySeconds, queue } of store.writer.isIdle ? owned : []) {
@@ -415,7 +468,7 @@ export class MqttAccount implements Disposable {
       "bytes.sent": counters.outBytes,
       "store.messages.count": state?.totals.deliveries ?? 0,
       "store.messages.bytes": state?.totals.bytes ?? 0,
-      "publish.messages.dropped": state?.dropped ?? 0,
+      "publish.messages.dropped": this.dropped,
     }).map(([name, value]) =>
       arrivedMessage(`$SYS.broker.${name}`, "", "", byteTextBytes(String(value)), 0),
     );
@@ -436,25 +489,28 @@ export class MqttAccount implements Disposable {
   }
 
   /** Publishes a will that has been mapped and authorized. */
-  publishWill({ message, expirySeconds }: Will): void {
+  publishWill({ message, expirySeconds }: Will, onDone?: () => void): void {
     const now = Math.round(this.#deps.clock.wallMillis());
     this.publish(
       withDeathTime(
         { ...message, expiresAtMillis: expirySeconds === null ? 0 : now + expirySeconds * 1000 },
         now,
       ),
+      onDone,
     );
   }
 
   /** Publishes on behalf of the server. Persistent sessions get the message as they do from a NATS publisher. */
-  publish(message: Message): void {
+  publish(message: Message, onDone: () => void = () => undefined): void {
     const headers = byteTextBytes(headerBlockOf(message, this.#deps.clock.wallMillis()));
     this.#client.publish(message.subject, message.payload, { reply: message.reply, headers });
     if (message.qos > 0) {
       this.natsServers?.forward(message);
     }
     if (message.retain && this.store !== null) {
-      this.retain(message);
+      this.store.retained.store(message, onDone);
+    } else {
+      onDone();
     }
   }
 

@@ -7,10 +7,12 @@ import type { MqttOptions } from "../../config/options/mqtt-options.ts";
 import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
+import { defaultQueueLimits, type QueueLimits } from "../message/delivery-queue.ts";
 import type { RowMessages } from "../message/row-messages.ts";
 import type { FrameBuffer } from "../packet/frame-buffer.ts";
 import type { CapturingStream } from "../store/capturing-streams.ts";
 import type { OnStored } from "../store/log-writer.ts";
+import { neverExpires } from "../store/operations.ts";
 import type { RetainedMessages } from "../store/retained-messages.ts";
 
 const defaultApiTimeoutMillis = 5000;
@@ -39,6 +41,8 @@ export interface MqttServerDeps extends Pick<Host, "clock" | "timers" | "random"
   flushRoutes(onDone: () => void): void;
   /** The numbers of replicas to try for a new stream, in order. */
   replicas(): readonly number[];
+  /** Whether all JetStream servers of the cluster apply the `limits` of a log entry. Null if some have not reported their level. */
+  peersKnowLimits(): boolean | null;
 }
 
 export interface MqttDeps extends MqttServerDeps {
@@ -67,6 +71,20 @@ export function grantedExpiry(deps: MqttDeps, wantedSeconds: number): number {
   return inactiveThresholdMillis > 0
     ? Math.min(wantedSeconds, Math.ceil(inactiveThresholdMillis / 1000))
     : wantedSeconds;
+}
+
+export function queueLimitsOf(deps: MqttServerDeps): QueueLimits {
+  const { maxSessionQueueBytes, maxAccountQueueBytes } = deps.options();
+  return {
+    sessionBytes: maxSessionQueueBytes || defaultQueueLimits.sessionBytes,
+    accountBytes: maxAccountQueueBytes || defaultQueueLimits.accountBytes,
+  };
+}
+
+/** Version 3 has no expiry interval, so its persistent sessions get the configured one. */
+export function version3Expiry(deps: MqttServerDeps): number {
+  const seconds = Math.ceil(deps.options().sessionExpiryMillis / 1000);
+  return seconds > 0 ? Math.min(seconds, neverExpires) : neverExpires;
 }
 
 /** Returns 22 characters that are unique among all servers. */

@@ -338,8 +338,15 @@ export class Publisher {
   #release(packetId: number, subject: string, keepsReceipt: boolean): readonly Operation[] {
     const { stored, home } = this.#device;
     const session = stored?.number ?? 0;
-    const served = subject === "" ? [] : (home.store?.servedGroups(subject) ?? []);
-    const release: Operation = { kind: "release", session, packetId, subject, served };
+    const turns = subject === "" ? undefined : home.store?.takeTurns(subject);
+    const release: Operation = {
+      kind: "release",
+      session,
+      packetId,
+      subject,
+      served: [],
+      ...turns,
+    };
     return keepsReceipt
       ? [release, { kind: "hold", session, packetId, message: receipt }]
       : [release];
@@ -412,7 +419,7 @@ export class Publisher {
   #write(response: Response): OnStored {
     response.writes += 1;
     return (isStored, isDropped) => {
-      if (!isStored) {
+      if (!isStored || (isDropped && this.#device.session.deps.options().disconnectsOnFullQueue)) {
         this.#fail(response, reasonCode.quotaExceeded);
       } else if (isDropped) {
         // Closing the connection instead would let one abandoned session lock out all 3.1.1 publishers.

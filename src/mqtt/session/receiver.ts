@@ -1,9 +1,11 @@
 // Handles everything that one client receives: its SUBSCRIBE and UNSUBSCRIBE packets, and the messages of its subscriptions. A
 // persistent session gets QoS 1 and 2 messages from its stored queue, and ignores their rows.
 
+import { readableText } from "../../base/byte-text.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 import { matches } from "../../subjects/overlap.ts";
+import type { Message } from "../message/message.ts";
 import { isCopy, isPlainQos1 } from "../message/row-messages.ts";
 import { type Subscription, type Terms, termsOf } from "../message/subscription.ts";
 import { interestOf } from "../message/topics.ts";
@@ -14,6 +16,7 @@ import type { Operation } from "../store/operations.ts";
 import type { Device } from "./device.ts";
 import { RetainedReplay } from "./retained-replay.ts";
 import { Sender } from "./sender.ts";
+import type { GroupMember } from "./shared-groups.ts";
 import { Subscriptions } from "./subscriptions.ts";
 
 const keptOptions: number = subscriptionOption.noLocal | subscriptionOption.retainAsPublished;
@@ -21,7 +24,7 @@ const retainHandling = { always: 0, ifNew: 1 } as const;
 /** The interval at which subscribers get the topics below $SYS/broker/. */
 const statsIntervalMillis = 10_000;
 
-export class Receiver implements Subscriber {
+export class Receiver implements Subscriber, GroupMember {
   readonly subscriptions: Subscriptions;
   readonly #device: Device;
   /** Created for the first message, so that an idle client does without. */
@@ -74,6 +77,20 @@ export class Receiver implements Subscriber {
   }
 
   /** Throws PacketError. */
+  offer(message: Message, subscription: Subscription): boolean {
+    const { permissionSet, connection } = this.#device.session;
+    const terms = termsOf(message, subscription);
+    const [subject, queue] = [readableText(message.subject), readableText(terms.queue)];
+    const accepts =
+      !connection.isClosed &&
+      permissionSet?.permissions.maySubscribe(subject, queue) !== false &&
+      (terms.qos === 0 || !this.sender.isFull);
+    if (accepts) {
+      this.sender.send(message, terms);
+    }
+    return accepts;
+  }
+
   onSubscribe({ packetId, id, filters }: Subscribe): void {
     const { stored } = this.#device;
     const { version, protocol, deps } = this.#device.session;

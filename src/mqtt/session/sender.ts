@@ -26,6 +26,7 @@ import {
 import { acknowledgement } from "../packet/server-packets.ts";
 import type { Collector } from "../store/session-store.ts";
 import type { Device } from "./device.ts";
+import { queueLimitsOf } from "./mqtt-deps.ts";
 
 const defaultMaxAckPending = 1024;
 /** No further message is sent from the queue while this many bytes are unacknowledged. */
@@ -87,6 +88,11 @@ export class Sender implements Collector {
     return this.#next;
   }
 
+  /** Whether a clean session has no space for another message with QoS 1 or 2. */
+  get isFull(): boolean {
+    return this.queue.isFull(queueLimitsOf(this.#device.session.deps), true);
+  }
+
   get requests(): OpenRequests {
     this.#requests ??= new OpenRequests(this.#device.session.deps.clock);
     this.#device.setFastPath("never");
@@ -98,14 +104,20 @@ export class Sender implements Collector {
     const { deps } = this.#device.session;
     if (terms.qos === 0) {
       this.#sendInOrder(message, terms);
-    } else if (this.queue.isFull(true)) {
-      this.#device.session.end(
-        reasonCode.quotaExceeded,
-        "Slow Consumer Detected: too many unacknowledged messages",
-      );
-    } else {
-      this.queue.add(deliveryOf(deps.rows.keep(message), terms));
+      return;
+    }
+    const kept = deps.rows.keep(message);
+    if (!this.isFull) {
+      this.queue.add(deliveryOf(kept, terms));
       this.sendQueued();
+      return;
+    }
+    this.#device.session.end(
+      reasonCode.quotaExceeded,
+      "Slow Consumer Detected: too many unacknowledged messages",
+    );
+    if (terms.queue !== "") {
+      this.#device.home.groups.pass(kept, terms.queue);
     }
   }
 
@@ -349,7 +361,11 @@ export class Sender implements Collector {
   close(): void {
     this.#delayTimer?.[Symbol.dispose]();
     if (this.#device.stored === null) {
+      const left = this.queue.transferable(this.#next);
       this.queue.clear();
+      for (const { message, queue } of left) {
+        this.#device.home.groups.pass(message, queue);
+      }
     }
     this.submitCollected();
   }

@@ -13,6 +13,7 @@ import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/su
 import { internalPrefix, isHiddenFrom, patternsOf } from "../message/topics.ts";
 import { qosIn, type ReasonCode, reasonCode } from "../packet/codes.ts";
 import type { Device } from "./device.ts";
+import type { GroupMember } from "./shared-groups.ts";
 
 /** The most filters of one client, unless max_subscriptions is lower. */
 export const maxClientFilters = 100_000;
@@ -29,6 +30,7 @@ export class Subscriptions {
   #hadSpecial = false;
   readonly #device: Device;
   readonly #receiver: number;
+  readonly #member: GroupMember;
   readonly #byFilter: SmallMap<string, Active> = new SmallMap();
   readonly #byRef: SmallMap<SubscriptionRef, Active> = new SmallMap();
   /** The subscriptions that are not shared. Null as long as no message can match two of them. */
@@ -36,8 +38,9 @@ export class Subscriptions {
   #hasWildcards = false;
   #lastSid = 0;
 
-  constructor(device: Device, subscriber: Subscriber) {
+  constructor(device: Device, subscriber: Subscriber & GroupMember) {
     this.#device = device;
+    this.#member = subscriber;
     this.#receiver = device.session.deps.broker.router.register(subscriber);
     device.setFastPath("on");
   }
@@ -45,6 +48,9 @@ export class Subscriptions {
   /** Called after the slot has been closed. */
   close(): void {
     this.#device.session.deps.broker.router.release(this.#receiver);
+    for (const { subscription } of this.#byFilter.values()) {
+      this.#device.home.groups.remove(this.#member, subscription.queue);
+    }
   }
 
   /** Whether each row of a QoS 1 message stands for exactly one QoS 1 delivery. */
@@ -68,6 +74,7 @@ export class Subscriptions {
     }
     if (known !== undefined) {
       known.subscription = subscription;
+      this.#join(subscription);
       return null;
     }
     if (`${subject}.`.startsWith(internalPrefix)) {
@@ -91,7 +98,18 @@ export class Subscriptions {
     }
     this.#index(active);
     this.#byFilter.set(filter, active);
+    this.#join(subscription);
     return null;
+  }
+
+  /** A member of a shared group is a direct member unless the session log queues the group's messages for it. */
+  #join(subscription: Subscription): void {
+    const { home, stored } = this.#device;
+    if (subscription.queue !== "" && (stored === null || qosIn(subscription.options) === 0)) {
+      home.groups.add(this.#member, subscription);
+    } else {
+      home.groups.remove(this.#member, subscription.queue);
+    }
   }
 
   #subscribe(active: Active, pattern: string): boolean {
@@ -158,6 +176,7 @@ export class Subscriptions {
     const active = this.#byFilter.get(filter);
     if (active !== undefined) {
       this.#byFilter.delete(filter);
+      this.#device.home.groups.remove(this.#member, active.subscription.queue);
       this.#overlapping?.remove(active.subscription.subject, active);
       this.#unsubscribe(active);
     }
@@ -196,7 +215,7 @@ export class Subscriptions {
       : null;
   }
 
-  /** The QoS 1 and 2 messages of a shared group go to its persistent sessions while one of them is connected. */
+  /** While a persistent member is connected, the session log selects the receiver of a shared group's QoS 1 and 2 messages. */
   #isQueuedForGroup({ filter, queue }: Subscription, message: Message): boolean {
     return (
       queue !== "" &&

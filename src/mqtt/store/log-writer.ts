@@ -3,6 +3,7 @@
 
 import type { Clock } from "../../ports/clock.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
+import type { QueueLimits } from "../message/delivery-queue.ts";
 import { messageBytes } from "../message/message.ts";
 import { interestOf } from "../message/topics.ts";
 import { qosIn } from "../packet/codes.ts";
@@ -49,6 +50,8 @@ export interface LogWriterDeps {
   readonly serverName: string;
   /** Whether other servers may write to the same log. */
   readonly isShared: boolean;
+  /** Returns undefined while the log may have readers that ignore the limits of an entry. */
+  entryLimits(): QueueLimits | undefined;
   /** Called before each entry is put together. */
   beforeEntry(): void;
   /** Called after entries were applied. `isOwn` says whether this server appended one. */
@@ -255,6 +258,7 @@ export class LogWriter {
       number: this.#number,
       atMillis: Math.round(clock.wallMillis()),
       operations,
+      limits: this.#deps.entryLimits(),
     };
   }
 

@@ -1,9 +1,11 @@
 // Defines the entries of the session log. An entry is one server's batch of operations, which every server applies in log order.
 
+import type { QueueLimits } from "../message/delivery-queue.ts";
 import type { Message } from "../message/message.ts";
 import type { Terms } from "../message/subscription.ts";
 import type { Qos } from "../packet/codes.ts";
 import {
+  appended,
   bytes,
   type Codec,
   count,
@@ -55,6 +57,14 @@ export const receipt: Message = {
   expiresAtMillis: 0,
 };
 
+/** The shared groups in which no persistent session gets a message. */
+export interface GroupTurns {
+  /** The groups without a connected persistent member, whose clean members receive the message from the fabric. */
+  readonly served: readonly string[];
+  /** The groups in which it is the turn of a clean member. The writer passes the message on when it has applied the entry. */
+  readonly passed?: readonly string[] | undefined;
+}
+
 /** `session` is a session's number, and `connection` the writer's connection id. */
 export type Operation =
   /** Gives a connection the client's session, creating it if necessary. */
@@ -66,7 +76,7 @@ export type Operation =
       readonly expirySeconds: number;
       readonly will: Will | null;
     }
-  /** The connection has closed. Deliveries from `unsent` on were never sent. */
+  /** The connection has closed. Deliveries from `unsent` on were never sent. Without `keepsWill`, it also confirms a pending will. */
   | {
       readonly kind: "detach";
       readonly client: string;
@@ -89,13 +99,13 @@ export type Operation =
       readonly id: number;
     }
   | { readonly kind: "unsubscribe"; readonly session: number; readonly filter: string }
-  /** Queues a message for all matching sessions. `served` lists the shared groups whose connected clean sessions receive it. */
-  | {
+  /** Queues a message for all matching sessions or, with `group`, for one member of that shared group. */
+  | ({
       readonly kind: "publish";
       readonly message: Message;
       readonly from: string;
-      readonly served: readonly string[];
-    }
+      readonly group?: string | undefined;
+    } & GroupTurns)
   /** Queues a retained message for one session. */
   | {
       readonly kind: "enqueue";
@@ -115,13 +125,12 @@ export type Operation =
       readonly message: Message;
     }
   /** Publishes a held message once, under its mapped subject. An empty subject discards it. */
-  | {
+  | ({
       readonly kind: "release";
       readonly session: number;
       readonly packetId: number;
       readonly subject: string;
-      readonly served: readonly string[];
-    };
+    } & GroupTurns);
 
 export interface Entry {
   readonly format: 1;
@@ -133,6 +142,11 @@ export interface Entry {
   /** The writer's wall time. Operations use no other clock. */
   readonly atMillis: number;
   readonly operations: readonly Operation[];
+  /**
+   * The writer's configured limits. They are left out while the log may have readers of release 1.0.0, and every server then applies
+   * the entry as that release does: with the default limits, and without eviction, `passed`, handover and pending wills.
+   */
+  readonly limits?: QueueLimits | undefined;
 }
 
 export const formatCodec: Codec<1> = plain((stored) => stored === 1);
@@ -170,6 +184,7 @@ export const willCodec: Codec<Will | null> = orNull(
 
 const session = count;
 const message = messageCodec;
+const turns = { served: listOf(text), passed: appended(listOf(text)) };
 const operationCodec: Codec<Operation> = variants({
   attach: {
     client: text,
@@ -184,12 +199,12 @@ const operationCodec: Codec<Operation> = variants({
   due: { session },
   subscribe: { session, filter: text, options: count, id: count },
   unsubscribe: { session, filter: text },
-  publish: { message, from: text, served: listOf(text) },
+  publish: { message, from: text, ...turns, group: appended(text) },
   enqueue: { session, message, terms: termsCodec },
   finish: { session, numbers: listOf(count) },
   received: { session, number: count },
   hold: { session, packetId: count, message },
-  release: { session, packetId: count, subject: text, served: listOf(text) },
+  release: { session, packetId: count, subject: text, ...turns },
 });
 
 export const entryCodec: Codec<Entry> = record({
@@ -199,4 +214,5 @@ export const entryCodec: Codec<Entry> = record({
   number: count,
   atMillis: count,
   operations: listOf(operationCodec),
+  limits: appended(record({ sessionBytes: count, accountBytes: count })),
 });

@@ -3,7 +3,17 @@
 
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { internalPrefix } from "../message/topics.ts";
-import { type Codec, count, decode, encode, listOf, record, text } from "./record-codec.ts";
+import {
+  appended,
+  type Codec,
+  count,
+  decode,
+  encode,
+  flag,
+  listOf,
+  record,
+  text,
+} from "./record-codec.ts";
 import type { StreamClient } from "./stream-client.ts";
 
 /** A notice is sent early when its client ids have reached this size. */
@@ -19,12 +29,15 @@ export interface Notice {
   readonly server: string;
   readonly applied: number;
   readonly arrivals: readonly Arrival[];
+  /** Whether the server applies the `limits` of an entry. */
+  readonly knowsLimits?: boolean | undefined;
 }
 
 const noticeCodec: Codec<Notice> = record({
   server: text,
   applied: count,
   arrivals: listOf(record({ client: text, atMillis: count })),
+  knowsLimits: appended(flag),
 });
 
 export interface PeerNoticesDeps {
@@ -77,7 +90,12 @@ export class PeerNotices implements Disposable {
 
   #send(): void {
     const { client, server, applied } = this.#deps;
-    const notice = encode(noticeCodec, { server, applied: applied(), arrivals: this.#arrivals });
+    const notice = encode(noticeCodec, {
+      server,
+      applied: applied(),
+      arrivals: this.#arrivals,
+      knowsLimits: true,
+    });
     this.#isWanted = false;
     this.#arrivals = [];
     this.#bytes = 0;

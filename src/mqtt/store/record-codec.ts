@@ -56,6 +56,14 @@ export function orNull<Value>(inner: Codec<Value>): Codec<Value | null> {
   };
 }
 
+/** Returns a codec for a field that was appended to a record, and that earlier releases do not write. */
+export function appended<Value>(inner: Codec<Value>): Codec<Value | undefined> {
+  return {
+    write: (value) => (value === undefined ? null : inner.write(value)),
+    read: (stored) => (stored === undefined || stored === null ? undefined : inner.read(stored)),
+  };
+}
+
 export function record<Of extends Shape>(shape: Of): Codec<Fields<Of>> {
   const fields = Object.entries(shape).map(([name, codec]) => ({ name, codec }));
   return {

@@ -2,11 +2,18 @@
 // entries, so all servers that follow the log agree.
 
 import { unreachable } from "../../base/assert.ts";
-import { DeliveryQueue, deliveryOf, QueueTotals } from "../message/delivery-queue.ts";
+import {
+  type Delivery,
+  DeliveryQueue,
+  defaultQueueLimits,
+  deliveryOf,
+  QueueTotals,
+} from "../message/delivery-queue.ts";
 import { hasExpired, type Message } from "../message/message.ts";
-import type { Terms } from "../message/subscription.ts";
+import { type Terms, termsOf } from "../message/subscription.ts";
 import { interestOf } from "../message/topics.ts";
-import type { Entry, Operation, Will } from "./operations.ts";
+import type { Entry, GroupTurns, Operation, Will } from "./operations.ts";
+import { QueueSpace } from "./queue-space.ts";
 import { type Group, StoredInterest } from "./stored-interest.ts";
 import {
   dueAtMillis,
@@ -29,13 +36,21 @@ const recordBytes = 64;
 export interface StateListener {
   /** The session has more deliveries, has another owner, or has ended. */
   onChanged(session: StoredSession): void;
-  /** A message did not fit into the session's queue, and was dropped. */
+  /** A message did not fit into the session's queue, or was evicted from it. */
   onOverflow(session: StoredSession): void;
   /** The message of the operation at this index was dropped for at least one session. */
   onDropped(entry: Entry, index: number): void;
   onGroup(group: Group, exists: boolean): void;
-  /** The server that wrote the entry must publish this will. */
-  onWill(will: Will, writer: string, client: string): void;
+  /** The server that wrote the entry must publish this will and, if it `isPending`, confirm that. */
+  onWill(will: Will, writer: string, client: string, isPending: boolean): void;
+  /** The server that wrote the entry must pass this message to a member of the shared group. */
+  onPassed(message: Message, queue: string, writer: string): void;
+}
+
+/** A will that a server has to publish. If that server stops before it confirms the will, another one takes over. */
+export interface PendingWill {
+  readonly server: string;
+  readonly will: Will;
 }
 
 export interface Writer {
@@ -64,16 +79,39 @@ export class SessionState {
   readonly owned: Map<string, Set<StoredSession>> = new Map();
   /** The detached sessions that have a will or an expiry. */
   readonly timed: Set<StoredSession> = new Set();
+  /** By client id. */
+  readonly pendingWills: Map<string, PendingWill> = new Map();
   readonly totals: QueueTotals = new QueueTotals();
   readonly interest: StoredInterest = new StoredInterest((group, exists) =>
     this.listener?.onGroup(group, exists),
   );
-  /** The number of messages that did not fit into a queue, since this state was loaded. */
+  /** The number of messages that did not fit into a queue or were evicted, since this state was loaded. */
   dropped = 0;
+  /** Whether the last entry had `limits`. It is not part of a snapshot, and no operation depends on it. */
+  hadLimits = false;
   /** Null while the log is being loaded. */
   listener: StateListener | null = null;
   readonly #byNumber: Map<number, StoredSession> = new Map();
+  readonly #space: QueueSpace = new QueueSpace(this.totals, (session) => this.#drop(session));
   #recordBytes = 0;
+  /** The message of the current operation did not fit into a queue. */
+  #isRefused = false;
+  /** The wills of the current operation stay pending until they are confirmed. */
+  #keepsWills = false;
+
+  /** The servers whose failure requires an `abandon` operation. */
+  get activeServers(): ReadonlySet<string> {
+    const servers = new Set(this.owned.keys());
+    for (const { server } of this.pendingWills.values()) {
+      servers.add(server);
+    }
+    return servers;
+  }
+
+  /** Whether a new connection with this client id changes the state, even if it stores nothing itself. */
+  knows(client: string): boolean {
+    return this.sessions.has(client) || this.pendingWills.has(client);
+  }
 
   /** An estimate of the size of a snapshot. */
   get bytes(): number {
@@ -89,8 +127,13 @@ export class SessionState {
       this.#forgetWritersBefore(entry.atMillis - writerRetentionMillis);
     }
     this.writers.set(entry.server, { number: entry.number, atMillis: entry.atMillis });
+    this.hadLimits = entry.limits !== undefined;
+    this.#space.beginEntry();
     for (const [at, operation] of entry.operations.slice(0, maxEntryOperations).entries()) {
-      const { dropped } = this;
+      this.#isRefused = false;
+      // Another server must not repeat a will after the client has connected again.
+      this.#keepsWills =
+        entry.limits !== undefined && operation.kind !== "attach" && operation.kind !== "remove";
       if ("session" in operation) {
         const session = this.#byNumber.get(operation.session);
         if (session !== undefined && !isFromFormerOwner(operation, session, entry)) {
@@ -99,7 +142,7 @@ export class SessionState {
       } else {
         this.#applyGeneral(operation, entry, sequence * maxEntryOperations + at);
       }
-      if (this.dropped > dropped) {
+      if (this.#isRefused) {
         this.listener?.onDropped(entry, at);
       }
     }
@@ -120,21 +163,25 @@ export class SessionState {
   ): void {
     switch (operation.kind) {
       case "attach":
+        this.pendingWills.delete(operation.client);
         this.#attach(operation, entry, position);
         return;
       case "detach":
         this.#detachOwner(operation, entry);
         return;
       case "abandon":
-        for (const session of [...(this.owned.get(operation.server) ?? [])]) {
-          this.#detach(session, session.queue.end, entry);
-        }
+        this.#abandon(operation.server, entry);
         return;
       case "remove":
+        this.pendingWills.delete(operation.client);
         this.#end(this.sessions.get(operation.client), entry);
         return;
       case "publish":
-        this.#publish(operation.message, operation.from, operation.served, entry);
+        if (operation.group === undefined) {
+          this.#publish(operation.message, operation.from, operation, entry);
+        } else {
+          this.#enqueueForGroup(operation.message, operation.group, entry);
+        }
         return;
       default:
         unreachable(operation);
@@ -157,6 +204,7 @@ export class SessionState {
         this.#unsubscribe(session, operation.filter);
         return;
       case "enqueue":
+        this.#beginMessage(entry);
         this.#enqueue(session, operation.message, operation.terms, entry);
         return;
       case "finish":
@@ -247,10 +295,27 @@ export class SessionState {
     entry: Entry,
   ): void {
     const session = this.sessions.get(client);
+    if (!keepsWill && this.pendingWills.get(client)?.server === entry.server) {
+      this.pendingWills.delete(client);
+    }
     if (session?.owner?.server === entry.server && session.owner.connection === connection) {
       session.expirySeconds = expirySeconds;
       session.will = keepsWill ? session.will : null;
       this.#detach(session, unsent, entry);
+    }
+  }
+
+  #abandon(server: string, entry: Entry): void {
+    for (const [client, pending] of [...this.pendingWills]) {
+      if (pending.server === server) {
+        this.pendingWills.delete(client);
+        this.#assignWill(pending.will, client, entry);
+      }
+    }
+    // The order decides which members get the messages of the sessions that end.
+    const owned = [...(this.owned.get(server) ?? [])];
+    for (const session of owned.sort((one, other) => one.number - other.number)) {
+      this.#detach(session, session.queue.end, entry);
     }
   }
 
@@ -276,9 +341,16 @@ export class SessionState {
 
   #publishWill(session: StoredSession, entry: Entry): void {
     if (session.will !== null) {
-      this.listener?.onWill(session.will, entry.server, session.client);
+      this.#assignWill(session.will, session.client, entry);
       session.will = null;
     }
+  }
+
+  #assignWill(will: Will, client: string, { server }: Entry): void {
+    if (this.#keepsWills) {
+      this.pendingWills.set(client, { server, will });
+    }
+    this.listener?.onWill(will, server, client, this.#keepsWills);
   }
 
   #end(session: StoredSession | undefined, entry: Entry): void {
@@ -287,8 +359,12 @@ export class SessionState {
     }
     this.#publishWill(session, entry);
     this.#unlist(session);
+    const left = session.queue.transferable(
+      session.owner === null ? session.unsent : session.queue.end,
+    );
     session.owner = null;
     session.queue.clear();
+    this.#space.onEnded(session);
     for (const filter of session.subscriptions.keys()) {
       this.#unsubscribe(session, filter);
     }
@@ -299,6 +375,19 @@ export class SessionState {
     this.#byNumber.delete(session.number);
     this.#recordBytes -= recordBytes + session.client.length;
     this.listener?.onChanged(session);
+    for (const { message, queue } of left) {
+      this.#handOver(message, queue, entry);
+    }
+  }
+
+  /** A connected persistent member takes the message within the entry. Otherwise the writer looks for a clean member first. */
+  #handOver(message: Message, queue: string, entry: Entry): void {
+    const [member] = this.interest.nextMember(message.subject, queue) ?? [];
+    if (entry.limits !== undefined && member?.owner) {
+      this.#enqueueForGroup(message, queue, entry);
+    } else {
+      this.listener?.onPassed(message, queue, entry.server);
+    }
   }
 
   #list(session: StoredSession): void {
@@ -349,26 +438,43 @@ export class SessionState {
     }
   }
 
-  #release(
-    session: StoredSession,
-    { packetId, subject, served }: Of<"release">,
-    entry: Entry,
-  ): void {
+  #release(session: StoredSession, operation: Of<"release">, entry: Entry): void {
+    const { packetId, subject } = operation;
     const message = session.held?.get(packetId);
     if (message !== undefined) {
       session.held?.delete(packetId);
       this.totals.count(message, -1);
       if (subject !== "") {
-        this.#publish({ ...message, subject }, session.client, served, entry);
+        this.#publish({ ...message, subject }, session.client, operation, entry);
       }
     }
   }
 
-  #publish(message: Message, from: string, served: readonly string[], entry: Entry): void {
-    if (message.qos > 0) {
-      this.interest.select(message, from, served, (session, terms) =>
-        this.#enqueue(session, message, terms, entry),
-      );
+  #publish(message: Message, from: string, turns: GroupTurns, entry: Entry): void {
+    if (message.qos === 0) {
+      return;
+    }
+    const valid = entry.limits === undefined ? { served: turns.served } : turns;
+    this.#beginMessage(entry);
+    this.interest.select(message, from, valid, (session, terms) =>
+      this.#enqueue(session, message, terms, entry),
+    );
+    for (const queue of valid.passed ?? []) {
+      this.listener?.onPassed(message, queue, entry.server);
+    }
+  }
+
+  #enqueueForGroup(message: Message, queue: string, entry: Entry): void {
+    const member = this.interest.nextMember(message.subject, queue);
+    if (member !== null) {
+      this.#beginMessage(entry);
+      this.#enqueue(member[0], message, termsOf(message, member[1]), entry);
+    }
+  }
+
+  #beginMessage({ limits }: Entry): void {
+    if (limits !== undefined) {
+      this.#space.beginMessage(limits);
     }
   }
 
@@ -376,14 +482,29 @@ export class SessionState {
     if (session.owner === null) {
       dropExpired(session, entry.atMillis);
     }
-    if (session.queue.isFull(session.owner !== null)) {
-      session.dropped += 1;
-      this.dropped += 1;
-      this.listener?.onOverflow(session);
+    const isFull =
+      entry.limits === undefined
+        ? session.queue.isFull(defaultQueueLimits, session.owner !== null)
+        : this.#space.isFull(session);
+    if (isFull) {
+      this.#isRefused = true;
+      this.#drop(session);
     } else if (terms.qos > 0) {
-      session.queue.add(deliveryOf(message, terms));
+      this.append(session, deliveryOf(message, terms));
       this.listener?.onChanged(session);
     }
+  }
+
+  /** Adds a delivery, from an entry or a snapshot, whatever the limits. */
+  append(session: StoredSession, delivery: Delivery | null): void {
+    session.queue.add(delivery);
+    this.#space.onGrown(session);
+  }
+
+  #drop(session: StoredSession): void {
+    session.dropped += 1;
+    this.dropped += 1;
+    this.listener?.onOverflow(session);
   }
 }
 

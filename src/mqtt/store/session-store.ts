@@ -13,7 +13,7 @@ import { patternsOf } from "../message/topics.ts";
 import { LogCompaction } from "./log-compaction.ts";
 import { LogReader, type LogReaderDeps } from "./log-reader.ts";
 import { LogWriter, type LogWriterDeps, type OnStored, type Submission } from "./log-writer.ts";
-import type { Entry, Will } from "./operations.ts";
+import type { Entry, GroupTurns, Will } from "./operations.ts";
 import { RetainedMessages } from "./retained-messages.ts";
 import { serveSessionApi } from "./session-api.ts";
 import type { SessionState, StateListener } from "./session-state.ts";
@@ -23,12 +23,20 @@ import { dueAtMillis, type StoredSession } from "./stored-session.ts";
 
 /** Acknowledgements wait this long for another operation, since an entry of their own would delay the next publish by a sync. */
 const collectionMillis = 5;
-const noGroups: readonly string[] = [];
+const noTurns: GroupTurns = { served: [] };
+/** The drops of this interval are logged as one line. */
+const dropReportMillis = 5000;
+
+interface AssignedWill {
+  readonly will: Will;
+  readonly client: string;
+  readonly isPending: boolean;
+}
 
 export interface SessionStoreDeps
   extends Pick<Host, "clock" | "timers">,
     Pick<LogReaderDeps, "streams" | "logId" | "onTrouble" | "warn">,
-    Pick<LogWriterDeps, "server" | "serverName" | "isShared" | "onRewound"> {
+    Pick<LogWriterDeps, "server" | "serverName" | "isShared" | "onRewound" | "entryLimits"> {
   readonly client: InternalClient;
   readonly rows: RowMessages;
   /** Whether an MQTT client of this account on this server published the row. */
@@ -40,7 +48,13 @@ export interface SessionStoreDeps
   onReplaced(): void;
   mayRetain(subject: string): boolean;
   isConnectedHere(client: string): boolean;
-  onWill(will: Will): void;
+  /** `onDone` is called when the will has been published and, if it is retained, stored. */
+  onWill(will: Will, onDone?: () => void): void;
+  /** Returns whether the next message of a shared group goes to a clean member. */
+  takeTurn(queue: string, persistentMembers: number): boolean;
+  onPassed(message: Message, queue: string): void;
+  /** This server has dropped a message before it reached the log. */
+  onLost(text: string): void;
   /** This server has appended to the log. */
   onAppended(): void;
 }
@@ -59,13 +73,18 @@ export class SessionStore implements StateListener, Disposable {
   readonly #compaction: LogCompaction;
   readonly #captures: Map<Group, readonly Disposable[]> = new Map();
   readonly #changed: Set<StoredSession> = new Set();
-  readonly #overflowed: Set<StoredSession> = new Set();
+  /** The number of dropped messages that have not been logged yet, by client id. */
+  readonly #overflowed: Map<string, number> = new Map();
+  readonly #passed: { readonly message: Message; readonly queue: string }[] = [];
   readonly #collectors: Set<Collector> = new Set();
-  readonly #wills: { readonly will: Will; readonly client: string }[] = [];
+  readonly #wills: AssignedWill[] = [];
+  /** The clients whose pending wills have been published, but not yet confirmed. */
+  readonly #unconfirmed: Set<string> = new Set();
   /** The wills that wait for a write or a read of the log. */
   readonly #awaitedWills: Set<{ readonly will: Will; readonly client: string }> = new Set();
   #api: Disposable | null = null;
   #isCollectionDue = false;
+  #isReportDue = false;
 
   constructor(deps: SessionStoreDeps) {
     const { warn } = deps;
@@ -106,8 +125,9 @@ export class SessionStore implements StateListener, Disposable {
     const { client, serverName, isShared } = this.#deps;
     this.reader.catchUp(0, () => {
       this.#adoptState();
-      for (const [server, sessions] of this.state.owned) {
-        if (!isShared || sessions.values().next().value?.owner?.serverName === serverName) {
+      for (const server of this.state.activeServers) {
+        const [session] = this.state.owned.get(server) ?? [];
+        if (!isShared || session?.owner?.serverName === serverName) {
           this.writer.submit({ operation: { kind: "abandon", server } });
         }
       }
@@ -136,6 +156,12 @@ export class SessionStore implements StateListener, Disposable {
       this.onGroup(group, true);
     }
     this.timers.expectAll();
+    // A snapshot may include an entry of this server whose effects it has not seen.
+    for (const [client, { server, will }] of this.state.pendingWills) {
+      if (server === this.#deps.server && !this.#unconfirmed.has(client)) {
+        this.onWill(will, server, client, true);
+      }
+    }
   }
 
   // --- writing
@@ -153,21 +179,48 @@ export class SessionStore implements StateListener, Disposable {
   /** Queues a message that the caller no longer changes for the matching persistent sessions. Without any, nothing is written. */
   publish(message: Message, from: string, onDone?: OnStored): void {
     this.writer.submit({
-      operation: { kind: "publish", message, from, served: this.servedGroups(message.subject) },
+      operation: { kind: "publish", message, from, ...this.takeTurns(message.subject) },
       isNeeded: () => this.state.interest.matches(message.subject),
       onDone,
     });
   }
 
-  /** Returns the shared groups in which only clean sessions are connected. They receive the message instead of a queue. */
-  servedGroups(subject: string): readonly string[] {
-    const groups = this.state.interest.unattendedGroups(subject);
+  /** Decides for one message in which shared groups a clean member receives it instead of a queue. */
+  takeTurns(subject: string): GroupTurns {
+    const groups = this.state.interest.sharedGroups(subject);
     if (groups.length === 0) {
-      return noGroups;
+      return noTurns;
     }
-    return groups
-      .filter((group) => this.#deps.client.hasListener(group.subject, group.queue))
-      .map(({ queue }) => queue);
+    const served: string[] = [];
+    const passed: string[] = [];
+    for (const { subject: pattern, queue, members } of groups) {
+      const connected = members.keys().reduce((sum, { owner }) => sum + Number(owner !== null), 0);
+      if (connected === 0 && this.#deps.client.hasListener(pattern, queue)) {
+        served.push(queue);
+      } else if (connected > 0 && this.#deps.takeTurn(queue, connected)) {
+        passed.push(queue);
+      }
+    }
+    return { served, passed };
+  }
+
+  /** Queues a message for one persistent member of a shared group. Returns false if the group has none. */
+  queueForGroup(message: Message, group: string): boolean {
+    if (!this.state.interest.sharedGroups(message.subject).some(({ queue }) => queue === group)) {
+      return false;
+    }
+    const onDone = (isStored: boolean): unknown =>
+      isStored ||
+      this.#deps.onLost("a message of a shared group could not be queued for another member");
+    if (this.writer.isFull || this.#deps.entryLimits() === undefined) {
+      onDone(false);
+    } else {
+      this.writer.submit({
+        operation: { kind: "publish", message, from: "", ...noTurns, group },
+        onDone,
+      });
+    }
+    return true;
   }
 
   collectFrom(collector: Collector): void {
@@ -196,32 +249,78 @@ export class SessionStore implements StateListener, Disposable {
     this.#changed.add(session);
   }
 
-  onOverflow(session: StoredSession): void {
-    this.#overflowed.add(session);
+  onOverflow({ client }: StoredSession): void {
+    this.#overflowed.set(client, (this.#overflowed.get(client) ?? 0) + 1);
+  }
+
+  #reportDrops(): void {
+    this.#isReportDue = this.#overflowed.size > 0;
+    if (!this.#isReportDue) {
+      return;
+    }
+    const [client] = this.#overflowed
+      .entries()
+      .reduce((most, next) => (next[1] > most[1] ? next : most));
+    const total = this.#overflowed.values().reduce((sum, one) => sum + one, 0);
+    const others = this.#overflowed.size - 1;
+    this.#deps.warn(
+      `the queue of session ${goQuote(readableText(client))} is full${others > 0 ? `, and so are ${others} more` : ""}; dropped messages: ${total}`,
+    );
+    this.#overflowed.clear();
+    this.#deps.streams.after(dropReportMillis, () => this.#reportDrops());
+  }
+
+  onPassed(message: Message, queue: string, writer: string): void {
+    if (writer === this.#deps.server) {
+      this.#passed.push({ message, queue });
+    }
   }
 
   onDropped(entry: Entry, index: number): void {
     this.writer.onDropped(entry, index);
   }
 
-  onWill(will: Will, writer: string, client: string): void {
+  onWill(will: Will, writer: string, client: string, isPending: boolean): void {
     if (writer === this.#deps.server) {
-      this.#wills.push({ will, client });
+      this.#wills.push({ will, client, isPending });
     }
   }
 
   /**
    * If the client is connecting here, the will precedes its CONNACK. Otherwise this server may have been stalled since it wrote the
-   * entry, so it reads the log first, and drops the will of a client that has connected again.
+   * entry, so it reads the log first, and drops the will if the client has connected again or another server has taken it over.
    */
-  #publishWill(will: Will, client: string): void {
-    const { isShared, isConnectedHere, onWill } = this.#deps;
+  #publishWill({ will, client, isPending }: AssignedWill): void {
+    const { server, isShared, isConnectedHere, onWill } = this.#deps;
+    const publish = (): void => {
+      if (isPending) {
+        this.#unconfirmed.add(client);
+      }
+      onWill(will, () => this.#unconfirmed.delete(client) && this.#confirmWill(client));
+    };
+    const isDue = (): boolean =>
+      isPending
+        ? this.state.pendingWills.get(client)?.server === server
+        : !this.state.sessions.get(client)?.owner;
     if (!isShared || isConnectedHere(client)) {
-      onWill(will);
+      publish();
     } else {
-      const onDone = (): unknown => this.state.sessions.get(client)?.owner || onWill(will);
-      this.submitForWill(will, client, { operation: null, onDone });
+      this.submitForWill(will, client, { operation: null, onDone: () => isDue() && publish() });
     }
+  }
+
+  /** No connection has the id 0, so this operation changes nothing else, and nothing at all in release 1.0.0. */
+  #confirmWill(client: string): void {
+    this.writer.submit({
+      operation: {
+        kind: "detach",
+        client,
+        connection: 0,
+        expirySeconds: 0,
+        unsent: 0,
+        keepsWill: false,
+      },
+    });
   }
 
   /** Submits a step towards publishing a will. If the server stops before the step completes, `flushWills` publishes it. */
@@ -240,8 +339,13 @@ export class SessionStore implements StateListener, Disposable {
       if ((this.state.sessions.get(client)?.owner?.server ?? server) === server) {
         onWill(will);
       }
+      this.#unconfirmed.add(client);
     }
     this.#awaitedWills.clear();
+    for (const client of this.#unconfirmed) {
+      this.#confirmWill(client);
+    }
+    this.#unconfirmed.clear();
   }
 
   #onApplied(isOwn: boolean): void {
@@ -252,14 +356,14 @@ export class SessionStore implements StateListener, Disposable {
       }
       this.#deps.onChanged(session);
     }
-    for (const { client } of this.#overflowed) {
-      this.#deps.warn(
-        `the queue of session ${goQuote(readableText(client))} is full, and further messages for it are dropped`,
-      );
+    if (!this.#isReportDue) {
+      this.#reportDrops();
     }
-    this.#overflowed.clear();
-    for (const { will, client } of this.#wills.splice(0)) {
-      this.#publishWill(will, client);
+    for (const { message, queue } of this.#passed.splice(0)) {
+      this.#deps.onPassed(message, queue);
+    }
+    for (const assigned of this.#wills.splice(0)) {
+      this.#publishWill(assigned);
     }
     if (isOwn) {
       this.#deps.onAppended();
@@ -294,7 +398,7 @@ export class SessionStore implements StateListener, Disposable {
   }
 
   deliver(row: PassingMessage): void {
-    const { rows, isFromOwnClient, warn } = this.#deps;
+    const { rows, isFromOwnClient, onLost } = this.#deps;
     if (row.headerLength === 0 || isFromOwnClient(row) || isCopy(row)) {
       return;
     }
@@ -309,7 +413,7 @@ export class SessionStore implements StateListener, Disposable {
     const onDone = this.#deps.awaitWrite(row.origin);
     if (this.writer.isFull) {
       onDone?.(false);
-      warn(
+      onLost(
         "the session log is behind, and messages from NATS publishers to persistent sessions are dropped",
       );
     } else {

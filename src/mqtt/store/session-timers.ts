@@ -7,7 +7,7 @@ import type { LogWriter } from "./log-writer.ts";
 import { maxEntryOperations } from "./session-state.ts";
 import { dueAtMillis } from "./stored-session.ts";
 
-/** The interval of `tick`, and of the heartbeats of a server that has sessions attached. */
+/** The interval of `tick`, and of the heartbeats of a server that has sessions attached or wills pending. */
 export const tickMillis = 2000;
 /** A server is considered stopped after this many ticks without a heartbeat during which the log was readable. */
 const silentTicks = 5;
@@ -92,7 +92,7 @@ export class SessionTimers implements Disposable {
   tick(): void {
     const { reader, writer, server } = this.#deps;
     const others = (): string[] =>
-      [...reader.state.owned.keys()].filter((owner) => owner !== server);
+      [...reader.state.activeServers].filter((owner) => owner !== server);
     if (this.#isChecking || others().length === 0) {
       return;
     }

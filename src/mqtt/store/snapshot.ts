@@ -5,8 +5,9 @@ import { unreachable } from "../../base/assert.ts";
 import { type Delivery, deliveryOf } from "../message/delivery-queue.ts";
 import { type Message, messageBytes } from "../message/message.ts";
 import type { Subscription, Terms } from "../message/subscription.ts";
-import { formatCodec, messageCodec, termsCodec, willCodec } from "./operations.ts";
+import { formatCodec, messageCodec, termsCodec, type Will, willCodec } from "./operations.ts";
 import {
+  appended,
   type Codec,
   count,
   decode,
@@ -51,6 +52,8 @@ type SnapshotRecord =
       readonly server: string;
       readonly number: number;
       readonly atMillis: number;
+      /** The record is repeated for each pending will, because release 1.0.0 cannot read a new kind of record. */
+      readonly pending?: { readonly client: string; readonly will: Will | null } | undefined;
     }
   | { readonly kind: "session"; readonly fields: SessionFields; readonly first: number }
   | {
@@ -83,7 +86,12 @@ const fieldsCodec: Codec<SessionFields> = record({
 
 const chunkCodec: Codec<readonly SnapshotRecord[]> = listOf(
   variants({
-    writer: { server: text, number: count, atMillis: count },
+    writer: {
+      server: text,
+      number: count,
+      atMillis: count,
+      pending: appended(record({ client: text, will: willCodec })),
+    },
     session: { fields: fieldsCodec, first: count },
     subscription: { filter: text, options: count, id: count },
     held: { packetId: count, message: messageCodec },
@@ -108,6 +116,12 @@ export function snapshotChunks(state: SessionState): Iterator<Uint8Array, undefi
     server,
     ...writer,
   }));
+  const wills = Array.from(state.pendingWills, ([client, { server, will }]) => ({
+    kind: "writer" as const,
+    server,
+    ...(state.writers.get(server) ?? { number: 0, atMillis: 0 }),
+    pending: { client, will },
+  }));
   const sessions = Array.from(
     state.sessions.values(),
     ({ queue, subscriptions, held, ...fields }) => ({
@@ -118,7 +132,7 @@ export function snapshotChunks(state: SessionState): Iterator<Uint8Array, undefi
       deliveries: queue.list(),
     }),
   );
-  return chunksOf(recordsOf(writers, sessions));
+  return chunksOf(recordsOf(writers.concat(wills), sessions));
 }
 
 function* recordsOf(
@@ -151,6 +165,10 @@ function* recordsOf(
 
 function sizeOf(one: SnapshotRecord): number {
   switch (one.kind) {
+    case "writer":
+      return one.pending?.will
+        ? one.pending.client.length + messageBytes(one.pending.will.message)
+        : 0;
     case "session":
       return (
         one.fields.client.length +
@@ -195,7 +213,11 @@ export class SnapshotReader {
     this.chunks += records === null ? 0 : 1;
     for (const one of records ?? []) {
       if (one.kind === "writer") {
-        this.state.writers.set(one.server, one);
+        const { server, number, atMillis, pending } = one;
+        this.state.writers.set(server, { number, atMillis });
+        if (pending?.will) {
+          this.state.pendingWills.set(pending.client, { server, will: pending.will });
+        }
       } else if (one.kind === "session") {
         this.#session = this.state.add(one.fields, one.first);
       } else if (this.#session !== null) {
@@ -220,7 +242,8 @@ export class SnapshotReader {
         return;
       case "delivery": {
         const message = this.#messages[one.message];
-        session.queue.add(
+        this.state.append(
+          session,
           message === undefined
             ? null
             : { ...deliveryOf(message, one.terms), isReleased: one.isReleased },

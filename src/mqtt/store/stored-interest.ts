@@ -6,6 +6,7 @@ import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/su
 import { RecentResults } from "../message/topics.ts";
 import { subscriptionOption } from "../packet/client-packets.ts";
 import { qosIn } from "../packet/codes.ts";
+import type { GroupTurns } from "./operations.ts";
 import type { StoredSession } from "./stored-session.ts";
 
 /** The subscriptions with one filter. */
@@ -14,6 +15,8 @@ export interface Group {
   readonly queue: string;
   readonly members: Map<StoredSession, Subscription>;
 }
+
+const noGroups: readonly Group[] = [];
 
 export class StoredInterest {
   readonly #index: PatternTrie<Group> = new PatternTrie();
@@ -103,16 +106,16 @@ export class StoredInterest {
     );
   }
 
-  /** Returns the matching shared groups whose persistent sessions are all disconnected. */
-  unattendedGroups(subject: string): readonly Group[] {
+  sharedGroups(subject: string): readonly Group[] {
     return this.#sharedGroups === 0
-      ? []
-      : this.#index
-          .matchTopic(subject)
-          .filter(
-            ({ queue, members }) =>
-              queue !== "" && members.keys().every(({ owner }) => owner === null),
-          );
+      ? noGroups
+      : this.#matches.of(subject).filter(({ queue }) => queue !== "");
+  }
+
+  /** Returns the member of a shared group that gets its next message, or null if the group has no persistent member. */
+  nextMember(subject: string, queue: string): readonly [StoredSession, Subscription] | null {
+    const group = this.sharedGroups(subject).find((one) => one.queue === queue);
+    return group === undefined ? null : preferredMember(group);
   }
 
   /**
@@ -122,14 +125,14 @@ export class StoredInterest {
   select(
     message: Message,
     from: string,
-    served: readonly string[],
+    turns: GroupTurns,
     onReceiver: (session: StoredSession, terms: Terms) => void,
   ): void {
     const groups = this.#matches.of(message.subject);
     const only = groups.length === 1 ? groups[0] : undefined;
     if (only?.queue !== "" || !this.#decorating.isEmpty) {
       this.#selectUnshared(groups, message, from, onReceiver);
-      this.#selectShared(groups, message, served, onReceiver);
+      this.#selectShared(groups, message, turns, onReceiver);
       return;
     }
     only.members.forEach((subscription, session) => {
@@ -169,17 +172,15 @@ export class StoredInterest {
   #selectShared(
     groups: readonly Group[],
     message: Message,
-    served: readonly string[],
+    { served, passed }: GroupTurns,
     onReceiver: (session: StoredSession, terms: Terms) => void,
   ): void {
     const shared = groups
-      .filter(({ queue }) => queue !== "")
+      .filter(({ queue }) => queue !== "" && !passed?.includes(queue))
       .sort((one, other) => (one.queue < other.queue ? -1 : 1));
-    for (const { queue, members } of shared) {
-      const [session, subscription] = members
-        .entries()
-        .reduce((best, next) => (isPreferred(next[0], best[0]) ? next : best));
-      if (session.owner !== null || !served.includes(queue)) {
+    for (const group of shared) {
+      const [session, subscription] = preferredMember(group);
+      if (session.owner !== null || !served.includes(group.queue)) {
         onReceiver(session, termsOf(message, subscription));
       }
     }
@@ -188,6 +189,10 @@ export class StoredInterest {
 
 function applies(subscription: Subscription, { client }: StoredSession, from: string): boolean {
   return !isNoLocal(subscription) || client !== from;
+}
+
+function preferredMember({ members }: Group): readonly [StoredSession, Subscription] {
+  return members.entries().reduce((best, next) => (isPreferred(next[0], best[0]) ? next : best));
 }
 
 /** Within a shared group, a connected session comes first, then the shortest queue, then the fewest deliveries so far. */

@@ -122,16 +122,25 @@ function ensure(
   });
 }
 
-/** Raises the number of replicas of the streams that still have the default with which they were created. */
-export function growStreams(streams: StreamClient, replicas: number, onFailed: () => void): void {
+/**
+ * Raises the number of replicas of the streams that still have the default with which they were created. Release 1.0.0 did not
+ * record that, so with `isDefault` its streams with two replicas count too.
+ */
+export function growStreams(
+  streams: StreamClient,
+  replicas: number,
+  isDefault: boolean,
+  onFailed: () => void,
+): void {
   for (const name of [logStream, retainedStream]) {
     streams.api(`STREAM.INFO.${name}`, null, (found) => {
       const config = configIn(found);
       const metadata = isJsonObject(config["metadata"]) ? config["metadata"] : {};
       const current = Number(config["num_replicas"]);
+      const chosen = metadata[defaultKey] ?? (isDefault ? "2" : "");
       if (found.kind !== "ok") {
         onFailed();
-      } else if (current < replicas && metadata[defaultKey] === `${current}`) {
+      } else if (current < replicas && chosen === `${current}`) {
         streams.api(
           `STREAM.UPDATE.${name}`,
           {

@@ -120,6 +120,22 @@ test("streams that were created in a cluster of two get a third replica", async 
 });
 
 test.each([
+  ["", 3],
+  ["stream_replicas: 2", 2],
+])("streams with two replicas and no record of a default, and %j, get %d", async (mqtt, count) => {
+  const world = await MqttWorld.start("a cluster", "stream_replicas: 2");
+  await world.connect("early");
+  world.servers.reload(0, world.config(0, mqtt));
+  await world.run(10_000);
+  const nats = await world.nats();
+  for (const name of ["$MQTT_log", "$MQTT_rmsgs"]) {
+    expect(await world.request(nats, `$JS.API.STREAM.INFO.${name}`)).toMatchObject({
+      config: { num_replicas: count },
+    });
+  }
+});
+
+test.each([
   ["its own streams", "", 1],
   ["the streams of its hub", "js_domain: hub", 0],
 ])("a leaf node with %s does not export a denied retained message", async (_, mqtt, own) => {

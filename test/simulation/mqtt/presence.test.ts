@@ -94,6 +94,34 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
     },
   );
 
+  test.each(["one server", "a cluster"] as const)(
+    "is published if its server crashes directly after storing the disconnect, on %s",
+    async (shape) => {
+      const { world, retained } = await watched(shape);
+      const at = world.fronts.at(-1) ?? 0;
+      const device = await world.connect("device", fields, at);
+      await world.say(device, online);
+      const home = world.servers.at(at).mqtt.broker?.homes.next().value;
+      let isReached = false;
+      Object.assign(home ?? {}, { publishWill: () => (isReached = true) });
+      device.drop();
+      await world.servers.millisUntil(() => isReached);
+      world.servers.losePower(at);
+      world.servers.start(at);
+      await world.run(20_000);
+      expect(await retained()).toBe("gone");
+    },
+  );
+
+  test("is not repeated if its server crashes after publishing it", async () => {
+    const { world, seen } = await watched("a cluster");
+    (await world.connect("device", fields, 1)).drop();
+    await world.run(500);
+    world.servers.losePower(1);
+    await world.run(20_000);
+    expect(seen()).toEqual(["gone"]);
+  });
+
   test("is retained when a single server starts after a power cut", async () => {
     const { world, retained } = await watched("one server");
     await world.say(await world.connect("device", fields), online);

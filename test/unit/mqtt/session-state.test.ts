@@ -37,6 +37,8 @@ const attach = (client: string, cleanStart = false, expirySeconds = 3): Operatio
   expirySeconds,
   will: { message: message("w"), delaySeconds: 1, expirySeconds: null },
 });
+const large = message("a.b", new Uint8Array(30_000));
+const limits = { sessionBytes: 400_000, accountBytes: 300_000 };
 const chunksOf = (state: SessionState): Uint8Array[] => [...Iterator.from(snapshotChunks(state))];
 
 /** Returns an operation for a client, chosen by numbers so that a property test can shrink it. */
@@ -63,13 +65,17 @@ function operationOf(state: SessionState, kind: number, client: string, choice: 
     { kind: "hold", session, packetId: choice, message: message("a.b") },
     { kind: "release", session, packetId: choice, subject: "a.b", served: [] },
     { kind: "due", session },
+    { kind: "publish", message: { ...large, qos: 1 }, from: "", served: [] },
+    { kind: "publish", message: { ...large }, from: "", served: [], passed: ["g:a.b"] },
+    { kind: "publish", message: { ...large }, from: "", served: [], group: "h:>" },
+    { kind: "abandon", server: "s" },
   ];
   return all[kind] ?? attach(client);
 }
 
 test("a server that starts from a snapshot reaches the same state as one that applies every entry", () => {
   const step = fc.tuple(
-    fc.constantFrom(0, 1, 2, 2, 3, 4, 4, 5, 6, 7, 8, 9),
+    fc.constantFrom(0, 1, 2, 2, 3, 4, 4, 5, 6, 7, 8, 9, 10, 10, 10, 10, 11, 12, 13),
     fc.constantFrom("x", "y", "z"),
     fc.nat(3),
   );
@@ -81,7 +87,7 @@ test("a server that starts from a snapshot reaches the same state as one that ap
       for (const chunk of index === at ? chunksOf(whole) : []) {
         reader.add(chunk);
       }
-      const own = entry(index + 1, [operationOf(whole, ...chosen)]);
+      const own = { ...entry(index + 1, [operationOf(whole, ...chosen)]), limits };
       whole.apply(own, index + 1);
       const read = decode(entryCodec, encode(entryCodec, own));
       // The second copy stands for an append that was repeated.
@@ -125,14 +131,14 @@ test("a full queue drops further messages for that session only", () => {
     from: "",
     served: [],
   });
-  const large = publish(message("big", new Uint8Array(maxSessionQueueBytes / 256)));
+  const big = publish(message("big", new Uint8Array(maxSessionQueueBytes / 256)));
   state.apply(
     entry(1, [
       attach("full"),
       attach("other"),
       subscribe(0, "#"),
       subscribe(1, "small"),
-      ...Array(256).fill(large),
+      ...Array(256).fill(big),
       publish(message("small")),
     ]),
     1,
@@ -208,6 +214,41 @@ test.each([
     expect(queuedSubjects(state)).toEqual(left);
   },
 );
+
+test("an entry without limits is applied as in release 1.0.0", () => {
+  const apply = (fields: Partial<Entry>): unknown => {
+    const state = new SessionState();
+    const join = (at: number): Operation => ({
+      kind: "subscribe",
+      session: session + at,
+      filter: "$share/g/a",
+      options: 1,
+      id: 0,
+    });
+    const publish = (passed: string[]): Operation => ({
+      kind: "publish",
+      message: message("a"),
+      from: "",
+      served: [],
+      passed,
+    });
+    const operations: Operation[] = [
+      ...[attach("x"), attach("y"), join(0), publish([]), join(1), publish(["g:a"])],
+      { kind: "detach", client: "x", connection: 1, expirySeconds: 0, unsent: 0, keepsWill: true },
+    ];
+    state.apply({ ...entry(1, operations), ...fields }, 1);
+    const { queue } = state.sessions.get("y") ?? {};
+    return [
+      queue?.size,
+      queue?.at(0)?.message === (operations[3] as { message: Message }).message,
+      state.pendingWills.size,
+    ];
+  };
+  expect([apply({}), apply({ limits })]).toEqual([
+    [1, false, 0],
+    [1, true, 1],
+  ]);
+});
 
 test("a receipt has the form that makes earlier releases discard it and send PUBCOMP", () => {
   expect([receipt.subject.startsWith("$MQTT."), receipt.qos]).toEqual([true, 2]);

@@ -29,6 +29,14 @@ export const pointers: readonly Pointer[] = [
     "without a quorum nothing is acknowledged",
   ],
   ["mqtt: max_keepalive", "simulation/mqtt/version-5", "CONNACK states the limits"],
+  ["mqtt: max_session_queue", "simulation/mqtt/queues", "a reload changes the limit of a queue"],
+  ["mqtt: max_account_queue", "simulation/mqtt/queues", "abandoned sessions that fill the account"],
+  [
+    "mqtt: disconnect_on_full_queue",
+    "simulation/mqtt/queues",
+    "disconnected instead of acknowledged",
+  ],
+  ["mqtt: session_expiry", "simulation/mqtt/queues", "session_expiry ends the sessions"],
   ["debug trace", log, "leaves out debug and trace lines until they are switched on"],
   ["log_format", log, "writes one JSON object per line, with stable field names"],
   [
