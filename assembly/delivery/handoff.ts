@@ -1,11 +1,11 @@
 // Builds the rows that hand messages to internal subscribers. A row names the receiver and locates the parts of the message.
 
 import { ROW_BYTES, ROW_CAPACITY, rowsBase } from "../memory/layout";
-import { CR } from "../protocol/scan";
+import { CR, lineStop } from "../protocol/scan";
 import { Subscription } from "../subject/subscription";
 import { message } from "./message";
 
-/** A handoff row, fourteen words. */
+/** A handoff row, sixteen words. */
 @unmanaged
 export class Row {
   receiver: u32;
@@ -23,10 +23,13 @@ export class Row {
   /** The subject presented to receivers. Length 0 means the subject that was matched. */
   shown: u32;
   shownLength: u32;
+  /** The message id within the header block. `plainRows` sets these for the rows that it counts. */
+  idOffset: u32;
+  idLength: u32;
 }
 
 if (offsetof<Row>() != ROW_BYTES) {
-  ERROR("a row is 56 bytes");
+  ERROR("a row is 64 bytes");
 }
 
 let rows: u32 = 0;
@@ -81,41 +84,69 @@ function isFastBatchReply(start: usize, length: usize): bool {
   return length > 4 && load<u32>(start + length - 4) == FAST_BATCH_END;
 }
 
-// "NATS/1.0\r\nNats-Msg-Id: " as overlapping words, and the terminator of a header block.
-const ID_WORD_0: u64 = 0x302e312f5354414e;
-const ID_WORD_8: u64 = 0x4d2d7374614e0a0d;
-const ID_WORD_15: u64 = 0x203a64492d67734d;
-const ID_START: u32 = 23;
-const HEADER_END: u32 = 0x0a0d0a0d;
-const HEADER_END_BYTES: u32 = 4;
+// Text as little-endian words: "NATS/1.0", "Nats-Msg-Id: " in two overlapping parts, and the beginnings of the names that
+// streams interpret, "Nats", "KV-O" and "Nmqt".
+const VERSION: u64 = 0x302e312f5354414e;
+const ID_WORD_0: u64 = 0x67734d2d7374614e;
+const ID_WORD_5: u64 = 0x203a64492d67734d;
+const NATS_PREFIX: u32 = 0x7374614e;
+const KV_PREFIX: u32 = 0x4f2d564b;
+const MQTT_PREFIX: u32 = 0x74716d4e;
+const CRLF: u16 = 0x0a0d;
+const VERSION_LINE_BYTES: u32 = 10;
+const ID_NAME_BYTES: u32 = 13;
 const SPACE: u8 = 32;
 
-/** Whether the header block holds a non-empty Nats-Msg-Id and nothing else, in the form that clients write. */
-function hasOnlyMessageId(header: usize, length: u32): bool {
+/**
+ * Whether a stream interprets none of the row's headers except one Nats-Msg-Id, in the form that clients write. Records the
+ * position of that id in the row.
+ */
+function readPlainHeaders(row: Row): bool {
+  row.idOffset = 0;
+  row.idLength = 0;
+  if (row.headerLength == 0) {
+    return true;
+  }
+  const header = <usize>row.header;
   if (
-    length <= ID_START + HEADER_END_BYTES ||
-    load<u64>(header) != ID_WORD_0 ||
-    load<u64>(header, 8) != ID_WORD_8 ||
-    load<u64>(header, 15) != ID_WORD_15 ||
-    load<u8>(header, ID_START) == SPACE
+    row.headerLength < VERSION_LINE_BYTES ||
+    load<u64>(header) != VERSION ||
+    load<u16>(header, 8) != CRLF
   ) {
     return false;
   }
-  const end = header + length - HEADER_END_BYTES;
-  let at = header + ID_START;
-  while (at < end && load<u8>(at) != CR) {
-    at++;
+  const end = header + row.headerLength;
+  for (let line = header + VERSION_LINE_BYTES; line < end; ) {
+    const stop = lineStop(line, end);
+    if (stop == end || load<u8>(stop - 1) != CR) {
+      return false;
+    }
+    const prefix = load<u32>(line);
+    if (prefix == NATS_PREFIX || prefix == KV_PREFIX || prefix == MQTT_PREFIX) {
+      const id = line + ID_NAME_BYTES;
+      const isId =
+        id < stop - 1 &&
+        load<u64>(line) == ID_WORD_0 &&
+        load<u64>(line, 5) == ID_WORD_5 &&
+        load<u8>(id) != SPACE;
+      if (!isId || row.idLength > 0) {
+        return false;
+      }
+      row.idOffset = <u32>(id - header);
+      row.idLength = <u32>(stop - 1 - id);
+    }
+    line = stop + 1;
   }
-  return at == end && load<u32>(end) == HEADER_END;
+  return true;
 }
 
 function isAlike(row: Row, first: Row, longest: u32): bool {
   return (
     row.subscription == first.subscription &&
     row.headerLength + row.bodyLength <= longest &&
-    (first.headerLength == 0
-      ? row.headerLength == 0
-      : hasOnlyMessageId(row.header, row.headerLength)) &&
+    (row.headerLength == 0) == (first.headerLength == 0) &&
+    readPlainHeaders(row) &&
+    (row.idLength == 0) == (first.idLength == 0) &&
     !isFastBatchReply(row.reply, row.replyLength)
   );
 }

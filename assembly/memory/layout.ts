@@ -20,7 +20,7 @@ export const CHUNK_BYTES: usize = 0x80000;
 export const SLACK_BYTES: usize = 64;
 
 /** Handoff rows. Parsing pauses far below the capacity, so that the rows are processed and answered while more input is read. */
-export const ROW_BYTES: usize = 56;
+export const ROW_BYTES: usize = 64;
 export const ROW_CAPACITY: u32 = 0x100000;
 export const ROW_INGEST_LIMIT: u32 = 128;
 

@@ -157,11 +157,14 @@ export interface HandoffRows {
   shownLength(row: number): number;
   /**
    * Counts the rows, from this one and up to `max`, that a stream can store as one run. They belong to the same subscription, have at most
-   * `longest` bytes of headers and body, and have a plain reply subject (not a fast batch reply, which ends in ".$FI"). If this
-   * row has no headers, they have none either; otherwise their only header is a message id, written as
-   * "NATS/1.0\r\nNats-Msg-Id: " followed by the id.
+   * `longest` bytes of headers and body, and have a plain reply subject (not a fast batch reply, which ends in ".$FI"). All or
+   * none of them have headers, and all or none have a message id. A header block has no status, and its lines end in CRLF. Except
+   * for one "Nats-Msg-Id: " followed by the id, no line begins with "Nats", "KV-O" or "Nmqt", like the headers that streams interpret.
    */
   plainRows(row: number, longest: number, max: number): number;
+  /** The message id within the header block of a row that `plainRows` has counted. A length of 0 means none. */
+  idOffset(row: number): number;
+  idLength(row: number): number;
   /**
    * Parses the consecutive rows, from this one and up to `maxBatchMessages`, that are plain acknowledgements on this row's
    * subscription: without a reply subject, with an empty body or "+ACK", and for a stream sequence from 1 up to `below`. The

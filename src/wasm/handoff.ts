@@ -12,9 +12,9 @@ import type {
 } from "./fabric.ts";
 import type { FabricExports } from "./module.ts";
 
-const rowWords = 14;
+const rowWords = 16;
 
-/** Each row is fourteen words, laid out as in assembly/delivery/handoff.ts. */
+/** Each row is sixteen words, laid out as in assembly/delivery/handoff.ts. */
 export class WasmRows implements HandoffRows {
   readonly #exports: FabricExports;
   readonly #words: Int32Array;
@@ -103,6 +103,14 @@ export class WasmRows implements HandoffRows {
 
   shownLength(row: number): number {
     return this.#word(row, 13);
+  }
+
+  idOffset(row: number): number {
+    return this.#word(row, 14);
+  }
+
+  idLength(row: number): number {
+    return this.#word(row, 15);
   }
 }
 

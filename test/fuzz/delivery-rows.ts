@@ -75,6 +75,9 @@ export class DeliveryRows {
     this.#transcript.note(
       `${rows.plainRows(index, 50, 1000)} plain, ${rows.plainRows(index, 500, 2)} of two`,
     );
+    if (rows.plainRows(index, 500, 1) === 1) {
+      this.#transcript.note(`id ${rows.idOffset(index)} ${rows.idLength(index)}`);
+    }
     return { index, receiver, origin, account, subject, reply };
   }
 

@@ -128,6 +128,8 @@ export function headerBlock(dice: Dice): string {
       return `NATS/1.0\r\nNats-Request-Info: {"acc":"${dice.pick(["ACC0", "ACC1", "no"])}"}\r\n\r\n`;
     case 3:
       return `NATS/1.0\r\nNats-Msg-Id:${dice.pick([" 7", " 7 a", "  7", " ", " 7\r\nA: b"])}\r\n\r\n`;
+    case 5:
+      return `NATS/1.0\r\n${dice.many(1, 3, () => dice.pick(storedHeaderLines)).join("")}\r\n`;
     default:
       return `NATS/1.0\r\n${dice.many(0, 2, () => `Key: ${dice.below(1000)}\r\n`).join("")}\r\n`;
   }
@@ -285,3 +287,9 @@ export function cuts(dice: Dice, length: number): number[] {
   const places = dice.many(1, dice.pick([1, 1, 3, 8]), () => dice.between(1, length - 1));
   return [...new Set(places)].sort((left, right) => left - right);
 }
+
+const storedHeaderLines: readonly [string, ...string[]] = [
+  "A: b\r\n",
+  ...["Nats-Msg-Id: 7\r\n", "Nats-Msg-Id: \r\r\n", "Nats-Msg-Id: \r\n", "Nat\r\n"],
+  ...["Nats-TTL: 1\r\n", "KV-Operation: DEL\r\n", "Nmqtt-Pub: 1\r\n", "A: b\n", "\n", "A\r"],
+];

@@ -24,6 +24,14 @@ export interface PlainRow {
   readonly shown?: string;
 }
 
+const idLine = /\nNats-Msg-Id: ([^ \n][^\n]*)\r(?=\n)/d;
+
+function arePlain(headers: string): boolean {
+  const isWellFormed = /^NATS\/1\.0\r\n(?:[^\n]*\r\n)*$/.test(headers);
+  const interpreted = headers.match(/\n(?:Nats|KV-O|Nmqt)/g)?.length ?? 0;
+  return headers === "" || (isWellFormed && interpreted === (idLine.test(headers) ? 1 : 0));
+}
+
 export class PlainRows implements HandoffRows {
   readonly #rows: { readonly row: PlainRow; readonly start: number }[] = [];
   /** The first row never starts at offset 0, so that a caller that ignores the start offset fails its tests. */
@@ -125,13 +133,21 @@ export class PlainRows implements HandoffRows {
     const other = candidates.findIndex(
       ({ subscription, headers, body, reply }) =>
         subscription !== first.subscription ||
-        !(first.headers === ""
-          ? headers === ""
-          : /^NATS\/1\.0\r\nNats-Msg-Id: [^ \r][^\r]*\r\n\r\n$/.test(headers)) ||
+        !arePlain(headers) ||
+        (headers === "") !== (first.headers === "") ||
+        idLine.test(headers) !== idLine.test(first.headers) ||
         headers.length + body.length > longest ||
         /.\.\$FI$/s.test(reply),
     );
     return other < 0 ? candidates.length : other;
+  }
+
+  idOffset(row: number): number {
+    return idLine.exec(this.row(row).headers)?.indices?.[1]?.[0] ?? 0;
+  }
+
+  idLength(row: number): number {
+    return idLine.exec(this.row(row).headers)?.[1]?.length ?? 0;
   }
 
   readAcks(row: number, prefixLength: number, below: number): number {

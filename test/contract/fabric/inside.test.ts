@@ -1,6 +1,7 @@
 // Tests receivers inside the server: their rows, forwarding of rows, and the shadow subscriptions of stream imports.
 
 import { expect, test } from "bun:test";
+import { natsHeaderNames } from "../../../src/jetstream/stream/publish/nats-headers.ts";
 import { type AccountIndex, noSlot, type SubscriptionDetail } from "../../../src/wasm/fabric.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, Stage } from "./fabric-stage.ts";
@@ -23,6 +24,36 @@ describeFabrics("rows", (implementation) => {
       { ...common, subject: "a.b", reply: "re", headers: "NATS/1.0\r\n\r\n", body: "hi" },
       { ...common, subject: "a.c", reply: "", headers: "", body: "x" },
     ]);
+  });
+
+  /** Returns the message ids of the run that begins with the first of these messages. */
+  function runOf(...headerLines: string[]): string[] {
+    const here = stage();
+    here.fabric.subscribeInternal(here.account, "a", "", 1);
+    const blocks = headerLines.map((lines) => `NATS/1.0\r\n${lines}\r\n\r\n`);
+    let ids: string[] = [];
+    here.onRow = (_row, index) => {
+      const { rows } = here.fabric;
+      if (index === 0) {
+        ids = blocks
+          .slice(0, rows.plainRows(0, 1000, 10))
+          .map((block, row) => block.slice(rows.idOffset(row)).slice(0, rows.idLength(row)));
+      }
+    };
+    const frames = blocks.map((block) => `HPUB a ${block.length} ${block.length}\r\n${block}\r\n`);
+    here.client().send(frames.join(""));
+    return ids;
+  }
+
+  test("a run includes application headers, before and after a message id", () => {
+    expect(runOf("Nats-Msg-Id: 1", "A: b\r\nNats-Msg-Id: 22\r\nC: d", "A: b")).toEqual(["1", "22"]);
+    expect(runOf("A: b", "C: Nats-Msg-Id: 1", "Nats-Msg-Id: 1")).toEqual(["", ""]);
+  });
+
+  test("a run ends at every other header that streams interpret, and at a second id", () => {
+    for (const name of natsHeaderNames) {
+      expect(runOf("Nats-Msg-Id: 1", `Nats-Msg-Id: 2\r\n${name}: 3`), name).toEqual(["1"]);
+    }
   });
 
   test("rows come in the order of the messages", () => {

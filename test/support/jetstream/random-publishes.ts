@@ -37,17 +37,20 @@ export function randomConfig(random: SimulatedRandom): Partial<StreamConfig> {
   };
 }
 
-/** Stretches of plain publishes, with or without message IDs, that others interrupt. */
+/** Stretches of plain publishes, with or without message IDs and application headers, that others interrupt. */
 export function randomPublishes(random: SimulatedRandom, count: number): RandomPublish[] {
   const subjects = ["s.a", "s.b", "s.*", "s.c", "s.d", "s.e"].slice(0, 1 + random.below(6));
   const oddEvery = random.pick([3, 10, 60]);
   let subject = "s.a";
   let hasIds = false;
+  let isTraced = false;
   return Array.from({ length: count }, (_, at) => {
     subject = random.isOne(3) ? random.pick(subjects) : subject;
     hasIds = random.isOne(12) ? !hasIds : hasIds;
     const id = { "Nats-Msg-Id": `${random.isOne(6) ? random.below(at + 1) : at}` };
-    const plain = hasIds ? id : {};
+    isTraced = random.isOne(12) ? !isTraced : isTraced;
+    const known = hasIds ? id : {};
+    const plain = isTraced ? withApplicationHeaders(known, at) : known;
     const inbox = `inbox.${at}${random.isOne(60) ? ".$FI" : ""}`;
     return {
       subject,
@@ -56,6 +59,11 @@ export function randomPublishes(random: SimulatedRandom, count: number): RandomP
       reply: random.isOne(6) ? "" : inbox,
     };
   });
+}
+
+function withApplicationHeaders(headers: Headers, at: number): Headers {
+  const after = at % 2 === 0 ? { Tenant: "Nats-Msg-Id: 1" } : {};
+  return { "Request-Id": "r".repeat(at % 5), ...headers, ...after };
 }
 
 function oddHeaders(random: SimulatedRandom, at: number): Headers {

@@ -21,10 +21,6 @@ const carriageReturn = 0x0d;
 const traceDisabled = "trace disabled";
 /** Larger messages cost so much individually that a run gains nothing. */
 const maxRunMessageBytes = maxHeaderBytes;
-/** The offset of the ID in a header block that HandoffRows.plainRows accepts: the length of the version line and "Nats-Msg-Id: ". */
-const idOffset = 23;
-/** The length of the two CRLFs after the ID. */
-const idEnd = 4;
 
 /** The published subject of the last message that was added to a run. The router delivers to one stream at a time. */
 const lastSubject: TextBytes = new TextBytes();
@@ -178,17 +174,15 @@ function extendRun(draft: MessageDraft, message: PassingMessage, total: number):
       subjectLength = rows.subjectLength(row);
       lastSubject.point(bytes, subject, subjectLength);
     }
-    const headerLength = rows.headerLength(row);
-    const idLength = headerLength === 0 ? 0 : headerLength - idOffset - idEnd;
     draft.add(
       subject,
       subjectLength,
       rows.headerStart(row),
-      headerLength,
+      rows.headerLength(row),
       rows.bodyStart(row),
       rows.bodyLength(row),
-      idOffset,
-      idLength,
+      rows.idOffset(row),
+      rows.idLength(row),
     );
   }
 }

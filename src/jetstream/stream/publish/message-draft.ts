@@ -36,7 +36,7 @@ export type Rollup = "" | "sub" | "all";
 
 /**
  * The fields describe the first message. Each further one has the next sequence and is one microsecond later, is in the same
- * buffers, and has headers or an ID if the first one does. A message with any other header than its ID is always a run of one.
+ * buffers, and has headers or an ID if the first one does. A message with another recognized header is always a run of one.
  */
 export class MessageDraft {
   readonly kind = "append" as const;

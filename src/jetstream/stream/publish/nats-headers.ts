@@ -7,6 +7,7 @@ import { utf8Bytes } from "../../../base/bytes.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { messageTag } from "../../store/message-store.ts";
 
+/** `HandoffRows.plainRows` knows these keys by their first four characters. */
 const keys = {
   messageId: "Nats-Msg-Id",
   expectedStream: "Nats-Expected-Stream",
