@@ -3,6 +3,7 @@
 //   bun test/support/write-release-store.ts SERVERS COMMAND... > test/support/release-stores/COMMIT.ts
 //
 // SERVERS is 1 or 3. test/simulation/streams/release-stores.test.ts describes what the store must contain.
+// With "mqtt" for SERVERS, one server stores MQTT sessions instead, for test/simulation/mqtt/release-sessions.test.ts.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,6 +12,8 @@ import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { HeldPorts } from "./held-ports.ts";
+import { freePort } from "./mqtt-server.ts";
+import { packet, publishPacket, RawMqtt, subscribePacket, twoBytes } from "./raw-mqtt.ts";
 import { ServerProcess } from "./server-process.ts";
 import { waitUntil } from "./wait-until.ts";
 
@@ -19,7 +22,8 @@ const dayNanos = 86_400e9;
 const trimMillis = 14_000;
 
 const [size = "1", ...command] = process.argv.slice(2);
-const names: readonly string[] = ["one", "two", "three"].slice(0, Number(size));
+const mqttPort: number = size === "mqtt" ? freePort() : 0;
+const names: readonly string[] = ["one", "two", "three"].slice(0, mqttPort > 0 ? 1 : Number(size));
 const directory: string = mkdtempSync(join(tmpdir(), "midge-release-"));
 
 function startAll(): Promise<readonly ServerProcess[]> {
@@ -31,7 +35,8 @@ function startAll(): Promise<readonly ServerProcess[]> {
     names.map((name, at) => {
       const cluster = `cluster { name: C, listen: "${addresses[at]}", routes: [${routes}] }`;
       const config = `server_name: ${name}\njetstream { store_dir: "${directory}/${name}" }\n`;
-      return ServerProcess.start({ command, config: config + (names.length > 1 ? cluster : "") });
+      const mqtt = mqttPort > 0 ? `mqtt { listen: "127.0.0.1:${mqttPort}" }` : "";
+      return ServerProcess.start({ command, config: config + (names.length > 1 ? cluster : mqtt) });
     }),
   );
 }
@@ -87,10 +92,37 @@ async function write(connection: NatsConnection): Promise<void> {
   await bucket.delete("deleted");
 }
 
+/** The first message of each queue is in a snapshot of the session log, and the second in an entry after it. */
+async function writeSessions(connection: NatsConnection): Promise<void> {
+  const will = { topic: "state", payload: "gone", flags: 0x28 };
+  const classic = await RawMqtt.connect(mqttPort, "classic", { isPersistent: true, will });
+  const modern = await RawMqtt.connect(mqttPort, "modern", { isPersistent: true, level: 5 });
+  const bulk = await RawMqtt.connect(mqttPort, "bulk", { isPersistent: true });
+  const from = await RawMqtt.connect(mqttPort, "from", { isPersistent: true });
+  await classic.exchange(subscribePacket("orders/+", 2));
+  await modern.exchange(subscribePacket("$share/g/orders/#", 1, 5));
+  await bulk.exchange(subscribePacket("bulk", 1));
+  modern.send("\xe0\0");
+  await modern.untilClosed();
+  await from.exchange(
+    publishPacket("orders/1", "a", { qos: 2, retain: true }) + packet(0x62, twoBytes(1)),
+  );
+  await classic.next();
+  await classic.exchange(packet(0x50, twoBytes(1)));
+  const { streams } = await jetstreamManager(connection);
+  for (let id = 1; id < 100 && (await streams.info("$MQTT_log")).state.first_seq === 1; id++) {
+    await from.exchange(publishPacket("bulk", "x".repeat(200_000), { qos: 1 }));
+    await bulk.next();
+    await bulk.exchange(packet(0x40, twoBytes(id)));
+  }
+  await from.exchange(publishPacket("orders/2", "b", { qos: 1 }));
+  await from.exchange(publishPacket("orders/3", "c", { qos: 2, id: 7 }));
+}
+
 const servers: readonly ServerProcess[] = await startAll();
 try {
   const connection = await connect({ servers: servers.map(({ url }) => url) });
-  await write(connection);
+  await (mqttPort > 0 ? writeSessions(connection) : write(connection));
   await connection.close();
 } finally {
   // The last server of a cluster shuts down cleanly, and the others crash.

@@ -397,3 +397,15 @@ test("the server of an unreplicated session log serves its clients without a met
   expect(device.take()).toEqual([ack(puback, 1)]);
   expect((await world.connect("late", {}, host)).connack).toBe("\x20\x02\0\0");
 });
+
+test("a stream is waited for from its creation to its deletion, by a device that keeps publishing on one topic", async () => {
+  const world = await MqttWorld.start("one server");
+  const [device, nats] = [await world.connect("device", { level: 5 }), await world.nats()];
+  const send = (): Promise<string[]> =>
+    world.say(device, publish("s/a", "m", { level: 5, qos: 1 }));
+  expect(await send()).toEqual([ack(puback, 1)]);
+  await createStream(world, { max_msg_size: 1 });
+  expect(await send()).toEqual([ack(puback, 1, "\x80")]);
+  await world.request(nats, "$JS.API.STREAM.DELETE.S");
+  expect(await send()).toEqual([ack(puback, 1)]);
+});

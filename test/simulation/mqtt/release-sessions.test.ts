@@ -1,0 +1,43 @@
+// Tests that the MQTT sessions in the store of an earlier release resume. test/support/write-release-store.ts generated it.
+
+import { expect, test } from "bun:test";
+import { publishPacket as publish, subscribePacket } from "../../support/raw-mqtt.ts";
+import { store } from "../../support/release-stores/8ef10403-mqtt.ts";
+import { ip } from "../cluster/configured-servers.ts";
+import { ack, MqttWorld } from "./mqtt-world.ts";
+
+test("the sessions, wills and retained messages of commit 8ef10403 resume after its crash", async () => {
+  const world = await MqttWorld.start("one server");
+  const { simulation } = world.servers;
+  const machine = simulation.machine(ip(0));
+  world.servers.kill(0);
+  machine.wallOffsetMillis = store.writtenMillis + 60_000 - simulation.time.wallMillis();
+  for (const [name, file] of await new Bun.Archive(Buffer.from(store.archive, "base64")).files()) {
+    const bytes = await file.bytes();
+    machine.disk.makeDirectory(`/${name.slice(0, name.lastIndexOf("/"))}`);
+    machine.disk.openFile(`/${name}`, "create").write(bytes, 0, bytes.length, 0);
+  }
+  world.servers.start(0, world.config(0, "").replace("/data", "/one"));
+  await world.run(1000);
+  expect((await world.streamState("$MQTT_log"))["first_seq"]).toBeGreaterThan(1);
+
+  const classic = await world.connect("classic", { expiry: 60 });
+  const repeated = `\x3a${publish("orders/2", "b", { qos: 1, id: 2 }).slice(1)}`;
+  expect([classic.connack, ...classic.take()]).toEqual(["\x20\x02\x01\0", ack(0x62, 1), repeated]);
+  const modern = await world.connect("modern", { expiry: 60, level: 5 });
+  expect(modern.take()).toEqual([
+    publish("orders/1", "a", { level: 5, qos: 1, id: 1 }),
+    publish("orders/2", "b", { level: 5, qos: 1, id: 2 }),
+  ]);
+  expect(await world.say(await world.connect("from", { expiry: 60 }), ack(0x62, 7))).toEqual([
+    ack(0x70, 7),
+  ]);
+  expect([classic.take(), modern.take()]).toEqual([
+    [publish("orders/3", "c", { qos: 2, id: 3 })],
+    [publish("orders/3", "c", { level: 5, qos: 1, id: 3 })],
+  ]);
+  expect((await world.say(await world.connect("late"), subscribePacket("#"))).slice(1)).toEqual([
+    publish("orders/1", "a", { retain: true }),
+    publish("state", "gone", { retain: true }),
+  ]);
+});
