@@ -87,6 +87,7 @@ export {
   releaseAnswers,
   setAnswerText,
 } from "./delivery/answers";
+export { takeFullLink } from "./delivery/deliver-links";
 export { awaitsResponse, takePassedTo } from "./delivery/gateway-replies";
 export { nameGateway } from "./delivery/gateway-wrap";
 export { plainRows } from "./delivery/handoff";
@@ -434,8 +435,8 @@ export function setStallBytes(bytes: u32): void {
   setStallBytesTo(bytes);
 }
 
-export function setMaxPending(bytes: u32): void {
-  setMaxPendingTo(bytes);
+export function setMaxPending(bytes: u32, linkBytes: u32): void {
+  setMaxPendingTo(bytes, linkBytes);
 }
 
 export function takeOverflowed(): u32 {

@@ -2,12 +2,13 @@
 // connections use little memory; if it fills up, its bytes move to a large block. A large message is added as a borrowed block
 // that points to a shared buffer. An empty outbox owns no block.
 
+import { KIND_CLIENT } from "../delivery/hops";
 import { alloc, free } from "../memory/arena";
 import { giveBlock, LARGE_BLOCK, takeBlock } from "../memory/blocks";
 import { copyBytes } from "../memory/copy";
 import { SLACK_BYTES } from "../memory/layout";
 import { borrow, endLoan } from "./loan";
-import { FLAG_OVERFLOWED, FLAG_TOUCHED, Slot, slotAt } from "./slot";
+import { FLAG_CONNECTED, FLAG_OVERFLOWED, FLAG_TOUCHED, Slot, slotAt } from "./slot";
 
 /** A block's header. `start` and `end` are the addresses of its unsent bytes. */
 @unmanaged
@@ -37,10 +38,23 @@ let firstOverflowed: u32 = 0;
 let unflushed: usize = 0;
 let blockBytes: usize = 0;
 let maxPending: u32 = 64 * 1024 * 1024;
+let maxLinkPending: u32 = 64 * 1024 * 1024;
 let takenLately: u32 = 0;
 
-export function setMaxPending(bytes: u32): void {
+export function setMaxPending(bytes: u32, linkBytes: u32): void {
   maxPending = bytes;
+  maxLinkPending = linkBytes;
+}
+
+/** Whether the slot may keep more than `maxPending` bytes. Only an authenticated link may, up to its own limit. */
+function mayExceed(slot: Slot): bool {
+  return (
+    slot.kind != KIND_CLIENT && (slot.flags & FLAG_CONNECTED) != 0 && slot.pending <= maxLinkPending
+  );
+}
+
+export function isOverMaxPending(slot: Slot): bool {
+  return slot.pending > maxPending;
 }
 
 export function outboxBytes(): usize {
@@ -114,7 +128,7 @@ function noteOverflow(slot: Slot): void {
 
 /** Whether a message may be added. If the pending bytes exceed the limit, marks the slot as overflowed. */
 export function hasRoom(slot: Slot): bool {
-  if (slot.pending > maxPending) {
+  if (slot.pending > maxPending && !mayExceed(slot)) {
     noteOverflow(slot);
     return false;
   }
@@ -261,7 +275,7 @@ function enlargesFor(slot: Slot): bool {
 export function noteAppended(slot: Slot, length: usize): void {
   slot.pending += <u32>length;
   unflushed += length;
-  if (slot.pending > maxPending) {
+  if (slot.pending > maxPending && !mayExceed(slot)) {
     noteOverflow(slot);
   }
   if (!(slot.flags & FLAG_TOUCHED)) {

@@ -1,12 +1,14 @@
 // Delivers a message that came from a link or matches a link's interest, following the rules in hops.ts. One member of each queue
 // group receives it, preferably a nearby one. Each link is sent the message once, with the names of all groups it was chosen for.
 
+import { isOverMaxPending } from "../connection/outbox";
 import {
   FLAG_OPEN,
   FLAG_STUCK,
   LINK_IS_ISOLATED,
   LINK_IS_NATS_SERVER,
   Slot,
+  slotAt,
 } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { Account } from "../subject/account";
@@ -469,6 +471,29 @@ function countSent(subscription: Subscription, slot: Slot, account: Account): vo
   if (slot.pending > stallLimit() && !(slot.flags & FLAG_STUCK) && message.stalledBy == 0) {
     message.stalledBy = slot.index;
   }
+  if (isOverMaxPending(slot)) {
+    noteFullLink(slot);
+  }
+}
+
+let fullLink: u32 = 0;
+
+function noteFullLink(slot: Slot): void {
+  const origin = message.origin;
+  if (
+    origin != null &&
+    origin.kind != KIND_CLIENT &&
+    (fullLink == 0 || slotAt(fullLink).pending < slot.pending)
+  ) {
+    fullLink = slot.index;
+  }
+}
+
+/** Returns the fullest link above max_pending that another link's message was forwarded to since the previous call, or 0. */
+export function takeFullLink(): u32 {
+  const index = fullLink;
+  fullLink = 0;
+  return index;
 }
 
 function sendRenamed(slot: Slot, first: u32): bool {
@@ -521,7 +546,8 @@ function sendToChosen(): u32 {
 /** Like `deliver`, for a message from a link or a match that includes links. Returns how many receivers and links got it. */
 export function deliverWithLinks(match: Match): u32 {
   const items = matchItems(match);
-  if (message.replyLength > 0 && match.links != 0) {
+  if (match.links != 0) {
+    // A subscription that was made before the message may be meant for its response, or for its trace events.
     advertisePending();
   }
   message.number++;

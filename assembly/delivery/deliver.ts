@@ -9,7 +9,7 @@ import { isDuplicate, takesPacket, writePacket } from "../mqtt/write-publish";
 import { noteSpent, primaryOf, removeSpent } from "../subject/interest";
 import { clearCollector, collector, matchGroups, matchItems, releaseMatch } from "../subject/match";
 import { contains, hides, PatternSet, rememberReply } from "../subject/permission";
-import { Extension, writeShown } from "../subject/shadow";
+import { Extension, shownLengthOf, writeShown } from "../subject/shadow";
 import { Match } from "../subject/subject-table";
 import {
   SUB_FILTERS_DENIED,
@@ -128,9 +128,13 @@ function isDenied(subscription: Subscription, slot: Slot, subject: usize, length
   );
 }
 
-/** Whether the subject that a shadow's template produces is certain to fit the buffer at `shownPrefix`. */
+/** Whether the subject that a shadow's template produces fits the buffer at `shownPrefix`. */
 export function fitsShown(extension: Extension): bool {
-  return <u64>extension.showBytes * (<u64>message.subjectLength + 1) + 64 <= <u64>COMPOSE_BYTES;
+  const space = <u64>COMPOSE_BYTES - 64;
+  return (
+    <u64>extension.showBytes * (<u64>message.subjectLength + 1) <= space ||
+    shownLengthOf(extension, message.subject, message.subjectLength) <= space
+  );
 }
 
 // Delivers to a subscription with SUB_HANDED. `shown` is a subject in scratch space that replaces the message's, or 0.
@@ -173,6 +177,10 @@ function deliverShown(subscription: Subscription, slot: Slot, extension: Extensi
   const length = writeShown(extension, message.subject, message.subjectLength, subject);
   if (isDenied(subscription, slot, subject, length)) {
     return false;
+  }
+  if (message.shownLength > 0) {
+    // The import renames the deliver subject of a consumer, whose messages keep the subject that they were stored under.
+    return deliverAsPresented(subscription, slot);
   }
   if (subscription.flags & SUB_HANDED) {
     return handOver(subscription, slot, subject, length);
@@ -246,6 +254,11 @@ function deliverSlowly(subscription: Subscription): bool {
   if (isDenied(subscription, slot, message.subject, message.subjectLength)) {
     return false;
   }
+  return deliverAsPresented(subscription, slot);
+}
+
+// Delivers the message with its own frame prefix.
+function deliverAsPresented(subscription: Subscription, slot: Slot): bool {
   if (subscription.flags & SUB_HANDED) {
     return deliverToMqtt(subscription, slot);
   }

@@ -12,6 +12,7 @@ import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from ".
 import { equalBytes, hashBytes } from "../memory/copy";
 import { cursor } from "../protocol/op";
 import { Account } from "../subject/account";
+import { advertisePending } from "../subject/interest-feed";
 import { firstOf } from "../subject/interest-weight";
 import { advertiseReply } from "../subject/link-advertising";
 import { findListeners, matchItems, releaseMatch } from "../subject/match";
@@ -262,6 +263,7 @@ function sendWrapped(
   length: usize,
   origin: QueueName | null = null,
 ): bool {
+  advertisePending();
   const bare = message.subject;
   const bareLength = message.subjectLength;
   message.subject = subject;

@@ -20,12 +20,12 @@ export class Extension {
   cluster: QueueName | null;
 }
 
-// A compiled template is a sequence of pieces: length u16, kind u8, and for LITERAL that many bytes. For TOKEN, the length field
+// A compiled template is a sequence of pieces: length u32, kind u8, and for LITERAL that many bytes. For TOKEN, the length field
 // is the index of a token of the published subject. For REST, it is the index of the first of the remaining tokens.
 const LITERAL: u8 = 0;
 const TOKEN: u8 = 1;
 const REST: u8 = 2;
-const PIECE_HEAD: usize = 3;
+const PIECE_HEAD: usize = 5;
 const NOT_FOUND: u32 = 0xffffffff;
 
 export function newExtension(): Extension | null {
@@ -72,13 +72,13 @@ function wildcardAt(pattern: usize, end: usize, wanted: u32): u32 {
 }
 
 function writePiece(target: usize, length: u32, kind: u8): void {
-  store<u16>(target, <u16>length);
-  store<u8>(target + 2, kind);
+  store<u32>(target, length);
+  store<u8>(target + 4, kind);
 }
 
 /** Returns n if the whole token is `$n`, otherwise 0. */
 function placeholder(token: usize, stop: usize): u32 {
-  if (stop - token < 2 || stop - token > 6 || load<u8>(token) != 36) {
+  if (stop - token < 2 || stop - token > 7 || load<u8>(token) != 36) {
     return 0;
   }
   let number: u32 = 0;
@@ -147,37 +147,53 @@ function tokenAt(subject: usize, end: usize, wanted: u32): usize {
   return token;
 }
 
-/**
- * Writes the transformed subject and returns its length, which is at most the template's literals plus one subject length per
- * placeholder.
- */
+/** Returns the length that `writeShown` would write. */
+export function shownLengthOf(extension: Extension, subject: usize, length: usize): u64 {
+  return applyTemplate(extension, subject, length, 0);
+}
+
+/** Writes the transformed subject and returns its length. */
 export function writeShown(
   extension: Extension,
   subject: usize,
   length: usize,
   target: usize,
 ): usize {
+  return <usize>applyTemplate(extension, subject, length, target);
+}
+
+// With a target of 0, this only measures.
+function applyTemplate(extension: Extension, subject: usize, length: usize, target: usize): u64 {
   const end = subject + length;
   let piece: usize = extension.show;
-  let place = target;
+  let written: u64 = 0;
+  // Placeholders are usually in ascending order, so the search for a token continues from the previous one.
+  let token = subject;
+  let tokenIndex: u32 = 0;
   while (true) {
-    const number: usize = load<u16>(piece);
-    const kind = load<u8>(piece + 2);
+    const number = load<u32>(piece);
+    const kind = load<u8>(piece + 4);
     piece += PIECE_HEAD;
-    if (kind == LITERAL) {
-      if (number == 0) {
-        return place - target;
-      }
-      memory.copy(place, piece, number);
-      place += number;
-      piece += number;
+    let from = piece;
+    let stop = piece + <usize>number;
+    if (kind != LITERAL) {
+      token =
+        number < tokenIndex
+          ? tokenAt(subject, end, number)
+          : tokenAt(token, end, number - tokenIndex);
+      tokenIndex = number;
+      from = token;
+      stop = kind == TOKEN ? tokenEnd(from, end) : end;
+    } else if (number == 0) {
+      return written;
     } else {
-      const from = tokenAt(subject, end, <u32>number);
-      const stop = kind == TOKEN ? tokenEnd(from, end) : end;
-      if (from < stop) {
-        memory.copy(place, from, stop - from);
-        place += stop - from;
+      piece = stop;
+    }
+    if (from < stop) {
+      if (target != 0) {
+        memory.copy(target + <usize>written, from, stop - from);
       }
+      written += stop - from;
     }
   }
 }

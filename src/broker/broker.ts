@@ -437,10 +437,11 @@ function writableWatch(
   return (slot, onWritable) => {
     const receiver = connections.at(slot)?.connection;
     receiver?.flush();
-    if (receiver === undefined || !slowConsumers.mustWait(receiver)) {
+    if (
+      receiver === undefined ||
+      !slowConsumers.mustWait(receiver, "indirect", { resumeInput: onWritable })
+    ) {
       timers.endOfTurn(onWritable);
-    } else {
-      slowConsumers.addWaiter(receiver, { resumeInput: onWritable });
     }
   };
 }

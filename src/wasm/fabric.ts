@@ -530,6 +530,8 @@ export interface Fabric {
    * those messages should wait for it to drain.
    */
   takeStall(): SlotIndex;
+  /** The fullest link above maxPending that another link's message was forwarded to since the previous call, or noSlot. */
+  takeFullLink(): SlotIndex;
   /**
    * Delivers the pending opKind.mapped publish under this subject. Returns the number of receivers, -1 if the permissions deny
    * the subject, or -2 if the reply subject may not be used.
@@ -655,8 +657,11 @@ export interface Fabric {
   setStuck(slot: SlotIndex, isStuck: boolean): void;
   /** Above this many pending bytes, a slot that is not stuck stalls its publishers. */
   setStallBytes(bytes: number): void;
-  /** Above this many pending bytes, a slot is a slow consumer: it receives nothing more and is reported by `takeOverflowed`. */
-  setMaxPending(bytes: number): void;
+  /**
+   * Above this many pending bytes, a slot is a slow consumer: it receives nothing more and is reported by `takeOverflowed`.
+   * `linkBytes` is the limit of a connected link, and must not be lower.
+   */
+  setMaxPending(bytes: number, linkBytes?: number): void;
   /** Pops a slot from the list of those that exceeded maxPending; noSlot if the list is empty. */
   takeOverflowed(): SlotIndex;
   memoryStatistics(): MemoryStatistics;

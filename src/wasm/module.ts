@@ -59,6 +59,7 @@ export interface FabricExports {
   hold(slot: number): number;
   stalledBy(): number;
   takeStall(): number;
+  takeFullLink(): number;
   write(slot: number, start: number, length: number): number;
   takeTouched(): number;
   outboxOffset(slot: number): number;
@@ -67,7 +68,7 @@ export interface FabricExports {
   pendingBytes(slot: number): number;
   setStuck(slot: number, isStuck: number): void;
   setStallBytes(bytes: number): void;
-  setMaxPending(bytes: number): void;
+  setMaxPending(bytes: number, linkBytes: number): void;
   takeOverflowed(): number;
   rowCount(): number;
   plainRows(row: number, longest: number, max: number): number;

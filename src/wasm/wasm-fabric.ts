@@ -279,6 +279,10 @@ export class WasmFabric implements Fabric {
     return this.#exports.stalledBy() as SlotIndex;
   }
 
+  takeFullLink(): SlotIndex {
+    return this.#exports.takeFullLink() as SlotIndex;
+  }
+
   takeStall(): SlotIndex {
     return this.#exports.takeStall() as SlotIndex;
   }
@@ -537,8 +541,8 @@ export class WasmFabric implements Fabric {
     this.#exports.setStallBytes(Math.min(bytes, 0x7fffffff));
   }
 
-  setMaxPending(bytes: number): void {
-    this.#exports.setMaxPending(Math.min(bytes, 0x7fffffff));
+  setMaxPending(bytes: number, linkBytes: number = bytes): void {
+    this.#exports.setMaxPending(Math.min(bytes, 0x7fffffff), Math.min(linkBytes, 0x7fffffff));
   }
 
   takeOverflowed(): SlotIndex {

@@ -114,7 +114,7 @@ function offer(
   if (state.refusesFrames(slot)) {
     return false;
   }
-  const seen = subscription.show === null ? (message.shown ?? subject) : subject;
+  const seen = message.shown ?? subject;
   if (primaryOf(subscription).handedTo === undefined) {
     writeFrame(state, slot, message, seen, subscription.sid);
   } else {

@@ -231,6 +231,12 @@ export class PlainFabric implements Fabric {
     return this.#stalledBy;
   }
 
+  takeFullLink(): SlotIndex {
+    const slot = this.#state.fullLink;
+    this.#state.fullLink = null;
+    return slot?.index ?? noSlot;
+  }
+
   takeStall(): SlotIndex {
     const slot = this.#internalStall;
     this.#internalStall = noSlot;
@@ -512,8 +518,9 @@ export class PlainFabric implements Fabric {
     this.#state.stallBytes = bytes;
   }
 
-  setMaxPending(bytes: number): void {
+  setMaxPending(bytes: number, linkBytes: number = bytes): void {
     this.#state.maxPending = bytes;
+    this.#state.maxLinkPending = linkBytes;
   }
 
   takeOverflowed(): SlotIndex {

@@ -112,7 +112,7 @@ export class LinkDelivery {
 
   /** Returns the number of receivers and links that got the message. */
   deliver(matched: readonly PlainSubscription[], full: SlotIndex[]): number {
-    if (this.#message.reply !== "" && matched.some(({ link }) => link !== undefined)) {
+    if (matched.some(({ link }) => link !== undefined)) {
       this.#state.interest.feed.advertisePending();
     }
     let receivers = 0;
@@ -308,13 +308,24 @@ export class LinkDelivery {
         if (slot.outbox.pending > this.#state.stallBytes && !slot.isStuck) {
           full.push(index);
         }
+        this.#noteFullLink(slot);
       }
     }
     return sent;
   }
 
+  #noteFullLink(slot: PlainSlot): void {
+    const state = this.#state;
+    const { origin } = this.#message;
+    const limit = Math.max(state.maxPending, state.fullLink?.outbox.pending ?? 0);
+    if (slot.outbox.pending > limit && origin !== 0 && state.slot(origin).link !== null) {
+      state.fullLink = slot;
+    }
+  }
+
   /** Sends the message to this slot, regardless of interest. */
   sendTo(slot: PlainSlot): void {
+    this.#state.interest.feed.advertisePending();
     const headers = this.#headersFor(slot);
     if (headers !== null && !this.#state.refusesFrames(slot)) {
       this.#state.write(slot, this.#frame(slot, this.#message, [], headers));

@@ -144,6 +144,8 @@ export class PlainState {
   /** The single link to which a traced message was sent directly, based on its subject. */
   passedTo: SlotIndex = noSlot;
   maxPending: number = Number.POSITIVE_INFINITY;
+  fullLink: PlainSlot | null = null;
+  maxLinkPending: number = Number.POSITIVE_INFINITY;
   /** The time of the last ingest. */
   now = 0;
   /** Bytes written to outboxes since the chunk began or a flush was last requested. */
@@ -190,7 +192,8 @@ export class PlainState {
   }
 
   #isOverflowing(slot: PlainSlot): boolean {
-    return slot.outbox.pending > this.maxPending;
+    const isLink = slot.link !== null && slot.options.connected;
+    return slot.outbox.pending > (isLink ? this.maxLinkPending : this.maxPending);
   }
 
   /** Whether the slot is above its limit, so that frames are dropped. If so, it is added to the overflow list. */

@@ -30,6 +30,8 @@ import type { Lingering } from "./lingering.ts";
 import type { ProxyAddress } from "./proxy-protocol.ts";
 import type {
   BlockedState,
+  LinkKind,
+  PublisherKind,
   Receiver,
   SlowConsumers,
   Waiter,
@@ -84,7 +86,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   dueTick = 0;
   /** Set while the socket is full. */
   blockedState: BlockedState | null = null;
-  /** Set for a link that has its own write limits. */
+  longestPauseMillis = 0;
+  /** Set for a link, which has its own write limits. */
   writeLimits: WriteLimits | null = null;
   /** Replaced when the connection is upgraded to TLS. */
   socket: Socket;
@@ -174,6 +177,14 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   get isClosed(): boolean {
     return this.#isClosed;
+  }
+
+  get linkKind(): LinkKind | null {
+    const kind = this.#session?.kind;
+    if (kind === "route" || kind === "gateway") {
+      return "mesh";
+    }
+    return kind === "leafnode" ? kind : null;
   }
 
   get isHeld(): boolean {
@@ -314,7 +325,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
         router.route();
         mayStall = true;
       }
-      if ((mayStall && this.#waitsForRouted()) || (shouldContinue && this.#waitsForTurn(next))) {
+      if (this.#waitsForReceiver(mayStall) || (shouldContinue && this.#waitsForTurn(next))) {
         shouldContinue = false;
       }
       if (shouldContinue) {
@@ -329,12 +340,20 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   /**
-   * Routing may have forwarded this connection's messages, possibly into other accounts. Stalls it if a receiver there is full.
+   * Stalls this connection if its messages filled a receiver that no outcome reports: one that routing passed them to, possibly in
+   * another account, or a link that they were forwarded to.
    */
-  #waitsForRouted(): boolean {
-    const full = this.#deps.fabric.takeStall();
-    const mayWait = full !== noSlot && !this.#isClosed && !this.#isHeld && !this.#mustSendViolation;
-    return mayWait && this.#waitsFor(full);
+  #waitsForReceiver(wasRouted: boolean): boolean {
+    const { fabric } = this.#deps;
+    const full = wasRouted ? fabric.takeStall() : noSlot;
+    const fullLink = this.linkKind === null ? noSlot : fabric.takeFullLink();
+    if (this.#isClosed || this.#isHeld || this.#mustSendViolation) {
+      return false;
+    }
+    return (
+      (full !== noSlot && this.#waitsFor(full, "indirect")) ||
+      (fullLink !== noSlot && this.#waitsFor(fullLink, "forwarded"))
+    );
   }
 
   /**
@@ -364,7 +383,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.#deps.flushList.flushFilled();
       return !this.#isClosed;
     }
-    return what !== outcome.stalled || !this.#waitsFor(this.#deps.fabric.stalledBy);
+    const kind = this.linkKind === null ? "direct" : "indirect";
+    return what !== outcome.stalled || !this.#waitsFor(this.#deps.fabric.stalledBy, kind);
   }
 
   /** The session decodes and validates the op: CONNECT, INFO and whatever else the fabric does not handle itself. */
@@ -383,7 +403,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   /** Stalls this connection, if necessary, for a receiver that was found full. Returns whether processing must stop. */
-  #waitsFor(slot: SlotIndex): boolean {
+  #waitsFor(slot: SlotIndex, kind: PublisherKind): boolean {
     const { slowConsumers } = this.#deps;
     const receiver = this.#deps.connectionOf(slot);
     if (receiver === undefined) {
@@ -393,13 +413,12 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (this.#isClosed) {
       return true;
     }
-    if (!slowConsumers.mustWait(receiver)) {
+    if (!slowConsumers.mustWait(receiver, kind, this)) {
       return false;
     }
     receiver.stalls += 1;
     this.#deps.onStall();
     this.hold();
-    slowConsumers.addWaiter(receiver, this);
     return true;
   }
 
@@ -458,9 +477,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       if (taken > 0) {
         fabric.took(this.slot, taken);
         flushList.wrote(taken);
-        if (this.blockedState !== null) {
-          slowConsumers.onProgress(this, this.blockedState, taken);
-        }
+        slowConsumers.onProgress(this, taken);
       }
       if (taken < length) {
         slowConsumers.onShortWrite(this);

@@ -1,5 +1,6 @@
-// Handles receivers whose socket is full. A receiver that makes progress stalls its publishers. One that makes none is declared
-// stuck: it no longer stalls them, and is disconnected by max_pending or by the write deadline.
+// Handles receivers whose socket is full. A receiver that makes progress stalls its publishers. A client that makes none is declared
+// stuck: it no longer stalls them, and is disconnected by max_pending or by the write deadline. A link to another server keeps
+// stalling them until the write deadline, because closing it loses the messages of all its clients.
 
 import { pushAll } from "../../base/lists.ts";
 import { goDuration } from "../../formats/go-time.ts";
@@ -15,6 +16,20 @@ import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
 export const stuckGraceMillis = 15;
 /** The upper limit of the grace period, which grows for receivers with long gaps in their progress and when many are blocked. */
 const maxStuckGraceMillis = 400;
+/**
+ * The grace period while other receivers get little traffic. Declaring a receiver stuck early only serves to protect them, so
+ * without them it may pause as long as a garbage collection or a busy machine can stop a process.
+ */
+export const soleGraceMillis = 1000;
+/** Other receivers get little traffic if together they accept less than this fraction of what is sent to the blocked one. */
+const littleTrafficShare = 0.25;
+/**
+ * What a link may buffer beyond max_pending before it stalls all kinds of publisher. Links wait later than clients do, because two
+ * servers that both stop reading a link until they can write to it would never continue.
+ */
+export const maxIndirectBytes: number = 64 * 1024 * 1024;
+/** What a link may buffer beyond max_pending before it is closed. Raft frames and replies are written without waiting. */
+export const maxLinkExcessBytes: number = 192 * 1024 * 1024;
 /**
  * The interval at which blocked sockets are retried. The kernel accepts bytes long before it reports a socket as writable (which
  * needs a third of its buffer free), so retrying is what distinguishes slow from stuck.
@@ -45,6 +60,13 @@ export interface BlockedState {
   progressAt: number;
   /** How long the receiver may go without progress before it is declared stuck. */
   graceMillis: number;
+  /** When a route or gateway was first stalled by this leaf node link. */
+  meshStalledAt: number | null;
+  /** The longest time without progress since the backlog was last small. */
+  longestGapMillis: number;
+  /** The bytes that the socket has accepted since it blocked, and the total that all sockets had accepted by then. */
+  acceptedBytes: number;
+  readonly totalBytesBefore: number;
   /**
    * The socket did not accept all of the last write. If it did, the server is the one that is late, and the receiver is not
    * penalized.
@@ -61,19 +83,37 @@ export interface BlockedState {
   /** Whether its missed deadline was reported (write_timeout retry). */
   isReported: boolean;
   /** The publishers that are stalled until there is space. */
-  waiters: Waiter[] | null;
+  readonly waiters: Record<PublisherKind, Waiter[]>;
 }
+
+/**
+ * - `direct`: a client whose own message filled the receiver.
+ * - `indirect`: the server itself, or a connection whose message it passed on through an import or answered.
+ * - `forwarded`: a link whose message was forwarded to another link. It carries the traffic of many clients, so it waits last.
+ */
+export type PublisherKind = "direct" | "indirect" | "forwarded";
+
+const publisherKinds: readonly PublisherKind[] = ["direct", "indirect", "forwarded"];
 
 /** A publisher that is stalled by a full receiver. */
 export interface Waiter {
   /** Called when the receiver has space again or is no longer waited for. */
   resumeInput(): void;
+  /** Set if the publisher is a link. */
+  readonly linkKind?: LinkKind | null;
 }
+
+/** Routes and gateways form the mesh, and carry many accounts. */
+export type LinkKind = "mesh" | "leafnode";
 
 /** The part of a connection that slow consumer handling uses. */
 export interface Receiver {
   readonly slot: SlotIndex;
   blockedState: BlockedState | null;
+  /** Null for a client. */
+  readonly linkKind: LinkKind | null;
+  /** The longest pause after which the receiver has caught up. */
+  longestPauseMillis: number;
   /** If null, the server's limits apply. */
   readonly writeLimits: WriteLimits | null;
   /** Writes pending bytes to the socket. */
@@ -102,6 +142,8 @@ export class SlowConsumers {
   #limits: SlowConsumerLimits;
   #resumeBytes = 0;
   #pauseBytes = 0;
+  /** The bytes that all sockets have accepted. */
+  #totalBytes = 0;
   #probe: Disposable | null = null;
   #ready: Waiter[] = [];
   #isReleasing = false;
@@ -120,7 +162,7 @@ export class SlowConsumers {
     this.#resumeBytes = Math.floor(stallBytes * resumeShare);
     this.#pauseBytes = Math.min(maxPauseBytes, Math.floor((limits.maxPending / 4) * 3));
     this.#fabric.setStallBytes(stallBytes);
-    this.#fabric.setMaxPending(limits.maxPending);
+    this.#fabric.setMaxPending(limits.maxPending, limits.maxPending + maxLinkExcessBytes);
   }
 
   get blockedCount(): number {
@@ -141,6 +183,10 @@ export class SlowConsumers {
     receiver.blockedState = {
       progressAt: now,
       graceMillis: stuckGraceMillis,
+      meshStalledAt: null,
+      longestGapMillis: 0,
+      acceptedBytes: 0,
+      totalBytesBefore: this.#totalBytes,
       isFull: false,
       isStuck: false,
       isSkipped: false,
@@ -148,17 +194,26 @@ export class SlowConsumers {
       deadlineAt: now + this.#writeLimits(receiver).writeDeadlineMillis,
       owedBytes: this.#fabric.pendingBytes(receiver.slot),
       isReported: false,
-      waiters: null,
+      waiters: { direct: [], indirect: [], forwarded: [] },
     };
     this.#blocked.add(receiver);
     this.#probe ??= this.#timers.every(probeMillis, () => this.#probeAll());
     return receiver.blockedState;
   }
 
-  /** Called when the socket of a blocked receiver accepted some bytes. */
-  onProgress(receiver: Receiver, blockedState: BlockedState, bytes: number): void {
+  /** Called when the socket of any receiver accepted some bytes. */
+  onProgress(receiver: Receiver, bytes: number): void {
+    this.#totalBytes += bytes;
+    const { blockedState } = receiver;
+    if (blockedState === null) {
+      return;
+    }
     const now = this.#clock.monotonicMillis();
     const gap = now - blockedState.progressAt;
+    blockedState.acceptedBytes += bytes;
+    if (blockedState.isFull) {
+      blockedState.longestGapMillis = Math.max(blockedState.longestGapMillis, gap);
+    }
     if (gap > blockedState.graceMillis) {
       blockedState.steadySince = now;
     }
@@ -181,7 +236,12 @@ export class SlowConsumers {
       blockedState.deadlineAt = now + this.#writeLimits(receiver).writeDeadlineMillis;
       blockedState.isReported = false;
     }
-    if (blockedState.waiters !== null && this.#hasSpace(receiver.slot)) {
+    if (this.#hasSpace(receiver.slot)) {
+      // Only catching up proves that the receiver reads. A few accepted writes can be the kernel's doing.
+      receiver.longestPauseMillis = Math.max(
+        receiver.longestPauseMillis,
+        blockedState.longestGapMillis,
+      );
       this.#release(blockedState);
     }
   }
@@ -203,9 +263,10 @@ export class SlowConsumers {
   }
 
   /**
-   * Whether a publisher must stall for this receiver, which was just flushed. If so, the caller holds the publisher until resumeInput().
+   * Whether a publisher must stall for this receiver, which was just flushed. If so, the waiter is registered, and the caller holds the
+   * publisher until resumeInput().
    */
-  mustWait(receiver: Receiver): boolean {
+  mustWait(receiver: Receiver, kind: PublisherKind, waiter: Waiter): boolean {
     const blockedState = receiver.blockedState;
     if (blockedState === null || this.#hasSpace(receiver.slot)) {
       return false;
@@ -220,7 +281,17 @@ export class SlowConsumers {
     // A receiver that is left alone is checked once per turn, not per message. With a low max_pending, one turn could overflow
     // it.
     this.#setSkipped(receiver, blockedState, isPausing && this.#pauseBytes === maxPauseBytes);
-    return !isPausing;
+    if (this.#mayContinue(receiver, blockedState, kind)) {
+      return false;
+    }
+    if (waiter.linkKind === "mesh" && receiver.linkKind === "leafnode") {
+      blockedState.meshStalledAt ??= this.#clock.monotonicMillis();
+      if (this.#hasStalledMeshTooLong(receiver, blockedState)) {
+        return false;
+      }
+    }
+    blockedState.waiters[kind].push(waiter);
+    return true;
   }
 
   /** Called when the receiver has new messages. Returns whether writing them now would be pointless. */
@@ -233,14 +304,6 @@ export class SlowConsumers {
       this.#setSkipped(receiver, blockedState, false);
     }
     return blockedState.isSkipped;
-  }
-
-  addWaiter(receiver: Receiver, waiter: Waiter): void {
-    const blockedState = receiver.blockedState;
-    if (blockedState !== null) {
-      blockedState.waiters ??= [];
-      blockedState.waiters.push(waiter);
-    }
   }
 
   /** Resumes the publishers whose receivers have space again. They may fill the same or other receivers. */
@@ -279,11 +342,58 @@ export class SlowConsumers {
   }
 
   #isPausing(receiver: Receiver, blockedState: BlockedState): boolean {
+    return this.#mayContinue(receiver, blockedState, "direct");
+  }
+
+  /** Whether the receiver buffers the messages of this kind of publisher instead of stalling it. */
+  #mayContinue(receiver: Receiver, blockedState: BlockedState, kind: PublisherKind): boolean {
+    const hasPaused =
+      blockedState.isFull && this.#clock.monotonicMillis() - blockedState.progressAt >= pauseMillis;
+    if (!hasPaused && kind !== "forwarded") {
+      return false;
+    }
+    const pending = this.#fabric.pendingBytes(receiver.slot);
+    if (receiver.linkKind === null) {
+      return pending * this.#blocked.size < this.#pauseBytes;
+    }
     return (
-      blockedState.isFull &&
-      this.#clock.monotonicMillis() - blockedState.progressAt >= pauseMillis &&
-      this.#fabric.pendingBytes(receiver.slot) * this.#blocked.size < this.#pauseBytes
+      pending < (kind === "direct" ? this.#pauseBytes : this.#limits.maxPending + maxIndirectBytes)
     );
+  }
+
+  /** A leaf node must not slow other accounts for long, nor make the server behind a route miss its own write deadline. */
+  #hasStalledMeshTooLong(receiver: Receiver, { meshStalledAt }: BlockedState): boolean {
+    const maxMillis =
+      Math.min(this.#writeLimits(receiver).writeDeadlineMillis, this.#limits.writeDeadlineMillis) /
+      2;
+    return meshStalledAt !== null && this.#clock.monotonicMillis() - meshStalledAt >= maxMillis;
+  }
+
+  /** Resumes the publishers that need not wait for the backlog to be written. */
+  #releaseEarly(receiver: Receiver, blockedState: BlockedState): void {
+    const isMeshFree = this.#hasStalledMeshTooLong(receiver, blockedState);
+    for (const kind of publisherKinds) {
+      const waiters = blockedState.waiters[kind];
+      if (waiters.length > 0 && this.#mayContinue(receiver, blockedState, kind)) {
+        pushAll(this.#ready, waiters.splice(0));
+      } else if (isMeshFree) {
+        const isMesh = ({ linkKind }: Waiter): boolean => linkKind === "mesh";
+        pushAll(this.#ready, waiters.filter(isMesh));
+        blockedState.waiters[kind] = waiters.filter((waiter) => !isMesh(waiter));
+      }
+    }
+  }
+
+  /** How long a client may accept nothing. `slowingCount` is the number of clients that are blocked but not yet stuck. */
+  #graceOf(receiver: Receiver, blockedState: BlockedState, slowingCount: number): number {
+    const { acceptedBytes, totalBytesBefore, graceMillis } = blockedState;
+    const ownBytes = acceptedBytes + this.#fabric.pendingBytes(receiver.slot);
+    const otherBytes = this.#totalBytes - totalBytesBefore - acceptedBytes;
+    if (otherBytes < ownBytes * littleTrafficShare) {
+      return soleGraceMillis;
+    }
+    const earned = Math.max(graceMillis * slowingCount, 2 * receiver.longestPauseMillis);
+    return Math.min(maxStuckGraceMillis, earned);
   }
 
   #isNearlyFull(receiver: Receiver): boolean {
@@ -294,10 +404,10 @@ export class SlowConsumers {
     return this.#fabric.pendingBytes(slot) <= this.#resumeBytes;
   }
 
-  #release(blockedState: BlockedState): void {
-    if (blockedState.waiters !== null) {
-      pushAll(this.#ready, blockedState.waiters);
-      blockedState.waiters = null;
+  #release({ waiters }: BlockedState): void {
+    for (const kind of publisherKinds) {
+      pushAll(this.#ready, waiters[kind]);
+      waiters[kind].length = 0;
     }
   }
 
@@ -313,7 +423,7 @@ export class SlowConsumers {
       receiver.flush();
     }
     const slowingCount = blocked.filter(
-      ({ blockedState }) => blockedState?.isStuck === false,
+      ({ blockedState, linkKind }) => linkKind === null && blockedState?.isStuck === false,
     ).length;
     for (const receiver of blocked) {
       const blockedState = receiver.blockedState;
@@ -328,7 +438,6 @@ export class SlowConsumers {
     return receiver.writeLimits ?? this.#limits;
   }
 
-  /** `slowingCount` is the number of receivers that are blocked but not yet stuck. */
   #evaluate(receiver: Receiver, blockedState: BlockedState, slowingCount: number): void {
     const now = this.#clock.monotonicMillis();
     const idle = now - blockedState.progressAt;
@@ -337,11 +446,11 @@ export class SlowConsumers {
       receiver.missedDeadline();
       return;
     }
-    const grace = Math.min(maxStuckGraceMillis, blockedState.graceMillis * slowingCount);
-    if (blockedState.isFull && !blockedState.isStuck && idle >= grace) {
+    const mayGetStuck = receiver.linkKind === null && blockedState.isFull && !blockedState.isStuck;
+    if (mayGetStuck && idle >= this.#graceOf(receiver, blockedState, slowingCount)) {
       this.#declareStuck(receiver, blockedState);
-    } else if (blockedState.waiters !== null && this.#isPausing(receiver, blockedState)) {
-      this.#release(blockedState);
+    } else {
+      this.#releaseEarly(receiver, blockedState);
     }
     if (now >= blockedState.deadlineAt && writeTimeout !== "default") {
       if (writeTimeout === "close") {

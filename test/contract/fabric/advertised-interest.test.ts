@@ -57,7 +57,7 @@ describeFabrics("links are sent", ({ create }) => {
     expect(told(other)).toEqual(["RS- A a", "RS- A b.* q"]);
   });
 
-  test("a requester's reply interest before the request itself", () => {
+  test("the interest that a client registered before a message, ahead of that message", () => {
     const other = link(route);
     here.fabric.watchInterest(here.account, true);
     const asked = { account: here.account, subject: "ask", queue: "", cluster: "", weight: 1 };
@@ -69,7 +69,7 @@ describeFabrics("links are sent", ({ create }) => {
         .received()
         .split("\r\n")
         .filter((line) => line !== ""),
-    ).toEqual(["RMSG A ask 0", "RS+ A _INBOX.1.*", "RMSG A ask _INBOX.1.a 0"]);
+    ).toEqual(["RS+ A _INBOX.1.*", "RMSG A ask 0", "RMSG A ask _INBOX.1.a 0"]);
     const changes = [here.fabric.takeInterestChange()?.subject, here.fabric.takeInterestChange()];
     expect(changes).toEqual(["ask", null]);
     expect(told(other)).toEqual(["RS- A _INBOX.1.*"]);

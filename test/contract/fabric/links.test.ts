@@ -7,6 +7,7 @@ import {
   type LinkOptions,
   linkKind,
   maxWeight,
+  noSlot,
 } from "../../../src/wasm/fabric.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, type Client, Stage } from "./fabric-stage.ts";
@@ -56,6 +57,30 @@ describeFabrics("links", ({ create }) => {
     const client = here.client();
     client.send("PUB a 2\r\nhi\r\nPUB a back 2\r\nhi\r\nPUB b.c 1\r\nx\r\n");
     expect(other.received()).toBe("RMSG A a 2\r\nhi\r\nRMSG A a back 2\r\nhi\r\n");
+  });
+
+  test("a connected link has its own limit on pending bytes", () => {
+    here.fabric.setMaxPending(20, 60);
+    const other = link(route);
+    other.set({ connected: true });
+    want(other, "a");
+    const client = here.client();
+    client.send("PUB a 2\r\nhi\r\n".repeat(3));
+    expect(here.fabric.takeOverflowed()).toBe(noSlot);
+    client.send("PUB a 2\r\nhi\r\n");
+    expect(here.fabric.takeOverflowed()).toBe(other.slot);
+  });
+
+  test("a link above max_pending is reported if another link fills it", () => {
+    here.fabric.setMaxPending(20, 1000);
+    const [from, to] = [link(leaf), link(route)];
+    to.set({ connected: true });
+    want(to, "a");
+    arrive(from, "a", "hi");
+    here.client().send("PUB a 2\r\nhi\r\n");
+    expect(here.fabric.takeFullLink()).toBe(noSlot);
+    arrive(from, "a", "hi");
+    expect([here.fabric.takeFullLink(), here.fabric.takeFullLink()]).toEqual([to.slot, noSlot]);
   });
 
   test("a size is sent as a plain number, however the client wrote it", () => {

@@ -46,6 +46,7 @@ export class SimulatedClient {
   #next = 0;
   #connections = 0;
   #isOver = false;
+  #isCorked = false;
   readonly errors: string[] = [];
 
   constructor(name: string, deps: TestClientDeps) {
@@ -105,6 +106,14 @@ export class SimulatedClient {
   /** Sends protocol text in one write. */
   write(text: string): void {
     this.#send(text);
+  }
+
+  /** Sends everything that `act` subscribes to and publishes in one write. */
+  inOneWrite(act: () => void): void {
+    this.#isCorked = true;
+    act();
+    this.#isCorked = false;
+    this.#flush();
   }
 
   /** Publishes all messages in one write, like a client that does not wait for replies. */
@@ -250,7 +259,7 @@ export class SimulatedClient {
 
   #flush(): void {
     const { length } = this.#unsent;
-    if (length > 0 && this.#socket !== null) {
+    if (length > 0 && this.#socket !== null && !this.#isCorked) {
       const taken = this.#socket.write(this.#unsent, 0, length);
       this.#unsent = this.#unsent.subarray(Math.max(0, taken));
     }

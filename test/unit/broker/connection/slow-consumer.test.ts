@@ -4,6 +4,7 @@ import {
   pauseMillis,
   type Receiver,
   recoveryMillis,
+  soleGraceMillis,
   stuckGraceMillis,
 } from "../../../../src/broker/connection/slow-consumer.ts";
 import type { Options } from "../../../../src/config/options/options.ts";
@@ -91,13 +92,15 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     const receiver: Receiver = {
       slot: 1 as SlotIndex,
       blockedState: null,
+      linkKind: null,
+      longestPauseMillis: 0,
       writeLimits: null,
       flush: () => slowConsumers.onPutOff(receiver),
       missedDeadline: () => undefined,
       reportMissedDeadline: () => undefined,
     };
     const blockedState = slowConsumers.onPutOff(receiver);
-    rig.time.advance(untilStuck);
+    rig.time.advance(soleGraceMillis + untilStuck);
     expect(blockedState.isStuck).toBeFalse();
     slowConsumers.onShortWrite(receiver);
     rig.time.advance(untilStuck);
@@ -201,6 +204,37 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     }
     expect(scene.slow.socket.isEnded).toBeFalse();
     expect(scene.rig.broker.connections.openCount).toBe(3);
+  });
+
+  test("that is the only receiver survives a long pause, but does not stall its publisher for longer", () => {
+    const scene = openScene(makeFabric, { maxPending: 4 * 1024 * 1024 });
+    scene.healthy.socket.hangUp();
+    for (let millis = 0; millis < soleGraceMillis - 100; millis += 50) {
+      publishUntilHeld(scene, 100);
+      scene.rig.time.advance(50);
+    }
+    expect(scene.publisher.socket.isPaused).toBeTrue();
+    expect(scene.slow.socket.isEnded).toBeFalse();
+    scene.rig.time.advance(200);
+    expect(publishUntilHeld(scene, 100)).toBe(100);
+    expect(scene.slow.socket.isEnded).toBeTrue();
+  });
+
+  test("that has caught up after a pause survives pauses of that length under any load", () => {
+    const scene = openScene(makeFabric, { maxPending: 4 * 1024 * 1024 });
+    publishUntilHeld(scene, 10);
+    scene.rig.time.advance(100);
+    for (let round = 0; round < 3; round++) {
+      scene.slow.socket.makeRoom(Number.POSITIVE_INFINITY);
+      scene.rig.time.advance(1);
+      scene.slow.socket.room = 0;
+      for (let step = 0; step < 10; step++) {
+        publishUntilHeld(scene, 100);
+        scene.rig.time.advance(10);
+      }
+      expect(scene.publisher.socket.isPaused).toBeTrue();
+    }
+    expect(scene.slow.socket.isEnded).toBeFalse();
   });
 
   test("is disconnected when more than max_pending is buffered", () => {
