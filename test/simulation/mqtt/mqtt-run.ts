@@ -1,15 +1,15 @@
 // Runs devices with persistent sessions against a cluster whose servers crash, lose power, stall and are partitioned. Every message
 // that was acknowledged must reach every subscriber and the stream, with QoS 2 exactly once, and no will may outlast a reconnect.
+// The servers have different queue limits, and must agree on the sessions.
 
 import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
 import { ack, hello, MqttWorld, Wire } from "./mqtt-world.ts";
+import { silenceMillis, Workloads } from "./run-workloads.ts";
 
 const faultsPerRun = 5;
 const stepMillis = 150;
 const window = 4;
-/** A device gives up on a connection that has not answered for this long. */
-const patienceMillis = 4000;
 
 /** Publishes numbered messages on its own topic, and subscribes to those of all devices. */
 class RunDevice {
@@ -44,7 +44,7 @@ class RunDevice {
     if (
       wire === null ||
       wire.isClosed ||
-      time.monotonicMillis() - this.#heardMillis > patienceMillis ||
+      time.monotonicMillis() - this.#heardMillis > silenceMillis ||
       (mayPublish && random.isOne(40))
     ) {
       this.#reconnect(random.below(3), random.isOne(2));
@@ -136,6 +136,10 @@ export class MqttRun {
     const admin = await world.nats();
     await world.request(admin, "$JS.API.STREAM.CREATE.S", stream);
     admin.close();
+    for (const at of world.fronts) {
+      world.servers.reload(at, world.config(at, `max_session_queue: ${600 + at * 100}K`));
+    }
+    const workloads = new Workloads(world);
     const devices = ["a", "b", "c", "d"].map(
       (name, at) => new RunDevice(world, name, 1 + (at % 2)),
     );
@@ -148,13 +152,22 @@ export class MqttRun {
         for (const device of devices) {
           device.step(mayPublish);
         }
+        workloads.step(mayPublish);
         await world.run(stepMillis);
       }
     };
-    await advance(20_000, false, () => devices.every(({ isSubscribed }) => isSubscribed));
+    await advance(
+      20_000,
+      false,
+      () => workloads.isReady && devices.every(({ isSubscribed }) => isSubscribed),
+    );
     for (let count = 0; count < faultsPerRun; count++) {
       const { random } = world.servers.simulation;
+      workloads.addMortal();
+      workloads.addMortal();
       await advance(500 + random.below(2000), true);
+      workloads.dropMortals();
+      await world.run(random.below(8));
       const repair = this.#fault(world);
       await advance(random.below(random.isOne(4) ? 16_000 : 3000), true);
       repair();
@@ -171,10 +184,19 @@ export class MqttRun {
     await advance(60_000, false, () => missing().length === 0);
     // Long enough for the sessions of failed servers to be abandoned.
     await advance(15_000, false);
+    const nats = await world.nats();
+    const retained = async (subject: string): Promise<string | null> => {
+      const { message } = await world.request(nats, "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs", {
+        last_by_subj: `$MQTT.rmsgs.${subject}`,
+      });
+      return message === undefined ? null : atob((message as { data: string }).data);
+    };
     const problems = [
       ...devices.flatMap((device) => device.problems),
       ...missing(),
-      ...(await storedProblems(world, devices)),
+      ...(await storedProblems(world, devices, retained)),
+      ...(await workloads.problems(retained)),
+      ...disagreements(world),
     ];
     if (problems.length > 0 || devices.some(({ published }) => published === 0)) {
       throw new Error(problems.join("\n") || "a device published nothing");
@@ -208,8 +230,23 @@ export class MqttRun {
   }
 }
 
+function disagreements({ servers, fronts }: MqttWorld): string[] {
+  const states = fronts.map((at) => {
+    const state = servers.at(at).mqtt.broker?.homes.next().value?.store?.state;
+    const sessions = Array.from(state?.sessions.values() ?? [], ({ client, queue, dropped }) =>
+      [client, queue.first, queue.end, queue.bytes, dropped].join(),
+    );
+    return `${sessions.sort().join(" ")}; ${state?.pendingWills.size} pending wills`;
+  });
+  return new Set(states).size === 1 ? [] : states.map((state, at) => `server ${at} has ${state}`);
+}
+
 /** The stream must have each message of the first two devices, with QoS 2 once, and no connected device may be retained as gone. */
-async function storedProblems(world: MqttWorld, devices: readonly RunDevice[]): Promise<string[]> {
+async function storedProblems(
+  world: MqttWorld,
+  devices: readonly RunDevice[],
+  retained: (subject: string) => Promise<string | null>,
+): Promise<string[]> {
   const nats = await world.nats();
   const { state } = await world.request(nats, "$JS.API.STREAM.INFO.S", { subjects_filter: ">" });
   const { subjects } = state as { subjects: Record<string, number> };
@@ -221,10 +258,7 @@ async function storedProblems(world: MqttWorld, devices: readonly RunDevice[]): 
     }
   }
   for (const { name } of devices) {
-    const { message } = await world.request(nats, "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs", {
-      last_by_subj: `$MQTT.rmsgs.state.${name}`,
-    });
-    if (atob((message as { data: string }).data) !== "here") {
+    if ((await retained(`state.${name}`)) !== "here") {
       problems.push(`${name} is retained as gone`);
     }
   }
