@@ -24,6 +24,10 @@ export const calloutSubjects: readonly string[] = [
 ];
 /** The stream that stores an account's MQTT sessions. */
 export const mqttLogStream = "$MQTT_log";
+/** The stream that stores an account's retained MQTT messages. Its name, subjects and headers are those of nats-server. */
+export const mqttRetainedStream = "$MQTT_rmsgs";
+/** A retained MQTT message that takes this long to reach its stream does not replace one that was published after it. */
+export const mqttLateMillis = 1000;
 /** A retained MQTT message is stored under this prefix and its own subject. */
 export const mqttRetainedPrefix = "$MQTT.rmsgs.";
 /** A queue group only the server itself may join. */

@@ -28,6 +28,7 @@ export const slowFiles: readonly string[] = [
   "test/simulation/cluster/mesh-healing.test.ts",
   "test/simulation/leafnodes/extension.test.ts",
   "test/simulation/leafnodes/flapping-mirror.test.ts",
+  "test/simulation/mqtt/partitions.test.ts",
   "test/simulation/mqtt/presence.test.ts",
   "test/simulation/mqtt/storage.test.ts",
   "test/simulation/mqtt/version-3.test.ts",

@@ -2,6 +2,7 @@
 
 import type { Clock } from "../../ports/clock.ts";
 import { matches } from "../../subjects/overlap.ts";
+import { mqttLateMillis } from "../../subjects/reserved.ts";
 import {
   hasExpired,
   keptMessage,
@@ -25,6 +26,8 @@ export const maxRetainedBacklogBytes: number = 128 * 1024 * 1024;
 /** A page is dense if at least one in this many sequences matched. */
 const denseRatio = 4;
 const writeOverheadBytes = 512;
+/** The error with which the stream rejects a late message, because its subject has a newer one. */
+const wrongLastSequence = 10071;
 
 const header = {
   topic: "Nmqtt-RTopic",
@@ -35,6 +38,8 @@ const header = {
   reply: "Nmqtt-RReply",
   /** Wall time in milliseconds. */
   expiry: "Nmqtt-RExpires",
+  /** The wall time at which the message was published, in milliseconds. */
+  time: "Nmqtt-RTime",
 } as const;
 
 export interface RetainedDeps {
@@ -48,6 +53,10 @@ export interface RetainedDeps {
 
 interface Write {
   readonly message: Message;
+  /** Monotonic. */
+  readonly begunMillis: number;
+  /** The value of the header with the wall time, or "" to replace any message. */
+  time: string;
   readonly callbacks: ((isStored: boolean) => void)[];
   /** The next write to the same subject. */
   successor: Write | null;
@@ -94,6 +103,8 @@ export class RetainedMessages {
     }
     const write: Write = {
       message: keptMessage(message),
+      begunMillis: this.#deps.clock.monotonicMillis(),
+      time: String(Math.floor(this.#deps.clock.wallMillis())),
       callbacks: [onDone],
       successor: null,
       isStored: null,
@@ -119,11 +130,15 @@ export class RetainedMessages {
     streams.publish(
       retainedPrefix + message.subject,
       message.payload,
-      linesOf(message, clock.wallMillis()),
+      linesOf(write, clock.wallMillis()),
       (reply) => {
         if (reply.kind === "none" || (reply.kind === "error" && reply.isTemporary)) {
           this.#deps.onTrouble();
           streams.after(retryMillis, () => this.#repeat(write));
+          return;
+        }
+        if (reply.kind === "error" && reply.code === wrongLastSequence) {
+          this.#onSuperseded(write);
           return;
         }
         if (reply.kind === "error") {
@@ -132,6 +147,19 @@ export class RetainedMessages {
         this.#finish(write, reply.kind === "ok");
       },
     );
+  }
+
+  /** If the write was not late by this server's measure, the clocks of the servers differ, and it is the newest after all. */
+  #onSuperseded(write: Write): void {
+    if (
+      write.time !== "" &&
+      this.#deps.clock.monotonicMillis() - write.begunMillis < mqttLateMillis
+    ) {
+      write.time = "";
+      this.#deps.streams.soon(() => this.#repeat(write));
+    } else {
+      this.#finish(write, true);
+    }
   }
 
   /** A write that a newer one has replaced is not repeated, and shares the outcome of the newest. */
@@ -221,7 +249,7 @@ function whenFinished(write: Write, callback: (isStored: boolean) => void): void
   }
 }
 
-function linesOf(message: Message, nowMillis: number): string {
+function linesOf({ message, time }: Write, nowMillis: number): string {
   const isDeletion = message.payload.length === 0;
   // The marker of a deletion replaces the old message, and then expires itself.
   const seconds = isDeletion ? 1 : secondsLeft(message, nowMillis);
@@ -231,6 +259,7 @@ function linesOf(message: Message, nowMillis: number): string {
     [header.lines, toBase64(message.lines)],
     [header.reply, message.reply],
     [header.expiry, message.expiresAtMillis === 0 ? "" : String(message.expiresAtMillis)],
+    [header.time, time],
     ["Nats-TTL", seconds === null ? "" : String(Math.max(1, seconds))],
   ];
   return entries.map(([name, value]) => (value === "" ? "" : `${name}:${value}\r\n`)).join("");

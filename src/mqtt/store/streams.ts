@@ -1,13 +1,12 @@
 // Finds or creates the two streams of an account: the session log and the retained messages.
 
 import { isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
-import { mqttLogStream, mqttRetainedPrefix } from "../../subjects/reserved.ts";
+import { mqttLogStream, mqttRetainedPrefix, mqttRetainedStream } from "../../subjects/reserved.ts";
 import { internalPrefix } from "../message/topics.ts";
 import type { Reply, StreamClient } from "./stream-client.ts";
 
 export const logStream: string = mqttLogStream;
-/** The name, subjects and headers of this stream are those of nats-server. */
-export const retainedStream = "$MQTT_rmsgs";
+export const retainedStream: string = mqttRetainedStream;
 export const retainedPrefix: string = mqttRetainedPrefix;
 
 /** The metadata key for the number of replicas that the server chose. */

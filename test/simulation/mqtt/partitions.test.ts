@@ -83,4 +83,41 @@ describe.each(["a cluster", "leaf nodes without JetStream"] as const)("on %s", (
     const resumed = await world.connect("device", kept, 1);
     expect(resumed.take().map((one) => one.at(-1))).toEqual(["m"]);
   });
+
+  test("a retained message that was never acknowledged does not replace a later one from the other side", async () => {
+    const { world, cut, heal, retained } = await start();
+    const old = await world.connect("device", kept, 1);
+    cut();
+    expect(await world.say(old, publish("state", "past", 1, true))).toEqual([]);
+    await world.run(25_000);
+    const moved = await world.connect("device", kept, 2);
+    expect(await world.say(moved, publish("state", "here", 1, true))).toEqual([puback]);
+    await heal();
+    expect(await retained()).toBe("here");
+  });
+
+  test("retained messages that have waited are stored in order if there is no later one", async () => {
+    const { world, cut, heal, retained } = await start();
+    const device = await world.connect("device", clean, 1);
+    await world.say(device, publish("state", "zero", 0, true));
+    cut();
+    await world.say(device, publish("state", "past", 0, true));
+    await world.say(device, publish("state", "here", 0, true));
+    await world.run(25_000);
+    await heal();
+    expect(await retained()).toBe("here");
+  });
+
+  test("a server whose clock is behind still replaces a retained message", async () => {
+    const { world, retained } = await start();
+    world.servers.simulation.machine(ip(1)).wallOffsetMillis = -60_000;
+    for (const [at, payload] of [
+      [2, "past"],
+      [1, "here"],
+    ] as const) {
+      const device = await world.connect("device", clean, at);
+      expect(await world.say(device, publish("state", payload, 1, true))).toEqual([puback]);
+      expect(await retained()).toBe(payload);
+    }
+  });
 });

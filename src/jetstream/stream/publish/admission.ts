@@ -23,6 +23,7 @@ import {
   expectedSequenceRefusal,
   expectedStreamRefusal,
   expectedSubjectSequenceRefusal,
+  lateRetainedRefusal,
   rollupRefusal,
   sourceHeaderRefusal,
 } from "./rules/headers.ts";
@@ -152,6 +153,7 @@ export class Admission {
       scheduleRefusal(draft, view, this.#stream) ??
       sourceHeaderRefusal(draft) ??
       expectedMessageIdRefusal(draft, view) ??
+      lateRetainedRefusal(draft, view, this.#stream) ??
       rollupRefusal(draft, config) ??
       1
     );

@@ -37,6 +37,7 @@ const keys = {
   requiredApiLevel: "Nats-Required-Api-Level",
   traceDestination: "Nats-Trace-Dest",
   mqttOverdraft: "Nmqtt-Overdraft",
+  mqttRetainedAt: "Nmqtt-RTime",
 } as const;
 
 export const natsHeaderNames: readonly string[] = Object.values(keys);

@@ -3,6 +3,8 @@
 
 import { readableText } from "../../../../base/byte-text.ts";
 import { goQuote } from "../../../../formats/go-quote.ts";
+import type { Clock } from "../../../../ports/clock.ts";
+import { mqttLateMillis, mqttRetainedStream } from "../../../../subjects/reserved.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
 import { apiLevel } from "../../../engine-settings.ts";
 import { throwIfAwaited } from "../../../store/message-reads.ts";
@@ -61,6 +63,29 @@ export function expectedMessageIdRefusal(draft: MessageDraft, view: StreamView):
     return null;
   }
   return apiErrors.streamWrongLastMsgId(readableText(view.lastMessageId));
+}
+
+/** A retained MQTT message may have waited in a partition, while its publisher moved to another server and published a newer one. */
+export function lateRetainedRefusal(
+  draft: MessageDraft,
+  view: StreamView,
+  {
+    config,
+    store,
+    clock,
+  }: { readonly config: StreamConfig; readonly store: MessageStore; readonly clock: Clock },
+): ApiError | null {
+  const atMillis =
+    config.name === mqttRetainedStream ? draft.headers.number(natsHeader.mqttRetainedAt) : null;
+  if (atMillis === null || clock.wallMillis() - atMillis < mqttLateMillis) {
+    return null;
+  }
+  const sequence = view.lastSequenceOf(draft.subject);
+  // A message that is still being replicated cannot be read.
+  const last =
+    sequence > store.state.lastSequence ? null : lastMessageOf(draft.subject, view, store);
+  const lastMillis = last?.headers.number(natsHeader.mqttRetainedAt) ?? 0;
+  return lastMillis > atMillis ? apiErrors.streamWrongLastSequence(sequence) : null;
 }
 
 export function mayRollUp(config: StreamConfig): boolean {
