@@ -22,6 +22,7 @@ import { configCommand } from "./config-command.ts";
 import { deadLettersCommand } from "./dead-letters-command.ts";
 import { doctorCommand } from "./doctor-command.ts";
 import { importCommand } from "./import-command.ts";
+import { rebalanceCommand } from "./rebalance-command.ts";
 import { handleSignals, type ProcessTable, sendSignal } from "./signals.ts";
 import { tlsHelp, usage } from "./usage.ts";
 import { verifyCommand } from "./verify-command.ts";
@@ -223,6 +224,8 @@ async function main(): Promise<number> {
         return await deadLettersCommand(args, host, { program, print, fail });
       case "verify":
         return await verifyCommand(args, host, { program, print, fail });
+      case "rebalance":
+        return await rebalanceCommand(args, host, { program, print, fail });
       case "doctor":
         return await doctorCommand(args, host, ports, (text) => {
           print(text.replaceAll("PROGRAM", program));

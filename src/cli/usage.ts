@@ -10,6 +10,7 @@ Usage: PROGRAM [flags]
        PROGRAM import [--check] DIR     import the store of a stopped nats-server, or only check it
        PROGRAM verify ACTION FILE       record the streams of a running server, or compare them with a record
        PROGRAM dead-letters ACTION ...  list, resend or discard the dead letters in a stream
+       PROGRAM rebalance [--apply]      show or make the moves that even out the replicas in a cluster
        PROGRAM doctor DIR|URL           diagnose a store or a running server and suggest fixes
 
 Server

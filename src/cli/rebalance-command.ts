@@ -1,0 +1,184 @@
+// Implements the `rebalance` command, which shows the moves that would even out the replicas in a cluster, and carries them out.
+
+import { utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { accepted, type Result, refused } from "../base/result.ts";
+import { messageOf } from "../base/server-error.ts";
+import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
+import type { Host } from "../ports/host.ts";
+import {
+  type CommandOutput,
+  type Login,
+  logIn,
+  loginUsage,
+  parseClientArguments,
+  printable,
+} from "./client-login.ts";
+
+const usage = `Usage: PROGRAM rebalance [--apply] [--parallel N]
+
+Shows the moves that would give every server its share of the stream replicas. Needs a user of the system account.
+
+        --apply              carry out the moves, and report their progress
+        --parallel N         move up to N replicas at once (default: 1, at most 16)
+${loginUsage}`;
+
+const maxParallel = 16;
+const requestMillis = 8000;
+const pollMillis = 200;
+/** A move that takes longer is reported at this interval. */
+const reportMillis = 10_000;
+/** A move is given up when the cluster has not shown it for this long. */
+const maxUnseenMillis = 30_000;
+/** A plan is bounded and moves one replica of each stream, so several may be needed. */
+const maxPlans = 100;
+
+interface Move {
+  readonly account: string;
+  readonly stream: string;
+  readonly from: string;
+  readonly to: string;
+}
+
+/** Returns the exit code. */
+export async function rebalanceCommand(
+  args: readonly string[],
+  host: Host,
+  output: CommandOutput,
+): Promise<number> {
+  const parsed = parseClientArguments(args, ["parallel"], ["apply"]);
+  const flags = new Map(parsed?.flags);
+  const parallel = Number(flags.get("parallel") ?? 1);
+  const isInRange = Number.isInteger(parallel) && parallel >= 1 && parallel <= maxParallel;
+  if (parsed === null || parsed.words.length > 0 || !isInRange) {
+    output.print(usage.replaceAll("PROGRAM", output.program));
+    return args.includes("-h") || args.includes("--help") ? 0 : 1;
+  }
+  const login = await logIn(host, flags).catch((failure: unknown) => {
+    output.fail(messageOf(failure));
+    return null;
+  });
+  if (login === null) {
+    return 1;
+  }
+  const isComplete = await new Rebalance(host, login, output).run(flags.has("apply"), parallel);
+  login.client.close();
+  return isComplete ? 0 : 1;
+}
+
+class Rebalance {
+  readonly #host: Host;
+  readonly #login: Login;
+  readonly #output: CommandOutput;
+
+  constructor(host: Host, login: Login, output: CommandOutput) {
+    this.#host = host;
+    this.#login = login;
+    this.#output = output;
+  }
+
+  async run(applies: boolean, parallel: number): Promise<boolean> {
+    const { print, fail } = this.#output;
+    for (let plans = 0; plans < maxPlans; plans++) {
+      const reply = await this.#request("PLAN");
+      if (!reply.ok) {
+        const needs = "a user of the system account, and a cluster whose meta leader supports it";
+        fail(printable(`cannot get a plan: ${reply.refusal}; this command needs ${needs}`));
+        return false;
+      }
+      const moves = movesIn(reply.value);
+      if (moves.length === 0) {
+        print("No replica needs to move.\n");
+        return true;
+      }
+      print(moves.map((move) => `${describe(move)}\n`).join(""));
+      const hint = applies ? "" : "; run again with --apply to move them";
+      print(`${moves.length} replica${moves.length === 1 ? "" : "s"} to move${hint}\n`);
+      if (!(applies && (await this.#carryOut(moves, parallel)))) {
+        return !applies;
+      }
+    }
+    fail("the cluster keeps changing; run the command again");
+    return false;
+  }
+
+  /** Returns false if any move failed. */
+  async #carryOut(moves: readonly Move[], parallel: number): Promise<boolean> {
+    const left = moves.values();
+    let finished = 0;
+    let failed = 0;
+    const work = async (): Promise<void> => {
+      for (const move of left) {
+        const error = await this.#move(move);
+        const step = `[${++finished}/${moves.length}] ${describe(move)}`;
+        if (error === null) {
+          this.#output.print(`${step}: moved\n`);
+        } else {
+          failed++;
+          this.#output.fail(printable(`${step}: ${error}`));
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: parallel }, work));
+    return failed === 0;
+  }
+
+  /** Returns null once the move is complete, or else the error. */
+  async #move(move: Move): Promise<string | null> {
+    const { clock, timers } = this.#host;
+    const { account, stream, from, to } = move;
+    const started = await this.#request(`MOVE.${account}.${stream}`, { from, to });
+    if (!started.ok) {
+      return started.refusal;
+    }
+    const startedAt = clock.monotonicMillis();
+    let [seenAt, reportedAt] = [startedAt, startedAt];
+    for (;;) {
+      await new Promise<void>((resolve) => timers.after(pollMillis, resolve));
+      const reply = await this.#request(`PROGRESS.${account}.${stream}`);
+      const { servers, moving } = reply.ok ? reply.value : {};
+      const now = clock.monotonicMillis();
+      seenAt = Array.isArray(servers) && servers.includes(to) ? now : seenAt;
+      if (seenAt === now && moving === false) {
+        return null;
+      }
+      if (now - seenAt > maxUnseenMillis || this.#login.client.isClosed) {
+        return reply.ok ? "the move was cancelled" : reply.refusal;
+      }
+      if (now - reportedAt >= reportMillis) {
+        reportedAt = now;
+        const seconds = Math.round((now - startedAt) / 1000);
+        this.#output.print(`${describe(move)}: still copying after ${seconds} s\n`);
+      }
+    }
+  }
+
+  async #request(name: string, body: JsonObject = {}): Promise<Result<JsonObject, string>> {
+    const { client, prefix } = this.#login;
+    const replies = await client.request({
+      subject: `${prefix}.SERVER.REBALANCE.${name}`,
+      payload: utf8Bytes(JSON.stringify(body)),
+      timeoutMillis: requestMillis,
+    });
+    if (!replies.ok) {
+      return replies;
+    }
+    const parsed = parseJsonObject(utf8Text(replies.value[0]?.payload ?? new Uint8Array(0)));
+    if (!parsed.ok) {
+      return refused("no server responded");
+    }
+    const error = new Fields(parsed.value).object("error");
+    return error === null ? accepted(parsed.value) : refused(String(error["description"]));
+  }
+}
+
+function movesIn({ moves }: JsonObject): readonly Move[] {
+  return (Array.isArray(moves) ? moves : []).filter(isJsonObject).map((move) => {
+    const fields = new Fields(move);
+    const text = (key: string): string => fields.string(key, "");
+    return { account: text("account"), stream: text("stream"), from: text("from"), to: text("to") };
+  });
+}
+
+function describe({ account, stream, from, to }: Move): string {
+  return printable(`${account} > ${stream}: ${from} -> ${to}`);
+}
