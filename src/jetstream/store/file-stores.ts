@@ -58,8 +58,8 @@ export function openFileStores(options: FileStoresOptions): Stores {
   return new FileStores(options);
 }
 
-/** The memory of a free cache block is released after one to two of these intervals. */
-const idleBlockMillis = 5000;
+/** An unused cache block is evicted after one to two of these intervals, and its memory is released after one more. */
+const idleBlockMillis = 4000;
 
 const lockName = ".lock";
 const streamsDirectory = "streams";
@@ -115,7 +115,11 @@ class FileStores implements Stores {
     });
     const { pages } = options;
     this.#releaseTimer =
-      pages && timers.every(idleBlockMillis, () => this.#deps.cache.buffers.releaseIdle(pages));
+      pages &&
+      timers.every(idleBlockMillis, () => {
+        this.#deps.cache.evictIdle();
+        this.#deps.cache.buffers.releaseIdle(pages);
+      });
   }
 
   get status(): StoresStatus {

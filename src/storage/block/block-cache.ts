@@ -5,8 +5,12 @@ import { BlockBuffers } from "./block-buffers.ts";
 import type { BlockMemory } from "./block-memory.ts";
 import { maxSingleReadBytes, SingleRecord } from "./single-record.ts";
 
-/** Large entries have an additional budget of 1/`largePart` of the limit. */
-const largePart = 32;
+/** Transient entries have an additional budget of 1/`transientPart` of the limit. */
+const transientPart = 32;
+/** Unused entries are kept while the cache is below 1/`idlePart` of its limit. */
+const idlePart = 16;
+/** The most entries that one call of `evictIdle` visits. */
+const maxIdleVisits = 16_384;
 
 export interface Cached {
   /** The approximate memory use. It must not change while the entry is cached. */
@@ -15,8 +19,10 @@ export interface Cached {
   wasUsed: boolean;
   /** The entry's position in the cache, or -1. Only the cache changes it. */
   cacheSlot: number;
-  /** Large entries are read again soon or not at all, so only a few are kept. */
-  readonly isLarge: boolean;
+  /** Transient entries are read again soon or not at all, so only a few are kept. Only the cache changes it. */
+  isTransient: boolean;
+  /** True if the entry is small and costly to load, so that it is evicted only to make space. */
+  readonly staysWhenIdle?: boolean;
   /** True while the entry has unwritten data and must not be evicted. */
   readonly isPinned: boolean;
   /** Tells the owner to drop its reference to the entry. */
@@ -27,18 +33,18 @@ export class BlockCache {
   readonly limitBytes: number;
   readonly buffers: BlockBuffers;
   readonly #usual: Ring;
-  readonly #large: Ring;
+  readonly #transient: Ring;
   #single: SingleRecord | null = null;
 
   constructor(limitBytes: number, arena: BlockMemory | null = null) {
     this.limitBytes = limitBytes;
     this.buffers = new BlockBuffers(arena);
     this.#usual = new Ring(limitBytes);
-    this.#large = new Ring(Math.floor(limitBytes / largePart));
+    this.#transient = new Ring(Math.floor(limitBytes / transientPart));
   }
 
   get bytes(): number {
-    return this.#usual.bytes + this.#large.bytes;
+    return this.#usual.bytes + this.#transient.bytes;
   }
 
   /** The buffer for reads that bypass the cache. */
@@ -61,8 +67,23 @@ export class BlockCache {
     }
   }
 
+  /** The entry need not be cached yet. */
+  makeTransient(entry: Cached): void {
+    const isCached = entry.cacheSlot >= 0;
+    this.remove(entry);
+    entry.isTransient = true;
+    if (isCached) {
+      this.add(entry);
+    }
+  }
+
+  /** Called periodically, between turns. Evicts the entries that have not been used since the previous call. */
+  evictIdle(): void {
+    this.#usual.evictIdle(this.limitBytes / idlePart);
+  }
+
   #ringOf(entry: Cached): Ring {
-    return entry.isLarge ? this.#large : this.#usual;
+    return entry.isTransient ? this.#transient : this.#usual;
   }
 }
 
@@ -90,6 +111,20 @@ class Ring {
 
   remove(entry: Cached): void {
     this.#takeOut(entry.cacheSlot);
+  }
+
+  evictIdle(keptBytes: number): void {
+    const end = Math.max(0, this.#entries.length - maxIdleVisits);
+    // An eviction moves the last entry, which has then been visited already.
+    for (let at = this.#entries.length - 1; at >= end && this.#bytes > keptBytes; at--) {
+      const entry = this.#entries[at];
+      if (entry?.wasUsed === false && !entry.isPinned && entry.staysWhenIdle !== true) {
+        this.#takeOut(at);
+        entry.evict();
+      } else if (entry !== undefined) {
+        entry.wasUsed = false;
+      }
+    }
   }
 
   /** Evicts with the second-chance (clock) algorithm: entries not used since the last sweep go, but never the one just added. */

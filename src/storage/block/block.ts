@@ -29,6 +29,7 @@ export class Block implements Cached {
   cacheSlot = -1;
   /** True if the block is a single long, unsealed record. */
   readonly isLarge: boolean;
+  isTransient: boolean;
   /** True if the bytes have the same layout as in the file, so that their offsets can be used for writes. */
   isAsOnDisk = true;
   /** True if unreadable records were omitted. */
@@ -58,6 +59,7 @@ export class Block implements Cached {
   ) {
     this.#max = max;
     this.isLarge = isLarge;
+    this.isTransient = isLarge;
     this.#buffers = buffers;
     this.bytes = bytes;
     this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

@@ -53,6 +53,9 @@ export class LogWriter {
   readonly #reader: SegmentReader;
   readonly #sealer: Sealer | null;
   #segment: Segment;
+  /** Whether full blocks are cached for long even if the log has no readers. */
+  readonly #cachesUnread: boolean;
+  #wasPreviousRead = false;
   /** The block being filled, or null if the next record starts a new one. */
   #tail: Block | null = null;
   #tailEntry = 0;
@@ -74,7 +77,9 @@ export class LogWriter {
     sealer: Sealer | null,
     segment: Segment,
     { nextSequence, lastTimeMicros, lastRestNanos }: LogEnd,
+    cachesUnread: boolean,
   ) {
+    this.#cachesUnread = cachesUnread;
     this.#deps = deps;
     this.#copy = deps.copyBytes;
     this.#reader = reader;
@@ -93,6 +98,7 @@ export class LogWriter {
   moveTo(segment: Segment): void {
     this.releaseTail();
     this.#tail = null;
+    this.#wasPreviousRead = this.#segment.wasRead;
     this.#segment = segment;
   }
 
@@ -250,6 +256,10 @@ export class LogWriter {
     // A full previous block suggests a high message rate, so the next one is allocated at full size.
     const isBusy = this.#tail !== null;
     const { buffers } = this.#deps.cache;
+    const isRead = this.#segment.wasRead || this.#wasPreviousRead;
+    if (this.#tail !== null && !(isRead || this.#cachesUnread)) {
+      this.#deps.cache.makeTransient(this.#tail);
+    }
     this.releaseTail();
     const block = Block.forWriting(length, isBusy, this.#sealer !== null, buffers);
     const segment = this.#segment;

@@ -133,7 +133,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.#active = last;
     }
     const { reader } = list;
-    this.#writer = new LogWriter(deps, reader, sealer, this.#active, context);
+    // Most replicas are followers, which read little of what they write.
+    this.#writer = new LogWriter(deps, reader, sealer, this.#active, context, !this.#isReplayable);
     this.#sync = new LogSync(deps, directory, {
       onSynced: (ticket) => this.#onSynced(ticket),
       onFailed: (reason) => this.fail(reason),

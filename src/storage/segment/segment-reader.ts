@@ -43,6 +43,7 @@ export class SegmentReader {
 
   /** Throws DiskError. */
   block(segment: Segment, entry: number): Block {
+    segment.wasRead = true;
     const cached = segment.blocks.get(entry);
     if (cached !== undefined) {
       cached.wasUsed = true;
@@ -72,6 +73,7 @@ export class SegmentReader {
       return null;
     }
     this.#singleStart = start;
+    segment.wasRead = true;
     const { cache, files, checksum } = this.#deps;
     cache.single.read(files, segment.path, start, length);
     return cache.single.select(sequence, checksum, this.salt) ? cache.single : null;

@@ -15,7 +15,8 @@ export class SegmentTable implements Cached {
   wasUsed = true;
   cacheSlot = -1;
   readonly isPinned = false;
-  readonly isLarge = false;
+  isTransient = false;
+  readonly staysWhenIdle = true;
   onEvict: (() => void) | null = null;
   readonly #firsts: number[] = [];
   readonly #offsets: number[] = [];

@@ -33,6 +33,8 @@ export class Segment {
   /** Null if the table has not been loaded or was evicted. */
   table: SegmentTable | null = null;
   readonly blocks: Map<number, Block> = new Map();
+  /** True once a message has been read from the segment. */
+  wasRead = false;
   /** The removals in this segment's tombstones. For a finished segment, null means unknown. */
   removed: SequenceSet | null = null;
   removedBelow = 0;

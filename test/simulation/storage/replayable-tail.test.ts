@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
+import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { MessageDraft } from "../../../src/jetstream/stream/publish/message-draft.ts";
 import { maxWriteDelayMillis } from "../../../src/storage/file/group-commit.ts";
 import { seeds } from "../../support/seeds.ts";
@@ -87,4 +88,36 @@ test("a busy replica's store writes several turns together, unless they are larg
   expect(isWrittenAfter(() => append(store, 300_000))).toBe(true);
   expect(isWrittenAfter(() => append(store, 100))).toBe(false);
   expect(isWrittenAfter(() => store.whenSynced(() => undefined))).toBe(true);
+});
+
+test.each([
+  [false, true],
+  [true, false],
+])("with a reader (%p), a replica drops what it wrote from the cache: %p", (isRead, isDropped) => {
+  const random = new SimulatedRandom(1);
+  const time = new SimulatedTime();
+  const disk = new SimulatedDisk({ random, timers: time });
+  disk.makeDirectory("/data");
+  const stores = openStores(disk, time, random, { blockCacheBytes: 1 << 20 });
+  const options = { storage: "file", compression: "none", firstSequence: 1 } as const;
+  const store = stores.openMessages(location, { ...options, isAsync: true, isReplayable: true });
+  const view = new MessageView();
+  append(store, 1000);
+  if (isRead) {
+    store.read(1, view);
+  }
+  for (let count = 0; count < 300; count++) {
+    append(store, 1000);
+    time.advance(maxWriteDelayMillis);
+    stores.commitTurn();
+  }
+  let reads = 0;
+  disk.fault = (action) => {
+    reads += action === "read" ? 1 : 0;
+    return null;
+  };
+  for (let sequence = 1; sequence <= 300; sequence++) {
+    expect(store.read(sequence, view) && view.bodyLength).toBe(1000);
+  }
+  expect(reads > 0).toBe(isDropped);
 });

@@ -4,15 +4,15 @@ import { BlockCache, type Cached } from "../../../../src/storage/block/block-cac
 
 class Entry implements Cached {
   readonly cachedBytes: number;
-  readonly isLarge: boolean;
+  readonly isTransient: boolean;
   wasUsed = false;
   isPinned = false;
   cacheSlot = -1;
   evictions = 0;
 
-  constructor(cachedBytes: number, isLarge = false) {
+  constructor(cachedBytes: number, isTransient = false) {
     this.cachedBytes = cachedBytes;
-    this.isLarge = isLarge;
+    this.isTransient = isTransient;
   }
 
   evict(): void {
@@ -106,4 +106,21 @@ test("an evicted block has no data to read", () => {
     blockIn(cache);
   }
   expect(first.bytes.length).toBe(0);
+});
+
+test("entries that stay unused are evicted, down to a sixteenth of the limit", () => {
+  const cache = new BlockCache(1600);
+  const entries = Array.from({ length: 20 }, () => new Entry(50));
+  const used = new Entry(50);
+  for (const entry of [...entries, used]) {
+    entry.wasUsed = true;
+    cache.add(entry);
+  }
+  cache.evictIdle();
+  expect(cache.bytes).toBe(1050);
+  used.wasUsed = true;
+  cache.evictIdle();
+  expect(cache.bytes).toBe(100);
+  expect(used.evictions).toBe(0);
+  expect(entries.filter(({ evictions }) => evictions === 1)).toHaveLength(19);
 });
