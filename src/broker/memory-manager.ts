@@ -10,7 +10,11 @@ import type { OutboxMemory } from "../wasm/fabric.ts";
 /** Outbox memory that has been idle this long is released. */
 const idleMillis = 2000;
 const watchMillis = 250;
-/** As many bytes as were sent in the last `watchMillis` are kept pre-faulted, up to this limit. */
+/**
+ * Twice the bytes that were sent in the last `watchMillis` beyond `quietBytes` are kept pre-faulted, up to `maxReadyBytes`. With less
+ * traffic, a backlog grows so slowly that its page faults delay no other subscriber noticeably.
+ */
+const quietBytes: number = 48 * 1024 * 1024;
 export const maxReadyBytes: number = 72 * 1024 * 1024;
 /** Memory is pre-faulted in small steps, to avoid noticeable pauses. */
 const stepMillis = 4;
@@ -52,7 +56,8 @@ export class MemoryManager implements Disposable {
   }
 
   #watchTraffic(): void {
-    const wanted = Math.min(this.#outboxMemory.takenBytes(), maxReadyBytes);
+    const excess = Math.max(0, this.#outboxMemory.takenBytes() - quietBytes);
+    const wanted = Math.min(2 * excess, maxReadyBytes);
     this.#readyBlocks = Math.floor(wanted / this.#outboxMemory.blockBytes);
     if (!this.#prepare()) {
       this.#preparing ??= this.#host.timers.every(stepMillis, () => {

@@ -99,13 +99,13 @@ for (const { name, create } of wasmImplementationsFound) {
       stateWriter[Symbol.dispose]();
     });
 
-    test("pre-allocates no more than a quarter of a second of traffic", async () => {
+    test("pre-allocates nothing for moderate traffic", async () => {
       const { time, seen, stateWriter, receiver, publisher } = openScene(create);
       for (let rounds = 0; rounds < 8; rounds += 1) {
         pass(publisher, receiver, 20);
         await time.run(250);
       }
-      expect(seen.prepared).toBeLessThan(25 * mebibyte);
+      expect(seen.prepared).toBe(0);
       stateWriter[Symbol.dispose]();
     });
 
