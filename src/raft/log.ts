@@ -157,18 +157,20 @@ export class RaftLog {
 
   /**
    * Compacts the log up to a snapshot point. Later entries are kept if the log matches that point; otherwise they were never
-   * committed.
+   * committed. Returns the entries that were dropped.
    */
-  compactTo(marker: SnapshotPoint): void {
+  compactTo(marker: SnapshotPoint): readonly Entry[] {
     assert(marker.index >= this.#marker.index, "the snapshot index cannot decrease");
     const isKnown = this.termAt(marker.index) === marker.term;
     const gone = isKnown ? marker.index - this.#marker.index : this.#entries.length;
-    for (const entry of this.#entries.splice(0, gone)) {
+    const dropped = this.#entries.splice(0, gone);
+    for (const entry of dropped) {
       this.#count(entry, -1);
     }
     const later = this.#memberships.filter(({ index }) => isKnown && index > marker.index);
     this.#memberships = [marker, ...later];
     this.#marker = marker;
+    return dropped;
   }
 
   #count(entry: Entry, sign: number): void {

@@ -139,13 +139,14 @@ export class MemberStore {
     this.#write({ kind: "repair", entry });
   }
 
-  compactTo(marker: SnapshotPoint): void {
-    this.log.compactTo(marker);
+  compactTo(marker: SnapshotPoint): readonly Entry[] {
+    const dropped = this.log.compactTo(marker);
     this.#write({ kind: "compact", marker });
     this.#storedIndex = Math.max(marker.index, Math.min(this.#storedIndex, this.log.lastIndex));
     for (const unstored of this.#unstored) {
       unstored.lastIndex = Math.min(unstored.lastIndex, this.log.lastIndex);
     }
+    return dropped;
   }
 
   /** Removes and returns the changes to write, or null if there are none. */

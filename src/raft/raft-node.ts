@@ -223,13 +223,13 @@ export class RaftNode {
     }
   }
 
-  /** Compacts the log up to `index`. The state must be durable up to that index. */
-  compact(index: number): void {
+  /** Compacts the log up to `index`, and returns the entries that were dropped. The state must be durable up to that index. */
+  compact(index: number): readonly Entry[] {
     const { log } = this;
     const isKnown = index > log.marker.index && index <= this.#applied && log.damaged === 0;
-    if (isKnown && this.#error === null) {
-      this.#store.compactTo({ index, term: log.termAt(index), members: log.membersAt(index) });
-    }
+    return isKnown && this.#error === null
+      ? this.#store.compactTo({ index, term: log.termAt(index), members: log.membersAt(index) })
+      : [];
   }
 
   /** Stops participating in the group, because storage failed or an invariant was violated. */

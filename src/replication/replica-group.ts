@@ -2,6 +2,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
+import { TicketQueue } from "../base/ticket-queue.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "../raft/entry.ts";
 import type { MembersRefusal, ProposalRefusal } from "../raft/leadership.ts";
 import type { RaftLog } from "../raft/log.ts";
@@ -74,6 +75,8 @@ export class ReplicaGroup {
   readonly #levels: MemberLevels;
   #node: RaftNode;
   #held: Held[] = [];
+  /** Compacted entries. A journal write or a held message may refer to them until the compaction is durable. */
+  readonly #compacted: TicketQueue<readonly Entry[]> = new TicketQueue();
   #storedChange = 0;
   /** True during the state's `flush`, after which the node's actions are taken anyway. */
   #isFlushing = false;
@@ -377,6 +380,7 @@ export class ReplicaGroup {
   /** Restarts the Raft node from the state on disk, because the in-memory log cannot be trusted after a journal failure. */
   restart(saved: SavedMember): void {
     this.#held = [];
+    this.#compacted.takeAll();
     this.#storedChange = 0;
     const stateIndex = Math.min(this.#stateIndex, saved.log.lastIndex);
     this.#node = new RaftNode(this.id, saved, this.#owner.draw, stateIndex);
@@ -426,6 +430,9 @@ export class ReplicaGroup {
     ) {
       this.#held.shift();
       this.#send(held.to, held.message);
+    }
+    for (const entries of this.#compacted.takeUpTo(change)) {
+      this.state.release?.(entries);
     }
   }
 
@@ -536,7 +543,7 @@ export class ReplicaGroup {
       isIdle ? log.lastIndex : this.#indexBeforeRetained(share),
     );
     if (index > log.marker.index) {
-      this.withNode((node) => node.compact(index));
+      this.#compact(index);
     }
     this.#appliedAtTrim = applied;
     return this.needsTrimming;
@@ -585,7 +592,7 @@ export class ReplicaGroup {
       return false;
     }
     const before = log.marker.index;
-    this.withNode((node) => node.compact(index));
+    this.#compact(index);
     const isDone = log.marker.index >= this.#purgeIndex;
     this.#purgeTicks = log.marker.index > before ? 0 : this.#purgeTicks;
     this.#purgeIndex = isDone ? 0 : this.#purgeIndex;
@@ -628,11 +635,17 @@ export class ReplicaGroup {
       this.#lowestMatch,
     );
     if (index > log.marker.index) {
-      this.withNode((node) => node.compact(index));
+      this.#compact(index);
     }
     if (log.bytes > largeLogBytes && state.durableIndex < log.indexBefore(largeLogBytes)) {
       state.makeDurable();
     }
+  }
+
+  #compact(index: number): void {
+    const entries = this.#node.compact(index).filter(({ kind }) => kind === entryKind.data);
+    this.#compacted.add(this.#node.saved.wantedChange, entries);
+    this.#owner.touch(this);
   }
 
   #send(to: MemberId, message: Message): void {

@@ -52,6 +52,8 @@ export interface ReplicatedState {
    * changes that nothing waits for; it then returns true, and is called again within a few milliseconds.
    */
   flush?(mayWait: boolean): boolean;
+  /** Called with applied entries that the log has dropped and that only the state may still refer to. It may free their bytes. */
+  release?(entries: readonly CommittedEntry[]): void;
   /** True if reads on followers wait for the commit index without requesting it, so that a busy leader must not delay it. */
   readonly needsCommitAtOnce?: boolean;
   /** The protocol level that a server needs to apply this entry. */

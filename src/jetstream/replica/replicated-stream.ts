@@ -3,7 +3,7 @@
 // continues from the log alone.
 
 import { assert } from "../../base/assert.ts";
-import type { CopyBytes } from "../../base/bytes.ts";
+import { type CopyBytes, freeBytes } from "../../base/bytes.ts";
 import { haltReason } from "../../base/input-guard.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
@@ -217,6 +217,15 @@ export class ReplicatedStream implements ReplicatedState {
     }
     this.#reads.applied(index);
     return true;
+  }
+
+  /** Applying a `changes` entry copies everything that is kept. Other entries are rare, and are left to the garbage collector. */
+  release(entries: readonly CommittedEntry[]): void {
+    for (const { bytes } of entries) {
+      if (isChanges(bytes)) {
+        freeBytes(bytes);
+      }
+    }
   }
 
   /** Keeps the entries whose effect the message store does not record. */

@@ -62,6 +62,13 @@ export class KeyValueState implements ReplicatedState {
     return true;
   }
 
+  /** Destroys the entries, so that any later use of them fails a test. */
+  release(entries: readonly CommittedEntry[]): void {
+    for (const { bytes } of entries) {
+      bytes.fill(0);
+    }
+  }
+
   makeDurable(): void {
     if (!this.#isSaving && this.durableIndex < this.index) {
       this.#save(() => undefined);

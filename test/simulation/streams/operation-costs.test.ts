@@ -2,7 +2,9 @@
 // after an improvement, and raise them only for work that the protocol needs.
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
+import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
 import { SimulatedSocket } from "../host/simulated-socket.ts";
+import { untilReplicasAgree } from "./replica-comparison.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 import { createBucket, success, Watcher } from "./watcher.ts";
 
@@ -146,5 +148,20 @@ test("a consumer in memory adds no sync to a replicated publish that it acknowle
     });
     expect(watcher.deliveries).toHaveLength(7);
     expectWithin(costs, { diskWrites: 6, syncs: 3, socketWrites: 10, turns: 13 });
+  });
+});
+
+test("every replica frees a large entry when its log is compacted", async () => {
+  const cluster = clusterFor(3);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: 3 });
+    const apply = spyOn(ReplicatedStream.prototype, "apply");
+    await cluster.ask(leader, "k.a", "x".repeat(50_000), success);
+    await cluster.pause(100);
+    const entries = apply.mock.calls.flatMap(([applied]) => applied.map(({ bytes }) => bytes));
+    expect(entries.map(({ length }) => length > 50_000)).toEqual([true, true, true]);
+    await cluster.pause(13_000);
+    expect(entries.map(({ length }) => length)).toEqual([0, 0, 0]);
+    expect(await untilReplicasAgree(cluster, "S")).toHaveLength(1);
   });
 });
