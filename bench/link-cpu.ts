@@ -10,6 +10,7 @@ import { connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HeldPorts } from "../test/support/held-ports.ts";
+import { links } from "./linked-pairs.ts";
 import { processMicros } from "./load-generator.ts";
 import { until } from "./three-servers.ts";
 
@@ -23,22 +24,6 @@ const batch: Buffer = Buffer.from(
 );
 const receivedBatchBytes: number =
   `MSG load 1 ${payload.length}\r\n${payload}\r\n`.length * batchMessages;
-
-/** The configurations of the subscriber's server and of the publisher's, given a link port for each. */
-const links: Readonly<Record<string, (one: number, other: number) => readonly string[]>> = {
-  route: (one, other) => [
-    `cluster { name: c, listen: "127.0.0.1:${one}" }`,
-    `cluster { name: c, listen: "127.0.0.1:${other}", routes: ["nats://127.0.0.1:${one}"] }`,
-  ],
-  leaf: (one) => [
-    `leafnodes { listen: "127.0.0.1:${one}" }`,
-    `leafnodes { remotes: [{ url: "nats://127.0.0.1:${one}" }] }`,
-  ],
-  gateway: (one, other) => [
-    `gateway { name: a, listen: "127.0.0.1:${one}" }`,
-    `gateway { name: b, listen: "127.0.0.1:${other}", gateways: [{ name: a, url: "nats://127.0.0.1:${one}" }] }`,
-  ],
-};
 
 /** Resolves once the server has sent its INFO. */
 function openClient(port: number): Promise<Socket> {

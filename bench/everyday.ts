@@ -1,0 +1,103 @@
+// Compares Midge with nats-server in what applications do all day: they send one message, or one batch, and wait. The official Go
+// client generates the load (bench/go-client/everyday.go). The servers take turns, and each figure is the median of the runs.
+
+import { tmpdir } from "node:os";
+import { buildGoClient, buildNative, readComparisonArguments } from "./external-generators.ts";
+import { amount, median, ratio, table } from "./table.ts";
+
+const rowNames: readonly string[] = [
+  ...["publish-1", "publish-16", "batches-of-100", "batches-16KiB", "job"],
+  ...["kv-get", "kv-update", "kv-watch", "object-8MiB", "request-32"],
+];
+const figureTitles = {
+  rate: "Operations/s",
+  p50: "p50 (µs)",
+  p99: "p99 (µs)",
+  cpu: "CPU (µs)",
+  rss: "Memory (MiB)",
+} as const;
+
+/** "synced" is nats-server with `sync_interval: always`, and "floor" is bench/native/durable-floor.c. */
+type Server = "Midge" | "nats-server" | "synced" | "floor";
+
+const { midge, reference, runs, isQuick, isSelected } = readComparisonArguments(["go", "cc"]);
+const client: string = buildGoClient();
+const floor: string = buildNative("durable-floor");
+const samples: Map<string, number[]> = new Map();
+
+function record(server: Server, row: string, figure: string, value: number): void {
+  const key = `${server} ${row} ${figure}`;
+  samples.set(key, [...(samples.get(key) ?? []), value]);
+}
+
+function figureOf(server: Server, row: string, figure: string): number {
+  return median(samples.get(`${server} ${row} ${figure}`) ?? []);
+}
+
+/** Runs the selected rows one after another on the same fresh servers. */
+function measure(server: Server, replicas: number, names: readonly string[]): void {
+  const rows = names.filter((name) => isSelected(`R${replicas} ${name}`));
+  if (rows.length === 0) {
+    return;
+  }
+  process.stderr.write(`  ${server}, R${replicas}\n`);
+  const executable = server === "Midge" ? midge : reference;
+  const settings = server === "synced" ? "sync_interval: always" : "";
+  const { stdout, success } = Bun.spawnSync(
+    [client, executable, "everyday", `${replicas}`, isQuick ? "1" : "3"],
+    { env: { ...process.env, ROWS: rows.join(","), JETSTREAM: settings }, stderr: "inherit" },
+  );
+  for (const [, name, figures = ""] of `${stdout}`.matchAll(/^(\S+): (.*)/gm)) {
+    for (const [, figure = "", value] of figures.matchAll(/(rate|p50|p99|cpu|rss) ([\d.]+)/g)) {
+      record(server, `R${replicas} ${name}`, figure, Number(value));
+    }
+  }
+  if (!success) {
+    process.stderr.write(`${`${stdout}`.trim().split("\n").at(-1)}\n`);
+    process.exitCode = 1;
+  }
+}
+
+function measureFloor(): void {
+  const { stdout } = Bun.spawnSync([floor, tmpdir()], { stderr: "inherit" });
+  const [, p50, p99] = /overwrite, fdatasync: p50 (\d+) us, p99 (\d+)/.exec(`${stdout}`) ?? [];
+  record("floor", "R1 publish-1", "p50", Number(p50));
+  record("floor", "R1 publish-1", "p99", Number(p99));
+}
+
+function line(title: string, row: string, other: Server, otherRow = row): string[] {
+  const cells = Object.keys(figureTitles).map((figure) => {
+    const [mine, theirs] = [figureOf("Midge", row, figure), figureOf(other, otherRow, figure)];
+    return `${amount(mine)} / ${amount(theirs)} = ${ratio(mine, theirs)}`;
+  });
+  return [title, ...cells];
+}
+
+for (let run = 1; run <= runs; run++) {
+  process.stderr.write(`run ${run} of ${runs}\n`);
+  if (isSelected("R1 publish-1")) {
+    measureFloor();
+  }
+  for (const replicas of [1, 3]) {
+    measure("Midge", replicas, rowNames);
+    // With three replicas, nats-server times out in the row of objects.
+    const comparable = rowNames.filter((name) => replicas === 1 || name !== "object-8MiB");
+    measure("nats-server", replicas, comparable);
+    measure("synced", replicas, ["publish-1"]);
+  }
+}
+
+const lines: string[][] = [1, 3].flatMap((replicas) =>
+  rowNames
+    .map((name) => `R${replicas} ${name}`)
+    .filter(isSelected)
+    .flatMap((row) => [
+      row === "R3 object-8MiB"
+        ? line(`${row}, against Midge R1`, row, "Midge", "R1 object-8MiB")
+        : line(row, row, "nats-server"),
+      ...(row.endsWith("publish-1") ? [line(`${row}, both synced`, row, "synced")] : []),
+      ...(row === "R1 publish-1" ? [line(`${row}, against the floor`, row, "floor")] : []),
+    ]),
+);
+process.stdout.write("Each cell is Midge / nats-server = ratio, unless the row says otherwise.\n");
+process.stdout.write(`${table(["Workload", ...Object.values(figureTitles)], lines)}\n`);
