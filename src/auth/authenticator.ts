@@ -7,12 +7,14 @@ import type { Options } from "../config/options/options.ts";
 import type { ConnectionType } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { Random } from "../ports/random.ts";
+import { closedReason } from "../protocol/closed-reason.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
 import { type AuthResult, failed, refusal, violationOf } from "./auth-result.ts";
 import { type ConfiguredCallout, withCalloutSubjectsDenied } from "./callout/configured-callout.ts";
 import { ConfiguredLogin } from "./configured-login.ts";
 import { hasSecret, type Identity } from "./identity.ts";
+import { decodeJwtOf } from "./jwt/jwt.ts";
 import type { JwtAuthResult, JwtUsers } from "./jwt/jwt-users.ts";
 import { KnownUsers, realmOf } from "./realm.ts";
 import { isMqtt, type TransportInfo } from "./transport-info.ts";
@@ -46,6 +48,7 @@ export class Authenticator {
   readonly #users: KnownUsers;
   readonly #proxies: TrustedProxies;
   readonly #logins: Map<ConnectionType, ConfiguredLogin> = new Map();
+  readonly #noAuthPasswords: Map<string, string> = new Map();
 
   /** `users` may have been prepared for these options. */
   constructor(
@@ -115,24 +118,64 @@ export class Authenticator {
       if (known.ok && known.value.needsProxy && !transport.proxy) {
         return refusal(request, proxyRequired);
       }
-      if (callout?.decidesOn(known.ok ? known.value : null, request)) {
-        const asked = callout.ask(request, transport);
-        return asked.then((reply) =>
-          reply.ok
-            ? reply
-            : refused({
-                ...refusal(request, reply.refusal).refusal,
-                calloutAccount: callout.account,
-              }),
-        );
-      }
-      return known.ok ? accepted(this.#withoutCalloutAccess(known.value)) : known;
+      const result = known.ok ? accepted(this.#withoutCalloutAccess(known.value)) : known;
+      return callout === null ? result : this.#byCallout(callout, result, request, transport);
     });
     return andThen(decided, (result) =>
       result.ok && transport.requiresSecret === true && !hasSecret(result.value)
         ? refusal(request, "anonymous logins are not allowed here", violation.secretRequired)
         : result,
     );
+  }
+
+  /** `known` is the result for the configured users. Every rejection is also published in the service's account. */
+  #byCallout(
+    callout: ConfiguredCallout,
+    known: AuthResult,
+    request: ConnectOptions,
+    transport: TransportInfo,
+  ): AuthResult | Promise<AuthResult> {
+    const calloutAccount = callout.account;
+    const identity = known.ok ? known.value : null;
+    if (!callout.decidesOn(identity, request, transport)) {
+      const detail = closedReason.authenticationViolation;
+      return known.ok ? known : refused({ ...known.refusal, detail, calloutAccount });
+    }
+    const implied = this.#impliedCredentials(identity, request, transport);
+    return callout
+      .ask(request, transport, implied)
+      .then((reply) =>
+        reply.ok ? reply : refused({ ...refusal(request, reply.refusal).refusal, calloutAccount }),
+      );
+  }
+
+  /** A callout service is told the credentials of the `no_auth_user`, and that an MQTT password is a user JWT. */
+  #impliedCredentials(
+    known: Identity | null,
+    { password }: ConnectOptions,
+    { connectionType }: TransportInfo,
+  ): Partial<ConnectOptions> {
+    if (known?.proof === "default") {
+      const { kind, name } = known.claim;
+      return kind === "nkey" ? { nkey: name } : { user: name, password: this.#passwordOf(name) };
+    }
+    const isJwt = isMqtt(connectionType) && decodeJwtOf("user", password, this.#crypto).ok;
+    return isJwt ? { jwt: password } : {};
+  }
+
+  #passwordOf(noAuthUser: string): string {
+    return this.#noAuthPasswords.getOrInsertComputed(noAuthUser, () => {
+      const { authorization, accounts } = this.#options;
+      const users = [authorization, ...accounts].flatMap((block) => block.users);
+      return users.find(({ name }) => name === noAuthUser)?.password ?? "";
+    });
+  }
+
+  /** Whether a client whose first operation is not CONNECT goes to the auth callout service, as the `no_auth_user`. */
+  asksWithoutConnect(transport: TransportInfo): boolean {
+    const { jwtUsers, callout } = this.#deps;
+    const login = this.#loginFor(transport.connectionType);
+    return jwtUsers === null && callout !== null && login.withoutConnect(transport) !== null;
   }
 
   /** The identity of a client whose first operation is not CONNECT. Null if it must authenticate. */

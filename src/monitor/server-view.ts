@@ -8,7 +8,7 @@ import type {
   SubscriptionRecord,
 } from "../broker/connection/connection-record.ts";
 import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
-import type { MappingOptions, Options } from "../config/options/options.ts";
+import type { AccountJwtDetails, MappingOptions, Options } from "../config/options/options.ts";
 import type {
   ApiAccount,
   ApiConsumer,
@@ -45,7 +45,7 @@ export interface AccountDetail {
   readonly importsAndExports: ImportsAndExports;
   readonly mappings: readonly MappingOptions[];
   /** Set for an account defined by a JWT. */
-  readonly token?: { readonly name: string; readonly issuer: string } | undefined;
+  readonly token?: AccountJwtDetails | undefined;
 }
 
 /** Read access to the JetStream engine and its accounts. */

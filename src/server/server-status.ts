@@ -260,6 +260,7 @@ export class ServerStatus implements ServerView {
     const counters = broker.fabric.accountCounters(account.index);
     return {
       name,
+      nameTag: account.options.token?.name || name,
       connections: account.connections,
       leafnodes: this.#from.leafnodes.leafnodes.countOf(account),
       subscriptions: counters.subscriptions,
@@ -358,7 +359,8 @@ export class ServerStatus implements ServerView {
     for (let opened = connections.find(id); opened; opened = connections.find(id)) {
       const { slot } = opened.connection;
       const page = fabric.subscriptionsOf(slot, { after, listed, max: listBatchSize });
-      yield* opened.session.kind === "route" ? page.map((one) => this.#routedInterest(one)) : page;
+      const isClient = connections.findClient(id) !== undefined;
+      yield* isClient ? page : page.map((one) => this.#remoteInterest(one));
       after = page.at(-1) ?? null;
       listed += page.length;
       if (page.length < listBatchSize) {
@@ -368,12 +370,17 @@ export class ServerStatus implements ServerView {
   }
 
   /**
-   * Route interest has no sid, and a queue group's weight is not a message limit. Tools identify it by the words of its RS+ line.
+   * A queue group's weight on a link is not a message limit. Route interest has no sid, so tools identify it by the words of its
+   * RS+ line.
    */
-  #routedInterest(detail: SubscriptionDetail): SubscriptionRecord {
+  #remoteInterest(detail: SubscriptionDetail): SubscriptionRecord {
     const { broker } = this.#from;
+    const session = broker.connections.at(detail.slot)?.session;
+    if (session?.kind !== "route") {
+      return { ...detail, max: 0 };
+    }
     const { account, subject, queue } = detail;
-    const isOwn = broker.connections.at(detail.slot)?.session.account !== null;
+    const isOwn = session.account !== null;
     const words = ["R", isOwn ? "" : (broker.nameOf(account) ?? ""), subject, queue];
     return { ...detail, max: 0, sid: words.filter((word) => word !== "").join(" ") };
   }
@@ -433,7 +440,8 @@ export class ServerStatus implements ServerView {
       queue: detail.queue,
       sid: detail.sid,
       delivered: detail.delivered,
-      max: detail.max,
+      // For the interest of another server, the fabric keeps the weight of a queue group here.
+      max: broker.connections.clientAt(detail.slot) === undefined ? 0 : detail.max,
       account: opened?.session.account?.name ?? broker.nameOf(detail.account) ?? "",
       connectionId: opened?.connection.cid ?? 0,
     };

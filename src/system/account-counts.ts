@@ -78,7 +78,7 @@ export class AccountCounts implements Disposable {
 export function accountCountBody(traffic: AccountTraffic): object {
   return {
     acc: traffic.name,
-    name: traffic.name,
+    name: traffic.nameTag,
     conns: traffic.connections,
     leafnodes: traffic.leafnodes,
     total_conns: traffic.connections + traffic.leafnodes,

@@ -54,6 +54,8 @@ export interface TrafficStats {
 export interface AccountTraffic
   extends Pick<TrafficStats, "subscriptions" | "received" | "sent" | "slowConsumers"> {
   readonly name: string;
+  /** The name in the account's JWT, or else `name`. */
+  readonly nameTag: string;
   /** Client connections only. */
   readonly connections: number;
   readonly leafnodes: number;

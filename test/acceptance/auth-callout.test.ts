@@ -1,6 +1,8 @@
 // Tests auth callout with a service that responds in plaintext, encrypted, slowly, not at all, or with invalid data.
 
 import { describe, expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { createAccount, createCurve, createServer, createUser, type KeyPair } from "@nats-io/nkeys";
 import {
   type ConnectionOptions,
@@ -9,6 +11,7 @@ import {
   type Msg,
   type NatsConnection,
 } from "@nats-io/transport-node";
+import { RawClient } from "../support/raw-client.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { signToken, TestOperator } from "../support/tokens.ts";
 import { waitUntil } from "../support/wait-until.ts";
@@ -137,6 +140,55 @@ describe("an auth callout in the configuration", () => {
       reason: expect.stringContaining("wrong password"),
     });
     await service.close();
+  });
+
+  test("is asked about the no_auth_user, also without CONNECT, but never about its own user", async () => {
+    const withGuest = config("", 10).replace(
+      "APP {}",
+      "APP { users: [{ user: guest, password: right }] }",
+    );
+    await using server = await ServerProcess.start({ config: `no_auth_user: guest${withGuest}` });
+    await using service = await connect({ servers: server.url, user: "auth", pass: "a" });
+    const asked: unknown[] = [];
+    service.subscribe(subject, {
+      callback: (_, message) => {
+        const request = claimsOf(message.string());
+        asked.push(request.nats.connect_opts.user);
+        message.respond(decide(request) ?? "");
+      },
+    });
+    await service.flush();
+    expect(await attempt(server, { user: "auth", pass: "right" })).toMatch(refused);
+    expect(await attempt(server, {})).toBe("in");
+    using client = await RawClient.open(server.port, null);
+    client.send("SUB app.a 1\r\nPUB app.a 2\r\nhi\r\n");
+    await client.until("MSG app.a 1 2", 15_000);
+    expect(asked).toEqual(["guest", "guest"]);
+  });
+
+  test("keeps its clients after a reload, unless the server's tags changed", async () => {
+    await using server = await ServerProcess.start({ config: config("", 10) });
+    await using service = await connect({ servers: server.url, user: "auth", pass: "a" });
+    service.subscribe(subject, {
+      callback: (_, message) => void message.respond(decide(claimsOf(message.string())) ?? ""),
+    });
+    await service.flush();
+    const ann = await connect({
+      servers: server.url,
+      user: "ann",
+      pass: "right",
+      reconnect: false,
+    });
+    const reload = (more: string): void => {
+      writeFileSync(join(server.directory, "server.conf"), more + config("", 10));
+      server.signal("SIGHUP");
+    };
+    reload("ping_max: 5");
+    await waitUntil("the reload", () => server.log().includes("Reloaded server"), 15_000);
+    await ann.flush();
+    reload("server_tags: [moved]");
+    await ann.closed();
+    expect(server.log()).toContain('authentication error - User "ann"');
   });
 
   test("accepts only the clients that the service approves, as the user it names", async () => {

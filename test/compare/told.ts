@@ -49,15 +49,16 @@ export async function tellRequests(
   clients: ReadonlyMap<string, NatsConnection>,
   requests: readonly SystemRequest[],
   told: Told,
+  timeout: number = answerMillis,
 ): Promise<void> {
   for (const [name, user, body] of requests) {
     const client = clients.get(user);
     const id = client?.info?.server_id ?? "";
     const text = typeof body === "string" ? body : JSON.stringify(body);
-    const subject = `$SYS.REQ.${name.replace("ID", id)}`;
+    const subject = `$SYS.REQ.${name.replace(".ID.", `.${id}.`)}`;
     let answer: string;
     try {
-      const message = await client?.request(subject, text, { timeout: answerMillis });
+      const message = await client?.request(subject, text, { timeout });
       answer = message?.string() ?? "";
     } catch (refusal) {
       answer = refusal instanceof Error ? refusal.constructor.name : String(refusal);

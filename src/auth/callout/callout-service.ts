@@ -168,6 +168,10 @@ export class CalloutService {
     if (error !== null) {
       return refused(`Auth callout violation: ${error}`);
     }
+    const rejection = jwt.nats["error"];
+    if (typeof rejection === "string" && rejection !== "") {
+      return refused(`Auth callout service returned an error: ${loggable(rejection)}`);
+    }
     const text = jwt.nats["jwt"];
     const user = this.#readUser(typeof text === "string" ? text : "", userKey);
     return user.ok
@@ -198,16 +202,14 @@ function responseError(
   serverId: string,
 ): string | null {
   const fields = new Fields(nats);
-  const error = fields.string("error", "");
+  fields.string("error", "");
   if (subject !== userKey) {
     return "auth callout response is not for expected user";
   }
   if (server !== serverId) {
     return "auth callout response is not for server";
   }
-  return error === ""
-    ? fields.problem
-    : `auth callout service returned an error: ${loggable(error)}`;
+  return fields.problem;
 }
 
 function connectOptions(request: ConnectOptions): unknown {

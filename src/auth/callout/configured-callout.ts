@@ -8,9 +8,9 @@ import type { AuthCalloutOptions, PermissionOptions } from "../../config/options
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { calloutSubject, calloutSubjects } from "../../subjects/reserved.ts";
 import { type Claim, claimOf, displayUser } from "../claim.ts";
-import type { Identity } from "../identity.ts";
+import type { Identity, Proof } from "../identity.ts";
 import { calloutProof, identityOfJwt } from "../jwt/jwt-identity.ts";
-import type { TransportInfo } from "../transport-info.ts";
+import { isLeafnode, type TransportInfo } from "../transport-info.ts";
 import { globalAccount } from "../user-list.ts";
 import type { CalloutService } from "./callout-service.ts";
 
@@ -41,15 +41,16 @@ export class ConfiguredCallout {
   }
 
   /**
-   * Whether the service authenticates this client. `known` is its configured identity, or null if the configuration rejects it.
+   * Whether the service authenticates this connection. `known` is its configured identity, or null if the configuration rejects
+   * it. The service is never asked about its own users, and `allowed_accounts` does not exempt leaf nodes.
    */
-  decidesOn(known: Identity | null, request: ConnectOptions): boolean {
+  decidesOn(known: Identity | null, request: ConnectOptions, client: TransportInfo): boolean {
     const { users, accounts } = this.#options;
     const { name } = known?.claim ?? claimOf(request);
     const account = known?.account ?? globalAccount;
     const isDelegated =
       account === globalAccount || accounts.length === 0 || accounts.includes(account);
-    return isDelegated && !(known !== null && users.includes(name));
+    return (isDelegated || isLeafnode(client.connectionType)) && !users.includes(name);
   }
 
   /** Adds the denials that protect callout traffic if the identity is in the service's account. */
@@ -60,9 +61,20 @@ export class ConfiguredCallout {
     return identity.account === account ? withCalloutSubjectsDenied(identity, isService) : identity;
   }
 
-  /** On failure, logs a warning and returns the reason for the debug log. */
-  async ask(request: ConnectOptions, client: TransportInfo): Promise<Result<Identity, string>> {
-    const validated = await this.#authenticate(request, client);
+  /**
+   * `implied` holds credentials that the client did not send, but that the service is told. On failure, logs a warning and
+   * returns the reason for the debug log.
+   */
+  async ask(
+    request: ConnectOptions,
+    client: TransportInfo,
+    implied: Partial<ConnectOptions>,
+  ): Promise<Result<Identity, string>> {
+    const validated = await this.#authenticate(
+      { ...request, ...implied },
+      client,
+      calloutProof(request),
+    );
     if (!validated.ok) {
       this.#deps.warn(validated.refusal);
     }
@@ -72,6 +84,7 @@ export class ConfiguredCallout {
   async #authenticate(
     request: ConnectOptions,
     client: TransportInfo,
+    proof: Proof,
   ): Promise<Result<Identity, string>> {
     const { account, issuer, xkey } = this.#options;
     const claimed = claimOf(request);
@@ -105,7 +118,7 @@ export class ConfiguredCallout {
       accountName: "",
       defaultPermissions,
       isByCallout: true,
-      proof: calloutProof(request),
+      proof,
     };
     const identity = identityOfJwt(granted, client, this.#deps.nowMillis());
     return identity.ok ? accepted(this.restricted(identity.value)) : identity;

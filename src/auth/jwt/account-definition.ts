@@ -31,7 +31,7 @@ export function definitionAt(
       ...fixed,
       name: subject,
       nkey: subject,
-      token: { name: claims.name, issuer: claims.issuer },
+      token: { name: claims.name, issuer: claims.issuer, tags: claims.tags },
       users: [],
       exports: exports.map((one) => exportFrom(one, signers)),
       imports: imports.map((one) => importAt(one, nowSeconds)),

@@ -172,6 +172,11 @@ export class Admission {
     }
   }
 
+  /** Whether a client whose first operation is not CONNECT must be passed to `authenticate`, because a service decides. */
+  get isAskedWithoutConnect(): boolean {
+    return this.#deps.authenticator().asksWithoutConnect(this.#transport);
+  }
+
   /** For a client whose first operation is not CONNECT. Null means that the connection was closed. */
   authenticateWithoutConnect(): Identity | null {
     const identity = this.#deps.authenticator().withoutConnect(this.#transport);

@@ -266,6 +266,12 @@ export class ClientSession implements Client, AdmittedSession {
   }
 
   #beginWithoutConnect(): OpResult {
+    const { admission, connection } = this;
+    if (admission.isAskedWithoutConnect) {
+      this.#deps.keepalive.onConnect(connection);
+      admission.authenticate(this.#options, (found) => this.#join(found));
+      return admission.state === "joined" && !connection.isClosed ? opResult.resume : opResult.stop;
+    }
     const identity = this.admission.authenticateWithoutConnect();
     if (identity === null) {
       return opResult.stop;

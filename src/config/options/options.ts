@@ -167,6 +167,13 @@ export interface JetStreamOptions {
   };
 }
 
+/** The claims of an account JWT that monitoring shows. */
+export interface AccountJwtDetails {
+  readonly name: string;
+  readonly issuer: string;
+  readonly tags: readonly string[];
+}
+
 export interface AccountOptions {
   readonly name: string;
   readonly nkey: string | null;
@@ -179,8 +186,8 @@ export interface AccountOptions {
   readonly messageTrace: MessageTraceOptions | null;
   /** Null if JetStream is not enabled for the account. */
   readonly jetStream: AccountJetStreamOptions | null;
-  /** The name and issuer from the account's JWT. Absent if the account is not defined by a JWT. */
-  readonly token?: { readonly name: string; readonly issuer: string };
+  /** Absent if the account is not defined by a JWT. */
+  readonly token?: AccountJwtDetails;
 }
 
 export interface AuthorizationOptions {

@@ -153,10 +153,10 @@ export class AccountConsumers implements ConsumerChanges {
   adopt(
     { name, config, createdNanos }: ConsumerDescription,
     snapshot: Uint8Array | null = null,
-  ): void {
+  ): Consumer {
     const isMisplaced = config.memoryStorage && this.#deps.log === undefined;
     const state = isMisplaced ? this.#takeFromDisk(name) : snapshot;
-    this.#start(name, withLifetime(config), createdNanos, state, true);
+    return this.#start(name, withLifetime(config), createdNanos, state, true);
   }
 
   /**

@@ -75,7 +75,9 @@ export class LeaderConsumers implements ConsumerHost {
     for (const [name, consumer] of replica.consumers) {
       const { config, createdNanos } = consumer;
       if (config !== null) {
-        consumers.adopt({ name, config, createdNanos }, consumer.snapshot());
+        consumers
+          .adopt({ name, config, createdNanos }, consumer.snapshot())
+          .inherit(consumer.activity);
       }
     }
   }
@@ -109,9 +111,12 @@ export class FollowerConsumer implements ApiConsumer {
   }
 
   status(): ConsumerStatus {
-    const { ledger, pending } = this.#replica;
+    const { ledger, pending, activity } = this.#replica;
     const wallNanos = BigInt(Math.round(this.#clock.wallMillis)) * bigNanosPerMilli;
-    return storedStatus(this.config, ledger, pending, wallNanos);
+    return storedStatus(this.config, ledger, pending, wallNanos, {
+      ...activity,
+      now: this.#clock.now,
+    });
   }
 
   backup(lastSequence: number, maxListed?: number): ConsumerBackup {

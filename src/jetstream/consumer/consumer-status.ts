@@ -1,8 +1,10 @@
 // Defines the consumer status that the JetStream API and the monitoring endpoints report.
 
+import { nanosPerMilli } from "../../base/time-units.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import type { KeyOrderStatus } from "./order/order-status.ts";
 import type { ConsumerLedger } from "./state/consumer-ledger.ts";
+import type { ConsumerActivity } from "./state/consumer-state.ts";
 
 export interface ConsumerPosition {
   readonly consumerSequence: number;
@@ -41,18 +43,31 @@ export interface ConsumerStatus {
   readonly keyOrder?: KeyOrderStatus | null;
 }
 
-/** Returns the part of the status that follows from persisted state. A running consumer adds its clients and times of activity. */
+/** Returns the part of the status that follows from persisted state and the times of activity. A running consumer adds its clients. */
 export function storedStatus(
   config: ConsumerConfig,
   ledger: ConsumerLedger,
   pending: number,
   wallNanos: bigint,
+  { now, lastDelivered, lastAcknowledged }: ConsumerActivity & { readonly now: number },
 ): ConsumerStatus {
+  const positionOf = (
+    consumerSequence: number,
+    streamSequence: number,
+    time: number,
+  ): ConsumerPosition => {
+    const ageNanos = BigInt(Math.max(0, Math.round((now - time) * nanosPerMilli)));
+    return {
+      consumerSequence,
+      streamSequence,
+      lastActiveNanos: time === 0 ? null : wallNanos - ageNanos,
+    };
+  };
   const pauseLeft = (config.pauseUntilNanos ?? wallNanos) - wallNanos;
   const [group] = config.priorityGroups;
   return {
-    delivered: positionOf(ledger.deliveredConsumer, ledger.deliveredStream),
-    ackFloor: positionOf(ledger.exactFloorConsumer, ledger.floorStream),
+    delivered: positionOf(ledger.deliveredConsumer, ledger.deliveredStream, lastDelivered),
+    ackFloor: positionOf(ledger.exactFloorConsumer, ledger.floorStream, lastAcknowledged),
     ackPending: ledger.pending.size,
     redelivered: config.maxDeliver === 1 ? 0 : ledger.redelivered,
     waiting: 0,
@@ -68,8 +83,4 @@ export function storedStatus(
       longestBlocked: [],
     },
   };
-}
-
-function positionOf(consumerSequence: number, streamSequence: number): ConsumerPosition {
-  return { consumerSequence, streamSequence, lastActiveNanos: null };
 }

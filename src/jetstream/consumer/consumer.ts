@@ -27,6 +27,7 @@ import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
+import type { ConsumerActivity } from "./state/consumer-state.ts";
 import { isShortLived } from "./state/consumer-store.ts";
 import { applyMissedRemovals, applyPurge, applyRemoval } from "./state/removals.ts";
 
@@ -274,18 +275,20 @@ export class Consumer implements StreamListener, CoreOwner {
     return checkConsumerUpdate(this.config, config, isBound);
   }
 
+  /** Takes over the times of activity under the previous stream leader. */
+  inherit({ lastDelivered, lastAcknowledged }: ConsumerActivity): void {
+    this.#core.lastDelivered ||= lastDelivered;
+    this.#core.lastAcknowledged ||= lastAcknowledged;
+  }
+
   status(): ConsumerStatus {
-    const { config, ledger, cursor, now, lastDelivered, lastAcknowledged } = this.#core;
+    const { config, ledger, cursor, now } = this.#core;
     const wallNanos = this.#deps.clock.wallNanos();
-    const wallNanosOf = (time: number): bigint | null =>
-      time === 0 ? null : wallNanos - BigInt(Math.max(0, Math.round((now - time) * nanosPerMilli)));
     const pin = this.#pull?.pin;
     this.#pull?.dropDead(now);
-    const stored = storedStatus(config, ledger, cursor.pending, wallNanos);
+    const stored = storedStatus(config, ledger, cursor.pending, wallNanos, this.#core);
     return {
       ...stored,
-      delivered: { ...stored.delivered, lastActiveNanos: wallNanosOf(lastDelivered) },
-      ackFloor: { ...stored.ackFloor, lastActiveNanos: wallNanosOf(lastAcknowledged) },
       waiting: this.#pull?.waiting ?? 0,
       isPushBound: this.#push?.isActive ?? false,
       priorityGroups: stored.priorityGroups.map(({ group }) => ({

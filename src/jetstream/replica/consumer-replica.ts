@@ -6,6 +6,7 @@ import { decodeConsumerDescription } from "../consumer/config/consumer-config-js
 import { Cursor } from "../consumer/cursor.ts";
 import { ConsumerLedger } from "../consumer/state/consumer-ledger.ts";
 import {
+  type ConsumerActivity,
   readSnapshot,
   replay,
   type StateClock,
@@ -24,6 +25,8 @@ export class ConsumerReplica implements StreamListener {
   /** The consumer is running on this server, so the running instance decides which messages are still needed. */
   isLocalLeader = false;
   ledger: ConsumerLedger = new ConsumerLedger();
+  /** When this replica applied the last delivery and acknowledgement. */
+  readonly activity: ConsumerActivity = { lastDelivered: 0, lastAcknowledged: 0 };
   /** The index of the last applied log entry. */
   index = 0;
   readonly #stream: StreamAccess;
@@ -57,6 +60,7 @@ export class ConsumerReplica implements StreamListener {
       case consumerChange.moved: {
         const ledger = new ConsumerLedger();
         const resume = readSnapshot(ledger, bytes, this.#clock);
+        this.#noteActivity(this.ledger, ledger);
         this.ledger = ledger;
         this.resume = resume ?? 0;
         dropMissingHeldBack(ledger, this.#stream.store);
@@ -65,7 +69,7 @@ export class ConsumerReplica implements StreamListener {
       case consumerChange.ledger: {
         const { ledger } = this;
         const from = ledger.nextInStream;
-        const isValid = replay(ledger, bytes, this.#clock, true);
+        const isValid = replay(ledger, bytes, this.#clock, true, this.activity);
         // The leader may have held back messages whose removal was waiting for its commit.
         dropMissingHeldBack(ledger, this.#stream.store, from);
         return isValid;
@@ -93,6 +97,17 @@ export class ConsumerReplica implements StreamListener {
 
   needs(): boolean {
     return !this.isLocalLeader;
+  }
+
+  /** The state of an ephemeral consumer is logged as a whole, and so is that of a consumer that was reset. */
+  #noteActivity(former: ConsumerLedger, next: ConsumerLedger): void {
+    const { activity } = this;
+    if (next.deliveredConsumer === 0) {
+      activity.lastDelivered = 0;
+      activity.lastAcknowledged = 0;
+    } else if (next.deliveredConsumer > former.deliveredConsumer) {
+      activity.lastDelivered = this.#clock.now;
+    }
   }
 
   #configure(bytes: Uint8Array): boolean {

@@ -3,9 +3,11 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
+import { claimOf, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
+import { jwtDetailsOf } from "../../broker/connection/connection-record.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { PermissionOptions } from "../../config/options/user-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -50,7 +52,9 @@ export class AcceptedLeafnode extends LeafnodeSession {
   }
 
   override record(): ConnectionRecord {
-    return { ...super.record(), proxy: this.admission.proxy };
+    const { identity, proxy } = this.admission;
+    const { user = "", version = "" } = this.introduction;
+    return { ...super.record(), user, version, token: jwtDetailsOf(identity), proxy };
   }
 
   /** Call this after the content of this server's INFO has changed. */
@@ -82,11 +86,8 @@ export class AcceptedLeafnode extends LeafnodeSession {
   }
 
   onRefused(reason: ClosedReason, request: ConnectOptions | null, refusal?: AuthRefusal): void {
-    this.#deps.refused(
-      { ...this.record(), name: request?.name ?? this.remoteName },
-      reason,
-      refusal,
-    );
+    const claimed = request && { name: request.name, user: displayUser(claimOf(request)) };
+    this.#deps.refused({ ...this.record(), ...claimed }, reason, refusal);
   }
 
   #onAuthenticated(identity: Identity, connect: LinkConnect): void {

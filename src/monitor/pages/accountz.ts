@@ -101,7 +101,8 @@ function accountBody(
       ...importsAndExports.serviceImports.map(serviceImportBody),
     ]),
     issuer_key: omitEmpty(account.token?.issuer),
-    name_tag: account.token?.name || name,
+    name_tag: traffic.nameTag,
+    tags: omitEmpty(account.token?.tags),
     sublist_stats: statsBody({ ...noStats, subscriptions: traffic.subscriptions }),
   };
 }

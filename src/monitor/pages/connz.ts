@@ -137,6 +137,7 @@ function refusalOf({ sort, state, filterSubject, account }: ConnzOptions): strin
 function* ofState(view: ServerView, state: ConnectionState): Iterable<Listed> {
   if (state !== "closed") {
     yield* view.openConnections();
+    yield* view.leafnodes().map(({ connection }) => connection);
   }
   if (state !== "open") {
     yield* view.closedConnections();
@@ -175,7 +176,7 @@ function connectionBody(
   return {
     cid: connection.id,
     kind: connection.kind ?? "Client",
-    type: connection.type,
+    type: connection.kind === undefined ? connection.type : undefined,
     ip: connection.address,
     port: connection.port,
     start: goTime(connection.startNanos),
@@ -251,9 +252,10 @@ export function subscriptionLists(
     return { subscriptions_list: formatList(list, isLong, ({ subject }) => readableText(subject)) };
   }
   const account = isClosed(connection) ? connection.account : "";
+  const accountTag = account && (connection.token?.accountName || account);
   return {
     subscriptions_list_detail: formatList(list, isLong, (subscription) =>
-      subscriptionBody(subscription, account, connection.id),
+      subscriptionBody(subscription, account, connection.id, accountTag),
     ),
   };
 }
@@ -272,10 +274,11 @@ export function subscriptionBody(
   subscription: SubscriptionRecord,
   account: string,
   connectionId: number,
+  accountTag: string = account,
 ): object {
   return {
     account: omitEmpty(account),
-    account_tag: omitEmpty(account),
+    account_tag: omitEmpty(accountTag),
     subject: readableText(subscription.subject),
     qgroup: omitEmpty(readableText(subscription.queue)),
     sid: readableText(subscription.sid),

@@ -42,7 +42,7 @@ function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradu
     : { total: 0, list: [] };
   const list = sliceWindow(found.list, window);
   const listed = new GradualList(list, (one) =>
-    subscriptionBody(one, one.account, one.connectionId),
+    subscriptionBody(one, one.account, one.connectionId, view.accountTraffic(one.account)?.nameTag),
   );
   return {
     server_id: view.identity().id,

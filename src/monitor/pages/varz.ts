@@ -7,6 +7,7 @@ import { type TlsOptions, tlsTimeoutMillis } from "../../config/options/tls-opti
 import { hostAndPort } from "../../formats/address.ts";
 import { omitEmpty, sortedMap } from "../../formats/go-json.ts";
 import { goTime, goUptime } from "../../formats/go-time.ts";
+import { clusterOfLeafnode } from "../../links/route/cluster-name.ts";
 import { type JetStreamStats, jetStreamBody } from "../../system/jetstream-stats.ts";
 import { roundedPercent } from "../../system/server-stats.ts";
 import { clientTraffic, countsByKind } from "../../system/statistics.ts";
@@ -187,7 +188,8 @@ function clusterJson(view: ServerView): object {
   const { cluster } = view.options();
   const name = omitEmpty(view.identity().cluster);
   if (cluster === null) {
-    return { name };
+    // A standalone leaf node uses its server name as its cluster name, but does not show it here.
+    return { name: clusterOfLeafnode(view.options(), "") === null ? name : undefined };
   }
   return {
     name,

@@ -39,7 +39,7 @@ const clusterFields = new Set([
   "stream_raft_group",
   "consumer_raft_groups",
 ]);
-/** `last_active` is a time that only the current leader of a consumer knows. */
+/** Each replica notes `last_active` when it applies the change, so the times differ. */
 const otherFields = new Set(["_nats.ver", "last_active"]);
 
 export class ScriptPlayer {

@@ -247,6 +247,7 @@ export class FakeView implements ServerView {
   addAccount(name: string, numbers: Partial<AccountTraffic> = {}): void {
     const traffic = {
       name,
+      nameTag: name,
       connections: 0,
       leafnodes: 0,
       subscriptions: 0,

@@ -144,6 +144,7 @@ describe("/jsz", () => {
       view.accounts.set(name, {
         traffic: {
           name,
+          nameTag: name,
           connections: 0,
           leafnodes: 0,
           subscriptions: 0,

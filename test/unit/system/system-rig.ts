@@ -66,6 +66,7 @@ export const idle: TrafficStats = {
 export function trafficOf(name: string, connections: number): AccountTraffic {
   return {
     name,
+    nameTag: name,
     connections,
     leafnodes: 0,
     subscriptions: 4,

@@ -52,6 +52,12 @@ export interface StateClock {
   readonly wallMillis: number;
 }
 
+/** The times of a consumer's last delivery and acknowledgement on a `StateClock`, or 0 if there was none. */
+export interface ConsumerActivity {
+  lastDelivered: number;
+  lastAcknowledged: number;
+}
+
 export interface SnapshotDeps extends StateClock {
   /** The stream's highest durable ticket. */
   readonly streamDurable: number;
@@ -358,18 +364,31 @@ export function replay(
   changes: Uint8Array,
   clock: StateClock,
   isReplicated = false,
+  activity: ConsumerActivity = { lastDelivered: 0, lastAcknowledged: 0 },
 ): boolean {
-  return new Replay(ledger, clock, isReplicated).run(changes);
+  const delivered = ledger.deliveredConsumer;
+  const isValid = new Replay(ledger, clock, isReplicated, activity).run(changes);
+  if (ledger.deliveredConsumer > delivered) {
+    activity.lastDelivered = clock.now;
+  }
+  return isValid;
 }
 
 class Replay {
   readonly #ledger: ConsumerLedger;
   readonly #clock: StateClock;
   readonly #isReplicated: boolean;
+  readonly #activity: ConsumerActivity;
   #time: number;
   #lastAcknowledged = 0;
 
-  constructor(ledger: ConsumerLedger, clock: StateClock, isReplicated: boolean) {
+  constructor(
+    ledger: ConsumerLedger,
+    clock: StateClock,
+    isReplicated: boolean,
+    activity: ConsumerActivity,
+  ) {
+    this.#activity = activity;
     this.#ledger = ledger;
     this.#clock = clock;
     this.#isReplicated = isReplicated;
@@ -378,8 +397,12 @@ class Replay {
 
   run(changes: Uint8Array): boolean {
     const reader = new VarintReader(changes);
+    const { now } = this.#clock;
     while (!reader.isAtEnd) {
       const code = reader.byte();
+      if (code === operation.acknowledged || code === operation.acknowledgedAll) {
+        this.#activity.lastAcknowledged = now;
+      }
       const isDone =
         code >= shortDelivery
           ? this.#deliver(this.#ledger.deliveredStream + (code - shortDelivery))

@@ -1,0 +1,89 @@
+// Tests the parts of monitoring that only exist with several servers or with JWT accounts.
+
+import { expect, test } from "bun:test";
+import { type TestAccount, TestOperator } from "../../support/tokens.ts";
+import { connect, dial } from "../../unit/config/key-effects/probe.ts";
+import { ConfiguredServers, ip } from "./configured-servers.ts";
+
+const http = "http: 8222\n";
+
+function bearerOf(account: TestAccount): string {
+  return new TextDecoder().decode(account.credentials({ bearer_token: true })).split("\n")[1] ?? "";
+}
+
+test("endpoints show the name and tags of an account's JWT", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("shop");
+  const servers = new ConfiguredServers();
+  servers.start(0, http + operator.config({ [account.id]: account.token({ tags: ["t"] }) }));
+  await dial(servers, 4222).follow(servers, [
+    100,
+    connect({ jwt: bearerOf(account) }),
+    "SUB a 1\r\n",
+  ]);
+  const page = (path: string): Promise<object> => servers.finish(servers.fetchJson(0, path));
+  expect(await page("/accstatz")).toMatchObject({
+    account_statz: [{ acc: account.id, name: "shop" }],
+  });
+  expect(await page(`/accountz?acc=${account.id}`)).toMatchObject({
+    account_detail: { tags: ["t"] },
+  });
+  expect(await page(`/subsz?subs=1&test=a&acc=${account.id}`)).toMatchObject({
+    subscriptions_list: [{ account: account.id, account_tag: "shop" }],
+  });
+});
+
+test("/connz lists a leaf node with its user, and the leaf node has no cluster name", async () => {
+  const servers = new ConfiguredServers();
+  servers.start(0, `${http}leafnodes { port: 7422, authorization { user: l, password: p } }`);
+  servers.start(1, `${http}leafnodes { remotes: [{ url: "nats://l:p@${ip(0)}:7422" }] }`);
+  await servers.run(3000);
+  expect(await servers.finish(servers.fetchJson(0, "/connz?auth=1"))).toMatchObject({
+    total: 1,
+    connections: [{ kind: "Leafnode", name: "s1", authorized_user: "l", version: "2.15.0" }],
+  });
+  expect((await servers.finish(servers.fetchJson(1, "/varz")))["cluster"]).toEqual({});
+});
+
+test("a consumer's last_active survives a leader change, and a reset clears it", async () => {
+  const servers = new ConfiguredServers();
+  const routes = [0, 1, 2].map((index) => `"nats://${ip(index)}:6222"`);
+  for (const index of [0, 1, 2]) {
+    servers.start(
+      index,
+      `jetstream { store_dir: /data }, cluster { name: c, port: 6222, routes: [${routes}] }`,
+    );
+  }
+  const client = servers.client(0);
+  await servers.run(8000);
+  const request = async (subject: string, body: object | string = "") => {
+    const text = typeof body === "string" ? body : JSON.stringify(body);
+    return JSON.parse((await servers.finish(client.request(subject, text)))?.body ?? "");
+  };
+  const afterStepDown = async () => {
+    await servers.run(5000);
+    await request("$JS.API.STREAM.LEADER.STEPDOWN.S");
+    await servers.run(3000);
+    return await request("$JS.API.CONSUMER.INFO.S.C");
+  };
+  await request("$JS.API.STREAM.CREATE.S", { name: "S", num_replicas: 3 });
+  const config = { durable_name: "C", ack_policy: "explicit" };
+  await request("$JS.API.CONSUMER.CREATE.S.C", { stream_name: "S", config });
+  await request("S", "1");
+  let ackSubject = "";
+  client.subscribe("inbox", ({ reply }) => {
+    ackSubject = reply;
+  });
+  client.publish("$JS.API.CONSUMER.MSG.NEXT.S.C", "1", "inbox");
+  await servers.run(2000);
+  await servers.finish(client.request(ackSubject, "+ACK"));
+  const before = await request("$JS.API.CONSUMER.INFO.S.C");
+  const after = await afterStepDown();
+  expect(after.cluster.leader).not.toBe(before.cluster.leader);
+  for (const position of ["delivered", "ack_floor"]) {
+    const [was, is] = [before, after].map((info) => Date.parse(info[position].last_active));
+    expect(Math.abs(Number(is) - Number(was))).toBeLessThan(1000);
+  }
+  await request("$JS.API.CONSUMER.RESET.S.C");
+  expect((await afterStepDown()).delivered).not.toHaveProperty("last_active");
+});
