@@ -160,12 +160,7 @@ test.if(canRun)(
       missing: [],
       missingWithExporter: [],
       sums: sumsOf(expected),
-      // Midge's /connz does not list the leaf node; see docs/compatibility.md.
-      sumsWithExporter: {
-        ...sumsOf(expected),
-        gnatsd_connz_num_connections: 1,
-        gnatsd_connz_total: 1,
-      },
+      sumsWithExporter: sumsOf(expected),
     });
   },
   180_000,
