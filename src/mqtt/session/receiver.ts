@@ -76,7 +76,6 @@ export class Receiver implements Subscriber, GroupMember {
     }
   }
 
-  /** Throws PacketError. */
   offer(message: Message, subscription: Subscription): boolean {
     const { permissionSet, connection } = this.#device.session;
     const terms = termsOf(message, subscription);
@@ -91,6 +90,7 @@ export class Receiver implements Subscriber, GroupMember {
     return accepts;
   }
 
+  /** Throws PacketError. */
   onSubscribe({ packetId, id, filters }: Subscribe): void {
     const { stored } = this.#device;
     const { version, protocol, deps } = this.#device.session;

@@ -185,7 +185,7 @@ export const willCodec: Codec<Will | null> = orNull(
 const session = count;
 const message = messageCodec;
 const turns = { served: listOf(text), passed: appended(listOf(text)) };
-const operationCodec: Codec<Operation> = variants({
+const operationVariants: Codec<Operation> = variants({
   attach: {
     client: text,
     connection: count,
@@ -206,6 +206,20 @@ const operationCodec: Codec<Operation> = variants({
   hold: { session, packetId: count, message },
   release: { session, packetId: count, subject: text, ...turns },
 });
+
+/** Nearly all operations are "publish". Listing its fields is several times faster than looking them up by name. */
+const operationCodec: Codec<Operation> = {
+  read: operationVariants.read,
+  write: (operation) => {
+    if (operation.kind !== "publish") {
+      return operationVariants.write(operation);
+    }
+    const { kind, from, served, passed = null, group = null } = operation;
+    const { subject, reply, lines, payload, retain, expiresAtMillis } = operation.message;
+    const fields = [subject, reply, lines, payload, operation.message.qos, retain, expiresAtMillis];
+    return [kind, fields, from, served, passed, group];
+  },
+};
 
 export const entryCodec: Codec<Entry> = record({
   format: formatCodec,

@@ -178,8 +178,9 @@ export class SessionStore implements StateListener, Disposable {
 
   /** Queues a message that the caller no longer changes for the matching persistent sessions. Without any, nothing is written. */
   publish(message: Message, from: string, onDone?: OnStored): void {
+    const { served, passed } = this.takeTurns(message.subject);
     this.writer.submit({
-      operation: { kind: "publish", message, from, ...this.takeTurns(message.subject) },
+      operation: { kind: "publish", message, from, served, passed },
       isNeeded: () => this.state.interest.matches(message.subject),
       onDone,
     });

@@ -253,3 +253,12 @@ test("an entry without limits is applied as in release 1.0.0", () => {
 test("a receipt has the form that makes earlier releases discard it and send PUBCOMP", () => {
   expect([receipt.subject.startsWith("$MQTT."), receipt.qos]).toEqual([true, 2]);
 });
+
+test("every field of a publish operation is read back as it was written", () => {
+  const own = { ...message("a"), reply: "r", lines: "k: v\r\n", retain: true, expiresAtMillis: 7 };
+  const written = entry(1, [
+    { kind: "publish", message: own, from: "f", served: ["s"], passed: ["p"], group: "g" },
+    { kind: "publish", message: own, from: "", served: [] },
+  ]);
+  expect(decode(entryCodec, encode(entryCodec, written))).toEqual(written);
+});
