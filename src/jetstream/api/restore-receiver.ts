@@ -2,6 +2,7 @@
 // restore leaves nothing behind.
 
 import { containedError, withoutDetails } from "../../base/input-guard.ts";
+import type { TurnWork } from "../../base/turn-work.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
@@ -18,6 +19,7 @@ const stallMillis = 5000;
 export interface RestoreReceiverDeps {
   readonly accountClient: AccountClient;
   readonly timers: Timers;
+  readonly work: TurnWork;
   readonly restore: StreamRestore;
   readonly wanted: BackupRequest;
   /** The subject on which chunks arrive. */
@@ -71,10 +73,25 @@ export class RestoreReceiver {
   }
 
   #finish(reply: string): void {
-    if (!this.#attempt(() => this.#reader.end(), reply)) {
-      return;
-    }
     this.#stop();
+    const { work } = this.#deps;
+    const ending = this.#reader.end();
+    let hasEnded = false;
+    const advance = (): void => {
+      do {
+        hasEnded = ending.next().done === true;
+      } while (!hasEnded && !work.isSpent);
+    };
+    work.begin(() => {
+      const isValid = this.#attempt(advance, reply);
+      if (isValid && hasEnded) {
+        this.#open(reply);
+      }
+      return isValid && !hasEnded;
+    });
+  }
+
+  #open(reply: string): void {
     const { restore, accountClient, replyOf, onEnd } = this.#deps;
     restore.finish((error, stream) => {
       const refusal = error === null ? null : apiErrors.streamRestore(error.description);

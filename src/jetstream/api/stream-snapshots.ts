@@ -163,6 +163,7 @@ function receiveBackup(
   new RestoreReceiver({
     accountClient: account.accountClient,
     timers,
+    work: context.work,
     restore,
     wanted: { firstSequence, lastSequence, nowMicros },
     subject,

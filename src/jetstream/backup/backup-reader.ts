@@ -2,6 +2,7 @@
 
 import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { equalBytes, utf8Text } from "../../base/bytes.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { decodeText, integer, sequence, shape } from "../../formats/json-kinds.ts";
 import { S2Error } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
@@ -18,8 +19,8 @@ const consumerPrefix = "consumers/";
 /** The interface of the readers for both backup versions. */
 interface FormatReader {
   write(bytes: Uint8Array): void;
-  /** Throws BackupError if the backup is incomplete. */
-  end(): void;
+  /** Throws BackupError if the backup is incomplete. A format that has long work left returns it. */
+  end(): Gradual<void> | null;
 }
 
 export class BackupReader {
@@ -42,13 +43,16 @@ export class BackupReader {
   }
 
   /** Called after the last chunk. Throws BackupError if the backup is incomplete. */
-  end(): void {
+  *end(): Gradual<void> {
     this.#check();
     asBackupError(() => this.#stream.end());
     if (this.#format === null) {
       throw new BackupError("unexpected EOF");
     }
-    this.#format.end();
+    for (const _ of this.#format.end() ?? []) {
+      yield;
+      this.#check();
+    }
   }
 
   #check(): void {
@@ -108,11 +112,12 @@ class ArchiveBackup implements FormatReader {
     this.#reader.write(bytes);
   }
 
-  end(): void {
+  end(): null {
     if (!this.#hasEnded) {
       throw new BackupError("backup was truncated");
     }
     this.#restore.store.skipTo(this.#lastSequence + 1);
+    return null;
   }
 
   #take(entry: ArchiveEntry): void {

@@ -4,6 +4,7 @@
 
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { decodeText, shape, subjectText, timeNanos } from "../../formats/json-kinds.ts";
 import { MessageView } from "../store/message-view.ts";
 import { BackupError } from "./backup-error.ts";
@@ -19,6 +20,7 @@ import {
 } from "./restored-messages.ts";
 import { TarReader } from "./tar-reader.ts";
 
+const removalsPerStep = 256;
 const streamMeta = "meta.inf";
 const errorFile = "errors.txt";
 const indexFile = "msgs/index.db";
@@ -34,6 +36,8 @@ export class FileBackup {
   /** Consumers whose configuration has been read and whose state has not. */
   readonly #consumers: Map<string, Omit<RestoredConsumer, "state" | "name">> = new Map();
   #blockIndex: NatsIndex | null = null;
+  /** The content of `index.db`, which is applied at the end. */
+  #index: Uint8Array | null = null;
   #hasMeta = false;
 
   constructor(restore: RestoreTarget, wanted: BackupRequest) {
@@ -47,12 +51,15 @@ export class FileBackup {
     this.#reader.write(bytes);
   }
 
-  end(): void {
+  *end(): Gradual<void> {
     if (!this.#reader.hasEnded || !this.#hasMeta) {
       throw new BackupError("unexpected EOF");
     }
     for (const name of this.#consumers.keys()) {
       throw new BackupError(`error restoring consumer ["${name}"]: its state is missing`);
+    }
+    if (this.#index !== null) {
+      yield* this.#applyIndex(this.#index);
     }
     this.#restore.store.skipTo(this.#wanted.lastSequence + 1);
   }
@@ -65,9 +72,9 @@ export class FileBackup {
     } else if (name === errorFile) {
       throw new BackupError(`the backup is incomplete: ${utf8Text(content)}`);
     } else if (name === indexFile) {
-      this.#takeIndex(content);
+      this.#index = content;
     } else if (extension === "idx") {
-      this.#blockIndex = decoded(content, (reader) => decodeBlockIndex(reader, Number(block)));
+      this.#blockIndex = decodedBlockIndex(content, Number(block));
     } else if (block !== undefined) {
       this.#takeBlock(block, content);
     } else if (consumer !== undefined && part === "meta.inf") {
@@ -115,35 +122,35 @@ export class FileBackup {
    * nats-server writes the index after it has sent the blocks. If the stream took messages meanwhile, a removed message may have been
    * replaced by one that the backup lacks, so it is kept if its subject still exists.
    */
-  #takeIndex(file: Uint8Array): void {
+  *#applyIndex(file: Uint8Array): Gradual<void> {
     const { config, store } = this.#restore;
     const content = checkedContent(file, this.#restore.natsHashOf(readableText(config.name)));
-    const index = content && decoded(content, decodeIndex);
+    const index = content && (yield* decodedIndex(content));
     if (content === null || index === null) {
       return;
     }
     const subjects = new Set<string>();
     const replaces = config.maxMessagesPerSubject > 0 || config.allowRollup;
     if (replaces && index.lastSequence > store.state.lastSequence) {
-      decoded(content, (reader) =>
-        decodeIndex(reader, (subject) => subjects.add(byteTextAt(subject, 0, subject.length))),
-      );
+      yield* decodedIndex(content, (bytes) => subjects.add(byteTextAt(bytes, 0, bytes.length)));
     }
     const view = new MessageView();
-    const removeBetween = (first: number, last: number): undefined => {
-      for (let at = store.nextPresent(first); at <= last; at = store.nextPresent(at + 1)) {
-        if (subjects.size === 0 || !(store.read(at, view) && subjects.has(view.subject))) {
+    let visited = 0;
+    for (const [first, last] of removedRanges(index)) {
+      // A range without stored messages costs one lookup, and so counts as one visit.
+      let at = first - 1;
+      do {
+        if (++visited % removalsPerStep === 0) {
+          yield;
+        }
+        at = store.nextPresent(at + 1);
+        const isKept =
+          at > last || (subjects.size > 0 && store.read(at, view) && subjects.has(view.subject));
+        if (!isKept) {
           store.remove(at, false);
         }
-      }
-    };
-    let next = 1;
-    for (const block of [...index.blocks.values()].filter(({ bytes }) => bytes > 0)) {
-      removeBetween(next, block.firstSequence - 1);
-      block.deleted().eachRun(removeBetween);
-      next = Math.max(next, block.lastSequence + 1);
+      } while (at < last);
     }
-    removeBetween(next, index.lastSequence);
   }
 
   #takeMessage(record: BlockRecord): void {
@@ -167,14 +174,49 @@ export class FileBackup {
   }
 }
 
-/** Returns null for a malformed index, which nats-server ignores too. */
-function decoded(bytes: Uint8Array, decode: (reader: FieldReader) => NatsIndex): NatsIndex | null {
-  try {
-    return decode(new FieldReader(bytes, () => new BackupError("malformed index")));
-  } catch (failure) {
-    if (failure instanceof BackupError) {
-      return null;
+/** The ranges of sequences up to the index's last one that hold no message. */
+function* removedRanges(index: NatsIndex): Generator<readonly [first: number, last: number]> {
+  let next = 1;
+  for (const block of [...index.blocks.values()].filter(({ bytes }) => bytes > 0)) {
+    yield [next, block.firstSequence - 1];
+    const deleted = block.deleted();
+    for (let first = deleted.nextPresent(0); first >= 0; ) {
+      const end = deleted.nextAbsent(first);
+      yield [first, end - 1];
+      first = deleted.nextPresent(end);
     }
-    throw failure;
+    next = Math.max(next, block.lastSequence + 1);
   }
+  yield [next, index.lastSequence];
+}
+
+function* decodedIndex(
+  bytes: Uint8Array,
+  onSubject?: (subject: Uint8Array) => void,
+): Gradual<NatsIndex | null> {
+  try {
+    return yield* decodeIndex(indexReader(bytes), onSubject);
+  } catch (failure) {
+    return nullIfMalformed(failure);
+  }
+}
+
+function decodedBlockIndex(bytes: Uint8Array, block: number): NatsIndex | null {
+  try {
+    return decodeBlockIndex(indexReader(bytes), block);
+  } catch (failure) {
+    return nullIfMalformed(failure);
+  }
+}
+
+function indexReader(bytes: Uint8Array): FieldReader {
+  return new FieldReader(bytes, () => new BackupError("malformed index"));
+}
+
+/** nats-server ignores a malformed index too. */
+function nullIfMalformed(failure: unknown): null {
+  if (failure instanceof BackupError) {
+    return null;
+  }
+  throw failure;
 }

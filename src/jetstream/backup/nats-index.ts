@@ -2,6 +2,7 @@
 // limit removed leave no other trace. `index.db` has versions 1 (nats-server 2.10) to 4 (2.14 and 2.15). Before 2.10, each block had
 // its own `<n>.idx`. The functions throw the error of their reader.
 
+import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { FieldReader } from "./field-reader.ts";
 
@@ -11,6 +12,7 @@ const erasedBit = 1n << 63n;
 const indexMagic = 11;
 const latestVersion = 4;
 const setMagic = 22;
+const subjectsPerStep = 1024;
 
 /** Bit n stands for the sequence `base` + n. */
 interface Bitmap {
@@ -39,10 +41,10 @@ export interface NatsIndex {
 }
 
 /** `onSubject` is called for each subject that has messages. */
-export function decodeIndex(
+export function* decodeIndex(
   reader: FieldReader,
   onSubject?: (subject: Uint8Array) => void,
-): NatsIndex {
+): Gradual<NatsIndex> {
   const [magic, version] = [reader.byte(), reader.byte()];
   if (magic !== indexMagic || version < 1 || version > latestVersion) {
     throw reader.malformed();
@@ -52,10 +54,11 @@ export function decodeIndex(
   reader.number();
   reader.signed();
   const [lastSequence, lastTimeNanos] = [reader.number(), reader.signed()];
-  readSubjects(reader, version, onSubject);
+  yield* readSubjects(reader, version, onSubject);
   const blocks = new Map<number, IndexedBlock>();
   for (let left = reader.number(); left > 0; left--) {
     blocks.set(reader.number(), readBlock(reader, version));
+    yield;
   }
   const [lastBlock, lastHash] = [reader.number(), reader.take(hashBytes).slice()];
   return { messages, bytes, lastSequence, lastTimeNanos, blocks, lastBlock, lastHash };
@@ -88,12 +91,15 @@ export function removedIn({ firstSequence, deleted }: IndexedBlock): (sequence: 
   return (sequence) => sequence < firstSequence || set.has(sequence);
 }
 
-function readSubjects(
+function* readSubjects(
   reader: FieldReader,
   version: number,
   onSubject?: (subject: Uint8Array) => void,
-): void {
+): Gradual<void> {
   for (let left = reader.number(); left > 0; left--) {
+    if (left % subjectsPerStep === 0) {
+      yield;
+    }
     const length = reader.number();
     if (length > 0) {
       const subject = reader.take(length);

@@ -3,6 +3,7 @@
 // the surplus when it starts. A store from before 2.10 has an index for each block and no tombstones.
 
 import { equalBytes } from "../../base/bytes.ts";
+import { atOnce } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
 import { S2Error } from "../../formats/s2-block.ts";
@@ -96,7 +97,7 @@ export class NatsMessages {
         throw new UnreadableFileError("index.db is missing");
       }
       const content = files.decrypted("index.db", files.readChecked(path, this.#name));
-      const index = decodeIndex(fieldsOf(content, "index.db"));
+      const index = atOnce(decodeIndex(fieldsOf(content, "index.db")));
       this.#saw(index.lastSequence, index.lastTimeNanos);
       const present = new Set(this.#blocks);
       const isLatest = this.#blocks.at(-1) === index.lastBlock && this.#endsWith(index);

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { atOnce } from "../../../../src/base/gradual.ts";
 import type {
   ApiConsumer,
   ApiStream,
@@ -63,7 +64,7 @@ function read(restored: Restored, bytes: Uint8Array, step = 1000, first = 0, las
   for (let at = 0; at < bytes.length; at += step) {
     reader.write(bytes.slice(at, at + step));
   }
-  reader.end();
+  atOnce(reader.end());
 }
 
 function refusalOf(restored: Restored, bytes: Uint8Array, first = 0, last = 0): string {
@@ -390,6 +391,24 @@ describe("a backup in the version 1 format", () => {
     expect(
       plain.map(({ sequence }) => sequence).filter((at) => restored.store.isPresent(at)),
     ).toEqual([...expected]);
+  });
+
+  test("applies its index in short steps, and stops if the restore is abandoned meanwhile", () => {
+    const many = Array.from({ length: 3000 }, (_, at) => ({ sequence: at + 1, subject: "s.a" }));
+    // The index of a stream that is empty after 3000 messages.
+    const index = Buffer.from([11, 1, 0, 0, 0, 0, 0xb8, 0x17, 0, 0, 0, 1, ...noHash, ...noHash]);
+    index.writeBigUInt64LE(natsHashOf("S").of(index.subarray(0, -8)), index.length - 8);
+    const bytes = files([["msgs/1.blk", blockOf("S", 1, many)]], ["msgs/index.db", index]);
+    const restored = new Restored();
+    const reader = reading(restored);
+    reader.write(bytes);
+    const ending = reader.end();
+    for (let left = many.length; left > 1000; left = restored.store.state.messages) {
+      ending.next();
+      expect(left - restored.store.state.messages).toBeWithin(1, 300);
+    }
+    restored.full = apiErrors.streamNotFound;
+    expect(() => ending.next()).toThrow("stream not found");
   });
 
   test("is refused if a pending sequence is too large to be exact", () => {
