@@ -15,11 +15,12 @@ import { join, resolve } from "node:path";
 
 const root: string = resolve(import.meta.dir, "..");
 
-/** The name, entry file and overrides of asconfig.json for each module. Two of them start with only a few megabytes of memory. */
+/** The name, entry file and overrides of asconfig.json for each module. Only the fabric starts with much memory. */
 const modules: readonly (readonly [string, string, readonly string[]])[] = [
   ["fabric", "assembly/fabric.ts", []],
   ["checksum", "assembly/checksum.ts", ["--initialMemory", "32"]],
   ["compression", "assembly/compression.ts", ["--initialMemory", "132"]],
+  ["cipher", "assembly/cipher.ts", ["--initialMemory", "1"]],
 ];
 
 interface Build {

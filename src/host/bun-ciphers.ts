@@ -1,17 +1,24 @@
-// Implements authenticated encryption: AES-GCM with Bun's crypto, and ChaCha20-Poly1305 and NaCl boxes, which Bun lacks, with
-// libraries.
+// Implements authenticated encryption: AES-GCM with Bun's crypto, ChaCha20-Poly1305 with a WASM module, and NaCl boxes with a
+// library.
 
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
-import { chacha20poly1305, xchacha20, xchacha20poly1305 } from "@noble/ciphers/chacha.js";
 import nacl from "tweetnacl";
 import type { Boxes, CipherName, Ciphers } from "../ports/crypto.ts";
+import { tagBytes, WasmChaCha } from "./wasm-chacha.ts";
+import { cipherModule } from "./wasm-modules.ts";
 
-const tagBytes = 16;
+let sharedChaCha: WasmChaCha | null = null;
+
+/** One instance per process is enough, because each call sets all of its state. */
+function chacha(): WasmChaCha {
+  sharedChaCha ??= new WasmChaCha(cipherModule());
+  return sharedChaCha;
+}
 
 export class BunCiphers implements Ciphers {
   seal(cipher: CipherName, key: Uint8Array, nonce: Uint8Array, bytes: Uint8Array): Uint8Array {
     if (cipher === "chacha20-poly1305") {
-      return chacha20poly1305(key, nonce).encrypt(bytes);
+      return chacha().seal(key, nonce, bytes);
     }
     const sealing = createCipheriv(cipher, key, nonce);
     const sealed = new Uint8Array(bytes.length + tagBytes);
@@ -30,13 +37,13 @@ export class BunCiphers implements Ciphers {
     if (sealed.length < tagBytes) {
       return null;
     }
+    if (cipher !== "aes-256-gcm") {
+      return chacha().open(key, nonce, sealed);
+    }
     try {
-      const chacha = cipher === "chacha20-poly1305" ? chacha20poly1305 : xchacha20poly1305;
-      return cipher === "aes-256-gcm"
-        ? openAes(key, nonce, sealed)
-        : chacha(key, nonce).decrypt(sealed);
+      return openAes(key, nonce, sealed);
     } catch {
-      // All ciphers throw when the authentication tag does not match.
+      // The cipher throws when the authentication tag does not match.
       return null;
     }
   }
@@ -48,9 +55,10 @@ export class BunCiphers implements Ciphers {
     bytes: Uint8Array,
   ): Uint8Array {
     if (cipher === "xchacha20") {
-      return xchacha20(key, nonce, bytes, bytes);
+      chacha().applyKeyStream(key, nonce, bytes);
+    } else {
+      bytes.set(createDecipheriv(cipher, key, nonce).update(bytes));
     }
-    bytes.set(createDecipheriv(cipher, key, nonce).update(bytes));
     return bytes;
   }
 

@@ -1,10 +1,5 @@
 // Bundles the Bun implementations of all ports into a `Host`.
 
-import { readFileSync } from "node:fs";
-import { resolve } from "node:path";
-import checksumPath from "../../wasm/checksum.wasm" with { type: "file" };
-import compressionPath from "../../wasm/compression.wasm" with { type: "file" };
-import fabricPath from "../../wasm/fabric.wasm" with { type: "file" };
 import type { Compression } from "../ports/compression.ts";
 import type { Host } from "../ports/host.ts";
 import type { Pipe, Socket } from "../ports/network.ts";
@@ -22,13 +17,7 @@ import { BunTls } from "./bun-tls.ts";
 import { BunWebsockets } from "./bun-websocket.ts";
 import { ConsoleLog } from "./console-log.ts";
 import { openPipe } from "./in-process-network.ts";
-
-const modules: Map<string, WebAssembly.Module> = new Map();
-
-/** Finds the WASM modules beside the sources or inside the compiled program, and compiles them. */
-export const fabricModule = (): WebAssembly.Module => compiled(fabricPath);
-export const checksumModule = (): WebAssembly.Module => compiled(checksumPath);
-const compressionModule = (): WebAssembly.Module => compiled(compressionPath);
+import { checksumModule, compressionModule, fabricModule } from "./wasm-modules.ts";
 
 export class BunHost implements Host {
   readonly clock: BunClock = new BunClock();
@@ -77,12 +66,4 @@ export class BunCompression implements Compression {
   get s2Module(): WebAssembly.Module {
     return compressionModule();
   }
-}
-
-/** Compiles once, however many servers a program starts. In a bundle, `path` is relative to the bundle's directory. */
-function compiled(path: string): WebAssembly.Module {
-  const module =
-    modules.get(path) ?? new WebAssembly.Module(readFileSync(resolve(import.meta.dir, path)));
-  modules.set(path, module);
-  return module;
 }

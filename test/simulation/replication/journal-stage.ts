@@ -2,7 +2,7 @@
 // state after every change.
 
 import { concatBytes } from "../../../src/base/bytes.ts";
-import { checksumModule } from "../../../src/host/bun-host.ts";
+import { checksumModule } from "../../../src/host/wasm-modules.ts";
 import { type Entry, entryKind } from "../../../src/raft/entry.ts";
 import { RaftLog } from "../../../src/raft/log.ts";
 import { MemberStore, noState, type SavedMember } from "../../../src/raft/member-store.ts";

@@ -1,6 +1,8 @@
 import { describe, expect, test } from "bun:test";
+import { chacha20poly1305, xchacha20, xchacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
 import type { CipherName } from "../../../src/ports/crypto.ts";
+import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 
 const ciphers = new BunCiphers();
 const hex = (digits: string): Uint8Array => new Uint8Array(Buffer.from(digits, "hex"));
@@ -48,6 +50,25 @@ describe.each(known)("the cipher %s", (cipher, key, nonce, bytes, sealed) => {
       expect(ciphers.open(cipher, key, nonce, made)).toEqual(plain);
     }
   });
+});
+
+test("ChaCha20 agrees with another implementation around every block and window boundary", () => {
+  const random = new SimulatedRandom(1);
+  const large = [32_767, 32_768, 32_769, 65_536, 100_001];
+  for (const length of [...Array.from({ length: 270 }, (_, at) => at), ...large]) {
+    const [key, nonce, longNonce] = [random.bytes(32), random.bytes(12), random.bytes(24)];
+    // A ciphertext of ones gives the largest carries in the tag.
+    const ones = chacha20poly1305(key, nonce).encrypt(new Uint8Array(length).fill(0xff));
+    for (const plain of [random.bytes(length), ones.subarray(0, length)]) {
+      const sealed = chacha20poly1305(key, nonce).encrypt(plain);
+      expect(ciphers.seal("chacha20-poly1305", key, nonce, plain)).toEqual(sealed);
+      expect(ciphers.open("chacha20-poly1305", key, nonce, sealed)).toEqual(plain);
+      const extended = xchacha20poly1305(key, longNonce).encrypt(plain);
+      expect(ciphers.open("xchacha20-poly1305", key, longNonce, extended)).toEqual(plain);
+      const block = xchacha20(key, longNonce, plain);
+      expect(ciphers.decrypt("xchacha20", key, longNonce, block)).toEqual(plain);
+    }
+  }
 });
 
 test("the HMAC matches the test vector of RFC 4231", () => {
