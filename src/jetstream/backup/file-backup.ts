@@ -5,12 +5,15 @@
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { decodeText, shape, subjectText, timeNanos } from "../../formats/json-kinds.ts";
 import { MessageView } from "../store/message-view.ts";
+import { SubjectFilter } from "../store/subject-filter.ts";
 import { BackupError } from "./backup-error.ts";
 import { readConsumerMeta, readConsumerState } from "./consumer-record.ts";
 import { FieldReader } from "./field-reader.ts";
 import { type BlockRecord, checkedContent, readMessageBlock } from "./message-block.ts";
+import { keepingPassedMessages, startsAtLastMessage, stateStartingAt } from "./nats-consumers.ts";
 import { decodeBlockIndex, decodeIndex, type NatsIndex, removedIn } from "./nats-index.ts";
 import {
   type BackupRequest,
@@ -35,6 +38,7 @@ export class FileBackup {
   readonly #messages: RestoredMessages;
   /** Consumers whose configuration has been read and whose state has not. */
   readonly #consumers: Map<string, Omit<RestoredConsumer, "state" | "name">> = new Map();
+  readonly #complete: RestoredConsumer[] = [];
   #blockIndex: NatsIndex | null = null;
   /** The content of `index.db`, which is applied at the end. */
   #index: Uint8Array | null = null;
@@ -61,7 +65,13 @@ export class FileBackup {
     if (this.#index !== null) {
       yield* this.#applyIndex(this.#index);
     }
-    this.#restore.store.skipTo(this.#wanted.lastSequence + 1);
+    const { config, store } = this.#restore;
+    store.skipTo(this.#wanted.lastSequence + 1);
+    const complete = this.#complete;
+    const isKept = config.retention === "limits";
+    for (const consumer of isKept ? complete : yield* keepingPassedMessages(complete, store)) {
+      this.#restore.addConsumer(consumer);
+    }
   }
 
   #take(name: string, content: Uint8Array): void {
@@ -169,8 +179,21 @@ export class FileBackup {
     this.#consumers.delete(name);
     const corrupt = (): Error =>
       new BackupError(`error restoring consumer ["${readableText(name)}"]: corrupt state`);
-    const state = readConsumerState(new FieldReader(content, corrupt));
-    this.#restore.addConsumer({ name: byteTextOf(name), ...description, state });
+    const { config, createdNanos } = description;
+    const stored = readConsumerState(new FieldReader(content, corrupt));
+    // A missing position is backed up as zeros, which would deliver every message.
+    const isMissing = stored.deliveredStream === 0 && startsAtLastMessage(config);
+    const state =
+      isMissing && createdNanos !== null ? stateStartingAt(this.#lastBefore(createdNanos)) : stored;
+    this.#complete.push({ name: byteTextOf(name), ...description, state });
+  }
+
+  /** The sequence of the last message that was stored before this time, or 0. */
+  #lastBefore(nanos: bigint): number {
+    const { store } = this.#restore;
+    const view = new MessageView();
+    const end = store.sequenceAt(Number(nanos / bigNanosPerMicro)) - 1;
+    return store.previous(SubjectFilter.all, end, view) ? view.sequence : 0;
   }
 }
 

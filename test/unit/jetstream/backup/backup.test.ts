@@ -421,6 +421,34 @@ describe("a backup in the version 1 format", () => {
     expect(refusalOf(new Restored(), files(blocks, ...consumer), 2, 12)).toContain("corrupt state");
   });
 
+  test.each([
+    ["after the third message", "03.5", 2],
+    ["before all messages", "00.5", 0],
+  ])("starts an unused `last` consumer where it was created, %s", (_, seconds, delivered) => {
+    const timed = plain.map((one) => ({ ...one, timeNanos: BigInt(one.sequence * 1e9) }));
+    const config = `{"Created":"1970-01-01T00:00:${seconds}Z","durable_name":"C","deliver_policy":"last"}`;
+    const consumer = [
+      ["obs/C/meta.inf", config],
+      ["obs/C/o.dat", Uint8Array.fromHex("1602000000000000")],
+    ] as const;
+    const restored = new Restored();
+    read(restored, files([["msgs/1.blk", blockOf("S", 1, timed)]], ...consumer));
+    expect(restored.consumers[0]?.state.deliveredStream).toBe(delivered);
+  });
+
+  test("keeps the jobs of a work queue that their consumer has passed without delivering them", () => {
+    const config = '{"durable_name":"C","ack_policy":"explicit","filter_subjects":["s.2","s.5"]}';
+    // Nothing is pending, and the ack floor and the last delivery are at sequence 4.
+    const consumer = [
+      ["obs/C/meta.inf", config],
+      ["obs/C/o.dat", Uint8Array.fromHex("1602000400040000")],
+    ] as const;
+    const restored = new Restored();
+    Object.assign(restored.config, { retention: "workqueue" });
+    read(restored, files([block], ...consumer));
+    expect([...(restored.consumers[0]?.state.redelivered.keys() ?? [])]).toEqual([2]);
+  });
+
   test("restores its consumers, including those with long names", () => {
     const long = "c".repeat(120);
     const described = (name: string): string =>
