@@ -2,6 +2,8 @@
 
 import { createInbox, type NatsConnection } from "@nats-io/transport-node";
 
+const replyMillis = 20_000;
+
 export interface Backup {
   readonly config: object;
   readonly state: object;
@@ -37,7 +39,7 @@ export async function ask(
   body: object | string,
 ): Promise<ApiAnswer> {
   const text = typeof body === "string" ? body : JSON.stringify(body);
-  const reply = await connection.request(`$JS.API.${subject}`, text, { timeout: 5000 });
+  const reply = await connection.request(`$JS.API.${subject}`, text, { timeout: replyMillis });
   return answerOf(reply.json());
 }
 
@@ -83,11 +85,11 @@ export async function restore(
   const subject = String(begun["deliver_subject"]);
   for (let at = 0; at < bytes.length; at += chunkBytes) {
     const chunk = bytes.subarray(at, at + chunkBytes);
-    const reply = await connection.request(subject, chunk, { timeout: 5000 });
+    const reply = await connection.request(subject, chunk, { timeout: replyMillis });
     if (reply.data.length > 0) {
       answerOf(reply.json());
     }
   }
-  const last = await connection.request(subject, "", { timeout: 5000 });
+  const last = await connection.request(subject, "", { timeout: replyMillis });
   return answerOf(last.json());
 }

@@ -1,0 +1,68 @@
+// Runs the servers of a history, whose names, encryption and system account change between restarts.
+
+import { ApiSession } from "../support/nats-stores/api-session.ts";
+import { Deployment } from "../support/nats-stores/deployment.ts";
+
+export interface Settings {
+  /** The server names, in the order of their store directories. */
+  readonly names: readonly string[];
+  readonly systemAccount: "$SYS" | "SYS" | "OPS";
+  readonly cipher?: "chacha" | "aes";
+  readonly key?: string;
+  readonly previousKey?: string;
+}
+
+/** Route ports are below the ephemeral range, so that no other history's socket takes one while its server is down. */
+const [firstPort, portCount] = [20_000, 10_000];
+let takenPorts = process.pid * 500;
+
+function freePort(): number {
+  for (let left = portCount; left > 0; left--) {
+    const port = firstPort + (takenPorts++ % portCount);
+    try {
+      Bun.listen({ hostname: "127.0.0.1", port, socket: { data: () => undefined } }).stop(true);
+      return port;
+    } catch {
+      // Another program uses the port.
+    }
+  }
+  throw new Error("no port is free");
+}
+
+export class HistoryDeployment extends Deployment {
+  override readonly routePorts: readonly number[];
+  settings: Settings;
+
+  constructor(root: string, settings: Settings) {
+    super(root, { servers: settings.names.length === 1 ? 1 : 3 });
+    this.settings = settings;
+    this.routePorts = settings.names.map(freePort);
+  }
+
+  /** User a has the streams of the history, user b the restored backups, and user s the system account. */
+  session(user: "a" | "b" | "s", server = 0): Promise<ApiSession> {
+    return ApiSession.open(this.servers[server]?.url ?? "", user);
+  }
+
+  override configOf(index: number): string {
+    const { names, systemAccount, cipher, key, previousKey } = this.settings;
+    const routes = this.routePorts.map((port) => `"nats://127.0.0.1:${port}"`).join(", ");
+    const cluster = `cluster { name: c, listen: "127.0.0.1:${this.routePorts[index]}", routes: [${routes}] }`;
+    const system = `${systemAccount} { users: [{ user: s, password: s }] }`;
+    return `
+      server_name: ${names[index]}
+      jetstream {
+        store_dir: "${this.storeOf(index)}", max_file: 8GB, max_mem: 1GB
+        ${key === undefined ? "" : `key: "${key}", cipher: ${cipher}`}
+        ${previousKey === undefined ? "" : `prev_key: "${previousKey}"`}
+      }
+      accounts {
+        A { jetstream: enabled, users: [{ user: a, password: a }] }
+        B { jetstream: enabled, users: [{ user: b, password: b }] }
+        ${systemAccount === "$SYS" ? "" : system}
+      }
+      ${systemAccount === "$SYS" ? "" : `system_account: ${systemAccount}`}
+      ${names.length === 1 ? "" : cluster}
+    `;
+  }
+}
