@@ -37,6 +37,8 @@ export class History {
   readonly #random: SimulatedRandom;
   readonly #servers: readonly NatsServer[];
   readonly #isClustered: boolean;
+  /** The names of the streams and consumers at the last stop. */
+  #assets = "";
 
   /** `servers` ascend by version. The stores are left in `root`/original. */
   constructor(seed: number, servers: readonly NatsServer[], root: string) {
@@ -59,8 +61,11 @@ export class History {
     let lastVersion = 0;
     for (let left = 1 + random.below(this.#isClustered ? 2 : 4); left > 0; left--) {
       const { version = 0, path = "" } = this.#servers[at] ?? {};
+      const { systemAccount } = deployment.settings;
       deployment.settings = this.#changed(deployment.settings, version, command.length === 0);
       [command, lastVersion] = [[path], version];
+      // Another system account has another meta group, which starts empty.
+      this.#assets = deployment.settings.systemAccount === systemAccount ? this.#assets : "";
       this.notes.push(`2.${version} ${JSON.stringify(deployment.settings)}`);
       await this.#start(deployment, command);
       await this.#use(deployment, version, command);
@@ -77,9 +82,11 @@ export class History {
       const view = await deploymentView(oracle, backups);
       return { settings, backups, view, exempt: lastVersion === 10 ? rewoundIn(view) : [] };
     }
-    backups = await backupsOf(oracle);
+    // Before 2.15, the backup of a cluster lacks the consumers that are not on the stream's leader.
+    const hasBackups = lastVersion >= 15;
+    backups = hasBackups ? await backupsOf(oracle) : {};
     const view = await deploymentView(oracle, {});
-    return { settings, backups, view: { ...view, ...asRestored(view) }, exempt: [] };
+    return { settings, backups, view: { ...view, ...asRestored(hasBackups ? view : {}) }, exempt: [] };
   }
 
   /** Returns the differences between Midge and the recorded outcome. */
@@ -130,6 +137,10 @@ export class History {
     }
     await deployment.healthy();
     if (this.#isClustered) {
+      // A server may be healthy before it has applied the meta group's log.
+      const hasAssets = async (): Promise<boolean> =>
+        this.#assets === (await assetsOf(deployment));
+      await waitUntil("the streams and consumers of the last run", hasAssets, 30_000);
       await settled(deployment);
     }
   }
@@ -178,6 +189,7 @@ export class History {
     const random = this.#random;
     const signal = random.isOne(3) ? "SIGKILL" : "SIGTERM";
     this.notes.push(signal);
+    this.#assets = await assetsOf(deployment);
     await deployment.stop(signal);
     const store = deployment.storeOf(0);
     const indexes = filesIn(store, "jetstream/A/streams/*/msgs/index.db");
@@ -249,6 +261,15 @@ async function settled(deployment: HistoryDeployment): Promise<void> {
     return true;
   };
   await waitUntil("current replicas", isSettled, 40_000);
+}
+
+async function assetsOf(deployment: HistoryDeployment): Promise<string> {
+  await using session = await deployment.session("a");
+  const names: string[] = [];
+  for (const name of (await session.require("STREAM.NAMES")).streams ?? []) {
+    names.push(name, ...((await session.api(`CONSUMER.NAMES.${name}`)).consumers ?? []));
+  }
+  return names.sort().join(" ");
 }
 
 async function backupsOf(deployment: HistoryDeployment): Promise<Record<string, Backup>> {
