@@ -30,6 +30,7 @@ export const slowFiles: readonly string[] = [
   "test/simulation/leafnodes/flapping-mirror.test.ts",
   "test/simulation/mqtt/partitions.test.ts",
   "test/simulation/mqtt/presence.test.ts",
+  "test/simulation/mqtt/queues.test.ts",
   "test/simulation/mqtt/storage.test.ts",
   "test/simulation/mqtt/version-3.test.ts",
   "test/simulation/storage/damage.test.ts",

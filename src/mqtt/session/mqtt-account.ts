@@ -42,7 +42,7 @@ const flapMillis = 1000;
 /** The topics below $SYS/broker/ are computed no more often than this. */
 const statsMillis = 1000;
 /** A server of release 1.0.0 is assumed to follow the log for this long after its last notice. */
-const olderPeerMillis = 60_000;
+const olderPeerMillis = 5 * tickMillis;
 
 /** A connection that has sent CONNECT. */
 export interface ConnectedClient {

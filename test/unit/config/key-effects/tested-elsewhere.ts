@@ -34,7 +34,7 @@ export const pointers: readonly Pointer[] = [
   [
     "mqtt: disconnect_on_full_queue",
     "simulation/mqtt/queues",
-    "disconnected instead of acknowledged",
+    "a 3.1.1 publisher can be disconnected",
   ],
   ["mqtt: session_expiry", "simulation/mqtt/queues", "session_expiry ends the sessions"],
   ["debug trace", log, "leaves out debug and trace lines until they are switched on"],
