@@ -79,7 +79,7 @@ export class AccountSurvey {
   /** For servers that do not name the account at login. Returns "" before nats-server 2.10. */
   async accountName(): Promise<string> {
     const [reply] = await this.#system("$SYS.REQ.USER.INFO", {}, false);
-    return reply?.string("account", "") ?? "";
+    return reply === undefined ? "" : fieldsIn(reply, "data").string("account", "");
   }
 
   /** Returns null unless this is the system account. */
@@ -87,13 +87,15 @@ export class AccountSurvey {
     const request = { accounts: true, streams: true, limit: 1_000_000 };
     const replies = await this.#system("$SYS.REQ.SERVER.PING.JSZ", request, true);
     const accounts = replies
-      .flatMap((reply) => objectsIn(reply, "account_details"))
+      .flatMap((reply) => objectsIn(fieldsIn(reply, "data"), "account_details"))
       .filter((account) => account.array("stream_detail").length > 0)
       .map((account) => account.string("id", ""));
-    // Only the meta leader lists the other members.
-    const servers = replies
-      .map((reply) => membersOf(fieldsIn(reply, "meta_cluster")))
-      .reduce((most, members) => (members.length > most.length ? members : most), []);
+    // Only the meta leader knows the state of every member.
+    const servers = replies.flatMap((reply) => {
+      const meta = fieldsIn(fieldsIn(reply, "data"), "meta_cluster");
+      const isLeader = meta.string("leader", "") === fieldsIn(reply, "server").string("name", "");
+      return isLeader ? membersOf(meta) : [];
+    });
     return replies.length === 0 ? null : { servers, accountsWithStreams: [...new Set(accounts)] };
   }
 
@@ -251,14 +253,14 @@ export class AccountSurvey {
     }
   }
 
-  /** Returns the `data` of each reply, and nothing if the account may not make the request. */
+  /** Returns no replies if the account may not make the request. */
   async #system(subject: string, body: JsonObject, isForAll: boolean): Promise<readonly Fields[]> {
     const payload = utf8Bytes(JSON.stringify(body));
     const request = { subject, payload, isForAll, timeoutMillis: gatherMillis };
     const outcome = await this.#client.request(request);
     return (outcome.ok ? outcome.value : []).flatMap((answer) => {
       const parsed = parseJsonObject(utf8Text(answer.payload));
-      return parsed.ok ? fieldsIn(new Fields(parsed.value), "data") : [];
+      return parsed.ok ? new Fields(parsed.value) : [];
     });
   }
 }

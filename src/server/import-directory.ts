@@ -3,9 +3,12 @@
 
 import { utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { ServerError } from "../base/server-error.ts";
-import type { JetStreamOptions } from "../config/options/options.ts";
+import { nameHash } from "../config/account-hashes.ts";
+import type { JetStreamOptions, Options } from "../config/options/options.ts";
 import { isJsonObject, parseJsonObject } from "../formats/json-fields.ts";
+import { decode } from "../jetstream/meta-group/codec.ts";
 import type { ImportFiles } from "../jetstream/migration/cluster-import.ts";
+import { describePeer, emptyInventory, inventoryCodec } from "../jetstream/migration/inventory.ts";
 import type { Fingerprint } from "../jetstream/migration/store-fingerprint.ts";
 import type { Host } from "../ports/host.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
@@ -16,6 +19,8 @@ import { clusterSealer, openClusterStorage } from "./jetstream-stores.ts";
 const fingerprintName = "original";
 const clusterName = "cluster-import";
 const acceptedName = "accepted";
+/** Followed by a peer ID. */
+const lostPrefix = "without-";
 const fingerprintVersion = 1;
 
 export function writeFingerprint(host: Host, directory: string, paths: Fingerprint): void {
@@ -45,6 +50,11 @@ export function clusterImportFiles(
   };
   return {
     isAccepted: () => host.disk.exists(`${directory}/${acceptedName}`),
+    declaredLost: () =>
+      host.disk
+        .list(directory)
+        .flatMap((name) => (name.startsWith(lostPrefix) ? name.slice(lostPrefix.length) : [])),
+    withdrawLost: (peer) => host.disk.remove(`${directory}/${lostPrefix}${peer}`),
     read: (name) => {
       const path = `${directory}/${name}`;
       if (!host.disk.exists(path)) {
@@ -67,11 +77,52 @@ export function clusterImportFiles(
 
 /** Lets the next start apply the cluster's plan although it may lose messages. Throws ServerError. */
 export function acceptClusterPlan(host: Host, parent: string): void {
+  replaceFileNow(
+    openClusterStorage(host),
+    pendingIn(host, parent),
+    acceptedName,
+    new Uint8Array(0),
+  );
+}
+
+/** Makes the import stop waiting for a server, given by its name or peer ID. Returns a description of it. Throws ServerError. */
+export function declareServerLost(
+  host: Host,
+  options: JetStreamOptions,
+  parent: string,
+  server: string,
+): string {
+  const directory = pendingIn(host, parent);
+  const content = clusterImportFiles(host, options, parent).read("inventory");
+  const { peers, assignments } = (content && decode(inventoryCodec, content)) ?? emptyInventory;
+  const names = new Map([[nameHash(host.crypto, server), server]]);
+  const peer = peers.find((one) => one === server || names.has(one));
+  if (peer === undefined) {
+    throw new ServerError(
+      "import",
+      `the cluster had no server "${server}": its peer IDs are ${peers.join(", ")}`,
+    );
+  }
+  replaceFileNow(openClusterStorage(host), directory, lostPrefix + peer, new Uint8Array(0));
+  return describePeer(peer, names, assignments);
+}
+
+/** The names that the servers of a cluster may have, according to one server's configuration. */
+export function serverNameHints({ serverName, cluster, gateway }: Options): readonly string[] {
+  const urls = [
+    ...(cluster?.routes ?? []),
+    ...(gateway?.gateways.flatMap((one) => one.urls) ?? []),
+  ];
+  const hosts = urls.flatMap(({ host }) => [host, host.split(".")[0] ?? ""]);
+  return [...new Set([serverName ?? "", ...hosts])];
+}
+
+function pendingIn(host: Host, parent: string): string {
   const directory = `${parent}/${clusterName}`;
   if (!isPlanPending(host, directory)) {
     throw new ServerError("import", `"${parent}" has no unfinished import of a cluster`);
   }
-  replaceFileNow(openClusterStorage(host), directory, acceptedName, new Uint8Array(0));
+  return directory;
 }
 
 function isPlanPending({ disk }: Host, directory: string): boolean {

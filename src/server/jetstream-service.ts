@@ -32,7 +32,7 @@ import type { PeerId } from "../replication/replica-id.ts";
 import { Directories } from "../storage/file/directories.ts";
 import { SyncGate } from "../storage/file/sync-gate.ts";
 import { isSubset } from "../subjects/overlap.ts";
-import { abandonClusterImport, clusterImportFiles } from "./import-directory.ts";
+import { abandonClusterImport, clusterImportFiles, serverNameHints } from "./import-directory.ts";
 import {
   accountLimitsOf,
   engineSettingsOf,
@@ -186,6 +186,8 @@ export class JetStreamService implements Service {
       log: host.log,
       serverName,
       peer: nameHash(host.crypto, serverName),
+      hashOf: (name) => nameHash(host.crypto, name),
+      nameHints: serverNameHints(options()),
       clusterName: () => this.#deps.clusterName.text,
       files: clusterImportFiles(host, options().jetStream, parent),
       stores,
@@ -380,6 +382,7 @@ export class JetStreamService implements Service {
       balancesLeaders: () => options().jetStream.balancesLeaders,
       onGroupChanged: this.#deps.onGroupChanged,
       holdsRequests: () => this.#clusterImport?.holdsRequests === true,
+      formerPlacement: (account, stream) => this.#clusterImport?.formerPlacement(account, stream),
       onDismissed: () => {
         host.log.error("JetStream being DISABLED, our server was removed from the cluster");
         void this.#follow(this.#stop());

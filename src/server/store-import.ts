@@ -2,11 +2,12 @@
 // built under a temporary name and renamed when it is verified and durable, so the final directory is never partial.
 
 import { failureOf, ServerError } from "../base/server-error.ts";
+import { nameHash } from "../config/account-hashes.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import { encode } from "../jetstream/meta-group/codec.ts";
 import type { ImportProblem } from "../jetstream/migration/import-problem.ts";
-import { inventoryCodec } from "../jetstream/migration/inventory.ts";
+import { describePeer, inventoryCodec, namesByPeer } from "../jetstream/migration/inventory.ts";
 import { NatsCluster } from "../jetstream/migration/nats-cluster.ts";
 import { NatsStore, reportOn } from "../jetstream/migration/nats-store.ts";
 import { changesBetween, fingerprintOf } from "../jetstream/migration/store-fingerprint.ts";
@@ -49,6 +50,8 @@ export interface StoreImportDeps {
   /** The absolute `store_dir`. */
   readonly directory: string;
   readonly listener: ImportListener;
+  /** Possible names of the servers of a cluster. */
+  readonly nameHints?: readonly string[];
 }
 
 export interface ImportTotals {
@@ -295,7 +298,11 @@ export class StoreImport {
     };
     const cluster = NatsCluster.find(this.#store, onProblem);
     if (cluster !== null) {
-      listener.note(cluster.describePeers());
+      const names = namesByPeer(this.#deps.nameHints ?? [], (name) => nameHash(host.crypto, name));
+      const each = cluster.peers.map((peer) => describePeer(peer, names, cluster.assignments));
+      listener.note(
+        `the import waits for all ${each.length} servers of the meta group: ${each.join(", ")}. If one no longer exists, remove it from the nats-server cluster first, or use "import --without" once Midge is waiting`,
+      );
     }
     return {
       store: this.#store,

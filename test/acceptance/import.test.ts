@@ -26,7 +26,7 @@ import {
   unpack,
 } from "../support/nats-stores/kept-stores.ts";
 import { viewOf } from "../support/nats-stores/store-view.ts";
-import { runProgram, serverCommand } from "../support/server-process.ts";
+import { runProgram, type ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { blockOf } from "../unit/jetstream/backup/old-backup.ts";
 
@@ -158,6 +158,23 @@ test("a cluster does not leave out a stream with messages until the operator acc
   await deployment.start();
   await deployment.replicated();
   expect(await viewOf(deployment.url)).toEqual(old.kept.view);
+}, 180_000);
+
+test("a cluster names the server that it waits for, and continues when that is declared lost", async () => {
+  await using old = unpacked("2.15-cluster");
+  const { deployment, store, root } = old;
+  const logs = (server: ServerProcess, text: string): Promise<unknown> =>
+    waitUntil(text, () => server.log().includes(text), limitMillis);
+  const [first, second] = await Promise.all([deployment.startOne(0), deployment.startOne(1)]);
+  await logs(second, "found s1, s0; missing s2 (peer ID ");
+  await logs(first, "found s0, s1; missing s2");
+  await runProgram(["import", "--without", "s1", store], root, limitMillis);
+  await logs(first, "has responded, so it is not treated as lost");
+  const mistyped = await runProgram(["import", "--without", "s7", store], root, limitMillis);
+  expect(mistyped.stderr).toContain('the cluster had no server "s7"');
+  expect((await runProgram(["import", "--without", "s2", store], root, limitMillis)).code).toBe(0);
+  await logs(second, "JetStream import continues without s2");
+  await logs(await deployment.startOne(2), "this server was declared lost");
 }, 180_000);
 
 test("the check ignores the meta group of an earlier system account, and lists the servers", async () => {

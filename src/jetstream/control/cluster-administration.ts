@@ -269,7 +269,9 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
         this.#completeRemoval(peer);
       }
     }
-    this.#restoreMissingReplicas();
+    if (this.#deps.holdsRequests?.() !== true) {
+      this.#restoreMissingReplicas();
+    }
   }
 
   /**
@@ -296,9 +298,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     const isLacking = ({ placed, config }: DecodedStream): boolean =>
       placed.origin === null && placed.replicas.length < config.replicas;
     for (const known of [...streams().values()].filter(isLacking).slice(0, maxRepairsPerPass)) {
-      const staying = known.placed.replicas.map(peerOf);
-      const excluded = known.placed.avoided;
-      placement.relocate(known, { staying, excluded, min: staying.length + 1 });
+      placement.replenish(known);
     }
   }
 

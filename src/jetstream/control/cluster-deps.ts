@@ -8,7 +8,7 @@ import type { AccountAssets } from "../assets/account-assets.ts";
 import type { AccountDeps } from "../assets/account-deps.ts";
 import type { ClusterHealthDeps } from "../meta-group/cluster-health.ts";
 import type { ClusterServiceDeps } from "../meta-group/cluster-service.ts";
-import type { PlacementRules } from "../meta-group/placement.ts";
+import type { FormerPlacement, PlacementRules } from "../meta-group/placement.ts";
 import type { DecodedStream } from "./cluster-streams.ts";
 
 export interface ClusteredEngineDeps
@@ -31,6 +31,8 @@ export interface ClusteredEngineDeps
   readonly systemAccount: string;
   /** Whether API requests must wait, because imported streams are still joining the meta group. */
   readonly holdsRequests?: () => boolean;
+  /** Defined for an imported stream until it has all its replicas. */
+  readonly formerPlacement?: (account: string, stream: string) => FormerPlacement | undefined;
 }
 
 /** What the engine adds to the server's dependencies. */

@@ -6,7 +6,7 @@ import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-i
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { MetaServer, MetaStream } from "../meta-group/meta-entry.ts";
 import type { MetaState, PlacedStream } from "../meta-group/meta-state.ts";
-import { choosePeers, hasTag } from "../meta-group/placement.ts";
+import { choosePeers, type FormerPlacement, hasTag } from "../meta-group/placement.ts";
 import { ServerLoads } from "../meta-group/server-loads.ts";
 import { resourcesExceeded } from "../resources.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
@@ -99,7 +99,8 @@ export class StreamPlacement {
     const kind = `R${config.replicas}${config.storage === "memory" ? "M" : "F"}`;
     const group = `S-${kind}-${newToken(storage.random, idLength)}`;
     const clusters = isGathering ? near.slice(0, 1) : near;
-    const initialMembers = this.#choose(group, config, { staying: [], excluded: [] }, clusters);
+    const staying = this.#withFormer([], this.#deps.formerPlacement?.(account, config.name));
+    const initialMembers = this.#choose(group, config, { staying, excluded: [] }, clusters);
     if (!initialMembers.ok) {
       return apiErrors.clusterNoPeers(initialMembers.refusal);
     }
@@ -164,6 +165,53 @@ export class StreamPlacement {
       refusal ||= chosen.refusal;
     }
     return apiErrors.clusterNoPeers(refusal);
+  }
+
+  /** Adds replicas to a stream that has too few. An imported stream returns to its former servers, or else to servers with space for it. */
+  replenish(known: DecodedStream): void {
+    const { meta, formerPlacement } = this.#deps;
+    const { stream, replicas, avoided } = known.placed;
+    const former = formerPlacement?.(stream.account, stream.name);
+    const min = replicas.length + 1;
+    let staying = this.#withFormer(replicas.map(peerOf), former);
+    if (former === undefined) {
+      this.relocate(known, { staying, excluded: avoided, min });
+      return;
+    }
+    const { importedBytes, bytes } = former;
+    const servers = [...(meta.state?.servers.values() ?? [])];
+    const sizeWith = ({ name }: MetaServer): number => (importedBytes.get(name) ?? 0) + bytes;
+    const full = servers.filter((one) => sizeWith(one) > one.fileBytes).map(({ peer }) => peer);
+    const excluded = [...avoided, ...full];
+    for (let count = staying.length + 1; count <= known.config.replicas; count++) {
+      const config = { ...known.config, replicas: count };
+      staying = this.preview({ ...known, config }, { staying, excluded })?.map(peerOf) ?? staying;
+    }
+    for (const server of servers) {
+      if (staying.includes(server.peer) && !former.servers.includes(server.name)) {
+        former.servers.push(server.name);
+        importedBytes.set(server.name, sizeWith(server));
+      }
+    }
+    if (staying.length >= min) {
+      const config = { ...known.config, replicas: Math.min(staying.length, known.config.replicas) };
+      this.relocate({ ...known, config }, { staying, excluded: [] });
+    }
+  }
+
+  /** Adds the former servers of an imported stream. It was in two clusters if nats-server was moving it, and then stays in one. */
+  #withFormer(staying: readonly PeerId[], former: FormerPlacement | undefined): readonly PeerId[] {
+    const { state } = this.#deps.meta;
+    if (former === undefined || state === null) {
+      return staying;
+    }
+    const byName = new Map([...state.servers.values()].map((server) => [server.name, server]));
+    const servers = [
+      ...staying.flatMap((peer) => state.servers.get(peer) ?? []),
+      ...former.servers.flatMap((name) => byName.get(name) ?? []),
+    ].filter(({ peer }) => !state.leaving.has(peer));
+    const near = servers.filter(({ cluster }) => cluster === servers[0]?.cluster);
+    return [...new Set([...staying, ...near.map(({ peer }) => peer)])];
   }
 
   /** Returns the replicas that `relocate` would assign, without proposing them; null if it would fail. */

@@ -95,6 +95,12 @@ export function list<T>(item: Codec<T>): Codec<readonly T[]> {
   };
 }
 
+/** A list that was added at the end of a format. It is empty in data that was written before. */
+export function appendedList<T>(item: Codec<T>): Codec<readonly T[]> {
+  const { write, read } = list(item);
+  return { write, read: (reader) => (reader.isAtEnd ? [] : read(reader)) };
+}
+
 export function nullable<T>(codec: Codec<T>): Codec<T | null> {
   return {
     write: (writer, value) => {

@@ -43,6 +43,15 @@ export interface PlacementRequest extends PlacementRules {
   readonly excluded: readonly PeerId[];
 }
 
+/** Where a stream that was imported from nats-server had its replicas. */
+export interface FormerPlacement {
+  /** Server names. The meta leader adds those that it chooses in place of lost servers. */
+  readonly servers: string[];
+  readonly bytes: number;
+  /** The size of all imported replicas on each server, by its name. All streams share this map. */
+  readonly importedBytes: Map<string, number>;
+}
+
 /** Why servers were passed over. */
 interface Rejections {
   readonly reasons: Set<(typeof reasons)[number]>;

@@ -11,15 +11,32 @@ import {
   consumerConfigJson,
   decodeConsumerDescription,
 } from "../consumer/config/consumer-config-json.ts";
-import { type Codec, decode, encode, list, record, text } from "../meta-group/codec.ts";
+import {
+  appendedList,
+  type Codec,
+  decode,
+  encode,
+  list,
+  number,
+  record,
+  text,
+} from "../meta-group/codec.ts";
+import type { FormerPlacement } from "../meta-group/placement.ts";
 import type { Stores, StreamLocation } from "../store/stores.ts";
 import { decodeStreamDescription, streamConfigJson } from "../stream/config/stream-config-json.ts";
 import { type PlannedStream, planCluster, type ServerInventory } from "./cluster-plan.ts";
 import { emptyInventory, type Inventory, inventoryCodec } from "./inventory.ts";
-import { type ExchangeDeps, InventoryCollector, offerInventory } from "./inventory-exchange.ts";
+import {
+  type ExchangeDeps,
+  InventoryCollector,
+  type LostDeclarations,
+  offerInventory,
+} from "./inventory-exchange.ts";
+import { streamLabel } from "./nats-store.ts";
 import { forEachConcurrently, writeConsumers, written } from "./stream-writer.ts";
 
 const pollMillis = 50;
+const placementPollMillis = 1000;
 /** Requests are released if no further stream joins the meta group for this long, although there is a meta leader. */
 const maxStalledMillis = 30_000;
 const maxConcurrentStreams = 16;
@@ -29,21 +46,42 @@ const maxRequestAttempts = 20;
 
 type ApiRequest = Pick<InternalRequest, "account" | "subject" | "body">;
 
+interface Placed extends StreamLocation {
+  readonly servers: readonly string[];
+  readonly bytes: number;
+}
+
 /** What remains to be done once the plan has been applied to this server's files. */
 interface Remainder {
   readonly awaited: readonly StreamLocation[];
   /** They create the memory streams and their consumers. */
   readonly requests: readonly ApiRequest[];
+  /** The names of the servers that took part. */
+  readonly servers: readonly string[];
+  readonly placements: readonly Placed[];
+  /** They are kept permanently, so that a lost server that returns does not bring back old data. */
+  readonly lostPeers: readonly string[];
 }
 
-const nothing: Remainder = { awaited: [], requests: [] };
+const nothing: Remainder = {
+  awaited: [],
+  requests: [],
+  servers: [],
+  placements: [],
+  lostPeers: [],
+};
 const remainderCodec: Codec<Remainder> = record<Remainder>({
   awaited: list(record<StreamLocation>({ account: text(), stream: text() })),
   requests: list(record<ApiRequest>({ account: text(), subject: text(), body: text() })),
+  servers: appendedList(text()),
+  placements: appendedList(
+    record<Placed>({ account: text(), stream: text(), servers: list(text()), bytes: number }),
+  ),
+  lostPeers: appendedList(text()),
 });
 
 /** The import's own small files. The methods throw ServerError. */
-export interface ImportFiles {
+export interface ImportFiles extends LostDeclarations {
   /** Whether the operator has accepted a plan that may lose messages. */
   isAccepted(): boolean;
   /** Returns null if the file does not exist. */
@@ -54,7 +92,7 @@ export interface ImportFiles {
 export interface ClusterImportDeps extends ExchangeDeps {
   readonly files: ImportFiles;
   readonly stores: Stores;
-  readonly cluster: Pick<ClusterStatus, "groupOf" | "problem">;
+  readonly cluster: Pick<ClusterStatus, "assignedStream" | "members" | "problem">;
   readonly clusterName: () => string;
   readonly isEnabled: (account: string) => boolean;
 }
@@ -63,7 +101,11 @@ export class ClusterImport {
   /** Why the server is not ready; null once the import is complete. */
   notReady: string | null = null;
   #remainder: Remainder = nothing;
-  #awaited: readonly StreamLocation[] = [];
+  /** Whether API requests, and the meta leader's repairs, must wait for streams or servers to join the meta group. */
+  holdsRequests = false;
+  /** The streams that still lack replicas, by account and name. */
+  readonly #placements: Map<string, FormerPlacement> = new Map();
+  readonly #lostPeers: Set<string> = new Set();
   readonly #deps: ClusterImportDeps;
   readonly #resources: DisposableStack = new DisposableStack();
   #applying: Promise<void> | null = null;
@@ -72,8 +114,8 @@ export class ClusterImport {
     this.#deps = deps;
   }
 
-  get holdsRequests(): boolean {
-    return this.#awaited.length > 0;
+  formerPlacement(account: string, stream: string): FormerPlacement | undefined {
+    return this.#placements.get(`${account} ${stream}`);
   }
 
   /**
@@ -89,7 +131,7 @@ export class ClusterImport {
     };
     const saved = files.read("remainder");
     const own = saved === null ? decode(inventoryCodec, offer()) : null;
-    this.#resources.use(offerInventory(this.#deps, () => this.#orEmpty(offer)));
+    this.#resources.use(offerInventory(this.#deps, () => this.#orEmpty(offer), this.#lostPeers));
     if (own === null || (own.peers.length === 0 && own.streams.length === 0)) {
       this.#finish((saved && decode(remainderCodec, saved)) ?? nothing, startEngine);
       return true;
@@ -131,8 +173,13 @@ export class ClusterImport {
       this.#applying = null;
     };
     this.#resources.use(
-      new InventoryCollector(this.#deps, own, (inventories) => {
-        this.#applying = onComplete(inventories);
+      new InventoryCollector(this.#deps, {
+        own,
+        lostPeers: this.#lostPeers,
+        declarations: this.#deps.files,
+        onComplete: (inventories) => {
+          this.#applying = onComplete(inventories);
+        },
       }),
     );
   }
@@ -176,16 +223,7 @@ export class ClusterImport {
         await writeConsumers(stores, location, planned.consumers);
       },
     );
-    // A new stream is placed in the cluster of the server that requests it, so a server that had the stream does that.
-    const importing = inventories.flatMap((one) => (one.peers.length === 0 ? [] : one.peer)).sort();
-    const isCreatedHere = ({ server, peers }: PlannedStream): boolean =>
-      server === null && (importing.find((one) => peers.includes(one)) ?? importing[0]) === peer;
-    const remainder = {
-      awaited: plan.flatMap(({ account, name, server }) =>
-        server === null ? [] : { account, stream: name },
-      ),
-      requests: plan.filter(isCreatedHere).flatMap(requestsToCreate),
-    };
+    const remainder = { ...remainderOf(plan, inventories, peer), lostPeers: [...this.#lostPeers] };
     files.write("remainder", encode(remainderCodec, remainder));
     log.notice(
       `JetStream import: this server provides ${chosen.size} of the cluster's ${plan.length} streams`,
@@ -194,51 +232,132 @@ export class ClusterImport {
   }
 
   #finish(remainder: Remainder, startEngine: () => void): void {
-    const { cluster, timers, isEnabled, log } = this.#deps;
+    const { awaited, requests, servers, placements, lostPeers } = remainder;
     this.#remainder = remainder;
-    this.#awaited = remainder.awaited;
+    for (const peer of lostPeers) {
+      this.#lostPeers.add(peer);
+    }
+    const importedBytes = new Map<string, number>();
+    for (const { account, stream, servers: names, bytes } of placements) {
+      this.#placements.set(`${account} ${stream}`, { servers: [...names], bytes, importedBytes });
+      for (const name of names) {
+        importedBytes.set(name, (importedBytes.get(name) ?? 0) + bytes);
+      }
+    }
+    this.holdsRequests = awaited.length + requests.length + servers.length > 0;
     startEngine();
-    if (this.notReady === null && remainder.awaited.length + remainder.requests.length === 0) {
+    if (this.notReady === null && !this.holdsRequests) {
+      this.#watchPlacements();
       return;
     }
     this.notReady = "JetStream import is waiting for its streams to join the cluster";
+    this.#whenJoined(awaited, servers, () => {
+      this.holdsRequests = false;
+      this.#send(0, 1);
+    });
+  }
+
+  /** Calls back when the meta group lists these streams and servers, or when none of them has joined for a long time. */
+  #whenJoined(
+    streams: readonly StreamLocation[],
+    servers: readonly string[],
+    onJoined: () => void,
+  ): void {
+    const { cluster, timers, isEnabled, log } = this.#deps;
+    let absent = streams;
+    let before = -1;
     let stalledMillis = 0;
     const poll = timers.every(pollMillis, () => {
-      const left = this.#awaited.filter(
-        ({ account, stream }) =>
-          isEnabled(account) && cluster.groupOf(account, stream) === undefined,
-      );
+      const members = new Set(cluster.members().map(({ name }) => name));
+      absent = absent.filter(({ account, stream }) => !cluster.assignedStream(account, stream));
+      const left = [
+        ...servers.filter((name) => !members.has(name)).map((name) => `server ${name}`),
+        ...absent.filter(({ account }) => isEnabled(account)).map(labelOf),
+      ];
       const isCurrent = cluster.problem() === null;
-      stalledMillis =
-        isCurrent && left.length === this.#awaited.length ? stalledMillis + pollMillis : 0;
-      this.#awaited = left;
+      stalledMillis = isCurrent && left.length === before ? stalledMillis + pollMillis : 0;
+      before = left.length;
       if (isCurrent && (left.length === 0 || stalledMillis > maxStalledMillis)) {
-        for (const { account, stream } of left) {
-          log.warn(
-            `JetStream import: stream '${account} > ${readableText(stream)}' has not joined the cluster yet`,
-          );
+        for (const label of left) {
+          log.warn(`JetStream import: ${label} has not joined the cluster yet`);
         }
-        this.#awaited = [];
         poll[Symbol.dispose]();
-        this.#send(0, 1);
+        onJoined();
       }
     });
     this.#resources.use(poll);
   }
 
+  /** Waits for the memory streams, which other servers may be creating. */
+  #complete(): void {
+    const { log, isEnabled } = this.#deps;
+    const { awaited, placements, lostPeers } = this.#remainder;
+    const onDisk = new Set(awaited.map(labelOf));
+    this.#whenJoined(
+      placements.filter((one) => !onDisk.has(labelOf(one))),
+      [],
+      () => {
+        for (const one of placements.filter(({ account }) => !isEnabled(account))) {
+          log.warn(
+            `JetStream import: ${labelOf(one)} is not served, because its account has no JetStream`,
+          );
+        }
+        this.#save({ ...nothing, placements, lostPeers });
+        log.notice("JetStream import: the cluster has taken over the imported streams");
+        this.notReady = null;
+        this.#watchPlacements();
+      },
+    );
+  }
+
+  /** Forgets where each stream was once it has all its replicas, or has been deleted. */
+  #watchPlacements(): void {
+    const { cluster, timers } = this.#deps;
+    const { placements, lostPeers } = this.#remainder;
+    if (placements.length === 0) {
+      return;
+    }
+    let lacking = placements;
+    const seen = new Set<Placed>();
+    const check = (): void => {
+      lacking = lacking.filter((one) => {
+        const assigned = cluster.assignedStream(one.account, one.stream);
+        const isLacking = assigned
+          ? assigned.servers().length < assigned.config.replicas
+          : !seen.has(one);
+        if (!isLacking) {
+          this.#placements.delete(`${one.account} ${one.stream}`);
+        } else if (assigned) {
+          seen.add(one);
+        }
+        return isLacking;
+      });
+      if (lacking.length === 0) {
+        poll[Symbol.dispose]();
+        this.#save({ ...nothing, lostPeers });
+      }
+    };
+    const poll = this.#resources.use(timers.every(placementPollMillis, check));
+    check();
+  }
+
+  #save(remainder: Remainder): void {
+    const { files, log } = this.#deps;
+    this.#remainder = remainder;
+    const failure = failureOf(() => files.write("remainder", encode(remainderCodec, remainder)));
+    if (failure !== null) {
+      log.error(`JetStream import: ${failure.message}`);
+    }
+  }
+
   #send(index: number, attempt: number): void {
-    const { timers, log, files } = this.#deps;
+    const { timers, log } = this.#deps;
     const request = this.#remainder.requests[index];
     if (this.#resources.disposed) {
       return;
     }
     if (request === undefined) {
-      const failure = failureOf(() => files.write("remainder", encode(remainderCodec, nothing)));
-      log[failure === null ? "notice" : "error"](
-        `JetStream import: ${failure?.message ?? "the cluster has taken over the imported streams"}`,
-      );
-      this.#remainder = nothing;
-      this.notReady = null;
+      this.#complete();
       return;
     }
     const cluster = this.#deps.clusterName();
@@ -260,6 +379,38 @@ export class ClusterImport {
       },
     );
   }
+}
+
+function labelOf({ account, stream }: StreamLocation): string {
+  return streamLabel({ account, name: readableText(stream) });
+}
+
+function remainderOf(
+  plan: readonly PlannedStream[],
+  inventories: readonly ServerInventory[],
+  peer: string,
+): Omit<Remainder, "lostPeers"> {
+  // If a memory stream needs further servers, they are chosen in the requester's cluster, so a server that had it creates it.
+  const importing = inventories
+    .filter(({ peers }) => peers.length > 0)
+    .sort((one, other) => (one.peer < other.peer ? -1 : 1));
+  const isCreatedHere = ({ server, formerServers }: PlannedStream): boolean =>
+    server === null &&
+    (importing.find(({ serverName }) => formerServers.includes(serverName)) ?? importing[0])
+      ?.peer === peer;
+  return {
+    awaited: plan.flatMap(({ account, name, server }) =>
+      server === null ? [] : { account, stream: name },
+    ),
+    requests: plan.filter(isCreatedHere).flatMap(requestsToCreate),
+    servers: inventories.map(({ serverName }) => serverName),
+    placements: plan.map(({ account, name, formerServers, bytes }) => ({
+      account,
+      stream: name,
+      servers: formerServers,
+      bytes,
+    })),
+  };
 }
 
 function requestsToCreate({

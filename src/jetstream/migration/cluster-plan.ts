@@ -13,6 +13,7 @@ import type {
   HeldStream,
   Inventory,
 } from "./inventory.ts";
+import { contradict } from "./message-digest.ts";
 import { type OnProblem, reportOn, streamLabel } from "./nats-store.ts";
 import type { EncodedConsumer } from "./stream-writer.ts";
 
@@ -31,8 +32,10 @@ export interface ClusterPlan {
 export interface PlannedStream extends Pick<HeldStream, "account" | "name" | "description"> {
   /** The server whose replica is used. Null for a memory stream, which is created empty, as after a restart of nats-server. */
   readonly server: ServerInventory | null;
-  /** The IDs of the servers that had its replicas, if they are known. */
-  readonly peers: readonly string[];
+  /** The names of the remaining servers that had its replicas. */
+  readonly formerServers: readonly string[];
+  /** The size of the chosen replica. */
+  readonly bytes: number;
   readonly consumers: readonly EncodedConsumer[];
 }
 
@@ -85,14 +88,17 @@ export function planCluster(
         `${text}: ${candidates.map(describeReplica).join(", ")}`,
       );
     };
+    const formerServers = formerServersOf(servers, assignment, candidates);
     if (isMemory) {
-      plan.push({ ...assignment, server: null, consumers: consumersOf([], assignment, knownTo) });
+      const consumers = consumersOf([], assignment, knownTo);
+      plan.push({ ...assignment, server: null, formerServers, bytes: 0, consumers });
     } else if (best === undefined) {
+      conflicts++;
       report("error", "no server has its files, so it is not imported");
     } else if (assignment === undefined && latest !== undefined) {
       reportChoice(...whyLeftOut(candidates, knownTo));
     } else {
-      if (candidates.some(({ held }) => compareReplicas(held, best.held) !== 0)) {
+      if (candidates.some(({ held }) => !isSame(held, best.held))) {
         reportChoice(
           isUndisputed(best.held, candidates),
           `its replicas differ, and that of ${best.server.serverName} is chosen`,
@@ -103,12 +109,24 @@ export function planCluster(
         name,
         description: (assignment ?? best.held).description,
         server: best.server,
-        peers: assignment?.peers ?? [],
+        formerServers,
+        bytes: best.held.bytes,
         consumers: consumersOf(candidates, assignment, knownTo),
       });
     }
   }
   return { streams: plan, conflicts };
+}
+
+/** A renamed server has another ID than in the assignment, so it is recognized by its replica. */
+function formerServersOf(
+  servers: readonly ServerInventory[],
+  assignment: Assigned | undefined,
+  candidates: readonly Replica<HeldStream>[],
+): readonly string[] {
+  const assigned = servers.filter(({ peer }) => assignment?.peers.includes(peer));
+  const all = new Set([...assigned, ...candidates.map(({ server }) => server)]);
+  return [...all].map(({ serverName }) => serverName);
 }
 
 /** For a stream without an assignment. A server that still has the assignment was down when the stream was deleted. */
@@ -132,7 +150,8 @@ function reportOutdated(replicas: readonly Replica<HeldStream>[], report: Report
 }
 
 function describeReplica({ server, held }: Replica<HeldStream>): string {
-  return `${server.serverName} has ${held.messages} messages up to sequence ${held.lastSequence}`;
+  const checksum = (held.checkpoints.at(-1)?.sum ?? 0).toString(16);
+  return `${server.serverName} has ${held.messages} messages up to sequence ${held.lastSequence} (${held.bytes} bytes, checksum ${checksum})`;
 }
 
 /**
@@ -171,18 +190,19 @@ function chooseAmong(
   const sorted = candidates.toSorted((one, other) => compareReplicas(one.held, other.held));
   const latest = sorted.filter(({ held }) => held.lastSequence === sorted[0]?.held.lastSequence);
   const best = latest.find(({ held }) => hasMajority(held, candidates)) ?? latest[0];
-  const equal = latest.filter(({ held }) => compareReplicas(held, best?.held ?? held) === 0);
+  const equal = latest.filter(({ held }) => isSame(held, best?.held ?? held));
   return equal[turn % equal.length];
 }
 
 function hasMajority(replica: HeldStream, all: readonly Replica<HeldStream>[]): boolean {
-  const equal = all.filter(({ held }) => compareReplicas(held, replica) === 0);
+  const equal = all.filter(({ held }) => isSame(held, replica));
   return !replica.isDamaged && 2 * equal.length > all.length;
 }
 
 /**
  * Counts cannot tell lost messages from removed ones. Without a majority, a choice is therefore safe only if the other replicas are
- * merely behind, are known to be damaged, or have expired more messages because their servers stopped later.
+ * merely behind, are known to be damaged, or have expired more messages because their servers stopped later. The messages
+ * that they have must also match.
  */
 function isUndisputed(chosen: HeldStream, all: readonly Replica<HeldStream>[]): boolean {
   const decoded = decodeStreamDescription(chosen.description);
@@ -194,7 +214,14 @@ function isUndisputed(chosen: HeldStream, all: readonly Replica<HeldStream>[]): 
       ? held.messages === 0 || absentIn(chosen) <= absentIn(held)
       : held.messages === chosen.messages ||
         (held.messages < chosen.messages && (held.isDamaged || expires));
-  return hasMajority(chosen, all) || all.every(isCovered);
+  return (
+    hasMajority(chosen, all) ||
+    all.every((one) => isCovered(one) && !contradict(chosen.checkpoints, one.held.checkpoints))
+  );
+}
+
+function isSame(one: HeldStream, other: HeldStream): boolean {
+  return compareReplicas(one, other) === 0 && !contradict(one.checkpoints, other.checkpoints);
 }
 
 /** Orders the most complete first. */

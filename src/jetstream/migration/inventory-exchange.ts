@@ -2,11 +2,21 @@
 // inventory if it imported nothing, and keeps responding after its own import, because another server may have to start over.
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
+import { failureOf } from "../../base/server-error.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { ApiContext } from "../api/api-context.ts";
-import { bytes, type Codec, decode, encode, number, record, text } from "../meta-group/codec.ts";
+import {
+  appendedList,
+  bytes,
+  type Codec,
+  decode,
+  encode,
+  number,
+  record,
+  text,
+} from "../meta-group/codec.ts";
 import type { ServerInventory } from "./cluster-plan.ts";
-import { type Inventory, inventoryCodec } from "./inventory.ts";
+import { describePeer, type Inventory, inventoryCodec, namesByPeer } from "./inventory.ts";
 
 /** A request names an offset in the inventory. It goes to all servers, or to one if that server's ID is appended. */
 const requestSubject = "$MIDGE.IMPORT.GET";
@@ -15,6 +25,8 @@ const replyPrefix = "$MIDGE.IMPORT.PART.";
 const partBytes = 256 * 1024;
 const retryMillis = 250;
 const retriesPerLogLine = 40;
+/** The servers that are running have responded by then. */
+const firstLoggedRetry = 8;
 
 interface Part {
   readonly peer: string;
@@ -22,6 +34,8 @@ interface Part {
   readonly offset: number;
   readonly total: number;
   readonly content: Uint8Array;
+  /** The servers that the sender imports without. */
+  readonly lostPeers: readonly string[];
 }
 
 const partCodec: Codec<Part> = record<Part>({
@@ -30,18 +44,38 @@ const partCodec: Codec<Part> = record<Part>({
   offset: number,
   total: number,
   content: bytes,
+  lostPeers: appendedList(text()),
 });
 
 export interface ExchangeDeps
   extends Pick<ApiContext, "systemClient" | "timers" | "log" | "serverName"> {
   /** The ID that nats-server derives from the server's name. */
   readonly peer: string;
+  readonly hashOf: (serverName: string) => string;
+  /** Possible names of the other servers. */
+  readonly nameHints: readonly string[];
+}
+
+/** The servers that the operator has declared lost on this server. The methods throw ServerError. */
+export interface LostDeclarations {
+  /** Peer IDs. */
+  declaredLost(): readonly string[];
+  withdrawLost(peer: string): void;
+}
+
+export interface Collection {
+  readonly own: Inventory;
+  /** The servers that the import does not wait for. The collector adds to the set. */
+  readonly lostPeers: Set<string>;
+  readonly declarations: LostDeclarations;
+  readonly onComplete: (inventories: readonly ServerInventory[]) => void;
 }
 
 /** `inventory` returns this server's encoded inventory. */
 export function offerInventory(
   { systemClient, peer, serverName }: ExchangeDeps,
   inventory: () => Uint8Array,
+  lostPeers: ReadonlySet<string>,
 ): Disposable {
   const deliver = ({ reply, body }: PassingMessage): void => {
     const offset = Number(utf8Text(body));
@@ -50,7 +84,14 @@ export function offerInventory(
       const content = all.subarray(offset, offset + partBytes);
       systemClient.publish(
         reply,
-        encode(partCodec, { peer, serverName, offset, total: all.length, content }),
+        encode(partCodec, {
+          peer,
+          serverName,
+          offset,
+          total: all.length,
+          content,
+          lostPeers: [...lostPeers],
+        }),
       );
     }
   };
@@ -60,26 +101,23 @@ export function offerInventory(
   return subscriptions;
 }
 
-/** Collects the inventories of all servers that nats-server's meta group had. It waits for them without a time limit. */
+/**
+ * Collects the inventories of all servers that nats-server's meta group had. It waits for each without a time limit, unless the
+ * operator declares it lost. The servers adopt that decision from each other, so that all plan with the same inventories.
+ */
 export class InventoryCollector implements Disposable {
   readonly #deps: ExchangeDeps;
-  readonly #own: Inventory;
-  readonly #onComplete: (inventories: readonly ServerInventory[]) => void;
+  readonly #collection: Collection;
   readonly #resources: DisposableStack = new DisposableStack();
   readonly #complete: Map<string, ServerInventory> = new Map();
   readonly #partial: Map<string, { readonly parts: Uint8Array[]; length: number }> = new Map();
   #retries = 0;
 
-  constructor(
-    deps: ExchangeDeps,
-    own: Inventory,
-    onComplete: (inventories: readonly ServerInventory[]) => void,
-  ) {
+  constructor(deps: ExchangeDeps, collection: Collection) {
     const { systemClient, timers, peer, serverName } = deps;
     this.#deps = deps;
-    this.#own = own;
-    this.#onComplete = onComplete;
-    this.#complete.set(peer, { ...own, peer, serverName });
+    this.#collection = collection;
+    this.#complete.set(peer, { ...collection.own, peer, serverName });
     this.#resources.use(
       systemClient.subscribe(replyPrefix + peer, { deliver: ({ body }) => this.#receive(body) }),
     );
@@ -91,29 +129,63 @@ export class InventoryCollector implements Disposable {
   }
 
   #retry(): void {
-    const { peers } = this.#own;
+    const { own, lostPeers, onComplete } = this.#collection;
+    const { peers } = own;
+    // If the declarations cannot be read now, the next retry reads them again.
+    failureOf(() => this.#adoptDeclarations());
+    if (lostPeers.has(this.#deps.peer)) {
+      this[Symbol.dispose]();
+      this.#deps.log.error(
+        "JetStream import: this server was declared lost, and the cluster was imported without it: to join the cluster, restart it with an empty store_dir",
+      );
+      return;
+    }
     // The overlap of the peer lists recognizes a renamed server, and excludes another cluster that shares the system account.
     const members = [...this.#complete.values()].filter(
       (one) =>
         one.peer === this.#deps.peer ||
-        [one.peer, ...one.peers].some((peer) => peers.includes(peer)),
+        (!lostPeers.has(one.peer) && [one.peer, ...one.peers].some((peer) => peers.includes(peer))),
     );
-    if (members.length >= peers.length) {
+    if (members.length + lostPeers.size >= peers.length) {
       this[Symbol.dispose]();
-      this.#onComplete(members);
+      for (const lost of this.#describe([...lostPeers])) {
+        this.#deps.log.warn(`JetStream import continues without ${lost}`);
+      }
+      onComplete(members);
       return;
     }
-    if (this.#retries++ % retriesPerLogLine === 0) {
-      const missing = peers.filter((peer) => !this.#complete.has(peer)).join(", ");
+    if (this.#retries++ % retriesPerLogLine === firstLoggedRetry) {
+      const missing = peers.filter((peer) => !this.#complete.has(peer) && !lostPeers.has(peer));
       const found = members.map(({ serverName }) => serverName).join(", ");
       this.#deps.log.notice(
-        `JetStream import is waiting for all ${peers.length} servers of the nats-server cluster to start as Midge: found ${found}; the node IDs ${missing} are missing. If such a server no longer exists, start Midge with its server_name and an empty store_dir, or go back to nats-server and remove that peer`,
+        `JetStream import is waiting for all ${peers.length} servers of the nats-server cluster to start as Midge: found ${found}; missing ${this.#describe(missing).join(", ")}. If a server no longer exists, run "import --without" with its name or peer ID (see "import --help")`,
       );
     }
     this.#request(requestSubject, 0);
     for (const [peer, { length }] of this.#partial) {
       this.#request(`${requestSubject}.${peer}`, length);
     }
+  }
+
+  #adoptDeclarations(): void {
+    const { own, lostPeers, declarations } = this.#collection;
+    for (const peer of declarations.declaredLost().filter((one) => !lostPeers.has(one))) {
+      if (this.#complete.has(peer) || this.#partial.has(peer)) {
+        declarations.withdrawLost(peer);
+        this.#deps.log.warn(
+          `JetStream import: ${this.#describe([peer])} has responded, so it is not treated as lost`,
+        );
+      } else if (own.peers.includes(peer)) {
+        lostPeers.add(peer);
+      }
+    }
+  }
+
+  #describe(peers: readonly string[]): readonly string[] {
+    const { nameHints, hashOf } = this.#deps;
+    const found = [...this.#complete.values()].map(({ serverName }) => serverName);
+    const names = namesByPeer([...nameHints, ...found], hashOf);
+    return peers.map((peer) => describePeer(peer, names, this.#collection.own.assignments));
   }
 
   #request(subject: string, offset: number): void {
@@ -124,6 +196,10 @@ export class InventoryCollector implements Disposable {
 
   #receive(body: Uint8Array): void {
     const part = decode(partCodec, body);
+    const { own, lostPeers } = this.#collection;
+    for (const peer of part?.lostPeers.filter((one) => own.peers.includes(one)) ?? []) {
+      lostPeers.add(peer);
+    }
     const received = this.#partial.get(part?.peer ?? "") ?? { parts: [], length: 0 };
     if (part === null || this.#complete.has(part.peer) || part.offset !== received.length) {
       return;

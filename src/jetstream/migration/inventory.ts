@@ -1,7 +1,9 @@
 // Defines what each server of a cluster advertises about the nats-server store that it imported. All servers derive the same plan
 // from the same inventories.
 
+import { readableText } from "../../base/byte-text.ts";
 import {
+  appendedList,
   bytes,
   type Codec,
   flag,
@@ -11,6 +13,7 @@ import {
   record,
   text,
 } from "../meta-group/codec.ts";
+import type { Checkpoint } from "./message-digest.ts";
 import type { EncodedConsumer } from "./stream-writer.ts";
 
 export interface HeldConsumer extends EncodedConsumer {
@@ -22,8 +25,14 @@ export interface HeldConsumer extends EncodedConsumer {
   readonly pending: number;
 }
 
+interface Content {
+  /** As the stream's state reports them. */
+  readonly bytes: number;
+  readonly checkpoints: readonly Checkpoint[];
+}
+
 /** One server's replica of a stream. */
-export interface HeldStream {
+export interface HeldStream extends Content {
   readonly account: string;
   readonly name: string;
   readonly description: Uint8Array;
@@ -72,7 +81,13 @@ const assignedFields = {
   peers: list(text<string>()),
 };
 
-export const inventoryCodec: Codec<Inventory> = record<Inventory>({
+interface StoredInventory extends Omit<Inventory, "streams"> {
+  readonly streams: readonly Omit<HeldStream, keyof Content>[];
+  /** One for each stream. Release 1.0.0 did not write them. */
+  readonly contents: readonly Content[];
+}
+
+const storedCodec = record<StoredInventory>({
   peers: list(text()),
   assignments: nullable(
     record<Assignments>({
@@ -87,7 +102,7 @@ export const inventoryCodec: Codec<Inventory> = record<Inventory>({
     }),
   ),
   streams: list(
-    record<HeldStream>({
+    record<Omit<HeldStream, keyof Content>>({
       account: text(),
       name: text(),
       description: bytes,
@@ -107,4 +122,63 @@ export const inventoryCodec: Codec<Inventory> = record<Inventory>({
       ),
     }),
   ),
+  contents: appendedList(
+    record<Content>({
+      bytes: number,
+      checkpoints: list(record<Checkpoint>({ sequence: number, messages: number, sum: number })),
+    }),
+  ),
 });
+
+export const inventoryCodec: Codec<Inventory> = {
+  write: (writer, value) => storedCodec.write(writer, { ...value, contents: value.streams }),
+  read: (reader) => {
+    const { contents, streams, ...rest } = storedCodec.read(reader);
+    const unknown = { bytes: 0, checkpoints: [] };
+    return {
+      ...rest,
+      streams: streams.map((one, at) => ({ ...one, ...(contents[at] ?? unknown) })),
+    };
+  },
+};
+
+/** The numbers that are tried in place of a number in a server's name. */
+const maxServerNumber = 100;
+const maxNamedStreams = 3;
+
+/**
+ * nats-server stores only peer IDs, which are hashes of server names. This recovers the names that are among `hints`, or that differ
+ * from a hint only in its last number, as in nats-0, nats-1 and nats-2. The result is keyed by peer ID.
+ */
+export function namesByPeer(
+  hints: readonly string[],
+  hashOf: (name: string) => string,
+): ReadonlyMap<string, string> {
+  const names = new Set(hints);
+  for (const hint of hints) {
+    const last = [...hint.matchAll(/\d+/g)].at(-1);
+    for (let at = 0; last !== undefined && at < maxServerNumber; at++) {
+      const [before, after] = [hint.slice(0, last.index), hint.slice(last.index + last[0].length)];
+      names.add(before + at + after);
+      names.add(before + `${at}`.padStart(last[0].length, "0") + after);
+    }
+  }
+  return new Map([...names].map((name) => [hashOf(name), name]));
+}
+
+/** Identifies a server for the operator by its name, if that is known, and by the streams that it had. */
+export function describePeer(
+  peer: string,
+  names: ReadonlyMap<string, string>,
+  assignments: Assignments | null,
+): string {
+  const held = assignments?.streams.filter(({ peers }) => peers.includes(peer)) ?? [];
+  const only = held.filter(({ peers }) => peers.length === 1);
+  const named = only
+    .slice(0, maxNamedStreams)
+    .map(({ account, name }) => `'${account} > ${readableText(name)}'`);
+  const more = only.length > named.length ? ` and ${only.length - named.length} more` : "";
+  const unique = only.length === 0 ? "" : `, the only replica of ${named.join(", ")}${more}`;
+  const streams = assignments === null ? "" : `, ${held.length} streams${unique}`;
+  return `${names.get(peer) ?? "a server of unknown name"} (peer ID ${peer}${streams})`;
+}

@@ -160,15 +160,6 @@ export class NatsCluster {
     }
   }
 
-  /** Lists the servers that the import waits for. The store has only their IDs, not their names. */
-  describePeers(): string {
-    const each = this.peers.map((peer) => {
-      const held = this.assignments?.streams.filter(({ peers }) => peers.includes(peer));
-      return `${peer} (${held?.length ?? "unknown"} streams)`;
-    });
-    return `the import waits for all ${each.length} servers of the meta group, whose peer IDs are ${each.join(", ")}. Remove any that no longer exists from the nats-server cluster first`;
-  }
-
   /** The last index of a consumer's Raft group. Returns 0 if it has no group, or if the group's files are unreadable. */
   logIndexOf({ account, name }: NatsStream, consumer: string): number {
     const assignment = this.#streams.get(`${account} ${name}`)?.consumers.get(consumer);

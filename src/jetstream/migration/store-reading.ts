@@ -11,6 +11,7 @@ import { encodeStreamDescription } from "../stream/config/stream-config-json.ts"
 import { maxHeaderBytes } from "../stream/publish/rules/headers.ts";
 import type { Report } from "./import-problem.ts";
 import type { HeldConsumer, HeldStream } from "./inventory.ts";
+import type { Checkpoint } from "./message-digest.ts";
 import type { NatsCluster } from "./nats-cluster.ts";
 import {
   type NatsConsumer,
@@ -109,7 +110,7 @@ export async function readStreams(
       return;
     }
     const consumers = stream.consumers.map((one) => encodeConsumer(deps, stream, one));
-    const summary = await readStream(
+    const { checkpoints, ...summary } = await readStream(
       deps,
       stream,
       consumers,
@@ -121,7 +122,7 @@ export async function readStreams(
     });
     deps.onStream(summary);
     if (deps.cluster !== null) {
-      const { account, lastSequence, messages } = summary;
+      const { account, lastSequence, messages, bytes } = summary;
       const description = encodeStreamDescription(stream.description);
       held.push({
         account,
@@ -129,6 +130,8 @@ export async function readStreams(
         description,
         lastSequence,
         messages,
+        bytes,
+        checkpoints,
         isDamaged,
         consumers,
       });
@@ -142,7 +145,7 @@ async function readStream(
   stream: NatsStream,
   consumers: readonly HeldConsumer[],
   report: Report,
-): Promise<StreamSummary> {
+): Promise<StreamSummary & { readonly checkpoints: readonly Checkpoint[] }> {
   const { account, name, description, messages, sourcePositions } = stream;
   const target = deps.target();
   // In a cluster, the server whose replica is chosen restores the replica count.
@@ -177,6 +180,7 @@ async function readStream(
     lastSequence,
     consumers: consumers.length,
     replicas: description.config.replicas,
+    checkpoints: writer?.digest.checkpoints(lastSequence) ?? [],
   };
 }
 

@@ -54,6 +54,8 @@ function server(
     description,
     lastSequence: 10,
     messages: 10,
+    bytes: 100,
+    checkpoints: [],
     isDamaged: false,
     consumers: [],
   };
@@ -85,7 +87,7 @@ function chosen(...servers: readonly ServerInventory[]): {
   const problems: string[] = [];
   const plan = planCluster(servers, ({ severity, text }) => problems.push(`${severity}: ${text}`));
   expect(planCluster(servers.toReversed(), () => undefined)).toEqual(plan);
-  expect(plan.conflicts).toBe(problems.filter((one) => /^error.* messages up/.test(one)).length);
+  expect(plan.conflicts).toBe(problems.filter((one) => one.startsWith("error")).length);
   return { peer: plan.streams[0]?.server?.peer, problems: problems.join() };
 }
 
@@ -101,6 +103,13 @@ const expiring = encodeStreamDescription({
   createdNanos: 1n,
 });
 
+function content(sum: number, lastSequence = 10): Partial<HeldStream> {
+  const checkpoints = [8, 10].flatMap((at) =>
+    at > lastSequence ? [] : { sequence: at, messages: at, sum },
+  );
+  return { lastSequence, messages: lastSequence, checkpoints };
+}
+
 test.each<[string, Partial<HeldStream>[], string, string]>([
   ["one lost messages", [{ messages: 5 }, {}, {}], "b", "warning"],
   ["one missed a purge", [{}, { messages: 5 }, { messages: 5 }], "b", "warning"],
@@ -108,6 +117,10 @@ test.each<[string, Partial<HeldStream>[], string, string]>([
   ["one is behind", [{ lastSequence: 8, messages: 8 }, {}], "b", "warning"],
   ["one expired more", [{ messages: 9 }, { description: expiring }], "b", "warning"],
   ["there is no majority", [{ messages: 5 }, {}, { messages: 7 }], "b", "error"],
+  ["one has other content", [content(1), content(2), content(2)], "b", "warning"],
+  ["two have different content", [content(1), content(2)], "a", "error"],
+  ["one is behind with the same content", [content(2, 8), content(2)], "b", "warning"],
+  ["one is behind with other content", [content(1, 8), content(2)], "b", "error"],
   ["the latest lacks messages", [{}, { lastSequence: 11, messages: 6 }, {}], "b", "error"],
 ])("replicas that differ because %s", (_, replicas, peer, severity) => {
   expect(chosen(...replicas.map((held, at) => server(peers[at] ?? "", held)))).toEqual({
@@ -123,7 +136,7 @@ test("a stream that the meta group never listed is a conflict if it has messages
 });
 
 const outdated =
-  "warning: a replica of an earlier assignment is not imported: a has 10 messages up to sequence 99";
+  "warning: a replica of an earlier assignment is not imported: a has 10 messages up to sequence 99 (100 bytes, checksum 0)";
 
 test("a server that was no longer a member is ignored", () => {
   const stale = server("a", { lastSequence: 99 });
@@ -140,7 +153,7 @@ test("a stream that was deleted while a server was down does not return", () => 
   });
 });
 
-test("a stream without any files is an error", () => {
+test("a stream without any files is a conflict", () => {
   expect(chosen(server("a", null)).problems).toStartWith("error: no server has its files");
 });
 
@@ -182,8 +195,13 @@ test("a memory stream is planned without files, with the servers that had it", (
     createdNanos: 1n,
   });
   const streams = assigned(1, ["b"]).streams.map((one) => ({ ...one, description: inMemory }));
-  expect(planCluster([server("a", null, { index: 1, streams })], () => undefined)).toMatchObject({
-    streams: [{ server: null, peers: ["b"] }],
+  expect(
+    planCluster(
+      ["a", "b"].map((peer) => server(peer, null, { index: 1, streams })),
+      () => undefined,
+    ),
+  ).toMatchObject({
+    streams: [{ server: null, formerServers: ["b"] }],
     conflicts: 0,
   });
 });
