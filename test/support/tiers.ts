@@ -35,6 +35,7 @@ export const slowFiles: readonly string[] = [
   "test/simulation/mqtt/version-3.test.ts",
   "test/simulation/storage/damage.test.ts",
   "test/simulation/storage/segment-damage.test.ts",
+  "test/simulation/topology/across-links.test.ts",
 ];
 
 /** The fast tier's sample of the directories in which nearly every file is slow. Its real servers reserve no ports. */

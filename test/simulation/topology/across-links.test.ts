@@ -99,6 +99,32 @@ describe("back-pressure", () => {
     },
   );
 
+  test("keeps the routes and the leader during an upload to a busy stream leader", async () => {
+    const member = `${routed(0)}\njetstream { store_dir: "/store" }`;
+    const servers = await started([member, member, member], limit);
+    const admin = servers.client(0, "SHOP");
+    await servers.run(3000);
+    const leaderAfter = async (verb: string, request: string): Promise<number> => {
+      const response = await servers.finish(admin.request(`$JS.API.STREAM.${verb}.S`, request));
+      return Number(JSON.parse(response?.body ?? "").cluster.leader.slice(1));
+    };
+    const config = { name: "S", subjects: ["chunk"], num_replicas: 3 };
+    const leader = await leaderAfter("CREATE", JSON.stringify(config));
+    const publisher = servers.client((leader + 1) % 3, "SHOP");
+    let acknowledged = 0;
+    publisher.subscribe("answers", (ack) => {
+      acknowledged = JSON.parse(ack.body).seq;
+    });
+    await servers.run(100);
+    servers.simulation.machine(ip(leader)).freeze();
+    publisher.publishAll(new Array<string>(24).fill("chunk"), body);
+    await servers.run(100);
+    servers.simulation.machine(ip(leader)).thaw();
+    await servers.millisUntil(() => acknowledged === 24);
+    expect([acknowledged, await leaderAfter("INFO", "")]).toEqual([24, leader]);
+    expect([0, 1, 2].map((index) => slowConsumers(servers, index))).toEqual([0, 0, 0]);
+  });
+
   test("reaches the publisher through a server in between", async () => {
     const servers = await started([leafOf(1), `${hub}\n${routed(1)}`, routed(1)], limit);
     const count = maxIndirectBytes / body.length + 40;
