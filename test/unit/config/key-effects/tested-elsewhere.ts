@@ -155,7 +155,11 @@ export const pointers: readonly Pointer[] = [
     "simulation/leafnodes/extension",
     "when extension_hint says not to extend",
   ],
-  ["jetstream: balance_leaders", "simulation/streams/balance", "can be switched off"],
+  [
+    "jetstream: balance_leaders",
+    "simulation/streams/balance",
+    "balancing can be switched off, and on again by a reload",
+  ],
   ["jetstream: scrub_rate", "simulation/storage/scrubber", "a pass keeps to its rate"],
 
   [
