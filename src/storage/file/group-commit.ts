@@ -12,6 +12,8 @@ export interface Committed {
   readonly commitsInParts: boolean;
   /** True if it needs a sync now, and the redo log could take the changes. */
   readonly canShareSync: boolean;
+  /** True if the redo log is faster than its own file even if few others need a sync. */
+  readonly prefersRedo?: boolean;
   /**
    * Writes the pending changes and starts a sync if one is required, or joins `batch` instead. Does nothing while it has to wait
    * for a running sync.
@@ -174,7 +176,9 @@ export class GroupCommit {
   #flushSharers(redo: Redo): void {
     const sharers = [...this.#sharers];
     this.#sharers.clear();
-    const batch = sharers.length + this.#runningSyncs >= this.#minSharers ? redo.begin() : null;
+    const isWorthwhile =
+      sharers.length + this.#runningSyncs >= this.#minSharers || sharers.some(prefersRedo);
+    const batch = isWorthwhile ? redo.begin() : null;
     this.#isSharing = batch !== null;
     for (const committed of sharers) {
       committed.flush(batch !== null && committed.canShareSync ? batch : undefined);
@@ -189,4 +193,8 @@ export class GroupCommit {
       committed.syncWritten();
     }
   }
+}
+
+function prefersRedo(committed: Committed): boolean {
+  return committed.prefersRedo === true;
 }

@@ -6,6 +6,7 @@ import type { Sealer } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { LogSync } from "../log/log-sync.ts";
 import { newSalt } from "../log/record-checksum.ts";
+import { BatchPace } from "../log/write-ahead.ts";
 import { maxSharedWriteBytes, type RedoBatch } from "../redo/redo.ts";
 import type { Committed } from "./group-commit.ts";
 import {
@@ -54,6 +55,7 @@ export class JournalFile implements Committed {
   isDamaged = true;
   readonly #options: JournalOptions;
   readonly #sync: LogSync;
+  readonly #pace: BatchPace = new BatchPace();
   #recovered: RecoveredState | null = null;
   /** Incremented for each new file; 0 if there is no file yet. */
   #generation = 0;
@@ -99,6 +101,11 @@ export class JournalFile implements Committed {
       this.#used <= maxSharedWriteBytes &&
       this.#sync.canShare(this.#path)
     );
+  }
+
+  // Each sync of a journal has to update its length, which the redo log avoids by preallocation.
+  get prefersRedo(): boolean {
+    return this.#pace.isFrequent;
   }
 
   takeRecovered(): RecoveredState | null {
@@ -364,6 +371,7 @@ export class JournalFile implements Committed {
     if (this.failure !== null) {
       return;
     }
+    this.#pace.note(this.#options.deps.clock.monotonicMillis());
     if (ticket >= this.#unsettled) {
       this.#unsettled = 0;
     }

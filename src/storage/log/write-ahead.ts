@@ -6,7 +6,7 @@ import type { DiskFile } from "../../ports/disk.ts";
 
 /** For a larger batch, syncing the data takes longer than updating the file's length, so nothing is preallocated. */
 const maxBatchBytes = 32 * 1024;
-/** Preallocation starts after this many small batches, each within `soonMillis` of the previous one. */
+/** Batches count as frequent after this many, each within `soonMillis` of the previous one. */
 const minBatches = 8;
 const soonMillis = 250;
 const firstStep = 16 * 1024;
@@ -14,11 +14,29 @@ const lastStep = 256 * 1024;
 
 const zeros: Uint8Array = new Uint8Array(lastStep);
 
+/** Detects a file that is synced frequently. */
+export class BatchPace {
+  #batches = 0;
+  #lastMillis = 0;
+
+  get isFrequent(): boolean {
+    return this.#batches >= minBatches;
+  }
+
+  note(nowMillis: number): void {
+    this.#batches = nowMillis - this.#lastMillis < soonMillis ? this.#batches + 1 : 1;
+    this.#lastMillis = nowMillis;
+  }
+
+  reset(): void {
+    this.#batches = 0;
+  }
+}
+
 export class WriteAhead {
   /** The end of the preallocated zeros, or 0 if there are none. */
   #fileEnd = 0;
-  #batches = 0;
-  #lastMillis = 0;
+  readonly #pace: BatchPace = new BatchPace();
   #step = firstStep;
   readonly #maxBatchBytes: number;
 
@@ -58,13 +76,10 @@ export class WriteAhead {
 
   /** Returns the number of zeros to write after a batch that ends at `end`. */
   #plan(nowMillis: number, end: number, batchBytes: number): number {
-    const isSoon = nowMillis - this.#lastMillis < soonMillis;
-    this.#lastMillis = nowMillis;
+    this.#pace.note(nowMillis);
     if (batchBytes > this.#maxBatchBytes) {
-      this.#batches = 0;
-    } else {
-      this.#batches = isSoon ? this.#batches + 1 : 1;
+      this.#pace.reset();
     }
-    return end <= this.#fileEnd || this.#batches < minBatches ? 0 : this.#step;
+    return end > this.#fileEnd && this.#pace.isFrequent ? this.#step : 0;
   }
 }

@@ -37,12 +37,24 @@ describe("sharing a sync", () => {
     await expect(stage.start()).rejects.toThrow();
   });
 
-  test("a single stream with its journal is written once", async () => {
+  test("a single stream with a journal that is seldom synced is written once", async () => {
+    const stage = new RedoStage(1, 1);
+    for (let round = 0; round < 20; round++) {
+      await stage.round("alone");
+      await stage.time.run(300);
+    }
+    expect(stage.redoFiles).toEqual([]);
+  });
+
+  test("a single stream with a journal that is synced frequently takes one sync per turn", async () => {
     const stage = new RedoStage(1, 1);
     for (let round = 0; round < 20; round++) {
       await stage.round("alone");
     }
-    expect(stage.redoFiles).toEqual([]);
+    expect([await stage.round("a"), await stage.round("b")]).toEqual([1, 1]);
+    stage.crash("losePower");
+    await stage.start();
+    expect(firstOf(stage).store.state.messages).toBe(22);
   });
 
   test("large messages are written once", async () => {
@@ -207,7 +219,8 @@ async function step(stage: RedoStage, isFailing: boolean): Promise<void> {
 async function live(seed: number, isFailing: boolean): Promise<void> {
   const stage = new RedoStage(seed, 5, {
     isSealed: seed % 3 === 0,
-    minSharers: 2 + (seed % 2),
+    // With the highest value, only frequently synced journals start a shared batch.
+    minSharers: [2, 3, 2, 100][seed % 4] ?? 2,
     redoFileBytes: seed % 5 < 2 ? 4000 : 1 << 20,
     segmentLimits: { minBytes: 4000, maxBytes: 10_000, minMillis: 0 },
     checkpointBytes: 3000,

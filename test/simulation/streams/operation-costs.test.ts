@@ -3,6 +3,7 @@
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
 import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
+import type { Received } from "../host/simulated-client.ts";
 import { SimulatedSocket } from "../host/simulated-socket.ts";
 import { untilReplicasAgree } from "./replica-comparison.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -163,5 +164,30 @@ test("every replica frees a large entry when its log is compacted", async () => 
     await cluster.pause(13_000);
     expect(entries.map(({ length }) => length)).toEqual([0, 0, 0]);
     expect(await untilReplicasAgree(cluster, "S")).toHaveLength(1);
+  });
+});
+
+test("a job in a busy unreplicated work queue takes one sync to publish and one to acknowledge", async () => {
+  const cluster = clusterFor(1);
+  await cluster.play(async () => {
+    await createBucket(cluster, { retention: "workqueue" });
+    const create = { stream_name: "S", config: { durable_name: "W", ack_policy: "explicit" } };
+    await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.W", create, success);
+    const client = cluster.client(0);
+    let worker = (_message: Received): void => undefined;
+    client.subscribe("worker", (message) => worker(message));
+    const job = async (): Promise<void> => {
+      await cluster.ask(0, "k.a", "x".repeat(1024), success);
+      const { promise, resolve } = Promise.withResolvers<Received>();
+      worker = resolve;
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.W", "1", "worker");
+      await cluster.ask(0, (await promise).reply, "+ACK", () => true);
+    };
+    for (let done = 0; done < 20; done++) {
+      await job();
+    }
+    const costs = await costsOf(cluster, job);
+    expectWithin(costs, { diskWrites: 4, syncs: 2, socketWrites: 3, turns: 5 });
+    expect(costs.syncs).toBe(2);
   });
 });
