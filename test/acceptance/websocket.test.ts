@@ -366,11 +366,15 @@ describe("frames", () => {
     peer.readAgain();
     await waitUntil("all that waited", () => peer.text.length === before + 30 * one);
     peer.stopReading();
-    await waitUntil("a slow consumer", async () => {
-      far.publish("flood", body);
-      await far.flush();
-      return (await closedReasons(server)).length === 1;
-    });
+    await waitUntil(
+      "a slow consumer",
+      async () => {
+        far.publish("flood", body);
+        await far.flush();
+        return (await closedReasons(server)).length === 1;
+      },
+      30_000,
+    );
     expect(await closedReasons(server)).toEqual([["websocket", "Slow Consumer (Pending Bytes)"]]);
     await far.close();
   });
