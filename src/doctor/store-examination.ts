@@ -153,7 +153,7 @@ async function* examineMessages(
     yield {
       severity: "error",
       subject,
-      problem: `${lost.length} of its messages are lost to damaged files: ${formatRanges(lost)}`,
+      problem: `${lost.length} of its messages ${lost.length === 1 ? "is" : "are"} lost to damaged files: ${formatRanges(lost)}`,
       advice: restoreAdvice,
     };
   }

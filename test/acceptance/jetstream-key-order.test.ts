@@ -107,7 +107,9 @@ test("a blocked key is reported everywhere, and survives a backup", async () => 
     limit_reached: "0",
   });
   const { stdout } = await runProgram(["doctor", monitoring], server.directory);
-  expect(stdout).toContain('"STUCK.a" (sequence 1');
+  expect(stdout).toContain("1 key is blocked by a message that ran out of deliveries: sequence 1");
+  expect(stdout).toContain("1 key is in flight and 2 messages are held back");
+  expect(stdout + metrics).not.toContain("STUCK.a");
 
   connection.publish("$JS.ACK.STUCK.C.0.1.0.0.0", "+TERM");
   expect((await consumer.next())?.seq).toBe(2);

@@ -1,5 +1,6 @@
 // Merges the reports of all servers into the cluster status that the dashboard and the doctor command show.
 
+import { plural } from "../../base/plural.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import type { RosterEntry } from "../../monitor/diagnosis/cluster-roster.ts";
 import {
@@ -114,7 +115,7 @@ function* omissions(reports: readonly Fields[]): Iterable<Finding> {
         check,
         severity: "note",
         subject: check,
-        problem: `at least ${count} more findings of this check are not listed`,
+        problem: `at least ${plural(count, "more finding of this check is", "more findings of this check are")} not listed`,
         advice: "",
       };
     }

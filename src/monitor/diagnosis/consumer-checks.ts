@@ -1,5 +1,6 @@
 // Checks whether a consumer makes progress. The sample must come from the leader, because followers do not know its clients.
 
+import { plural } from "../../base/plural.ts";
 import { millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { BusyKey, KeyOrderStatus } from "../../jetstream/consumer/order/order-status.ts";
@@ -11,7 +12,7 @@ const stalledMillis = 2000;
 const idleMillis = 10 * 60 * 1000;
 /** A key counts as stuck when later messages have waited this long for the same message. */
 const stuckSeconds = 60;
-const keysNamed = 3;
+const maxKeysListed = 3;
 
 export interface ConsumerSample {
   readonly name: string;
@@ -58,7 +59,7 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
     yield {
       check: "consumer_stalled",
       severity: "error",
-      problem: `delivery is stalled: ${ackPending} messages are unacknowledged, which is the limit`,
+      problem: `delivery is stalled: ${plural(ackPending, "message is", "messages are")} unacknowledged, which is the limit`,
       advice:
         "its clients must acknowledge the messages they have processed; max_ack_pending sets the limit",
     };
@@ -67,7 +68,7 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
     yield {
       check: "consumer_redelivering",
       severity: "warning",
-      problem: `${redelivered} messages were redelivered and are still unacknowledged`,
+      problem: `${plural(redelivered, "message was redelivered and is", "messages were redelivered and are")} still unacknowledged`,
       advice:
         "its clients fail to process them or take longer than ack_wait; set max_deliver to limit redeliveries",
     };
@@ -78,7 +79,7 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
     yield {
       check: "consumer_idle",
       severity: "warning",
-      problem: `no client has requested its ${pending} pending messages for ${duration}`,
+      problem: `no client has requested its ${plural(pending, "pending message")} for ${duration}`,
       advice:
         "start its clients, or delete the consumer: an interest or work queue stream retains messages for it",
     };
@@ -98,7 +99,7 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
 
 function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
   const { keysInFlight, heldBack, blockedKeys, limit, longestBlocked } = status;
-  const totals = `${keysInFlight} keys are in flight and ${heldBack} messages are held back`;
+  const totals = `${plural(keysInFlight, "key is", "keys are")} in flight and ${plural(heldBack, "message is", "messages are")} held back`;
   const blocked = longestBlocked.filter(({ state }) => state === "blocked");
   const stuck = longestBlocked.filter(
     (one) => one.state !== "blocked" && one.seconds >= stuckSeconds,
@@ -108,7 +109,7 @@ function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
     yield {
       check: "keys_blocked",
       severity: "error",
-      problem: `${blockedKeys} keys are blocked by messages that ran out of deliveries: ${named(blocked)}; ${totals}`,
+      problem: `${plural(blockedKeys, "key is blocked by a message", "keys are blocked by messages")} that ran out of deliveries: ${sequencesOf(blocked)}; ${totals}`,
       advice: `publish -NAK to ${subject} to retry the first message, or +TERM to skip it`,
     };
   }
@@ -116,7 +117,7 @@ function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
     yield {
       check: "key_stuck",
       severity: "warning",
-      problem: `keys are waiting for an unfinished message: ${named(stuck)}; ${totals}`,
+      problem: `${stuck.length === 1 ? "a key is" : "keys are"} waiting for an unfinished message: ${sequencesOf(stuck)}; ${totals}`,
       advice:
         "its clients must acknowledge or terminate these messages; max_deliver limits the attempts",
     };
@@ -131,8 +132,9 @@ function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
   }
 }
 
-function named(keys: readonly BusyKey[]): string {
-  const describe = ({ key, sequence, seconds, heldBack }: BusyKey): string =>
-    `${JSON.stringify(key)} (sequence ${sequence}, ${goDuration(seconds * nanosPerSecond)}, ${heldBack} held back)`;
-  return keys.slice(0, keysNamed).map(describe).join(", ");
+/** Findings can be read without a login, so they identify a key by the sequence of its message and never by its text. */
+function sequencesOf(keys: readonly BusyKey[]): string {
+  const describe = ({ sequence, seconds, heldBack }: BusyKey): string =>
+    `sequence ${sequence} (${goDuration(seconds * nanosPerSecond)}, ${heldBack} held back)`;
+  return keys.slice(0, maxKeysListed).map(describe).join(", ");
 }

@@ -3,6 +3,7 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import { plural } from "../../base/plural.ts";
 import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
@@ -124,7 +125,7 @@ export class LocalDiagnosis {
           check: "mqtt_drops",
           severity: "warning",
           subject: `MQTT in account '${account}'`,
-          problem: `${droppedMessages} messages were dropped because the queue of a session was full`,
+          problem: `${plural(droppedMessages, "message was", "messages were")} dropped because the queue of a session was full`,
           advice:
             "find the sessions with $MQTT.API.SESSION.LIST, and delete those that are abandoned, or set session_expiry or higher queue limits in the mqtt block",
         };

@@ -1,6 +1,7 @@
 // Checks one server's health, limits and certificates. The inputs are the responses of /varz and /healthz, so the checks also work
 // for nats-server.
 
+import { plural } from "../../base/plural.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import type { Fields } from "../../formats/json-fields.ts";
 import type { Finding } from "./diagnostic.ts";
@@ -123,7 +124,7 @@ export function* checkConnections(varz: Fields): Iterable<Finding> {
       check: "connection_limit",
       severity: "warning",
       subject: "connections",
-      problem: `${connections} clients are connected, close to the limit of ${max}`,
+      problem: `${plural(connections, "client is", "clients are")} connected, close to the limit of ${max}`,
       advice: "raise max_connections, or inspect the clients with /connz?sort=idle",
     };
   }
@@ -133,7 +134,7 @@ export function* checkConnections(varz: Fields): Iterable<Finding> {
       check: "slow_consumers",
       severity: "warning",
       subject: "connections",
-      problem: `${slow} clients were disconnected as slow consumers since the server started`,
+      problem: `${plural(slow, "client was disconnected as a slow consumer", "clients were disconnected as slow consumers")} since the server started`,
       advice:
         "/connz?state=closed&sort=reason lists them: give them more resources, use queue groups, or have them read from a stream",
     };
@@ -162,7 +163,7 @@ export function* checkCertificate(
       check: "certificate",
       severity: days < 0 ? "error" : "warning",
       subject,
-      problem: days < 0 ? "it has expired" : `it expires in ${days} days`,
+      problem: days < 0 ? "it has expired" : `it expires in ${plural(days, "day")}`,
       advice: "replace the file with a renewed certificate; the server loads it within a minute",
     };
   }

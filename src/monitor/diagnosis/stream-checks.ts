@@ -1,5 +1,6 @@
 // Checks a stream: the files of one replica, its quorum, and the state that only its leader knows.
 
+import { plural } from "../../base/plural.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import { type Finding, formatRanges } from "./diagnostic.ts";
@@ -55,7 +56,7 @@ export function* checkReplicaFiles(stream: StreamName, files: ReplicaFiles): Ite
       ...about(stream),
       check: "replica_damaged",
       severity: "error",
-      problem: `${lost.length} messages are lost to damaged files: ${formatRanges(lost)}`,
+      problem: `${plural(lost.length, "message is", "messages are")} lost to damaged files: ${formatRanges(lost)}`,
       advice: "restore them from a backup, a mirror or another replica, and check the disk",
     };
   }
@@ -94,7 +95,9 @@ export function withoutQuorum(
   down: readonly string[],
 ): Finding {
   const which =
-    replicas === 1 ? "its only replica is" : `${down.length} of ${replicas} replicas are`;
+    replicas === 1
+      ? "its only replica is"
+      : `${down.length} of ${replicas} replicas ${down.length === 1 ? "is" : "are"}`;
   return {
     ...leaderless(stream),
     problem: `it has no quorum and cannot accept messages: ${which} down`,
@@ -140,7 +143,7 @@ function followerFinding(stream: StreamName, { server, state, lag }: FollowerSam
     ...about(stream),
     check: isDown ? "replica_down" : "replica_lagging",
     severity: "warning",
-    problem: `its replica on ${server} is ${isDown ? "unreachable" : `${lag} entries behind`}`,
+    problem: `its replica on ${server} is ${isDown ? "unreachable" : `${plural(lag, "entry", "entries")} behind`}`,
     advice: isDown
       ? "start that server, or move the replica to another server"
       : "the replica catches up automatically; if the lag grows, check that server's disk and network",

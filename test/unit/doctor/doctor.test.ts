@@ -83,7 +83,7 @@ describe("a store", () => {
       {
         severity: "error",
         subject: "stream 'A > S'",
-        problem: expect.stringMatching(/^1 of its messages are lost to damaged files: \d+$/),
+        problem: expect.stringMatching(/^1 of its messages is lost to damaged files: \d+$/),
         advice: expect.stringContaining("backup"),
       },
     ]);
