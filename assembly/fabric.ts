@@ -54,7 +54,7 @@ import {
 import { CLOSE_BATCH_SIZE, MAX_CONTROL_LINE, rowsBase } from "./memory/layout";
 import { translate } from "./mqtt/read-publishes";
 import { cursor, op } from "./protocol/op";
-import { Account, freeAccount, newAccount, totals } from "./subject/account";
+import { Account, freeAccount, linkCountersOf, newAccount, totals } from "./subject/account";
 import { removeSubscription } from "./subject/interest";
 import { dropChangesOf } from "./subject/interest-feed";
 import { endAdvertising } from "./subject/link-advertising";
@@ -343,6 +343,11 @@ export function accountCounter(account: usize, which: u32): f64 {
     return <f64>record.subscriptions;
   }
   return <f64>load<u64>(changetype<usize>(record) + offsetof<Account>("inMessages") + (which << 3));
+}
+
+/** `which` is 0 to 3, as in `accountCounter`. */
+export function linkCounter(account: Account, kind: u32, which: u32): f64 {
+  return <f64>load<u64>(linkCountersOf(account, kind) + (which << 3));
 }
 
 export function awaitPong(index: u32, isAwaited: u32): void {

@@ -11,7 +11,7 @@ import {
   slotAt,
 } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
-import { Account } from "../subject/account";
+import { Account, countOnLink } from "../subject/account";
 import { primaryOf, removeSpent } from "../subject/interest";
 import { advertisePending } from "../subject/interest-feed";
 import { isOfCluster } from "../subject/interest-weight";
@@ -468,6 +468,7 @@ function countSent(subscription: Subscription, slot: Slot, account: Account): vo
   noteSent(slot);
   account.outMessages++;
   account.outBytes += payload;
+  countOnLink(account, slot.kind, true, payload);
   if (slot.pending > stallLimit() && !(slot.flags & FLAG_STUCK) && message.stalledBy == 0) {
     message.stalledBy = slot.index;
   }

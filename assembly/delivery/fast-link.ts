@@ -7,7 +7,7 @@
 import { LINK_NAMES_ACCOUNT, Slot } from "../connection/slot";
 import { cursor, OUTCOME_NEXT } from "../protocol/op";
 import { CR } from "../protocol/scan";
-import { Account } from "../subject/account";
+import { Account, countOnLink } from "../subject/account";
 import { findMatch } from "../subject/match";
 import { isAcknowledgement } from "../subject/prefix-match";
 import { accountNamed } from "../subject/queue-name";
@@ -109,6 +109,7 @@ export function fastLinkMessage(slot: Slot, start: usize, end: usize): i32 {
   }
   cursor.position = stop + 4 + <usize>size;
   countIn(slot, account, size);
+  countOnLink(account, slot.kind, false, size);
   const isOnce = isAcknowledgement(subject, subjectLength);
   const match = findMatch(account, subject, subjectLength, isOnce);
   if (match != 0) {

@@ -11,7 +11,7 @@ import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
 import { cursor } from "../protocol/op";
-import { Account } from "../subject/account";
+import { Account, countOnLink } from "../subject/account";
 import { advertisePending } from "../subject/interest-feed";
 import { firstOf } from "../subject/interest-weight";
 import { advertiseReply } from "../subject/link-advertising";
@@ -282,6 +282,10 @@ function sendWrapped(
   message.subjectLength = bareLength;
   slot.outMessages++;
   slot.outBytes += message.payloadLength;
+  const account = message.account;
+  account.outMessages++;
+  account.outBytes += message.payloadLength;
+  countOnLink(account, slot.kind, true, message.payloadLength);
   return isSent;
 }
 

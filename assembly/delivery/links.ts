@@ -5,7 +5,7 @@ import { Slot, slotAt } from "../connection/slot";
 import { equalBytes } from "../memory/copy";
 import { cursor } from "../protocol/op";
 import { isWhitespace } from "../protocol/scan";
-import { Account } from "../subject/account";
+import { Account, countOnLink } from "../subject/account";
 import { beginWalk } from "../subject/initial-interest";
 import { beginAdvertising, endAdvertising } from "../subject/link-advertising";
 import { clearCollector, collect, collector, findMatch } from "../subject/match";
@@ -248,6 +248,7 @@ export function deliverFromLink(
 ): u32 {
   const account = message.account;
   countIn(slot, account, message.payloadLength);
+  countOnLink(account, slot.kind, false, message.payloadLength);
   if (isForged(message.subject, message.subjectLength, message.reply, message.replyLength)) {
     return 0;
   }

@@ -45,10 +45,27 @@ export class Account {
   /** All open accounts, in the order of their ids. */
   nextOpen: Account | null;
   previousOpen: Account | null;
-  // then GENERATION_BUCKETS generations of 4 bytes each
+  // then GENERATION_BUCKETS generations of 4 bytes each, and the counters of each kind of link
 }
 
-const ACCOUNT_BYTES: usize = offsetof<Account>() + 4 * <usize>GENERATION_BUCKETS;
+const LINK_COUNTERS: usize = offsetof<Account>() + 4 * <usize>GENERATION_BUCKETS;
+/** Includes the kind of clients, whose counters are unused, so that the kind of every slot is a valid index. */
+const LINK_KINDS: usize = 5;
+/** Messages and bytes received, then messages and bytes sent. */
+const LINK_COUNTER_BYTES: usize = 32;
+const ACCOUNT_BYTES: usize = LINK_COUNTERS + LINK_KINDS * LINK_COUNTER_BYTES;
+
+/** Returns the address of the account's counters for a kind of link (delivery/hops.ts). */
+export function linkCountersOf(account: Account, kind: u32): usize {
+  return changetype<usize>(account) + LINK_COUNTERS + <usize>kind * LINK_COUNTER_BYTES;
+}
+
+/** Counts one message in the account's share of a kind of link. */
+export function countOnLink(account: Account, kind: u32, isSent: bool, size: u64): void {
+  const counters = linkCountersOf(account, kind) + (isSent ? 16 : 0);
+  store<u64>(counters, load<u64>(counters) + 1);
+  store<u64>(counters, load<u64>(counters, 8) + size, 8);
+}
 
 /** Totals across accounts, including closed ones. */
 export const totals: Account = changetype<Account>(memory.data(offsetof<Account>(), 8));

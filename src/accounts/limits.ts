@@ -33,15 +33,15 @@ function lowerLimit(one: number, other: number): number {
 
 /** The lower of the server's and the account's maximum payload, in bytes. */
 export function payloadLimit(serverMax: number, limits: AccountLimits): number {
-  return limits.maxPayload === unlimited ? serverMax : Math.min(serverMax, limits.maxPayload);
+  return limits.maxPayload < 0 ? serverMax : Math.min(serverMax, limits.maxPayload);
 }
 
 /** The lower of the server's and the account's limit of subscriptions per connection; 0 is no limit. */
 export function subscriptionLimit(serverMax: number, limits: AccountLimits): number {
-  if (limits.maxSubscriptions === unlimited) {
+  if (limits.maxSubscriptions < 0) {
     return serverMax;
   }
-  return serverMax === 0 ? limits.maxSubscriptions : Math.min(serverMax, limits.maxSubscriptions);
+  return serverMax <= 0 ? limits.maxSubscriptions : Math.min(serverMax, limits.maxSubscriptions);
 }
 
 /**

@@ -188,9 +188,10 @@ export class Broker {
     this.clients.listen(listener);
   }
 
-  /** False when there is no such client. */
+  /** False when there is no such client or leaf node. */
   kick(cid: number): boolean {
-    const opened = this.connections.findClient(cid);
+    const found = this.connections.find(cid);
+    const opened = found?.session.kind === "leafnode" ? found : this.connections.findClient(cid);
     opened?.connection.closeFor(closedReason.kicked);
     return opened !== undefined;
   }

@@ -255,6 +255,11 @@ export class Engine {
     this.#settings = settings;
     this.resources.max.memory = settings.maxMemory;
     this.resources.max.file = settings.maxStore;
+    for (const account of this.#accounts.values()) {
+      for (const { stream } of account.streams()) {
+        stream?.reconfigure(settings.stream);
+      }
+    }
   }
 
   /** Removes deleted accounts and their subscriptions in the broker. Their files stay on disk. */

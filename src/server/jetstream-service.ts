@@ -248,7 +248,7 @@ export class JetStreamService implements Service {
   reload({ kind }: ConfigChange): void {
     if (kind === "jetstream") {
       this.#switchByReload();
-    } else if (kind === "jetstream-limits" || kind === "feature-flags") {
+    } else if (kind === "jetstream-limits" || kind === "feature-flags" || kind === "max-payload") {
       this.#applySettings();
     }
   }

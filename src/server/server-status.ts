@@ -9,6 +9,7 @@ import type {
   SubscriptionRecord,
 } from "../broker/connection/connection-record.ts";
 import type { OpenClient } from "../broker/connection/connection-registry.ts";
+import { noTraffic, withTraffic } from "../broker/connection/link-share.ts";
 import { reportedFeatureFlags } from "../config/options/feature-flags.ts";
 import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
 import type { MappingOptions, Options } from "../config/options/options.ts";
@@ -37,6 +38,7 @@ import type { JetStreamStats } from "../system/jetstream-stats.ts";
 import type {
   AccountTraffic,
   InterestStats,
+  LinkGroup,
   ProcessStats,
   RequesterDetails,
   ServerIdentity,
@@ -44,6 +46,7 @@ import type {
 } from "../system/server-stats.ts";
 import type { GatewayStatus } from "../system/system-view.ts";
 import type { InterestStatistics, SlotIndex, SubscriptionDetail } from "../wasm/fabric.ts";
+import { type LinkKind, linkKind } from "../wasm/fabric.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { MqttService } from "./mqtt-service.ts";
@@ -67,6 +70,12 @@ export interface RunningState extends ServerParts {
   readonly jetStream: JetStreamService;
   readonly accountSource: Pick<AccountSource, "pinnedFailures" | "operatorsExpiry">;
 }
+
+const linkKinds: Readonly<Record<LinkGroup, readonly LinkKind[]>> = {
+  gateways: [linkKind.gateway],
+  routes: [linkKind.route],
+  leafs: [linkKind.leaf, linkKind.hub],
+};
 
 export class ServerStatus implements ServerView {
   readonly startNanos: bigint;
@@ -267,6 +276,11 @@ export class ServerStatus implements ServerView {
       received: { messages: counters.inMessages, bytes: counters.inBytes },
       sent: { messages: counters.outMessages, bytes: counters.outBytes },
       slowConsumers: broker.slowConsumersIn(name),
+      // A response that is written over several turns may outlive the account.
+      carriedBy: (links) =>
+        (account.isOpen ? linkKinds[links] : [])
+          .map((kind) => broker.fabric.linkCounters(account.index, kind))
+          .reduce(withTraffic, noTraffic),
     };
   }
 

@@ -92,7 +92,7 @@ function controlsOf({ broker, reload }: SystemServiceDeps): SystemControls {
       }
       respond(null);
     },
-    kick: (cid) => (broker.kick(cid) ? null : "no such client id"),
+    kick: (cid) => (broker.kick(cid) ? null : "no such client or leafnode id"),
     sendLameDuck: (cid) => broker.sendLameDuck(cid),
   };
 }

@@ -7,7 +7,7 @@ import type { MessageCount } from "../broker/connection/connection-record.ts";
 import { goJson } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
 import type { SystemParts } from "./replies.ts";
-import type { AccountTraffic } from "./server-stats.ts";
+import type { AccountTraffic, LinkGroup } from "./server-stats.ts";
 
 const heartbeatMillis = 30_000;
 const eventType = "io.nats.server.advisory.v1.account_connections";
@@ -83,8 +83,8 @@ export function accountCountBody(traffic: AccountTraffic): object {
     leafnodes: traffic.leafnodes,
     total_conns: traffic.connections + traffic.leafnodes,
     num_subscriptions: traffic.subscriptions,
-    sent: countWithLinks(traffic.sent),
-    received: countWithLinks(traffic.received),
+    sent: countWithLinks(traffic, "sent"),
+    received: countWithLinks(traffic, "received"),
     slow_consumers: traffic.slowConsumers,
   };
 }
@@ -93,7 +93,13 @@ export function countOf(count: MessageCount): object {
   return { msgs: count.messages, bytes: count.bytes };
 }
 
-function countWithLinks(count: MessageCount): object {
-  const none = { msgs: 0, bytes: 0 };
-  return { ...countOf(count), gateways: none, routes: none, leafs: none };
+function countWithLinks(traffic: AccountTraffic, direction: "sent" | "received"): object {
+  const of = (links: LinkGroup): object =>
+    countOf(traffic.carriedBy?.(links)[direction] ?? { messages: 0, bytes: 0 });
+  return {
+    ...countOf(traffic[direction]),
+    gateways: of("gateways"),
+    routes: of("routes"),
+    leafs: of("leafs"),
+  };
 }

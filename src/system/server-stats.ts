@@ -51,6 +51,8 @@ export interface TrafficStats {
   readonly pinnedFailures?: number;
 }
 
+export type LinkGroup = "gateways" | "routes" | "leafs";
+
 export interface AccountTraffic
   extends Pick<TrafficStats, "subscriptions" | "received" | "sent" | "slowConsumers"> {
   readonly name: string;
@@ -59,6 +61,8 @@ export interface AccountTraffic
   /** Client connections only. */
   readonly connections: number;
   readonly leafnodes: number;
+  /** The part of `received` and `sent` that a group of links carried. It is read on demand, because few callers need it. */
+  readonly carriedBy?: (links: LinkGroup) => Pick<TrafficStats, "received" | "sent">;
 }
 
 /** A subscription in an account. Its strings are byte text. */

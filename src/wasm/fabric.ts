@@ -256,11 +256,14 @@ export interface SlotCounters extends AccountCounters {
   readonly pendingBytes: number;
 }
 
-export interface AccountCounters {
+export interface TrafficCounters {
   readonly inMessages: number;
   readonly inBytes: number;
   readonly outMessages: number;
   readonly outBytes: number;
+}
+
+export interface AccountCounters extends TrafficCounters {
   readonly subscriptions: number;
 }
 
@@ -493,6 +496,8 @@ export interface Fabric {
   /** Whether HPUBs with `Nmqtt-Retain` among their headers become opKind.traced, too, in every account. */
   setReportsRetained(isOn: boolean): void;
   accountCounters(account: AccountIndex): AccountCounters;
+  /** The part of an account's traffic that links of one kind carried. */
+  linkCounters(account: AccountIndex, kind: LinkKind): TrafficCounters;
 
   // --- slots
   /** Opens a slot that is not yet connected. Throws FabricFull if there are too many. */

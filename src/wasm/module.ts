@@ -48,6 +48,7 @@ export interface FabricExports {
   closeSlot(slot: number): number;
   slotCounter(slot: number, which: number): number;
   accountCounter(account: number, which: number): number;
+  linkCounter(account: number, kind: number, which: number): number;
   awaitPong(slot: number, isAwaited: number): void;
   bodyRoom(slot: number): number;
   bodyTarget(slot: number): number;

@@ -17,6 +17,7 @@ import {
   type InterestStatistics,
   type InternalSource,
   interestSource,
+  type LinkKind,
   type Links,
   type MemoryStatistics,
   type MqttPackets,
@@ -37,6 +38,7 @@ import {
   type SubscriptionDetail,
   type SubscriptionPage,
   type SubscriptionRef,
+  type TrafficCounters,
 } from "./fabric.ts";
 import { WasmOp, WasmRows } from "./handoff.ts";
 import { Ingress, maxChunkBytes } from "./ingress.ts";
@@ -177,6 +179,12 @@ export class WasmFabric implements Fabric {
 
   accountCounters(account: AccountIndex): AccountCounters {
     return this.#accountCountersAt(this.#account(account));
+  }
+
+  linkCounters(account: AccountIndex, kind: LinkKind): TrafficCounters {
+    const handle = this.#account(account) | 0;
+    const read = (which: number): number => this.#exports.linkCounter(handle, kind, which);
+    return { inMessages: read(0), inBytes: read(1), outMessages: read(2), outBytes: read(3) };
   }
 
   totals(): AccountCounters {

@@ -4,6 +4,7 @@
 import {
   type AccountIndex,
   type Fabric,
+  linkKind,
   noPermissions,
   noSlot,
   type Outcome,
@@ -89,6 +90,10 @@ export class DeliveryRunner {
     this.#transcript.note(`totals ${countersText(this.#fabric.totals())}`);
     for (const account of this.#transcript.accounts) {
       this.#transcript.note(`account ${countersText(this.#fabric.accountCounters(account))}`);
+      const shares = Object.values(linkKind).map((kind) =>
+        this.#fabric.linkCounters(account, kind),
+      );
+      this.#transcript.note(`links ${JSON.stringify(shares)}`);
       this.#fabric.closeAccount(account);
     }
     this.#transcript.note(`subscriptions left ${this.#fabric.interestStatistics().subscriptions}`);

@@ -15,6 +15,7 @@ import {
   type InterestStatistics,
   type InternalSource,
   interestSource,
+  type LinkKind,
   linkKind,
   type MemoryStatistics,
   noSlot,
@@ -32,6 +33,7 @@ import {
   type SubscriptionDetail,
   type SubscriptionPage,
   type SubscriptionRef,
+  type TrafficCounters,
 } from "../../src/wasm/fabric.ts";
 import { PlainAnswers } from "./plain-answers.ts";
 import { deliverBatchPlainly } from "./plain-batches.ts";
@@ -48,7 +50,7 @@ import {
 import { changedFromHub, PlainLinks, type Source } from "./plain-links.ts";
 import { PlainMqttPackets } from "./plain-mqtt.ts";
 import { PlainPermissions } from "./plain-permissions.ts";
-import { type Message, PlainAccount, PlainSlot, PlainState } from "./plain-state.ts";
+import { Counters, type Message, PlainAccount, PlainSlot, PlainState } from "./plain-state.ts";
 import { storedReplyOf } from "./plain-stored-reply.ts";
 import { isSubscribable } from "./plain-subject.ts";
 
@@ -168,6 +170,10 @@ export class PlainFabric implements Fabric {
     const { counters, outbox } = this.#state.slot(slot);
     const own = this.#state.interest.ofSlot(slot).filter(({ primary }) => primary === null);
     return { ...counters, subscriptions: own.length, pendingBytes: outbox.pending };
+  }
+
+  linkCounters(account: AccountIndex, kind: LinkKind): TrafficCounters {
+    return { ...(this.#state.account(account).linkCounters[kind] ?? new Counters()) };
   }
 
   totals(): AccountCounters {

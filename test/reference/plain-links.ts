@@ -333,15 +333,21 @@ export class LinkDelivery {
     if (this.#state.followed !== null) {
       this.#state.passedTo = slot.index;
     }
-    slot.counters.countOut(this.#message.headers.length + this.#message.body.length);
+    this.#countOut(slot, this.#message.account);
+  }
+
+  #countOut(slot: PlainSlot, account: Message["account"]): void {
+    const size = this.#message.headers.length + this.#message.body.length;
+    const { counters, linkCounters } = this.#state.account(account);
+    slot.counters.countOut(size);
+    counters.countOut(size);
+    linkCounters[slot.link?.kind ?? 0]?.countOut(size);
+    this.#state.totals.countOut(size);
   }
 
   #count(slot: PlainSlot, first: PlainSubscription): void {
-    const size = this.#message.headers.length + this.#message.body.length;
     const primary = primaryOf(first);
-    slot.counters.countOut(size);
-    this.#state.account(primary.account).counters.countOut(size);
-    this.#state.totals.countOut(size);
+    this.#countOut(slot, primary.account);
     primary.delivered += 1;
     noteSent(this.#state, slot, this.#messageFor(first));
   }
@@ -617,6 +623,7 @@ export function arrived(
   const size = headers.length + body.length;
   slot.counters.countIn(size);
   state.account(account).counters.countIn(size);
+  state.account(account).linkCounters[slot.link?.kind ?? 0]?.countIn(size);
   state.totals.countIn(size);
   if (isForged(subject, reply)) {
     return null;

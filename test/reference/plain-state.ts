@@ -36,6 +36,8 @@ export class Counters {
 
 export class PlainAccount {
   readonly counters: Counters = new Counters();
+  /** By the kind of link. */
+  readonly linkCounters: readonly Counters[] = Array.from({ length: 5 }, () => new Counters());
   mappedSubjects: readonly string[] = [];
   tracesParents = false;
   /** The account's name on links. */

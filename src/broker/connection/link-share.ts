@@ -2,7 +2,7 @@
 // clients. A slot's counters are lost when it closes, so those of closed links are accumulated here.
 
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
-import type { Fabric, SlotCounters } from "../../wasm/fabric.ts";
+import type { Fabric, TrafficCounters } from "../../wasm/fabric.ts";
 import type { Link } from "../session/session.ts";
 import type { MessageCount } from "./connection-record.ts";
 import type { OpenConnection } from "./connection-registry.ts";
@@ -47,7 +47,10 @@ export class LinkShares {
       if (reason === closedReason.staleConnection) {
         this.#stale = { ...this.#stale, [session.kind]: this.#stale[session.kind] + 1 };
       }
-      Object.assign(this.#closed, added(this.#closed, this.#fabric.slotCounters(connection.slot)));
+      Object.assign(
+        this.#closed,
+        withTraffic(this.#closed, this.#fabric.slotCounters(connection.slot)),
+      );
     }
   }
 
@@ -55,7 +58,7 @@ export class LinkShares {
     let traffic: Pick<LinkShare, "received" | "sent"> = this.#closed;
     for (const { session, connection } of open) {
       if ("remoteName" in session) {
-        traffic = added(traffic, this.#fabric.slotCounters(connection.slot));
+        traffic = withTraffic(traffic, this.#fabric.slotCounters(connection.slot));
       }
     }
     const { received, sent } = traffic;
@@ -63,9 +66,14 @@ export class LinkShares {
   }
 }
 
-function added(
+export const noTraffic: Pick<LinkShare, "received" | "sent"> = {
+  received: { messages: 0, bytes: 0 },
+  sent: { messages: 0, bytes: 0 },
+};
+
+export function withTraffic(
   { received, sent }: Pick<LinkShare, "received" | "sent">,
-  counters: SlotCounters,
+  counters: TrafficCounters,
 ): Pick<LinkShare, "received" | "sent"> {
   return {
     received: {

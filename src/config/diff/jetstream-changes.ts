@@ -33,10 +33,8 @@ export function jetStreamChanges(
       changes.push({ kind: "jetstream-limits", text });
     }
   }
-  const { defaultMaxConsumers } = next.limits;
-  if (defaultMaxConsumers !== old.limits.defaultMaxConsumers) {
-    const text = `Reloaded: JetStream default_max_consumers = ${defaultMaxConsumers}`;
-    changes.push({ kind: "jetstream-limits", text });
+  if (!sameValue(old.limits, next.limits)) {
+    changes.push({ kind: "jetstream-limits", text: "Reloaded: JetStream limits" });
   }
   if (old.balancesLeaders !== next.balancesLeaders && next.isEnabled) {
     const text = `Reloaded: JetStream balance_leaders = ${next.balancesLeaders}`;
@@ -51,8 +49,7 @@ export function jetStreamRefusals(
   next: JetStreamOptions,
 ): readonly string[] {
   const refusals = old.isEnabled ? [...storeRefusals(old, next), ...sizeRefusals(old, next)] : [];
-  const limits = { ...next.limits, defaultMaxConsumers: old.limits.defaultMaxConsumers };
-  return [...refusals, ...fixedRefusals(old, { ...next, limits })];
+  return [...refusals, ...fixedRefusals(old, next)];
 }
 
 function storeRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly string[] {
@@ -96,7 +93,6 @@ function fixedRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly 
     ["JetStreamOldKey", "previousKey", "secret"],
     ["JetStreamCipher", "cipher", "shown"],
     ["JetStreamUniqueTag", "uniqueTag", "shown"],
-    ["JetStreamLimits", "limits", "secret"],
     ["JetStreamRequestQueueLimit", "requestQueueLimit", "shown"],
     ["JetStreamInfoQueueLimit", "infoQueueLimit", "shown"],
     ["JetStreamConcurrentIOs", "maxConcurrentIo", "shown"],

@@ -105,6 +105,12 @@ const accountKeys: AccountKeys = {
 function limit(name: keyof AccountLimits): BlockKey<AccountLimits> {
   return (limits, node, diagnostics) => {
     limits[name] = diagnostics.guard(() => integerOf(node)) ?? -1;
+    if (limits[name] < -1 && (name === "maxPayload" || name === "maxSubscriptions")) {
+      diagnostics.note(
+        node,
+        "is below -1 and therefore unlimited, whereas nats-server allows nothing",
+      );
+    }
   };
 }
 

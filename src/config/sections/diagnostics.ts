@@ -81,6 +81,11 @@ export class Diagnostics {
     this.#notes.push(`${locationOf(node)}: ${goQuote(node.key)} has no effect: ${reason}`);
   }
 
+  /** Notes a value that is accepted, but may not do what the operator expects. Unlike a warning, it does not make -t fail. */
+  note(node: ConfigNode, remark: string): void {
+    this.#notes.push(`${locationOf(node)}: ${goQuote(node.key)} ${remark}`);
+  }
+
   warnAboutUse(node: ConfigNode, field: string, reason: string): void {
     this.warning(`${locationOf(node)}: invalid use of field ${goQuote(field)}: ${reason}`);
   }

@@ -43,8 +43,28 @@ function size(option: NumberKey): BlockKey<Draft> {
 
 function timeout(option: NumberKey, name: string): BlockKey<Draft> {
   return (draft, node, diagnostics) => {
-    draft[option] = durationOf(node, name, diagnostics) || defaultOptions[option];
+    const millis = durationOf(node, name, diagnostics);
+    draft[option] = notNegative(millis, node, diagnostics) || defaultOptions[option];
   };
+}
+
+/** Replaces a negative value, with which nats-server would not serve clients, by 0, which selects the default. */
+function notNegative(value: number, node: ConfigNode, diagnostics: Diagnostics): number {
+  if (value < 0) {
+    diagnostics.note(node, "is negative, so the default applies");
+  }
+  return Math.max(value, 0);
+}
+
+function readMaxControlLine(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
+  size("maxControlLine")(draft, node, diagnostics);
+  if (draft.maxControlLine < 0) {
+    diagnostics.note(
+      node,
+      "is negative and therefore unlimited, whereas nats-server admits no client",
+    );
+    draft.maxControlLine = largestInt32;
+  }
 }
 
 function readLameDuckDuration(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
@@ -66,7 +86,7 @@ function readLameDuckGrace(draft: Draft, node: ConfigNode, diagnostics: Diagnost
 }
 
 export const limitKeys: BlockKeys<Draft> = {
-  max_control_line: size("maxControlLine"),
+  max_control_line: readMaxControlLine,
   max_connect_line: field("maxConnectLine", (node) =>
     integerBetween(node, 0, largestInt32, sizeBelow2Gb),
   ),
@@ -74,7 +94,9 @@ export const limitKeys: BlockKeys<Draft> = {
   max_pending: count("maxPending", sizeForm),
   ...aliases("max_connections max_conn", (draft, node, diagnostics) => {
     draft.maxConnections = integerOf(node);
-    if (draft.maxConnections < 0) {
+    if (draft.maxConnections === 0) {
+      diagnostics.note(node, "is 0, so no client can connect; remove the key to use the default");
+    } else if (draft.maxConnections < 0) {
       diagnostics.noEffect(
         node,
         "a negative value is unlimited, whereas nats-server admits no client",

@@ -59,6 +59,20 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe("RMSG A a 2\r\nhi\r\nRMSG A a back 2\r\nhi\r\n");
   });
 
+  test("an account's traffic is also counted by the kind of link", () => {
+    const [other, edge] = [link(route), link(leaf)];
+    want(edge, "a");
+    arrive(other, "a", "abc");
+    const none = { inMessages: 0, inBytes: 0, outMessages: 0, outBytes: 0 };
+    expect(
+      [route, gateway, leaf].map((kind) => here.fabric.linkCounters(here.account, kind)),
+    ).toEqual([
+      { ...none, inMessages: 1, inBytes: 3 },
+      none,
+      { ...none, outMessages: 1, outBytes: 3 },
+    ]);
+  });
+
   test("a connected link has its own limit on pending bytes", () => {
     here.fabric.setMaxPending(20, 60);
     const other = link(route);

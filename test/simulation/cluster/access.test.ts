@@ -183,3 +183,38 @@ test("allowed_algorithms must allow Ed25519, and reports entries that change not
   expect(errorOf("allowed_algorithms: [ML-DSA-65]")).toContain("must include ed25519-nkey");
   expect(errorOf("allowed_algorithms: [rsa]")).toContain('unsupported algorithm "rsa"');
 });
+
+test.each([
+  ["max_connections: 0", "no client can connect"],
+  ["max_control_line: -1", "unlimited"],
+  ['ping_interval: "-1s"', "the default applies"],
+  ["accounts { A { limits { max_payload: -2 } } }", "unlimited"],
+])("%s is accepted with a note", (text, remark) => {
+  expect(load(text)).toMatchObject({ warnings: [], notes: [expect.stringContaining(remark)] });
+});
+
+test("negative limits admit clients, and an account's do not lift the server's", async () => {
+  const servers = new ConfiguredServers();
+  servers.start(
+    0,
+    `max_control_line: -1, ping_interval: "-1s", max_payload: 10, max_subs: 1, no_auth_user: a
+    accounts { A { users: [{ user: a }], limits { max_payload: -2, max_subs: -2 } } }`,
+  );
+  expect(await say(10_000, "SUB a 1\r\nSUB b 2\r\n", pub("a", "x".repeat(11)))(servers)).toMatch(
+    /maximum subscriptions exceeded.*Maximum Payload Violation/s,
+  );
+});
+
+test("a reload changes the server's JetStream limits, also for the batches of an existing stream", async () => {
+  const config = (limits: string): string => `jetstream { store_dir: /data, limits { ${limits} } }`;
+  const [servers, request] = await withStream(config(""));
+  await request("$JS.API.STREAM.UPDATE.S", '{"name":"S","subjects":["s"],"allow_atomic":true}');
+  servers.reload(0, config("max_ack_pending: 5, batch { max_msgs: 1 }"));
+  const created = await request("$JS.API.CONSUMER.CREATE.S.C", consumer);
+  expect(created?.body).toContain('"max_ack_pending":5');
+  const inBatch = (sequence: number): string => {
+    const headers = `NATS/1.0\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: ${sequence}\r\n\r\n`;
+    return `HPUB s r ${headers.length} ${headers.length}\r\n${headers}\r\n`;
+  };
+  expect(await say("SUB r 1\r\n", inBatch(1), inBatch(2))(servers)).toContain("too large");
+});

@@ -87,3 +87,26 @@ test("a consumer's last_active survives a leader change, and a reset clears it",
   await request("$JS.API.CONSUMER.RESET.S.C");
   expect((await afterStepDown()).delivered).not.toHaveProperty("last_active");
 });
+
+test("/accstatz shows what routes and leaf nodes carried, and a leaf node can be kicked", async () => {
+  const servers = new ConfiguredServers();
+  servers.start(0, `${http}cluster { name: c, port: 6222 }, leafnodes { port: 7422 }`);
+  servers.start(1, `cluster { name: c, port: 6222, routes: ["nats://${ip(0)}:6222"] }`);
+  servers.start(2, `leafnodes { remotes: [{ url: "nats://${ip(0)}:7422" }] }`);
+  const [publisher, subscriber] = [servers.client(1), servers.client(2)];
+  subscriber.subscribe("a", () => undefined);
+  await servers.run(3000);
+  publisher.publish("a", "abc");
+  await servers.run(100);
+  const [none, one] = [
+    { msgs: 0, bytes: 0 },
+    { msgs: 1, bytes: 3 },
+  ];
+  expect(await servers.finish(servers.fetchJson(0, "/accstatz"))).toMatchObject({
+    account_statz: [{ received: { routes: one, leafs: none }, sent: { routes: none, leafs: one } }],
+  });
+  const { broker, leafnodes } = servers.at(0);
+  const links = [...leafnodes.leafnodes.joined].map(({ connection }) => connection);
+  expect(links.map(({ cid }) => broker.kick(cid))).toEqual([true]);
+  expect(links.map(({ isClosed }) => isClosed)).toEqual([true]);
+});
