@@ -207,6 +207,18 @@ test("leftover directories are listed, and are an error only if they hold messag
   expect(code).toBe(1);
 });
 
+test("a stream of Midge inside the store is an error", async () => {
+  await using old = unpacked("2.15");
+  await Bun.write(join(old.store, "jetstream/A/streams/OWN/messages/0000000001.log"), "records");
+  const { stdout, code } = await runProgram(
+    ["import", "--check", old.store],
+    old.root,
+    limitMillis,
+  );
+  expect(stdout).toMatch(/^error: stream 'A > OWN': it was written by Midge.* its 7 bytes/m);
+  expect(code).toBe(1);
+});
+
 test("a cluster is not imported while a nats-server with JetStream is running", async () => {
   await using old = unpacked("2.15-cluster");
   const open = (socket: Bun.Socket): void =>

@@ -115,6 +115,13 @@ export class NatsStore {
         report("error", `${broken} is a broken symbolic link`);
         return null;
       }
+      if (files.list("messages").length > 0) {
+        report(
+          "error",
+          `it was written by Midge, not by nats-server, so its ${bytesIn(files, ["messages"], "")} bytes are not imported: move it to another store_dir`,
+        );
+        return null;
+      }
       if (!files.hasContent("meta.inf") || !files.hasContent("meta.sum")) {
         leaveOut(
           blockBytesIn(files) === 0 ? "warning" : "error",
@@ -170,13 +177,17 @@ export class NatsStore {
   }
 }
 
-/** The size of a stream's block files, or NaN if it cannot be determined. */
 function blockBytesIn(files: NatsFiles): number {
+  return bytesIn(files, ["msgs", "__new_msgs__"], ".blk");
+}
+
+/** The size of the files with this suffix, or NaN if it cannot be determined. */
+function bytesIn(files: NatsFiles, directories: readonly string[], suffix: string): number {
   let bytes = Number.NaN;
   failureOf(() => {
-    bytes = ["msgs", "__new_msgs__"]
+    bytes = directories
       .flatMap((directory) => files.list(directory).map((name) => `${directory}/${name}`))
-      .reduce((sum, path) => sum + (path.endsWith(".blk") ? files.size(path) : 0), 0);
+      .reduce((sum, path) => sum + (path.endsWith(suffix) ? files.size(path) : 0), 0);
   });
   return bytes;
 }
