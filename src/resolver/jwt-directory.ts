@@ -92,13 +92,27 @@ export class JwtDirectory implements AccountResolver {
   }
 
   names(): readonly string[] {
+    return [...new Set([...this.#namesWith(ending), ...(this.#early?.keys() ?? [])])];
+  }
+
+  /** The accounts for which a delete request is stored. Some may have been issued again since. */
+  deletedNames(): readonly string[] {
+    return this.#namesWith(`${ending}${requestEnding}`);
+  }
+
+  /** The stored request that deleted the account, or null. Throws DiskError. */
+  deletionOf(publicKey: string): string | null {
+    const path = `${this.#pathOf(publicKey)}${requestEnding}`;
+    return this.#disk.exists(path) ? this.#disk.readText(path).trim() : null;
+  }
+
+  #namesWith(suffix: string): readonly string[] {
     const { directory } = this.#options;
     const isMissing = this.#early !== null && !this.#disk.exists(directory);
-    const kept = (isMissing ? [] : this.#disk.list(directory))
-      .filter((file) => file.endsWith(ending))
-      .map((file) => file.slice(0, -ending.length))
+    return (isMissing ? [] : this.#disk.list(directory))
+      .filter((file) => file.endsWith(suffix))
+      .map((file) => file.slice(0, -suffix.length))
       .filter((name) => isPublicNkey(name, "account"));
-    return [...new Set([...kept, ...(this.#early?.keys() ?? [])])];
   }
 
   fetch(publicKey: string): string | null {

@@ -90,12 +90,44 @@ export class JwtUpdates implements ClaimsStore {
     return this.#inTurn(() => this.#remove(request));
   }
 
+  listDeleted(): readonly string[] {
+    return this.#tolerating([], () => this.#target.directory?.deletedNames() ?? []);
+  }
+
+  deletionOf(account: string): string | null {
+    return this.lookup(account) === null
+      ? this.#tolerating(null, () => this.#target.directory?.deletionOf(account) ?? null)
+      : null;
+  }
+
   merge(account: string, text: string): void {
+    this.#queueMerge(() => this.#merge(account, text));
+  }
+
+  mergeDeletion(account: string, request: string): void {
+    this.#queueMerge(() => this.#mergeDeletion(account, request));
+  }
+
+  #queueMerge(work: () => Promise<void>): void {
     if (this.#merges < maxMerges) {
       this.#merges += 1;
-      void this.#inTurn(() => this.#merge(account, text)).finally(() => {
+      void this.#inTurn(work).finally(() => {
         this.#merges -= 1;
       });
+    }
+  }
+
+  async #mergeDeletion(account: string, request: string): Promise<void> {
+    if (this.lookup(account) === null) {
+      return;
+    }
+    const wanted = this.#readRemoval(request);
+    if (!wanted.ok || !wanted.value.names.includes(account)) {
+      return;
+    }
+    const error = await this.#removeAccount(account, request, wanted.value.issuedAt);
+    if (error !== null && error !== olderRemovalError) {
+      this.#host.log.error(`Cannot apply a deletion from another server: ${error} - ${account}`);
     }
   }
 
@@ -195,16 +227,9 @@ export class JwtUpdates implements ClaimsStore {
     const errors: string[] = [];
     const { names, issuedAt } = wanted.value;
     for (const name of names) {
-      if (this.#keepsLater(name, issuedAt)) {
-        errors.push(olderRemovalError);
-        continue;
-      }
-      try {
-        await this.#target.directory?.delete(name);
-        await this.#target.drop(name);
-        await this.#target.directory?.keepDeletion(name, request, issuedAt);
-      } catch (failure) {
-        errors.push(messageOf(failure));
+      const error = await this.#removeAccount(name, request, issuedAt);
+      if (error !== null) {
+        errors.push(error);
       }
     }
     const text = `deleted ${names.length - errors.length} accounts`;
@@ -215,6 +240,21 @@ export class JwtUpdates implements ClaimsStore {
           account: "",
           text: `${text}, failed for ${errors.length} - ${errors.join("\n")}`,
         };
+  }
+
+  /** Resolves to an error message, or null on success. */
+  async #removeAccount(name: string, request: string, issuedAt: number): Promise<string | null> {
+    if (this.#keepsLater(name, issuedAt)) {
+      return olderRemovalError;
+    }
+    try {
+      await this.#target.directory?.delete(name);
+      await this.#target.drop(name);
+      await this.#target.directory?.keepDeletion(name, request, issuedAt);
+      return null;
+    } catch (failure) {
+      return messageOf(failure);
+    }
   }
 
   /** A delete request must be a JWT self-signed by a trusted operator key. */

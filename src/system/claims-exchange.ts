@@ -32,6 +32,8 @@ const maxRetryMillis = 2000;
 const shortestIntervalMillis = 100;
 const accountToken = 3;
 const allName = "ALL";
+/** Marks a line of a PACK reply that holds a delete request. Servers that do not know it reject the line as an invalid account. */
+const deletedPrefix = "-";
 
 export class ClaimsExchange implements Disposable {
   readonly #deps: ClaimsExchangeDeps;
@@ -143,7 +145,11 @@ export class ClaimsExchange implements Disposable {
   #takeOver(pack: string): void {
     for (const line of pack === "" ? [] : pack.split("\n")) {
       const [account = "", token = ""] = line.split("|", 2);
-      this.#deps.store.merge(account, token.trim());
+      if (account.startsWith(deletedPrefix)) {
+        this.#deps.store.mergeDeletion(account.slice(deletedPrefix.length), token.trim());
+      } else {
+        this.#deps.store.merge(account, token.trim());
+      }
     }
   }
 
@@ -160,11 +166,15 @@ export class ClaimsExchange implements Disposable {
     if (reply === "") {
       return;
     }
-    const names = equalBytes(body, store.digest()) ? [] : store.list();
+    const names = equalBytes(body, store.digest())
+      ? []
+      : [...store.list(), ...store.listDeleted().map((name) => deletedPrefix + name)];
     const sendFrom = (start: number): void => {
       for (const name of names.slice(start, start + packBatchSize)) {
-        const token = store.lookup(name) ?? "";
-        if (token !== "") {
+        const token = name.startsWith(deletedPrefix)
+          ? store.deletionOf(name.slice(deletedPrefix.length))
+          : store.lookup(name);
+        if (token) {
           channel.publish(reply, `${name}|${token}`);
         }
       }

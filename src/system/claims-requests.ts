@@ -32,6 +32,12 @@ export interface ClaimsStore {
   readonly catchUpMillis: number;
   /** Stores a JWT received from another server, if it is newer than the local one. */
   merge(account: string, token: string): void;
+  /** The accounts for which `deletionOf` may return a request. */
+  listDeleted(): readonly string[];
+  /** The operator's request that deleted the account, or null if the account exists or no request is stored. */
+  deletionOf(account: string): string | null;
+  /** Applies a deletion that another server has stored, unless the account's JWT is newer. */
+  mergeDeletion(account: string, request: string): void;
 }
 
 export interface ClaimsRequestDeps extends Pick<SystemParts, "channel" | "replies"> {

@@ -1,7 +1,7 @@
 // Tests what keeps working, and what is rejected, after a start, a reload or the shutdown of another server.
 
 import { expect, test } from "bun:test";
-import { TestOperator } from "../../support/tokens.ts";
+import { signToken, TestOperator } from "../../support/tokens.ts";
 import { connect, pub, say, talk } from "../../unit/config/key-effects/probe.ts";
 import { errorOf, load } from "../../unit/config/loading.ts";
 import type { Received } from "../host/simulated-client.ts";
@@ -217,4 +217,35 @@ test("a reload changes the server's JetStream limits, also for the batches of an
     return `HPUB s r ${headers.length} ${headers.length}\r\n${headers}\r\n`;
   };
   expect(await say("SUB r 1\r\n", inBatch(1), inBatch(2))(servers)).toContain("too large");
+});
+
+test("a full resolver applies a deletion that it missed, unless it has a newer JWT", async () => {
+  const operator = new TestOperator();
+  const [gone, renewed] = [operator.account("gone"), operator.account("renewed")];
+  const resolver = operator.config({}, "{ type: full, dir: /jwt, allow_delete: true }");
+  const [first, second] = [cluster("") + resolver, routeTo("") + resolver];
+  const servers = new ConfiguredServers();
+  const storeOf = (index: number) => servers.at(index).accountSource.claimsStore;
+  const push = async (index: number, token: string): Promise<void> => {
+    expect(
+      await servers.finish(Promise.resolve(storeOf(index)?.update(null, token))),
+    ).toMatchObject({ isDone: true });
+  };
+  servers.start(1, second);
+  await servers.run(500);
+  await push(1, gone.token({}, { iat: 100 }));
+  await push(1, renewed.token({}, { iat: 300 }));
+  servers.kill(1);
+  servers.start(0, first);
+  await servers.run(500);
+  const request = signToken(operator.keys, {
+    kind: "generic",
+    subject: operator.keys.getPublicKey(),
+    nats: { accounts: [gone.id, renewed.id] },
+    more: { iat: 200 },
+  });
+  await servers.finish(Promise.resolve(storeOf(0)?.remove(request)));
+  expect(servers.start(1).accountSource.claimsStore?.list()).toContain(gone.id);
+  await servers.run(5000);
+  expect(storeOf(1)?.list().toSorted()).toEqual([operator.system.id, renewed.id].toSorted());
 });

@@ -41,6 +41,18 @@ class FakeStore implements ClaimsStore {
   merge(account: string, token: string): void {
     this.merged.push(`${account}=${token}`);
   }
+
+  listDeleted(): readonly string[] {
+    return [];
+  }
+
+  deletionOf(): null {
+    return null;
+  }
+
+  mergeDeletion(): never {
+    throw new Error("nothing is deleted here");
+  }
 }
 
 describe("JWTs exchanged between servers", () => {
