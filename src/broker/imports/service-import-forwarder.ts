@@ -126,6 +126,9 @@ export interface SharedServiceState {
 /** Direct gets return raw messages, so an empty one can occur mid-batch. A status message marks the end instead. */
 const directGet = /^\$JS\.(?:[^.]+\.)?API\.DIRECT\.GET\./;
 
+/** Requests for a stream or consumer get one response. If they stayed pending until they expire, every scan would visit them. */
+const assetRequest = /^\$JS\.API\.(?:STREAM|CONSUMER)\./;
+
 const acting = /^\$JS\.(?:ACK|FC|SNAPSHOT|EVENT|(?:[^.]*\.)?API)\./;
 /** The prefix that a gateway adds to a reply subject, with two hashes of six characters each. */
 const gatewayPrefix = "_GR_.cccccc.ssssss.";
@@ -251,6 +254,7 @@ export class ServiceImportForwarder implements Subscriber {
       this.#shared.markAsPull(pending);
     } else if (this.isOfSystem) {
       pending.relayedSubject = target;
+      pending.isSingle ||= assetRequest.test(target);
     }
   }
 

@@ -79,7 +79,7 @@ export class PendingResponse {
   readonly origin: SlotIndex;
   /** The pending response of the previous hop, whose `_R_` subject is this one's `reply`. */
   readonly upstream: PendingResponse | null;
-  readonly isSingle: boolean;
+  isSingle: boolean;
   /** Whether an empty message ends the response. */
   endsByEmpty = true;
   /** The responder has finished, and the only further response that is forwarded is the acknowledgement of a stream. */
