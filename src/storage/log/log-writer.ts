@@ -53,8 +53,8 @@ export class LogWriter {
   readonly #reader: SegmentReader;
   readonly #sealer: Sealer | null;
   #segment: Segment;
-  /** Whether full blocks are cached for long even if the log has no readers. */
-  readonly #cachesUnread: boolean;
+  /** See `#isWorthCaching`. */
+  readonly #cachesBursts: boolean;
   #wasPreviousRead = false;
   /** The block being filled, or null if the next record starts a new one. */
   #tail: Block | null = null;
@@ -77,9 +77,9 @@ export class LogWriter {
     sealer: Sealer | null,
     segment: Segment,
     { nextSequence, lastTimeMicros, lastRestNanos }: LogEnd,
-    cachesUnread: boolean,
+    cachesBursts: boolean,
   ) {
-    this.#cachesUnread = cachesUnread;
+    this.#cachesBursts = cachesBursts;
     this.#deps = deps;
     this.#copy = deps.copyBytes;
     this.#reader = reader;
@@ -256,8 +256,7 @@ export class LogWriter {
     // A full previous block suggests a high message rate, so the next one is allocated at full size.
     const isBusy = this.#tail !== null;
     const { buffers } = this.#deps.cache;
-    const isRead = this.#segment.wasRead || this.#wasPreviousRead;
-    if (this.#tail !== null && !(isRead || this.#cachesUnread)) {
+    if (this.#tail !== null && !this.#isWorthCaching(this.#tail)) {
       this.#deps.cache.makeTransient(this.#tail);
     }
     this.releaseTail();
@@ -268,6 +267,11 @@ export class LogWriter {
     segment.blocks.set(this.#tailEntry, block);
     this.#pending.push({ block, entry: this.#tailEntry });
     return block.reserve(length);
+  }
+
+  /** A full block is cached for long if the log has readers. Without any, only a burst is, since a reader often follows it. */
+  #isWorthCaching(full: Block): boolean {
+    return this.#segment.wasRead || this.#wasPreviousRead || (this.#cachesBursts && full.isPinned);
   }
 
   /** Computes the checksum of a large block. It holds a single record, so no more are added afterwards. */
