@@ -53,8 +53,12 @@ export class PassingMessage {
 
   /** The published subject of any row. */
   subjectAt(row: number): string {
-    const { bytes } = this.rows;
-    return this.#subjects.at(bytes, this.rows.subjectStart(row), this.rows.subjectLength(row));
+    return this.textAt(this.rows.subjectStart(row), this.rows.subjectLength(row));
+  }
+
+  /** A range of `bytes` as byte text. Text that repeats is not allocated again. */
+  textAt(start: number, length: number): string {
+    return this.#subjects.at(this.rows.bytes, start, length);
   }
 
   /** Whether `showAs` overrode the subject for this delivery. */

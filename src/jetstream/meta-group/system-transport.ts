@@ -1,6 +1,7 @@
 // Carries frames between the replicas of different servers as messages in the system account. That account has a dedicated route
 // connection, so client traffic cannot delay a vote.
 
+import { TextBytes } from "../../base/text-bytes.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -21,8 +22,8 @@ const nearGoneMillis = 50;
 export class SystemTransport implements PeerTransport, Disposable {
   readonly #client: InternalClient;
   readonly #resources: DisposableStack = new DisposableStack();
-  /** The peers that are reachable now. */
-  readonly #peers: Set<PeerId> = new Set();
+  /** The peers that are reachable now, with their subjects. */
+  readonly #peers: Map<PeerId, string> = new Map();
   /** Peers that have disconnected and may have exited. */
   readonly #missed: Set<PeerId> = new Set();
   readonly #prefix: string;
@@ -46,24 +47,27 @@ export class SystemTransport implements PeerTransport, Disposable {
   }
 
   get reached(): readonly PeerId[] {
-    return [...this.#peers];
+    return [...this.#peers.keys()];
   }
 
   listen(self: PeerId, listener: PeerListener): void {
     const prefix = this.#prefix;
     this.#self = `${prefix}${self}`;
-    const deliver = ({ reply, body }: PassingMessage): void => {
-      if (reply.startsWith(prefix)) {
-        const peer = reply.slice(prefix.length) as PeerId;
+    const prefixText = new TextBytes().set(prefix);
+    const deliver = (message: PassingMessage): void => {
+      const { bytes, replyStart, replyLength } = message;
+      const { length } = prefix;
+      if (replyLength >= length && prefixText.equalsAt(bytes, replyStart, length)) {
+        const peer = message.textAt(replyStart + length, replyLength - length) as PeerId;
         this.#missed.delete(peer);
-        listener.frame(peer, body);
+        listener.frame(peer, message.body);
       }
     };
     this.#resources.use(this.#client.subscribe(this.#self, { deliver }));
     this.#resources.use(
       this.#client.watchInterest(({ subject, isIncomplete }) => {
         if (isIncomplete) {
-          for (const peer of this.#peers) {
+          for (const peer of this.#peers.keys()) {
             this.#updateReachability(peer, listener);
           }
         } else if (subject.startsWith(prefix) && subject !== this.#self) {
@@ -75,9 +79,10 @@ export class SystemTransport implements PeerTransport, Disposable {
 
   /** A peer is reachable while there is subscription interest in its subject. */
   #updateReachability(peer: PeerId, listener: PeerListener): void {
-    const isThere = this.#client.hasListener(`${this.#prefix}${peer}`);
+    const subject = `${this.#prefix}${peer}`;
+    const isThere = this.#client.hasListener(subject);
     if (isThere && !this.#peers.has(peer)) {
-      this.#peers.add(peer);
+      this.#peers.set(peer, subject);
       if (this.#isNear(peer)) {
         this.#near.add(peer);
       }
@@ -93,8 +98,9 @@ export class SystemTransport implements PeerTransport, Disposable {
   }
 
   send(to: PeerId, frame: Uint8Array): void {
-    if (this.#peers.has(to)) {
-      this.#client.publish(`${this.#prefix}${to}`, frame, { reply: this.#self });
+    const subject = this.#peers.get(to);
+    if (subject !== undefined) {
+      this.#client.publish(subject, frame, { reply: this.#self });
     }
   }
 

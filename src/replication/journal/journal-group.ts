@@ -19,6 +19,8 @@ export class JournalGroup {
   readonly name: string;
   member: MemberId;
   readonly position: GroupPosition;
+  /** True from a change until `take`. */
+  isTouched = false;
   readonly #log: RaftLog;
   #state: SavedState;
   #marker: SnapshotPoint;
@@ -81,6 +83,7 @@ export class JournalGroup {
     const isComplete = this.#isComplete;
     this.#runs = [];
     this.#isComplete = false;
+    this.isTouched = false;
     const first = runs.reduce(
       (min, { entries }) => Math.min(min, entries[0]?.index ?? min),
       Number.POSITIVE_INFINITY,

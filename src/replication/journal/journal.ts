@@ -74,7 +74,7 @@ export class Journal {
   readonly #watermark: WatermarkFile;
   #ahead: WriteAhead = new WriteAhead();
   readonly #groups: Map<string, JournalGroup> = new Map();
-  #touched: Set<JournalGroup> = new Set();
+  readonly #touched: JournalGroup[] = [];
   #segments: number[];
   /** The sizes of the segments that this process has ended. */
   readonly #endedBytes: Map<number, number> = new Map();
@@ -83,6 +83,8 @@ export class Journal {
   #isEnded: boolean;
   readonly #salt: bigint;
   #end: number;
+  /** The path of the last segment, which every batch needs. */
+  #lastPath: string | null = null;
   /** The length to which this process extended the last segment. The length found at startup may not be durable. */
   #reservedBytes = 0;
   #reserveBytes = minReserveBytes;
@@ -157,7 +159,7 @@ export class Journal {
   /** Declares that every group assigned to this server has been found or begun again. */
   confirmGroups(): void {
     this.#confirmedAt = this.#written;
-    if (!this.#sync.isRunning && this.#touched.size === 0) {
+    if (!this.#sync.isRunning && this.#touched.length === 0) {
       this.#recordDurable(this.#written);
     }
   }
@@ -240,7 +242,7 @@ export class Journal {
 
   /** Writes the pending changes, unless the previous batch is still being synced. */
   flush(): void {
-    if (!this.#sync.isRunning && this.#touched.size > 0 && this.#attempt(() => this.#write())) {
+    if (!this.#sync.isRunning && this.#touched.length > 0 && this.#attempt(() => this.#write())) {
       this.#sync.start(this.#written);
     }
   }
@@ -258,7 +260,7 @@ export class Journal {
   /** Resolves when all changes are durable or the journal has failed. */
   async close(): Promise<void> {
     await Promise.resolve();
-    while (this.#failure === null && (this.#sync.isRunning || this.#touched.size > 0)) {
+    while (this.#failure === null && (this.#sync.isRunning || this.#touched.length > 0)) {
       this.flush();
       await this.#sync.ended();
     }
@@ -287,7 +289,7 @@ export class Journal {
     const { value } = this.#watermark;
     this.#isEnded ||= last === current;
     value.rewriteBelow = Math.max(value.rewriteBelow, last + 1);
-    if (!this.#sync.isRunning && this.#touched.size === 0) {
+    if (!this.#sync.isRunning && this.#touched.length === 0) {
       // No batch may follow, and everything that the groups have compacted is durable.
       this.#drop();
       this.#recordDurable(this.#written);
@@ -333,7 +335,10 @@ export class Journal {
 
   #touch(group: JournalGroup): number {
     this.#groups.set(group.name, group);
-    this.#touched.add(group);
+    if (!group.isTouched) {
+      group.isTouched = true;
+      this.#touched.push(group);
+    }
     this.#written++;
     return this.#written;
   }
@@ -370,20 +375,20 @@ export class Journal {
   /** Throws DiskError. */
   #write(): void {
     const { deps, segmentBytes = maxSegmentBytes } = this.#options;
-    const touched = this.#touched;
-    this.#touched = new Set();
+    const touched = this.#touched.splice(0);
     this.#hasRewrites = false;
     const isNew = this.#isEnded || this.#end >= segmentBytes;
     const number = isNew ? this.#nextSegment : (this.#segments.at(-1) ?? 0);
     const head = isNew ? [this.#headOf(number)] : [];
     const start = head[0]?.length ?? this.#end;
-    const parts = [...touched].map((group) => group.take(number));
+    const parts = touched.map((group) => group.take(number));
     this.#raiseTermCeiling(
       parts.reduce((max, { summary }) => Math.max(max, summary.state.term), 0),
     );
     const target = { offset: start, salt: this.#salt };
     const batch = this.#writer.write(this.#nextBatch, parts, target);
-    const path = this.#pathOf(number);
+    const path = (isNew ? null : this.#lastPath) ?? this.#pathOf(number);
+    this.#lastPath = path;
     if (isNew) {
       this.#ahead = new WriteAhead();
       this.#reservedBytes = 0;
