@@ -24,6 +24,9 @@ const maxMessageBytes = 256 * 1024;
 const maxProposedBytes = 64 * 1024 * 1024;
 /** A follower outside the quorum gets its entries once there are this many, even if they do not fill a message. */
 const maxDeferredEntries = 64;
+/** While messages are below `maxQuietBytes`, a follower learns of commits in steps of this many, and so applies them together. */
+const commitStepEntries = 16;
+const maxQuietBytes = 4 * 1024;
 /** With more uncommitted entries than this, the followers that form the quorum are too slow, and no other is deferred. */
 const maxDeferredUncommitted = 4;
 /** A learner can be promoted to voter if it is at most this many entries behind. */
@@ -229,7 +232,7 @@ export class Leadership {
       this.isDeferring ||= isDeferred;
       progress.isDeferred = isDeferred || (progress.isDeferred && progress.match < log.lastIndex);
       while (progress.isDue(isDeferred ? 0 : last, sent, round)) {
-        this.#sendNext(progress, round);
+        this.#sendNext(progress, round, isSteady ? sent : committed);
       }
     }
     // Wait until all earlier proposals are committed, so that their proposers get the result from this leader.
@@ -277,9 +280,10 @@ export class Leadership {
     );
   }
 
-  #sendNext(progress: Progress, round: number): void {
-    const to = progress.id;
-    const { log, committed } = this.#store;
+  /** The message carries a commit index of at least `minCommitted`. */
+  #sendNext(progress: Progress, round: number, minCommitted: number): void {
+    const { id: to, sentCommitted } = progress;
+    const { log } = this.#store;
     const { term } = this;
     const previousIndex = progress.next - 1;
     const previousTerm = log.termAt(previousIndex);
@@ -289,6 +293,12 @@ export class Leadership {
       return;
     }
     const entries = progress.hasRoom ? log.from(progress.next, maxMessageBytes) : [];
+    const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
+    const isStepDue =
+      progress.mode !== "replicating" ||
+      bytes >= maxQuietBytes ||
+      this.#store.committed - sentCommitted >= commitStepEntries;
+    const committed = isStepDue ? this.#store.committed : Math.max(sentCommitted, minCommitted);
     this.#outbox.send(to, {
       kind: "append",
       term,
@@ -298,7 +308,6 @@ export class Leadership {
       round,
       entries,
     });
-    const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
     progress.appendSent(previousIndex + entries.length, bytes, committed, round);
     if (progress.next > log.lastIndex) {
       progress.sentUpToBytes = this.#appendedBytes;

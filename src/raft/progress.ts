@@ -30,9 +30,10 @@ export class Progress {
   advancedAt = 0;
   /** The total size of the leader's proposals when the follower was last sent the end of the log. */
   sentUpToBytes = 0;
+  /** The commit index in the last message. */
+  sentCommitted = 0;
   #knownCommitted = 0;
   #sentRound = 0;
-  #sentCommitted = 0;
   #isAwaited = false;
   readonly #sent: Sent[] = [];
   #sentBytes = 0;
@@ -59,7 +60,7 @@ export class Progress {
       return !this.#isAwaited;
     }
     const isBehind = this.next <= last && this.hasRoom;
-    return isBehind || this.#sentCommitted < committed || this.#sentRound < round;
+    return isBehind || this.sentCommitted < committed || this.#sentRound < round;
   }
 
   /** True if the follower has acknowledged the whole log, the commit index and the read round. */
@@ -69,7 +70,7 @@ export class Progress {
 
   appendSent(last: number, bytes: number, committed: number, round: number): void {
     this.#isAwaited = true;
-    this.#sentCommitted = committed;
+    this.sentCommitted = committed;
     this.#sentRound = round;
     if (this.mode === "replicating" && last >= this.next) {
       this.next = last + 1;

@@ -311,7 +311,7 @@ export class RaftNode {
   /**
    * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are held back for batching. With
    * `holdsCommit`, a new commit index waits for the next entries or the next tick. With `mayDefer`, followers that the quorum does not
-   * need get entries in larger batches.
+   * need get entries in larger batches, and the others get the commit index in steps.
    */
   takeActions(
     maxSendableIndex: number = Number.POSITIVE_INFINITY,

@@ -101,6 +101,42 @@ test.each([
   });
 });
 
+test("a steady publisher with 3 replicas keeps only a quorum busy", async () => {
+  const cluster = clusterFor(3);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: 3 });
+    cluster.delayAll(0.2);
+    const costs = count(cluster);
+    const apply = spyOn(ReplicatedStream.prototype, "apply");
+    const publishes = 200;
+    for (let number = -50; number < publishes; number++) {
+      if (number === 0) {
+        Object.assign(costs, { diskWrites: 0, syncs: 0, socketWrites: 0, turns: 0 });
+        apply.mockClear();
+      }
+      await cluster.ask(leader, "k.a", "x".repeat(1024), success);
+    }
+    for (const kind of kinds) {
+      costs[kind] /= publishes;
+    }
+    expectWithin(costs, { diskWrites: 4.4, syncs: 2.1, socketWrites: 3.1, turns: 5.2 });
+    expect(apply.mock.calls.length / publishes).toBeLessThan(1.15);
+  });
+});
+
+test("an API request in a cluster leaves no pending response behind", async () => {
+  const cluster = clusterFor(3);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: 3 });
+    using _inboxes = cluster.client(leader).subscribe(">", () => undefined);
+    const watcher = new Watcher(cluster, leader);
+    await watcher.open();
+    await watcher.close();
+    await cluster.pause(10);
+    expect(cluster.server(leader)?.broker.imports.services.pending.count).toBe(0);
+  });
+});
+
 test.each([
   [1, "memory", { diskWrites: 0, syncs: 0, socketWrites: 2, turns: 5 }],
   [3, "memory", { diskWrites: 0, syncs: 0, socketWrites: 20, turns: 23 }],
