@@ -56,6 +56,7 @@ export class HistoryDeployment extends Deployment {
         ${key === undefined ? "" : `key: "${key}", cipher: ${cipher}`}
         ${previousKey === undefined ? "" : `prev_key: "${previousKey}"`}
       }
+      authorization { timeout: 30 }
       accounts {
         A { jetstream: enabled, users: [{ user: a, password: a }] }
         B { jetstream: enabled, users: [{ user: b, password: b }] }

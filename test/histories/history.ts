@@ -140,7 +140,7 @@ export class History {
       // A server may be healthy before it has applied the meta group's log.
       const hasAssets = async (): Promise<boolean> =>
         this.#assets === (await assetsOf(deployment));
-      await waitUntil("the streams and consumers of the last run", hasAssets, 30_000);
+      await waitUntil("the streams and consumers of the last run", hasAssets, 30_000, deployment.pollMillis);
       await settled(deployment);
     }
   }
@@ -260,7 +260,7 @@ async function settled(deployment: HistoryDeployment): Promise<void> {
     }
     return true;
   };
-  await waitUntil("current replicas", isSettled, 40_000);
+  await waitUntil("current replicas", isSettled, 40_000, deployment.pollMillis);
 }
 
 async function assetsOf(deployment: HistoryDeployment): Promise<string> {

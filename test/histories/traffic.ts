@@ -164,11 +164,15 @@ export class Traffic {
     return Math.max(state.last_seq - this.#deps.random.below(25), 1);
   }
 
-  #deleteMessage(info: Json): Promise<Json> {
-    const { random } = this.#deps;
+  async #deleteMessage(info: Json): Promise<void> {
+    const { session, random } = this.#deps;
     const { first_seq, last_seq } = info.state;
     const seq = random.pick([this.#recent(info), this.#recent(info), first_seq, last_seq]);
-    return this.#api(`STREAM.MSG.DELETE.${info.config.name}`, { seq, no_erase: random.isOne(2) });
+    const request = { seq, no_erase: random.isOne(2) };
+    // A cluster before 2.11 does not reply if the message is absent.
+    if ((await session.api(`STREAM.MSG.GET.${info.config.name}`, { seq })).message !== undefined) {
+      await this.#api(`STREAM.MSG.DELETE.${info.config.name}`, request);
+    }
   }
 
   #purge(info: Json): Promise<Json> {

@@ -1,12 +1,11 @@
 // Provides helpers that wait for another process by polling a condition with a timeout, instead of sleeping for a fixed time.
 
-const askAgainMillis = 10;
-
 /** Polls `answer` and returns the first result that is not false, null or undefined. Throws on a timeout. */
 export async function waitUntil<T>(
   what: string,
   answer: () => T | false | null | undefined | Promise<T | false | null | undefined>,
   limitMillis = 5000,
+  askAgainMillis = 10,
 ): Promise<T> {
   const end = performance.now() + limitMillis;
   for (;;) {

@@ -16,12 +16,15 @@ export interface Layout {
 
 export class Deployment implements AsyncDisposable {
   servers: ServerProcess[] = [];
+  /** The interval at which the servers are asked whether they are ready. */
+  readonly pollMillis: number;
   readonly #root: string;
   readonly #layout: Layout;
   readonly routePorts: readonly number[];
 
   constructor(root: string, layout: Layout) {
     using held = new HeldPorts();
+    this.pollMillis = layout.servers === 1 ? 10 : 250;
     this.#root = root;
     this.#layout = layout;
     this.routePorts = Array.from({ length: layout.servers }, () => held.take());
@@ -71,7 +74,7 @@ export class Deployment implements AsyncDisposable {
     for (const server of this.servers) {
       const isHealthy = async (): Promise<boolean> =>
         (await server.page("/healthz"))["status"] === "ok";
-      await waitUntil("a healthy server", isHealthy, 60_000).catch((cause: unknown) => {
+      await waitUntil("a healthy server", isHealthy, 60_000, this.pollMillis).catch((cause: unknown) => {
         throw new Error(server.log(), { cause });
       });
     }
@@ -88,7 +91,7 @@ export class Deployment implements AsyncDisposable {
         const { streams, missing } = await session.require("STREAM.LIST");
         return missing === undefined && streams.every(isComplete);
       };
-      await waitUntil("all replicas", areComplete, 90_000);
+      await waitUntil("all replicas", areComplete, 90_000, this.pollMillis);
     }
   }
 
