@@ -233,16 +233,20 @@ function compareReplicas(one: HeldStream, other: HeldStream): number {
   );
 }
 
-/** The Raft index comes first, because a reset moves a consumer back. */
-function compareConsumers(
-  { held: one }: Replica<HeldConsumer>,
-  { held: other }: Replica<HeldConsumer>,
-): number {
-  return (
-    other.logIndex - one.logIndex ||
-    other.deliveries - one.deliveries ||
-    other.deliveredSequence - one.deliveredSequence ||
-    one.pending - other.pending
+/**
+ * Orders the replicas of one consumer, the most advanced first. The Raft index comes first, because a reset moves a consumer back.
+ * After the same deliveries, a replica may have skipped messages on its own, so the position of the majority is preferred.
+ */
+function byProgress(replicas: readonly Replica<HeldConsumer>[]): readonly Replica<HeldConsumer>[] {
+  const votesFor = ({ deliveredSequence }: HeldConsumer): number =>
+    replicas.filter(({ held }) => held.deliveredSequence === deliveredSequence).length;
+  return replicas.toSorted(
+    ({ held: one }, { held: other }) =>
+      other.logIndex - one.logIndex ||
+      other.deliveries - one.deliveries ||
+      votesFor(other) - votesFor(one) ||
+      other.deliveredSequence - one.deliveredSequence ||
+      one.pending - other.pending,
   );
 }
 
@@ -255,9 +259,9 @@ function consumersOf(
   const all = candidates.flatMap(({ server, held }) =>
     held.consumers.map((one) => ({ server, held: one })),
   );
-  const byName = Map.groupBy(all.sort(compareConsumers), ({ held }) => held.name);
+  const byName = Map.groupBy(all, ({ held }) => held.name);
   if (stream === undefined) {
-    return [...byName.values()].flatMap(([best]) => best?.held ?? []);
+    return [...byName.values()].flatMap((replicas) => byProgress(replicas)[0]?.held ?? []);
   }
   const known = new Map(
     candidates.map(({ server }) => [
@@ -267,7 +271,7 @@ function consumersOf(
   );
   return stream.consumers.flatMap((assignment) => {
     const { name, description } = assignment;
-    const [best] = assignedAmong(byName.get(name) ?? [], assignment, (server) =>
+    const [best] = assignedAmong(byProgress(byName.get(name) ?? []), assignment, (server) =>
       known.get(server)?.get(name),
     );
     const decoded = decodeConsumerDescription(description);

@@ -168,6 +168,16 @@ test("a consumer has its most advanced state, even from another server than the 
   );
 });
 
+test("a consumer does not skip a message that only one of its replicas has passed", () => {
+  const ahead = { ...consumer(4, 0), deliveredSequence: 5, snapshot: Uint8Array.of(5) };
+  const servers = [ahead, consumer(4, 0), consumer(4, 0)].map((state, index) =>
+    server(peers[index] ?? "", { consumers: [state] }),
+  );
+  expect(planCluster(servers, () => undefined).streams[0]?.consumers[0]?.snapshot).toEqual(
+    Uint8Array.of(4, 0),
+  );
+});
+
 test("a stream that was deleted and created again while a server was down has its new messages", () => {
   const stale = server("a", { lastSequence: 99 });
   const recreated = assigned(3, peers, "2");
