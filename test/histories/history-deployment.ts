@@ -47,7 +47,7 @@ export class HistoryDeployment extends Deployment {
   override configOf(index: number): string {
     const { names, systemAccount, cipher, key, previousKey } = this.settings;
     const routes = this.routePorts.map((port) => `"nats://127.0.0.1:${port}"`).join(", ");
-    const cluster = `cluster { name: c, listen: "127.0.0.1:${this.routePorts[index]}", routes: [${routes}] }`;
+    const cluster = `cluster { name: c, listen: "127.0.0.1:${this.routePorts[index]}", routes: [${routes}], authorization { timeout: 30 } }`;
     const system = `${systemAccount} { users: [{ user: s, password: s }] }`;
     return `
       server_name: ${names[index]}

@@ -33,12 +33,17 @@ export interface Outcome {
 export class History {
   /** The restarts and faults, and with an indent the operations between them. */
   readonly notes: string[] = [];
+  /** What the operator had to do because the import of a cluster stopped. */
+  readonly remedies: string[] = [];
   readonly #root: string;
   readonly #random: SimulatedRandom;
   readonly #servers: readonly NatsServer[];
   readonly #isClustered: boolean;
-  /** The names of the streams and consumers at the last stop. */
+  /** The streams with their counts, and the consumers, at the last stop. */
   #assets = "";
+  #hadFault = false;
+  /** The nats-server that ran last. */
+  #command: readonly string[] = [];
 
   /** `servers` ascend by version. The stores are left in `root`/original. */
   constructor(seed: number, servers: readonly NatsServer[], root: string) {
@@ -56,53 +61,94 @@ export class History {
     await using deployment = new HistoryDeployment(original, { names, systemAccount: "$SYS" });
     let at = random.below(this.#servers.length);
     let backups: Record<string, Backup> = {};
-    let command: string[] = [];
     let isRestorable = false;
     let lastVersion = 0;
     for (let left = 1 + random.below(this.#isClustered ? 2 : 4); left > 0; left--) {
       const { version = 0, path = "" } = this.#servers[at] ?? {};
       const { systemAccount } = deployment.settings;
-      deployment.settings = this.#changed(deployment.settings, version, command.length === 0);
-      [command, lastVersion] = [[path], version];
+      deployment.settings = this.#changed(deployment.settings, version, lastVersion === 0);
+      [this.#command, lastVersion] = [[path], version];
       // Another system account has another meta group, which starts empty.
-      this.#assets = deployment.settings.systemAccount === systemAccount ? this.#assets : "";
+      if (deployment.settings.systemAccount !== systemAccount) {
+        this.#hadFault ||= this.#assets !== "";
+        this.#assets = "";
+      }
       this.notes.push(`2.${version} ${JSON.stringify(deployment.settings)}`);
-      await this.#start(deployment, command);
-      await this.#use(deployment, version, command);
+      await this.#start(deployment);
+      await this.#use(deployment, version);
       // The restore of 2.15 resets a consumer whose ack floor is below the first message, so it cannot be the oracle.
       isRestorable = version < 15 && !this.#isClustered;
       backups = left === 1 && isRestorable ? await backupsOf(deployment) : {};
-      await this.#stop(deployment);
+      await this.#stop(deployment, version);
       at = Math.min(at + random.pick([0, 1, 1, 2]), this.#servers.length - 1);
     }
     const { settings } = deployment;
     await using oracle = this.#copy("oracle", settings);
-    await this.#start(oracle, command);
+    await this.#start(oracle);
+    await waitUntil("equal replicas", () => hasEqualReplicas(oracle), 10_000, oracle.pollMillis);
     if (isRestorable) {
       const view = await deploymentView(oracle, backups);
       return { settings, backups, view, exempt: lastVersion === 10 ? rewoundIn(view) : [] };
     }
-    // Before 2.15, the backup of a cluster lacks the consumers that are not on the stream's leader.
-    const hasBackups = lastVersion >= 15;
-    backups = hasBackups ? await backupsOf(oracle) : {};
+    // The backup of a cluster lacks some consumers, or their unacknowledged messages.
+    backups = this.#isClustered ? {} : await backupsOf(oracle);
     const view = await deploymentView(oracle, {});
-    return { settings, backups, view: { ...view, ...asRestored(hasBackups ? view : {}) }, exempt: [] };
+    const restored = this.#isClustered ? {} : asRestored(view);
+    return { settings, backups, view: { ...view, ...restored }, exempt: [] };
   }
 
   /** Returns the differences between Midge and the recorded outcome. */
   async compare(outcome: Outcome): Promise<string[]> {
     const { settings, view } = outcome;
     await using midge = this.#copy("midge", settings);
+    if (this.#isClustered && this.#hadFault) {
+      await this.#applyRaftLogs(midge);
+    }
     if (this.#isClustered && this.#random.isOne(2)) {
       await this.#damageReplica(midge, view);
     }
     try {
-      await midge.start();
+      if (await needsDecision(midge)) {
+        await this.#accept(midge);
+      }
       await midge.replicated();
       return await differencesFrom(outcome, midge);
     } finally {
       writeFileSync(join(this.#root, "midge.log"), midge.log());
     }
+  }
+
+  /** Follows the remedy of the check, if it finds messages that are only in a Raft log. */
+  async #applyRaftLogs(deployment: HistoryDeployment): Promise<void> {
+    for (const index of deployment.routePorts.keys()) {
+      if (/error: .* only in its Raft log/.test(await this.#import(deployment, index, "--check"))) {
+        this.remedies.push("a clean stop of nats-server");
+        await this.#start(deployment);
+        await deployment.stop();
+        return;
+      }
+    }
+  }
+
+  /** The import may ask for a decision only after a kill, damage or a change of the meta group. The result must then be the same as without the question. */
+  async #accept(deployment: HistoryDeployment): Promise<void> {
+    if (!this.#hadFault) {
+      throw new Error("the import needs a decision, although the history has no fault");
+    }
+    this.remedies.push("import --accept");
+    await deployment.stop();
+    for (const index of deployment.routePorts.keys()) {
+      await this.#import(deployment, index, "--accept");
+    }
+    await deployment.start();
+  }
+
+  async #import(deployment: HistoryDeployment, index: number, flag: string): Promise<string> {
+    const config = join(this.#root, "import.conf");
+    writeFileSync(config, deployment.configOf(index));
+    const flags = ["import", flag, deployment.storeOf(index), "-c", config];
+    const { stdout, stderr } = await runProgram(flags, this.#root, 60_000);
+    return stdout + stderr;
   }
 
   #copy(name: string, settings: Settings): HistoryDeployment {
@@ -129,23 +175,27 @@ export class History {
       : settings;
   }
 
-  async #start(deployment: HistoryDeployment, command: readonly string[]): Promise<void> {
-    await Promise.all(deployment.routePorts.map((_, at) => deployment.startOne(at, command)));
+  async #start(deployment: HistoryDeployment): Promise<void> {
+    await Promise.all(deployment.routePorts.map((_, at) => deployment.startOne(at, this.#command)));
     const [loss] = /Error (?:adding consumer|decrypting).*/.exec(deployment.log()) ?? [];
     if (loss !== undefined) {
       throw new Error(`nats-server cannot read its own store: ${loss}`);
     }
     await deployment.healthy();
     if (this.#isClustered) {
-      // A server may be healthy before it has applied the meta group's log.
-      const hasAssets = async (): Promise<boolean> =>
-        this.#assets === (await assetsOf(deployment));
-      await waitUntil("the streams and consumers of the last run", hasAssets, 30_000, deployment.pollMillis);
+      // A server may be healthy before it has applied its logs. A cluster that has lost data on its own is no oracle.
+      const hasAssets = async (): Promise<boolean> => this.#assets === (await assetsOf(deployment));
+      await waitUntil(
+        "the streams and consumers of the last run",
+        hasAssets,
+        20_000,
+        deployment.pollMillis,
+      );
       await settled(deployment);
     }
   }
 
-  async #use(deployment: HistoryDeployment, version: number, command: string[]): Promise<void> {
+  async #use(deployment: HistoryDeployment, version: number): Promise<void> {
     const [random, isClustered] = [this.#random, this.#isClustered];
     await using session = await deployment.session("a");
     const note = (text: string): unknown => this.notes.push(text);
@@ -156,16 +206,20 @@ export class History {
       return;
     }
     await settled(deployment);
-    const fault = random.pick(["none", "outage", "new disk", "new server"] as const);
+    // Before 2.11, a cluster often loses data when a server returns with an empty disk.
+    const faults = ["none", "outage", "new server", version < 11 ? "outage" : "new disk"];
+    const fault = random.pick(faults);
     if (fault !== "none") {
       const index = 1 + random.below(2);
       note(`${fault} of server ${index}`);
       await deployment.servers[index]?.[Symbol.asyncDispose]();
       await traffic.run(10, true);
-      if (fault !== "outage") {
+      // Removing the old server from the meta group needs a user of the system account.
+      const canRemove = deployment.settings.systemAccount !== "$SYS";
+      if (fault === "new disk" || (fault === "new server" && canRemove)) {
         await this.#replace(deployment, index, fault === "new server");
       }
-      await deployment.startOne(index, command);
+      await deployment.startOne(index, this.#command);
       await deployment.healthy();
       await settled(deployment);
       await traffic.run(10);
@@ -173,11 +227,10 @@ export class History {
     }
   }
 
-  /** Removing the old server from the meta group needs a user of the system account. */
   async #replace(deployment: HistoryDeployment, index: number, isRenamed: boolean): Promise<void> {
     const { settings } = deployment;
     rmSync(deployment.storeOf(index), { recursive: true });
-    if (isRenamed && settings.systemAccount !== "$SYS") {
+    if (isRenamed) {
       const peer = settings.names[index];
       await using system = await deployment.session("s");
       await system.require("SERVER.REMOVE", { peer });
@@ -185,10 +238,12 @@ export class History {
     }
   }
 
-  async #stop(deployment: HistoryDeployment): Promise<void> {
+  async #stop(deployment: HistoryDeployment, version: number): Promise<void> {
     const random = this.#random;
-    const signal = random.isOne(3) ? "SIGKILL" : "SIGTERM";
+    // A cluster of 2.9 rarely becomes healthy after a kill.
+    const signal = random.isOne(3) && (version >= 10 || !this.#isClustered) ? "SIGKILL" : "SIGTERM";
     this.notes.push(signal);
+    this.#hadFault ||= signal === "SIGKILL";
     this.#assets = await assetsOf(deployment);
     await deployment.stop(signal);
     const store = deployment.storeOf(0);
@@ -227,11 +282,22 @@ export class History {
     ]);
     this.notes.push(`${name} ${path.slice(this.#root.length)}`);
     damage();
+    this.#hadFault = true;
     // This is the manual's remedy for a damaged replica.
-    const config = join(this.#root, "damaged.conf");
-    writeFileSync(config, deployment.configOf(index));
-    await runProgram(["import", "--skip-damaged", store, "-c", config], this.#root, 60_000);
+    await this.#import(deployment, index, "--skip-damaged");
   }
+}
+
+/** Starts Midge, and waits until it is healthy or its import has stopped. */
+async function needsDecision(deployment: HistoryDeployment): Promise<boolean> {
+  await Promise.all(deployment.routePorts.map((_, index) => deployment.startOne(index)));
+  const state = async (): Promise<string | false> => {
+    const pages = await Promise.all(deployment.servers.map((server) => server.page("/healthz")));
+    return deployment.log().includes("need a decision")
+      ? "stopped"
+      : pages.every(({ status }) => status === "ok") && "healthy";
+  };
+  return (await waitUntil("the import", state, 90_000, deployment.pollMillis)) === "stopped";
 }
 
 function filesIn(directory: string, pattern: string): string[] {
@@ -263,11 +329,29 @@ async function settled(deployment: HistoryDeployment): Promise<void> {
   await waitUntil("current replicas", isSettled, 40_000, deployment.pollMillis);
 }
 
+/** After a kill, the replicas of nats-server may differ permanently. What it shows then depends on the elections. */
+async function hasEqualReplicas({ servers }: HistoryDeployment): Promise<boolean> {
+  const states = new Map<string, string>();
+  const isEqual = (name: string, ...state: readonly number[]): boolean =>
+    (states.get(name) ?? states.set(name, `${state}`).get(name)) === `${state}`;
+  const pages: Json[] = await Promise.all(servers.map((one) => one.page("/jsz?consumers=true")));
+  return pages
+    .flatMap((page) => page.account_details ?? [])
+    .flatMap((account) => account.stream_detail ?? [])
+    .every(
+      ({ name, state, consumer_detail: consumers = [] }) =>
+        isEqual(name, state.messages, state.bytes, state.last_seq) &&
+        consumers.every((one: Json) => isEqual(`${name} ${one.name}`, one.delivered.consumer_seq)),
+    );
+}
+
 async function assetsOf(deployment: HistoryDeployment): Promise<string> {
   await using session = await deployment.session("a");
   const names: string[] = [];
   for (const name of (await session.require("STREAM.NAMES")).streams ?? []) {
-    names.push(name, ...((await session.api(`CONSUMER.NAMES.${name}`)).consumers ?? []));
+    const { state } = await session.api(`STREAM.INFO.${name}`);
+    names.push(`${name}:${state?.messages}:${state?.last_seq}`);
+    names.push(...((await session.api(`CONSUMER.NAMES.${name}`)).consumers ?? []));
   }
   return names.sort().join(" ");
 }

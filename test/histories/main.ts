@@ -61,6 +61,9 @@ async function run(seed: number): Promise<Result> {
   const lines = isComplete ? await history.compare(outcome).catch(linesOf) : outcome;
   if (lines.length === 0) {
     rmSync(root, { recursive: true });
+    if (history.remedies.length > 0) {
+      print(`seed ${seed}: agrees after ${history.remedies.join(" and ")}`);
+    }
     return "agrees";
   }
   const result = isComplete ? "differs" : "incomplete";

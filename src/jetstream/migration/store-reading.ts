@@ -5,13 +5,17 @@ import { readableText } from "../../base/byte-text.ts";
 import { ServerError } from "../../base/server-error.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import type { BlockRecord } from "../backup/message-block.ts";
+import {
+  keepingPassedMessages,
+  startsAtLastMessage,
+  stateStartingAt,
+} from "../backup/nats-consumers.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import { maxHeaderBytes } from "../stream/publish/rules/headers.ts";
 import type { Report } from "./import-problem.ts";
 import type { HeldConsumer, HeldStream } from "./inventory.ts";
-import type { Checkpoint } from "./message-digest.ts";
 import type { NatsCluster } from "./nats-cluster.ts";
 import {
   type NatsConsumer,
@@ -109,11 +113,9 @@ export async function readStreams(
     if (stream === null) {
       return;
     }
-    const consumers = stream.consumers.map((one) => encodeConsumer(deps, stream, one));
-    const { checkpoints, ...summary } = await readStream(
+    const { checkpoints, consumers, summary } = await readStream(
       deps,
       stream,
-      consumers,
       reportOn(streamLabel(name), onProblem),
     ).catch((failure: unknown) => {
       throw failure instanceof ServerError
@@ -143,15 +145,15 @@ export async function readStreams(
 async function readStream(
   deps: StoreReadingDeps,
   stream: NatsStream,
-  consumers: readonly HeldConsumer[],
   report: Report,
-): Promise<StreamSummary & { readonly checkpoints: readonly Checkpoint[] }> {
+): Promise<Pick<HeldStream, "checkpoints" | "consumers"> & { readonly summary: StreamSummary }> {
   const { account, name, description, messages, sourcePositions } = stream;
   const target = deps.target();
   // In a cluster, the server whose replica is chosen restores the replica count.
   const unreplicated = { ...description, config: { ...description.config, replicas: 1 } };
   const writer = target && (await StreamWriter.create(target, account, unreplicated));
   const tally = new Tally(stream);
+  let consumers: readonly HeldConsumer[] = [];
   try {
     const visit = (record: BlockRecord): unknown => tally.accepts(record) && writer?.add(record);
     for (const bytes of messages.read(visit, report)) {
@@ -163,6 +165,7 @@ async function readStream(
     if (sourcePositions !== null) {
       await writer?.writeSourcePositions(sourcePositions);
     }
+    consumers = await consumersOf(deps, stream, writer);
     await writer?.writeConsumers(consumers);
   } finally {
     await writer?.close();
@@ -171,7 +174,7 @@ async function readStream(
   tally.check(report);
   deps.cluster?.checkLog(stream, report);
   const { lastSequence } = messages;
-  return {
+  const summary = {
     account,
     name,
     messages: tally.messages,
@@ -180,8 +183,39 @@ async function readStream(
     lastSequence,
     consumers: consumers.length,
     replicas: description.config.replicas,
-    checkpoints: writer?.digest.checkpoints(lastSequence) ?? [],
   };
+  return { summary, consumers, checkpoints: writer?.digest.checkpoints(lastSequence) ?? [] };
+}
+
+/** The stream's messages must have been read. */
+async function consumersOf(
+  deps: StoreReadingDeps,
+  stream: NatsStream,
+  writer: StreamWriter | null,
+): Promise<readonly HeldConsumer[]> {
+  const stored = stream.consumers.map(({ description, state }) => {
+    const { config } = description;
+    // nats-server chooses the last message again at each start.
+    const start = startsAtLastMessage(config)
+      ? stateStartingAt(stream.messages.lastSequence)
+      : null;
+    return { description, config, state: state ?? start };
+  });
+  // A nats-server cluster removes the messages that all consumers have passed, as this server does.
+  if (
+    writer === null ||
+    deps.cluster !== null ||
+    stream.description.config.retention === "limits"
+  ) {
+    return stored.map((one) => encodeConsumer(deps, stream, one));
+  }
+  const keeping = keepingPassedMessages(stored, writer.store);
+  for (let step = keeping.next(); ; step = keeping.next()) {
+    if (step.done === true) {
+      return step.value.map((one) => encodeConsumer(deps, stream, one));
+    }
+    await deps.nextTurn();
+  }
 }
 
 function encodeConsumer(

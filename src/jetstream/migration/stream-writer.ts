@@ -39,11 +39,11 @@ export interface EncodedConsumer {
 }
 
 export class StreamWriter {
+  readonly store: MessageStore;
   readonly digest: MessageDigest = new MessageDigest();
   readonly #deps: StreamWriterDeps;
   readonly #location: StreamLocation;
   readonly #description: StreamDescription;
-  readonly #store: MessageStore;
   readonly #messages: RestoredMessages;
   /** The last change before the current block. */
   #ticket = 0;
@@ -69,9 +69,9 @@ export class StreamWriter {
     this.#deps = deps;
     this.#location = location;
     this.#description = description;
-    this.#store = openStore(deps.stores, location.account, { ...config, persistMode: "default" });
+    this.store = openStore(deps.stores, location.account, { ...config, persistMode: "default" });
     // Expired messages are kept, so that the stream removes them itself and places its delete markers.
-    this.#messages = new RestoredMessages({ store: this.#store, config }, 0);
+    this.#messages = new RestoredMessages({ store: this.store, config }, 0);
   }
 
   add(record: BlockRecord): void {
@@ -86,7 +86,7 @@ export class StreamWriter {
 
   /** Waits until the previous block is durable, so that at most two blocks are held in memory. */
   async endBlock(): Promise<void> {
-    const store = this.#store;
+    const store = this.store;
     const ticket = this.#ticket;
     this.#ticket = store.written;
     await new Promise<void>((resolve) => {
@@ -104,7 +104,7 @@ export class StreamWriter {
 
   /** Records the last sequence and time, which may be those of a deleted message. */
   endMessages(lastSequence: number, lastTimeNanos: bigint): void {
-    const store = this.#store;
+    const store = this.store;
     if (lastSequence > store.state.lastSequence && lastTimeNanos > 0n) {
       // A store keeps the time of its last message when that message is removed.
       const empty = { headerStart: 0, headerLength: 0, bodyStart: 0, bodyLength: 0 };
@@ -131,13 +131,13 @@ export class StreamWriter {
 
   /** Must be called even after a failure. */
   async close(): Promise<void> {
-    await this.#store.close();
+    await this.store.close();
   }
 
   /** Reads the closed stream from its files. */
   async verify(): Promise<void> {
     const { stores, nextTurn } = this.#deps;
-    requireSuccess(this.#store.failure);
+    requireSuccess(this.store.failure);
     const store = openStore(stores, this.#location.account, this.#description.config);
     const digest = new MessageDigest();
     const view = new MessageView();
@@ -162,7 +162,7 @@ export class StreamWriter {
       await store.close();
     }
     requireSuccess(store.failure);
-    const expected = `${this.digest}, last sequence ${this.#store.state.lastSequence}`;
+    const expected = `${this.digest}, last sequence ${this.store.state.lastSequence}`;
     const found = `${digest}, last sequence ${store.state.lastSequence}`;
     requireSuccess(
       found === expected ? null : `verification failed: wrote ${expected}, but read ${found}`,

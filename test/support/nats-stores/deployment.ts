@@ -74,9 +74,11 @@ export class Deployment implements AsyncDisposable {
     for (const server of this.servers) {
       const isHealthy = async (): Promise<boolean> =>
         (await server.page("/healthz"))["status"] === "ok";
-      await waitUntil("a healthy server", isHealthy, 60_000, this.pollMillis).catch((cause: unknown) => {
-        throw new Error(server.log(), { cause });
-      });
+      await waitUntil("a healthy server", isHealthy, 60_000, this.pollMillis).catch(
+        (cause: unknown) => {
+          throw new Error(server.log(), { cause });
+        },
+      );
     }
   }
 
