@@ -73,12 +73,12 @@ const requests: readonly SystemRequest[] = [
   ),
   ["SERVER.ID.CONNZ", "s", { auth: true }],
   ...["SUBSZ", "CONNZ", "LEAFZ", "INFO", "STATZ", "CONNS"].map(
-    (page) => [`ACCOUNT.${app.id}.${page}`, "s", { server_name: "east0" }] as const,
+    (page) => [`ACCOUNT.${app.id}.${page}`, "s", { server_name: "east1" }] as const,
   ),
   ["USER.INFO", "a", ""],
   ["USER.INFO", "g", ""],
-  ["ACCOUNT.PING.CONNZ", "a", { server_name: "east0", auth: true }],
-  ["ACCOUNT.PING.STATZ", "a", { server_name: "east0" }],
+  ["ACCOUNT.PING.CONNZ", "a", { server_name: "east1", auth: true }],
+  ["ACCOUNT.PING.STATZ", "a", { server_name: "east1" }],
 ];
 
 /** Fields that differ on purpose, by their path in any response. */
@@ -88,11 +88,14 @@ const meant: readonly RegExp[] = [
   /\.sync_always\b/,
   // These depend on timing, or on which server was elected.
   /\.(?:rtt|inflight|leader_since|last_seen|last_replicated_index|lag|pending\w*)\b/,
-  /\.(?:replicas|streams_leader|consumers_leader)\b/,
+  /\.(?:replicas|streams_leader|consumers_leader|last_active|voted_for)\b/,
 ];
 
-/** nats-server also announces the connections of the system account when servers request them. */
-const notCompared = new RegExp(`^event .*${operator.system.id}`);
+/**
+ * nats-server also announces the connections of the system account when servers request them. The fields of a STATSZ event depend
+ * on when it was sent, so only the response to the request is compared.
+ */
+const notCompared = new RegExp(`^event .*(?:${operator.system.id}|STATSZ)`);
 
 function join(server: ServerProcess, user: keyof typeof credentials): Promise<NatsConnection> {
   const authenticator = credsAuthenticator(credentials[user]);
@@ -152,16 +155,13 @@ async function useJetStream(client: NatsConnection): Promise<void> {
   await untilAnswered(client, delivery.reply ?? "", "+ACK");
 }
 
-async function observe(command: readonly string[]): Promise<Told> {
+async function observe(command: readonly string[], route: string): Promise<Told> {
   const east = `${accounts}\njetstream { store_dir: data }\nleafnodes { listen: "127.0.0.1:-1" }`;
-  // nats-server runs JetStream in a cluster only if a route is configured.
-  using unused = new DeafListener();
-  const route = `nats://127.0.0.1:${unused.port}`;
   await using all = await Supercluster.start([
     { name: "east", commands: [command, command], config: east, route },
     { name: "west", commands: [command], config: accounts },
   ]);
-  const hub = all.at("east");
+  const hub = all.at("east", 1);
   const events: Told = new Map();
   const system = await join(hub, "s");
   gatherEvents(system, "$SYS.ACCOUNT.>", events);
@@ -170,7 +170,7 @@ async function observe(command: readonly string[]): Promise<Told> {
   const [local, visitor] = [await join(hub, "a"), await join(hub, "g")];
   await using edge = await startLeafnode(command, hub);
   const remotes = {
-    route: await join(all.at("east", 1), "a"),
+    route: await join(all.at("east", 0), "a"),
     gateway: await join(all.at("west"), "a"),
     leaf: await connect({ servers: edge.url, reconnect: false }),
     help: local,
@@ -187,6 +187,8 @@ async function observe(command: readonly string[]): Promise<Told> {
     waitUntil(name, () => events.has(`event $SYS.${name}`), limitMillis);
   await awaited(`ACCOUNT.${guest.id}.DISCONNECT Client`);
 
+  const health = `http://127.0.0.1:${hub.monitoringPort}/healthz`;
+  await waitUntil("a healthy hub", async () => (await fetch(health)).ok, limitMillis);
   const told: Told = new Map();
   await tellPages(hub, pages, told);
   const clients = new Map(Object.entries({ s: system, a: local, g: visitor }));
@@ -202,8 +204,7 @@ async function observe(command: readonly string[]): Promise<Told> {
   await Promise.all(Object.values(remotes).map((client) => client.close()));
   edge.signal("SIGTERM");
   await awaited(`ACCOUNT.${app.id}.DISCONNECT Leafnode`);
-  await awaited("SERVER.ID.STATSZ");
-  all.at("east", 1).signal("SIGTERM");
+  all.at("east", 0).signal("SIGTERM");
   await awaited("SERVER.ID.SHUTDOWN");
   await Promise.all([system.close(), visitor.close()]);
   return new Map([...told, ...events]);
@@ -212,8 +213,10 @@ async function observe(command: readonly string[]): Promise<Told> {
 test.skipIf(!hasReference)(
   `monitoring of a supercluster with a leaf node has the fields of nats-server${skipNote}`,
   async () => {
-    const theirs = await observe(referenceCommand);
-    const ours = await observe(serverCommand());
+    // nats-server runs JetStream in a cluster only if a route is configured. Midge would wait for that server.
+    using unused = new DeafListener();
+    const theirs = await observe(referenceCommand, `nats://127.0.0.1:${unused.port}`);
+    const ours = await observe(serverCommand(), "");
     expect(differences(ours, theirs, meant, notCompared)).toEqual([]);
   },
   5 * limitMillis,
