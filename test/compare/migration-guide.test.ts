@@ -30,7 +30,11 @@ class Site implements AsyncDisposable {
 
   constructor(members: readonly Member[]) {
     using held = new HeldPorts();
-    this.#members = members.map((one) => ({ ...one, route: held.take(), gateway: held.take() }));
+    this.#members = members.map((one) => ({
+      ...one,
+      route: held.takeUnassigned(),
+      gateway: held.takeUnassigned(),
+    }));
     this.present = [...members.keys()];
   }
 
