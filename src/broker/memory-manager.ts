@@ -22,6 +22,11 @@ const stepBlocks = 4;
 /** Garbage is collected once resident memory exceeds its low point by both this size and this fraction. */
 const growthBytes: number = 32 * 1024 * 1024;
 const growthShare = 1 / 8;
+/**
+ * New objects are collected after this much growth. The runtime does that once a second, but stops when the heap has had the same size
+ * for half a minute, as it has under a steady load.
+ */
+const youngGrowthBytes: number = 4 * 1024 * 1024;
 /** Minimum interval between collections, since each one traverses the whole live heap. */
 const collectingMillis = 1000;
 
@@ -31,7 +36,9 @@ export class MemoryManager implements Disposable {
   readonly #host: MemoryHost;
   readonly #outboxMemory: OutboxMemory;
   readonly #timers: DisposableStack = new DisposableStack();
+  /** The low points of resident memory since the last full collection, and since the last one of any kind. */
   #smallest: number;
+  #smallestYoung: number;
   #readyBlocks = 0;
   #preparing: Disposable | null = null;
   /** The earliest time of the next collection, on the monotonic clock. */
@@ -42,6 +49,7 @@ export class MemoryManager implements Disposable {
     this.#host = host;
     this.#outboxMemory = outboxMemory;
     this.#smallest = process.residentBytes();
+    this.#smallestYoung = this.#smallest;
     this.#timers.use(
       timers.every(idleMillis, () =>
         outboxMemory.releaseIdle((bytes, offset, length) => memory.release(bytes, offset, length)),
@@ -75,6 +83,7 @@ export class MemoryManager implements Disposable {
       memory.prepare(bytes, offset, length);
       // This growth is not garbage, so it must not trigger a collection.
       this.#smallest += length;
+      this.#smallestYoung += length;
     });
   }
 
@@ -86,9 +95,8 @@ export class MemoryManager implements Disposable {
   #watchGrowth(): void {
     const { process, clock, memory } = this.#host;
     const bytes = process.residentBytes();
-    if (bytes < this.#smallest) {
-      this.#smallest = bytes;
-    }
+    this.#smallest = Math.min(this.#smallest, bytes);
+    this.#smallestYoung = Math.min(this.#smallestYoung, bytes);
     const now = clock.monotonicMillis();
     const growth = Math.max(growthBytes, this.#smallest * growthShare);
     if (bytes - this.#smallest > growth && now >= this.#nextMillis) {
@@ -96,6 +104,10 @@ export class MemoryManager implements Disposable {
       this.#nextMillis = now + collectingMillis;
       // The collection will soon shrink the process below this size, and growth is then measured from the new low point.
       this.#smallest = bytes;
+      this.#smallestYoung = bytes;
+    } else if (bytes - this.#smallestYoung > youngGrowthBytes) {
+      memory.collectYoung();
+      this.#smallestYoung = bytes;
     }
   }
 

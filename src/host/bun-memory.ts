@@ -59,6 +59,10 @@ export class BunMemory implements Memory {
     Bun.gc(true);
   }
 
+  collectYoung(): void {
+    Bun.gc(false);
+  }
+
   collectInBackground(): void {
     try {
       while (this.#kept.length < keptMemories) {

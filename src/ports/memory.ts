@@ -13,4 +13,6 @@ export interface Memory {
   collect(): void;
   /** Requests a garbage collection that runs concurrently with the program. */
   collectInBackground(): void;
+  /** Like `collectInBackground`, but usually only for the objects created since the last collection, which takes about a millisecond. */
+  collectYoung(): void;
 }

@@ -99,6 +99,7 @@ const memory: Memory = {
   collect: () => Bun.gc(true),
   // A real collection would stop every server of the simulation, and changes nothing they can observe.
   collectInBackground: () => undefined,
+  collectYoung: () => undefined,
   copy: (from, start, end, into, place) => into.set(from.subarray(start, end), place),
 };
 

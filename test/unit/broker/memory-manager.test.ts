@@ -15,7 +15,7 @@ const longIdle = 10_000;
 function openScene(create: (seed: number) => Stage["fabric"]) {
   const time = new SimulatedTime();
   const stage = new Stage(create(1));
-  const seen = { prepared: 0, released: 0, collected: 0, resident: 50 * mebibyte };
+  const seen = { prepared: 0, released: 0, collected: 0, young: 0, resident: 50 * mebibyte };
   const memory = {
     prepare: (_bytes: Uint8Array, _offset: number, length: number) => {
       seen.prepared += length;
@@ -30,6 +30,9 @@ function openScene(create: (seed: number) => Stage["fabric"]) {
     },
     collectInBackground: () => {
       seen.collected += 1;
+    },
+    collectYoung: () => {
+      seen.young += 1;
     },
     copy: () => undefined,
     preferLargePages: () => undefined,
@@ -70,7 +73,13 @@ for (const { name, create } of wasmImplementationsFound) {
     test("leaves an idle server alone", async () => {
       const { time, seen, stateWriter } = openScene(create);
       await time.run(longIdle);
-      expect(seen).toEqual({ prepared: 0, released: 0, collected: 0, resident: 50 * mebibyte });
+      expect(seen).toEqual({
+        prepared: 0,
+        released: 0,
+        collected: 0,
+        young: 0,
+        resident: 50 * mebibyte,
+      });
       stateWriter[Symbol.dispose]();
     });
 
@@ -117,6 +126,17 @@ for (const { name, create } of wasmImplementationsFound) {
       }
       await time.run(aWhile);
       expect(seen.prepared).toBeLessThan(5 * mebibyte);
+      stateWriter[Symbol.dispose]();
+    });
+
+    test("collects new objects after every few MiB of growth", async () => {
+      const { time, seen, stateWriter } = openScene(create);
+      for (let step = 0; step < 20; step += 1) {
+        seen.resident += mebibyte;
+        await time.run(250);
+      }
+      await time.run(longIdle);
+      expect(seen).toMatchObject({ young: 4, collected: 0 });
       stateWriter[Symbol.dispose]();
     });
 
