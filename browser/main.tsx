@@ -40,7 +40,7 @@ function Content({
 }): JSX.Element {
   switch (route.page) {
     case "connections":
-      return <Connections route={route} clients={varz?.connections ?? 0} />;
+      return <Connections route={route} servers={status.value?.servers ?? []} />;
     case "accounts":
       return <Accounts route={route} />;
     case "streams":

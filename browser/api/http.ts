@@ -24,9 +24,9 @@ export function errorMessage(failure: unknown): string {
   return failure instanceof Error ? failure.message : String(failure);
 }
 
-export async function read<T>(path: string): Promise<T> {
+export async function read<T>(path: string, session = ""): Promise<T> {
   const response = await fetch(root + path, {
-    headers: { accept: "application/json" },
+    headers: { accept: "application/json", ...sessionHeader(session) },
     signal: AbortSignal.timeout(timeoutMillis),
   });
   const text = await response.text();
@@ -41,7 +41,7 @@ export async function post<T>(path: string, body: object, session = ""): Promise
     method: "POST",
     headers: {
       "content-type": "application/json",
-      ...(session === "" ? {} : { "midge-session": session }),
+      ...sessionHeader(session),
     },
     body: JSON.stringify(body),
   });
@@ -50,6 +50,10 @@ export async function post<T>(path: string, body: object, session = ""): Promise
     throw new HttpError(response.status, errorOf(text));
   }
   return JSON.parse(text) as T;
+}
+
+function sessionHeader(session: string): Readonly<Record<string, string>> {
+  return session === "" ? {} : { "midge-session": session };
 }
 
 function errorOf(text: string): string {

@@ -71,11 +71,18 @@ export interface Subscription {
   readonly max?: number;
 }
 
-export interface Connz {
+export interface ConnectionRow extends Connection {
+  readonly server: string;
   readonly server_id: string;
+}
+
+export interface Connections {
   readonly total: number;
-  readonly num_connections: number;
-  readonly connections: readonly Connection[] | null;
+  /** The list can be paged this far. */
+  readonly max_listed: number;
+  readonly connections: readonly ConnectionRow[];
+  /** The servers whose connections are not listed. */
+  readonly missing: readonly { readonly server: string; readonly reason: string }[];
 }
 
 export interface Routez {

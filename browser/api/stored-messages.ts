@@ -21,7 +21,10 @@ export interface MessageQuery {
   readonly from?: number;
   readonly before?: number;
   readonly since?: string;
+  readonly until?: string;
   readonly subject?: string;
+  readonly header?: string;
+  readonly text?: string;
   readonly last?: readonly string[];
   readonly count?: number;
   readonly whole?: boolean;
@@ -30,29 +33,49 @@ export interface MessageQuery {
 interface Listing {
   readonly messages: readonly EncodedMessage[];
   readonly hasReachedLimit: boolean;
+  readonly searched: number;
+  readonly lastSearched: number;
 }
 
-/** Returns fewer messages than requested only if there are no more. The server limits the work for one response. */
-export async function messagesOf(
-  stream: string,
-  filter: MessageQuery,
-): Promise<readonly StoredMessage[]> {
-  const { messages, hasReachedLimit } = await asUser<Listing>("messages", { stream, ...filter });
-  const decoded = messages.map((message) => ({
+export interface Step {
+  readonly messages: readonly StoredMessage[];
+  /** The number of messages that the server has examined. */
+  readonly searched: number;
+  /** The query that continues after this step, or null if there are no more messages. Its count is 0 if enough were found. */
+  readonly rest: (MessageQuery & { readonly count: number }) | null;
+}
+
+/** Sends one request. The server limits the work for one response, so it may find fewer messages than there are. */
+export async function readStep(stream: string, query: MessageQuery): Promise<Step> {
+  const listing = await asUser<Listing>("messages", { stream, ...query });
+  const { searched, lastSearched, hasReachedLimit } = listing;
+  const messages = listing.messages.map((message) => ({
     ...message,
     headers: headersIn(textOf(message.headers)),
     bytes: fromBase64(message.data),
   }));
-  const count = (filter.count ?? 1) - messages.length;
-  if (!hasReachedLimit || count <= 0 || filter.last !== undefined) {
-    return decoded;
+  const count = (query.count ?? 1) - messages.length;
+  if (query.last !== undefined || (count > 0 && !hasReachedLimit)) {
+    return { messages, searched, rest: null };
   }
-  const last = messages.at(-1)?.seq;
-  if (last === undefined) {
+  if (searched === 0) {
     throw new Error("The search for messages timed out.");
   }
-  const rest = filter.before === undefined ? { from: last + 1, since: "" } : { before: last };
-  return [...decoded, ...(await messagesOf(stream, { ...filter, ...rest, count }))];
+  const position =
+    query.before === undefined ? { from: lastSearched + 1, since: "" } : { before: lastSearched };
+  const isAtStart = position.before === 1;
+  return { messages, searched, rest: isAtStart ? null : { ...query, ...position, count } };
+}
+
+/** Returns fewer messages than requested only if there are no more. */
+export async function messagesOf(
+  stream: string,
+  query: MessageQuery,
+): Promise<readonly StoredMessage[]> {
+  const { messages, rest } = await readStep(stream, query);
+  return rest === null || rest.count <= 0
+    ? messages
+    : [...messages, ...(await messagesOf(stream, rest))];
 }
 
 export function headerOf(message: StoredMessage, name: string): string {

@@ -1,7 +1,8 @@
 // Provides a hook that polls a monitoring endpoint while the browser tab is visible.
 
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { errorMessage, read } from "./http.ts";
+import { readAsViewer, type Session, useSession } from "../session/session.ts";
+import { errorMessage } from "./http.ts";
 
 export interface Polled<T> {
   /** Null until the first response. */
@@ -16,10 +17,11 @@ export function usePolled<T>(
   intervalMillis: number,
   maxDelayMillis: number = intervalMillis * 3,
 ): Polled<T> {
-  const [state, setState] = useState<Polled<T> & { readonly of: string | null }>({
+  const session = useSession();
+  const [state, setState] = useState<Polled<T> & { readonly viewer: Session | null }>({
     value: null,
     error: "",
-    of: null,
+    viewer: session,
   });
   // A new interval applies to the next delay, and does not repeat the request.
   const delays = useRef({ intervalMillis, maxDelayMillis });
@@ -36,7 +38,11 @@ export function usePolled<T>(
       if (!document.hidden) {
         const next = await responseOf<T>(path);
         if (isActive) {
-          setState((old) => ({ value: next.value ?? old.value, error: next.error, of: path }));
+          setState((old) => ({
+            value: next.value ?? (old.viewer === session ? old.value : null),
+            error: next.error,
+            viewer: session,
+          }));
         }
       }
       const took = performance.now() - start;
@@ -64,13 +70,14 @@ export function usePolled<T>(
       window.clearTimeout(timer);
       document.removeEventListener("visibilitychange", onShown);
     };
-  }, [path]);
-  return state;
+  }, [path, session]);
+  // A response to one user is not shown after a logout, or to the next user.
+  return state.viewer === session ? state : { value: null, error: "" };
 }
 
 async function responseOf<T>(path: string): Promise<Polled<T>> {
   try {
-    return { value: await read<T>(path), error: "" };
+    return { value: await readAsViewer<T>(path), error: "" };
   } catch (failure) {
     return { value: null, error: errorMessage(failure) };
   }

@@ -1,19 +1,35 @@
 // Lists the keys that hold back a key-ordered consumer the longest, with buttons to retry or skip a blocked message.
 
 import type { JSX } from "preact";
-import { send } from "../session/session.ts";
+import type { ConsumerInfo } from "../api/responses.ts";
+import { send, useSession } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { count, Name, Panel } from "../ui/format.tsx";
-import { Table } from "../ui/table.tsx";
+import { count, Name, Panel, plural } from "../ui/format.tsx";
+import { type Column, Table } from "../ui/table.tsx";
 
 interface BlockedKey {
-  readonly key: string;
+  /** Missing unless the viewer is a user of the consumer's account or of the system account. */
+  readonly key?: string;
   readonly seq: number;
   readonly state: string;
   readonly deliveries: number;
   readonly held: number;
   readonly seconds: number;
   readonly ack_subject?: string;
+}
+
+/** The server reports the status of key ordering in the metadata of consumer info. Returns "" for a missing entry. */
+function orderStatus({ config }: ConsumerInfo, name: string): string {
+  const metadata = config["metadata"] as Readonly<Record<string, string>> | undefined;
+  return metadata?.[`midge.order.${name}`] ?? "";
+}
+
+export function blockedKeyCount(consumer: ConsumerInfo): number {
+  return Number(orderStatus(consumer, "blocked_keys"));
+}
+
+export function heldBackCount(consumer: ConsumerInfo): number {
+  return Number(orderStatus(consumer, "held"));
 }
 
 function KeyActions({ blocked }: { readonly blocked: BlockedKey }): JSX.Element | null {
@@ -35,26 +51,38 @@ function KeyActions({ blocked }: { readonly blocked: BlockedKey }): JSX.Element 
   ) : null;
 }
 
-/** `metadata` is that of the consumer's info, in which the server reports the status of key ordering. */
-export function BlockedKeys(props: {
-  readonly metadata: Readonly<Record<string, string>>;
-  readonly isEditable: boolean;
+const actionsColumn: Column<BlockedKey> = {
+  title: "Actions",
+  render: (blocked) => <KeyActions blocked={blocked} />,
+};
+
+export function BlockedKeys({
+  account,
+  consumer,
+}: {
+  readonly account: string;
+  readonly consumer: ConsumerInfo;
 }): JSX.Element | null {
-  const status = (name: string): string => props.metadata[`midge.order.${name}`] ?? "";
+  const isOwn = useSession()?.account === account;
+  const status = (name: string): string => orderStatus(consumer, name);
   if (status("status") !== "active") {
     return null;
   }
-  const totals = `${status("blocked_keys")} blocked, ${status("keys_in_flight")} in flight, ${status("held")} messages held back`;
+  const keys = JSON.parse(status("longest_blocked") || "[]") as readonly BlockedKey[];
+  const totals = `${count(blockedKeyCount(consumer))} blocked, ${count(Number(status("keys_in_flight")))} in flight, ${plural(heldBackCount(consumer), "message")} held back`;
   return (
     <Panel title="Blocked keys" note={totals}>
       {status("limit") === "" ? null : <p class="error">{status("limit")}</p>}
       <Table<BlockedKey>
         label="Blocked keys"
-        rows={JSON.parse(status("longest_blocked") || "[]") as readonly BlockedKey[]}
+        rows={keys}
         keyOf={({ seq }) => seq}
         empty="No key holds back any messages."
         columns={[
-          { title: "Key", render: ({ key }) => <Name text={key} /> },
+          {
+            title: "Key",
+            render: ({ key }) => (key === undefined ? <em>hidden</em> : <Name text={key} />),
+          },
           {
             title: "State",
             render: ({ state }) => (
@@ -68,19 +96,27 @@ export function BlockedKeys(props: {
             isOptional: true,
             render: ({ deliveries }) => count(deliveries),
           },
-          { title: "Held back", isNumber: true, render: ({ held }) => count(held) },
+          {
+            title: "Held back",
+            isNumber: true,
+            isOptional: true,
+            render: ({ held }) => count(held),
+          },
           {
             title: "Seconds",
             isNumber: true,
             isOptional: true,
             render: ({ seconds }) => count(seconds),
           },
-          {
-            title: "Actions",
-            render: (blocked) => (props.isEditable ? <KeyActions blocked={blocked} /> : null),
-          },
+          ...(isOwn ? [actionsColumn] : []),
         ]}
       />
+      {isOwn || keys.length === 0 ? null : (
+        <p>
+          <a href="#/login">Log in</a> as a user of the account <Name text={account} /> to
+          {keys[0]?.key === undefined ? " see the keys, and to" : ""} retry or skip their messages.
+        </p>
+      )}
     </Panel>
   );
 }

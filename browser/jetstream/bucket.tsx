@@ -12,29 +12,67 @@ import { Pager } from "../ui/table.tsx";
 
 const limit = 50;
 const maxHistory = 64;
+/** A search for a part of a key covers this many keys. A whole key is found in a bucket of any size. */
+const maxSearchedKeys = 2_000_000;
+const keyPattern = /^[-/_=a-zA-Z0-9]+(?:\.[-/_=a-zA-Z0-9]+)*$/;
 
 interface SubjectsInfo {
+  readonly total?: number;
   readonly state: { readonly subjects?: Readonly<Record<string, number>> };
 }
 
-interface Keys {
+interface Subjects {
   readonly total: number;
+  readonly subjects: readonly string[];
+  /** A search has not covered all keys. */
+  readonly isPartial?: boolean;
+}
+
+interface Keys extends Subjects {
   readonly shown: readonly StoredMessage[];
 }
 
-async function keysOf(stream: string, search: string, offset: number): Promise<Keys> {
-  const info = await api<SubjectsInfo>(`STREAM.INFO.${stream}`, { subjects_filter: ">" });
-  const prefix = prefixOf(stream);
-  const subjects = Object.keys(info.state.subjects ?? {})
-    .filter((subject) => subject.slice(prefix.length).includes(search))
-    .sort();
-  const last = subjects.slice(offset, offset + limit);
-  const shown = last.length === 0 ? [] : await messagesOf(stream, { last });
-  return { total: subjects.length, shown };
+/** The subjects of a mirror contain the name of its origin, so any bucket name is accepted. */
+function keyOf(subject: string): string {
+  return subject.split(".").slice(2).join(".");
 }
 
-function prefixOf(stream: string): string {
-  return `$KV.${stream.slice("KV_".length)}.`;
+/** Returns the subjects of the matching keys from `offset` on, as many as the server sends in one reply. */
+async function subjectsOf(stream: string, keys: string, offset: number): Promise<Subjects> {
+  const filter = { subjects_filter: `$KV.*.${keys}`, offset };
+  const { total = 0, state } = await api<SubjectsInfo>(`STREAM.INFO.${stream}`, filter);
+  return { total, subjects: Object.keys(state.subjects ?? {}) };
+}
+
+/** Returns the subjects of all keys that contain the text. A key that equals the text comes first. */
+async function searchKeys(stream: string, text: string, signal: AbortSignal): Promise<Subjects> {
+  const found = new Set(keyPattern.test(text) ? (await subjectsOf(stream, text, 0)).subjects : []);
+  let isPartial = true;
+  for (let offset = 0; isPartial && offset < maxSearchedKeys; ) {
+    signal.throwIfAborted();
+    const { total, subjects } = await subjectsOf(stream, ">", offset);
+    for (const subject of subjects.filter((one) => keyOf(one).includes(text))) {
+      found.add(subject);
+    }
+    offset += subjects.length;
+    isPartial = subjects.length > 0 && offset < total;
+  }
+  return { total: found.size, subjects: [...found], isPartial };
+}
+
+async function keysOf(
+  stream: string,
+  search: string,
+  offset: number,
+  signal: AbortSignal,
+): Promise<Keys> {
+  const found = await (search === ""
+    ? subjectsOf(stream, ">", offset)
+    : searchKeys(stream, search, signal));
+  const start = search === "" ? 0 : offset;
+  const subjects = found.subjects.slice(start, start + limit);
+  const shown = subjects.length === 0 ? [] : await messagesOf(stream, { last: subjects });
+  return { ...found, subjects, shown };
 }
 
 /** Returns "deleted" or "purged" for a marker, and "" for an ordinary value. */
@@ -43,63 +81,84 @@ function operationOf(message: StoredMessage): string {
   return word === "" ? "" : word === "PURGE" ? "purged" : "deleted";
 }
 
-export function Bucket({ stream }: { readonly stream: string }): JSX.Element {
+function PutButton({ prefix, onDone }: { readonly prefix: string; onDone(): void }): JSX.Element {
+  return (
+    <ActionButton
+      title="Put a key"
+      description="Sets the key to this value. Previous values remain in its history."
+      run={(values) =>
+        request(prefix + String(values.get("key")).trim(), String(values.get("value")))
+      }
+      onDone={onDone}
+    >
+      <label>
+        Key
+        <input
+          name="key"
+          required
+          pattern="[\-\/_=\.a-zA-Z0-9]+"
+          title="Letters, digits and - / _ = ."
+        />
+      </label>
+      <label>
+        Value
+        <textarea name="value" rows={5} />
+      </label>
+    </ActionButton>
+  );
+}
+
+export function Bucket({
+  stream,
+  isMirror,
+}: {
+  readonly stream: string;
+  readonly isMirror: boolean;
+}): JSX.Element {
   const [search, setSearch] = useState("");
   const [offset, setOffset] = useState(0);
-  const { value, error, reload } = useFetched(`${stream} ${search} ${offset}`, () =>
-    keysOf(stream, search, offset),
+  const { value, error, isLoading, reload } = useFetched(
+    `${stream} ${search} ${offset}`,
+    (signal) => keysOf(stream, search, offset, signal),
   );
-  const prefix = prefixOf(stream);
-  const put = (values: FormData): Promise<unknown> =>
-    request(prefix + String(values.get("key")).trim(), String(values.get("value")));
+  const prefix = `$KV.${stream.slice("KV_".length)}.`;
+  const total = value === null ? "" : count(value.total);
   return (
-    <Panel title="Keys" note={value === null ? "" : count(value.total)}>
+    <Panel title="Keys" note={isLoading ? "loading…" : total}>
       <div class="filters">
         <label>
           Key contains
           <input
             type="search"
-            value={search}
             onChange={(event) => {
               setSearch(event.currentTarget.value.trim());
               setOffset(0);
             }}
           />
         </label>
-        <ActionButton
-          title="Put a key"
-          description="Sets the key to this value. Previous values remain in its history."
-          run={put}
-          onDone={reload}
-        >
-          <label>
-            Key
-            <input
-              name="key"
-              required
-              pattern="[\-\/_=\.a-zA-Z0-9]+"
-              title="Letters, digits and - / _ = ."
-            />
-          </label>
-          <label>
-            Value
-            <textarea name="value" rows={5} />
-          </label>
-        </ActionButton>
+        {isMirror ? <em>A mirror is read-only.</em> : <PutButton prefix={prefix} onDone={reload} />}
       </div>
       <ErrorText text={error} />
+      {value?.isPartial === true ? (
+        <p class="warning">
+          Only the first {count(maxSearchedKeys)} keys were searched. Enter a whole key to find any
+          other.
+        </p>
+      ) : null}
       <ol class="messages">
         {(value?.shown ?? []).map((message) => (
           <Key
             key={message.subject}
             stream={stream}
             message={message}
-            name={message.subject.slice(prefix.length)}
+            isEditable={!isMirror && message.subject.startsWith(prefix)}
             onChanged={reload}
           />
         ))}
       </ol>
-      {value?.total === 0 ? <p class="quiet">No keys.</p> : null}
+      {value?.total === 0 && !isLoading ? (
+        <p class="quiet">{search === "" ? "No keys." : "No matching keys."}</p>
+      ) : null}
       <Pager offset={offset} limit={limit} total={value?.total ?? 0} onMove={setOffset} />
     </Panel>
   );
@@ -107,15 +166,16 @@ export function Bucket({ stream }: { readonly stream: string }): JSX.Element {
 
 interface KeyProps {
   readonly stream: string;
-  readonly name: string;
+  readonly isEditable: boolean;
   readonly message: StoredMessage;
   onChanged(): void;
 }
 
-function Key({ stream, name, message, onChanged }: KeyProps): JSX.Element {
+function Key({ stream, isEditable, message, onChanged }: KeyProps): JSX.Element {
   const [isOpen, setOpen] = useState(false);
   const operation = operationOf(message);
   const { subject } = message;
+  const name = keyOf(subject);
   return (
     <li>
       <details onToggle={(event) => setOpen(event.currentTarget.open)}>
@@ -132,12 +192,14 @@ function Key({ stream, name, message, onChanged }: KeyProps): JSX.Element {
         {isOpen ? (
           <>
             <KeyHistory stream={stream} message={message} />
-            <ActionButton
-              title="Delete key"
-              description={`Marks ${name} as deleted. Previous values remain in its history.`}
-              run={() => request(subject, "", { headers: { "KV-Operation": "DEL" } })}
-              onDone={onChanged}
-            />
+            {isEditable ? (
+              <ActionButton
+                title="Delete key"
+                description={`Marks ${name} as deleted. Previous values remain in its history.`}
+                run={() => request(subject, "", { headers: { "KV-Operation": "DEL" } })}
+                onDone={onChanged}
+              />
+            ) : null}
           </>
         ) : null}
       </details>

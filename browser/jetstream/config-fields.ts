@@ -2,6 +2,7 @@
 
 import { errorMessage } from "../api/http.ts";
 import { FieldError } from "../ui/action-button.tsx";
+import { parseSubjects, subjectList } from "../ui/format.tsx";
 
 export type Config = Record<string, unknown>;
 
@@ -62,7 +63,7 @@ export function fieldText(field: ConfigField, config: Config): string {
   if (field.kind === "number") {
     return JSON.stringify(value);
   }
-  return Array.isArray(value) ? value.join(" ") : String(value);
+  return Array.isArray(value) ? subjectList(value) : String(value);
 }
 
 export function otherSettings(fields: readonly ConfigField[], config: Config): string {
@@ -89,6 +90,14 @@ function durationOf(key: string, text: string): unknown {
   return parseExact(String(nanos));
 }
 
+function subjectsOf(key: string, text: string): readonly string[] {
+  const subjects = parseSubjects(text);
+  if (subjects === null) {
+    throw new FieldError(key, 'Enter subjects such as orders.>, returns.* or "with,comma".');
+  }
+  return subjects;
+}
+
 function parseField({ key, kind }: ConfigField, text: string): unknown {
   if (kind === "number" && !/^-?\d+$/.test(text)) {
     throw new FieldError(key, "Enter a whole number.");
@@ -103,7 +112,7 @@ function parseField({ key, kind }: ConfigField, text: string): unknown {
     case "duration":
       return durationOf(key, text);
     case "list":
-      return text.split(/\s+/);
+      return subjectsOf(key, text);
     default:
       return text;
   }

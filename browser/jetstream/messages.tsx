@@ -1,12 +1,23 @@
-// Renders a stream's messages: the latest, or those from a sequence or time on, optionally filtered by subject.
+// Renders a stream's messages: the latest, or those from a sequence or time on, optionally filtered by subject, header and
+// payload text.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { type MessageQuery, messagesOf, type StoredMessage } from "../api/stored-messages.ts";
 import { useFetched } from "../api/use-fetched.ts";
+import { type Search, useSearch } from "../api/use-search.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { bytes, count, dateTime, ErrorText, Name, Panel } from "../ui/format.tsx";
+import {
+  bytes,
+  count,
+  dateTime,
+  ErrorText,
+  Name,
+  oneSubject,
+  Panel,
+  plural,
+} from "../ui/format.tsx";
 import { Expandable, MessageView } from "../ui/message-view.tsx";
 import { preview } from "../ui/payload.tsx";
 
@@ -21,20 +32,27 @@ interface MessagesProps {
 
 type Start = "latest" | "sequence" | "time";
 
+/** A query with neither `from` nor `since` lists the latest messages. */
 function queryOf(form: FormData): MessageQuery {
-  const text = (name: string): string => String(form.get(name) ?? "").trim();
-  const subject = text("subject");
-  const start = text("start") as Start;
-  const at = text("at");
-  if (start === "sequence") {
-    return { subject, from: Math.max(1, Number(at) || 1) };
+  const field = (name: string): string => String(form.get(name) ?? "").trim();
+  const time = (name: string): string => field(name) && new Date(field(name)).toISOString();
+  const filters = { subject: field("subject"), header: field("header"), text: field("text") };
+  switch (field("start") as Start) {
+    case "sequence":
+      return { ...filters, from: Math.max(1, Number(field("at")) || 1) };
+    case "time":
+      // The input has a resolution of one second, all of which belongs to the range.
+      return {
+        ...filters,
+        since: time("at"),
+        until: time("until").replace(".000Z", ".999999999Z"),
+      };
+    default:
+      return filters;
   }
-  return start === "time" && at !== ""
-    ? { subject, since: new Date(at).toISOString() }
-    : { subject };
 }
 
-function Search({ onSearch }: { onSearch(filter: MessageQuery): void }): JSX.Element {
+function SearchForm({ onSearch }: { onSearch(filter: MessageQuery): void }): JSX.Element {
   const [start, setStart] = useState<Start>("latest");
   return (
     <form
@@ -56,82 +74,113 @@ function Search({ onSearch }: { onSearch(filter: MessageQuery): void }): JSX.Ele
           <option value="time">from a time</option>
         </select>
       </label>
-      {start === "latest" ? null : (
+      {start === "sequence" ? (
         <label>
-          {start === "sequence" ? "Sequence" : "Time"}
-          <input
-            key={start}
-            name="at"
-            required
-            type={start === "sequence" ? "number" : "datetime-local"}
-            min={1}
-            step={1}
-          />
+          Sequence
+          <input name="at" required type="number" min={1} step={1} />
         </label>
-      )}
+      ) : null}
+      {start === "time" ? (
+        <>
+          <label>
+            From
+            <input name="at" required type="datetime-local" step={1} />
+          </label>
+          <label>
+            Until
+            <input name="until" type="datetime-local" step={1} />
+          </label>
+        </>
+      ) : null}
       <label>
         Subject
-        <input name="subject" type="search" placeholder="all, or orders.*.new" />
+        <input name="subject" type="search" placeholder="all, or orders.*.new" {...oneSubject} />
       </label>
-      <button type="submit">Show</button>
+      <label>
+        Header
+        <input name="header" type="search" placeholder="Name, or Name: text" />
+      </label>
+      <label>
+        Payload contains
+        <input name="text" type="search" />
+      </label>
+      <button type="submit">Search</button>
     </form>
   );
 }
 
-export function Messages({ stream, lastSequence, isEditable }: MessagesProps): JSX.Element {
-  const [filter, setFilter] = useState<MessageQuery>({});
-  // Messages that arrive later are only announced, so that the list does not move while the user reads it.
-  const [newest, setNewest] = useState(lastSequence);
-  const isLatest = filter.from === undefined && filter.since === undefined;
-  const start = isLatest ? { before: filter.before ?? newest + 1 } : {};
-  const full = { ...filter, ...start, count: pageSize };
-  const { value, error, reload } = useFetched(`${stream} ${JSON.stringify(full)}`, () =>
-    messagesOf(stream, full),
+function SearchStatus({
+  search,
+  isScan,
+}: {
+  readonly search: Search;
+  readonly isScan: boolean;
+}): JSX.Element | null {
+  const { messages, rest, isRunning } = search;
+  const searched = `${plural(search.searched, "message")} searched, ${count(messages.length)} found`;
+  if (!isRunning && (rest === null || rest.count <= 0)) {
+    const none = messages.length === 0 ? "No messages." : "";
+    return isScan || none !== "" ? (
+      <p class="quiet" role="status">
+        {isScan ? `${searched}.` : none}
+      </p>
+    ) : null;
+  }
+  if (isRunning && !isScan) {
+    return <p class="quiet">Loading…</p>;
+  }
+  return (
+    <p class="filters">
+      <span role="status">
+        {isRunning ? "Searching" : "Stopped"}: {searched}.
+      </span>
+      <button type="button" onClick={isRunning ? search.cancel : search.resume}>
+        {isRunning ? "Cancel search" : "Continue search"}
+      </button>
+    </p>
   );
-  const { subject = "" } = filter;
-  const last = value?.at(-1)?.seq ?? 0;
-  const toNewest = (): void => {
-    setNewest(lastSequence);
-    setFilter({ subject });
-    reload();
+}
+
+export function Messages({ stream, lastSequence, isEditable }: MessagesProps): JSX.Element {
+  // Messages that arrive later are only announced, so that the list does not move while the user reads it.
+  const firstPage = (filter: MessageQuery): { query: MessageQuery; newest: number } => {
+    const start =
+      filter.from === undefined && filter.since === undefined ? { before: lastSequence + 1 } : {};
+    return { query: { ...filter, ...start, count: pageSize }, newest: lastSequence };
   };
+  const [{ query, newest }, setPage] = useState(() => firstPage({}));
+  const search = useSearch(stream, query);
+  const { rest } = search;
+  const { before, header = "", text = "" } = query;
   const arrived = lastSequence - newest;
   return (
     <Panel title="Messages">
-      <Search
-        onSearch={(next) => {
-          setNewest(lastSequence);
-          setFilter(next);
-        }}
-      />
-      <ErrorText text={error} />
-      {isLatest && (arrived > 0 || filter.before !== undefined) ? (
-        <button type="button" onClick={toNewest}>
+      <SearchForm onSearch={(filter) => setPage(firstPage(filter))} />
+      <ErrorText text={search.error} />
+      {before !== undefined && (arrived > 0 || before <= newest) ? (
+        <button type="button" onClick={() => setPage(firstPage(query))}>
           {arrived > 0 ? `${count(arrived)} new: show the latest` : "Back to the latest"}
         </button>
       ) : null}
+      <SearchStatus search={search} isScan={header !== "" || text !== ""} />
       <ol class="messages">
-        {(value ?? []).map((message) => (
+        {search.messages.map((message) => (
           <Message
             key={message.seq}
             message={message}
             stream={stream}
             isEditable={isEditable}
-            onDeleted={reload}
+            onDeleted={() => setPage({ query: { ...query }, newest })}
           />
         ))}
       </ol>
-      {value === null && error === "" ? <p class="quiet">Loading…</p> : null}
-      {value?.length === 0 ? <p class="quiet">No messages.</p> : null}
-      {value === null || value.length < pageSize || (isLatest && last <= 1) ? null : (
+      {rest === null || rest.count > 0 ? null : (
         <p class="buttons">
           <button
             type="button"
-            onClick={() =>
-              setFilter({ subject, ...(isLatest ? { before: last } : { from: last + 1 }) })
-            }
+            onClick={() => setPage({ query: { ...rest, count: pageSize }, newest })}
           >
-            {isLatest ? "Older" : "Next"}
+            {before === undefined ? "Next" : "Older"}
           </button>
         </p>
       )}

@@ -34,6 +34,9 @@ export function objectInfoOf(bytes: Uint8Array): ObjectInfo | null {
   }
 }
 
+/** The subjects of a mirror contain the name of its origin, so reads accept any bucket name. */
+export const metadataSubjects = "$O.*.M.>";
+
 export class ObjectStore {
   readonly #stream: string;
   readonly #bucket: string;
@@ -41,10 +44,6 @@ export class ObjectStore {
   constructor(stream: string) {
     this.#stream = stream;
     this.#bucket = stream.slice("OBJ_".length);
-  }
-
-  get metadataSubjects(): string {
-    return `$O.${this.#bucket}.M.>`;
   }
 
   /** Replaces an object of the same name. If the upload fails or is cancelled, that object is kept. */
@@ -87,7 +86,7 @@ export class ObjectStore {
 
   /** Saves the object as a file. Rejects if its digest does not match. */
   async download(object: ObjectInfo, onProgress: (bytes: number) => void): Promise<void> {
-    const subject = this.#chunkSubject(object.nuid);
+    const subject = this.#chunkSubject(object.nuid, "*");
     const hash = sha256.create();
     const parts: Blob[] = [];
     let received = 0;
@@ -126,12 +125,12 @@ export class ObjectStore {
     await this.#purgeChunks(nuid);
   }
 
-  #chunkSubject(nuid: string): string {
+  #chunkSubject(nuid: string, bucket: string = this.#bucket): string {
     // The nuid comes from a stored message. A wildcard in it would select the chunks of other objects.
     if (!/^[^\s.*>]+$/.test(nuid ?? "")) {
       throw new Error("The object's metadata is invalid.");
     }
-    return `$O.${this.#bucket}.C.${nuid}`;
+    return `$O.${bucket}.C.${nuid}`;
   }
 
   #metadataSubject(name: string): string {

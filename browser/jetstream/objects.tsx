@@ -8,7 +8,7 @@ import { useFetched } from "../api/use-fetched.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import { ago, bytes, ErrorText, Name, Panel, share } from "../ui/format.tsx";
 import { CursorPager, Table, useCursor } from "../ui/table.tsx";
-import { type ObjectInfo, ObjectStore, objectInfoOf } from "./object-transfer.ts";
+import { metadataSubjects, type ObjectInfo, ObjectStore, objectInfoOf } from "./object-transfer.ts";
 
 const pageSize = 50;
 
@@ -45,7 +45,9 @@ function UploadButton({ store }: { readonly store: ObjectStore }): JSX.Element {
 function ObjectActions({
   store,
   object,
+  isMirror,
 }: {
+  readonly isMirror: boolean;
   readonly store: ObjectStore;
   readonly object: Row;
 }): JSX.Element {
@@ -69,12 +71,14 @@ function ObjectActions({
       ) : (
         <Name text={`link to ${link.bucket} ${link.name ?? ""}`} />
       )}
-      <ActionButton
-        title="Delete object"
-        isDestructive
-        description={`Permanently deletes the object ${object.name}.`}
-        run={() => store.remove(object, object.subject)}
-      />
+      {isMirror ? null : (
+        <ActionButton
+          title="Delete object"
+          isDestructive
+          description={`Permanently deletes the object ${object.name}.`}
+          run={() => store.remove(object, object.subject)}
+        />
+      )}
       <ErrorText text={error} />
     </div>
   );
@@ -83,7 +87,9 @@ function ObjectActions({
 export function Objects({
   stream,
   lastSequence,
+  isMirror,
 }: {
+  readonly isMirror: boolean;
   readonly stream: string;
   readonly lastSequence: number;
 }): JSX.Element {
@@ -91,7 +97,7 @@ export function Objects({
   const cursor = useCursor();
   const before = cursor.position ?? lastSequence + 1;
   const { value, error } = useFetched(`${stream} ${before} ${lastSequence}`, () =>
-    messagesOf(stream, { subject: store.metadataSubjects, before, count: pageSize }),
+    messagesOf(stream, { subject: metadataSubjects, before, count: pageSize }),
   );
   const rows = (value ?? []).flatMap((message): readonly Row[] => {
     const { time, seq, subject } = message;
@@ -101,7 +107,7 @@ export function Objects({
   return (
     <Panel title="Objects">
       <div class="filters">
-        <UploadButton store={store} />
+        {isMirror ? <em>A mirror is read-only.</em> : <UploadButton store={store} />}
       </div>
       <ErrorText text={error} />
       <Table<Row>
@@ -123,7 +129,10 @@ export function Objects({
             isOptional: true,
             render: ({ description = "" }) => <Name text={String(description)} />,
           },
-          { title: "Actions", render: (object) => <ObjectActions store={store} object={object} /> },
+          {
+            title: "Actions",
+            render: (object) => <ObjectActions store={store} object={object} isMirror={isMirror} />,
+          },
         ]}
       />
       <CursorPager

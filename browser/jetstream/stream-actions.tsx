@@ -4,7 +4,7 @@ import type { JSX } from "preact";
 import type { StreamInfo } from "../api/responses.ts";
 import { api, headersOf, request } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { plural } from "../ui/format.tsx";
+import { oneSubject, plural } from "../ui/format.tsx";
 import { EditStreamButton } from "./stream-forms.tsx";
 
 export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Element {
@@ -64,7 +64,7 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
       >
         <label>
           Only this subject
-          <input name="filter" placeholder="all" />
+          <input name="filter" {...oneSubject} placeholder="all" />
         </label>
       </ActionButton>
       <ActionButton

@@ -76,7 +76,7 @@ const plainStream: StreamKind = {
       key: "subjects",
       label: "Subjects",
       kind: "list",
-      hint: "orders.> returns.*",
+      hint: "orders.>, returns.*",
       errors: /subject/,
     },
     {

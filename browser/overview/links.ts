@@ -1,8 +1,10 @@
 // Reads this server's links from the monitoring endpoints, and computes the message rates of each.
 
 import { useRef } from "preact/hooks";
+import { pathOf } from "../api/http.ts";
 import type { Gatewayz, Leafz, Routez, Traffic } from "../api/responses.ts";
 import { usePolled } from "../api/use-polled.ts";
+import { useOnlyAccount } from "../session/session.ts";
 
 /** "hub" means that this server is the leaf node. */
 export type LinkKind = "route" | "gateway" | "leaf node" | "hub" | "no route";
@@ -27,7 +29,10 @@ const intervalMillis = 2000;
 
 export function useLinks(): readonly RatedLink[] {
   const routes = usePolled<Routez>("routez", intervalMillis).value;
-  const leafnodes = usePolled<Leafz>("leafz", intervalMillis).value;
+  const leafnodes = usePolled<Leafz>(
+    pathOf("leafz", { acc: useOnlyAccount() }),
+    intervalMillis,
+  ).value;
   const gateways = usePolled<Gatewayz>("gatewayz", intervalMillis).value;
   const links = [...routeLinks(routes), ...gatewayLinks(gateways), ...leafnodeLinks(leafnodes)];
   return useRates(links);

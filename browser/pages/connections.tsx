@@ -1,13 +1,24 @@
-// Renders the Connections page. The server sorts the clients, by default with the most pending bytes first.
+// Renders the Connections page, which lists the clients of the whole cluster. The server sorts them, by default with the most
+// pending bytes first.
 
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { pathOf } from "../api/http.ts";
-import type { Connection, Connz } from "../api/responses.ts";
+import type { ConnectionRow, Connections as ConnectionsPage, ServerRow } from "../api/responses.ts";
 import { usePolled } from "../api/use-polled.ts";
-import { request, useSession } from "../session/session.ts";
+import { request, useOnlyAccount, useSession } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { ago, bytes, count, duration, ErrorText, Name, Panel } from "../ui/format.tsx";
+import {
+  ago,
+  bytes,
+  count,
+  duration,
+  ErrorText,
+  Name,
+  Panel,
+  plural,
+  serverName,
+} from "../ui/format.tsx";
 import { type Route, setQuery } from "../ui/route.ts";
 import { type Column, Pager, Table } from "../ui/table.tsx";
 
@@ -17,19 +28,20 @@ const manyClients = 5000;
 
 function columnsOf(
   isClosed: boolean,
-  onOpen: (cid: number) => void,
-): readonly Column<Connection>[] {
+  onOpen: (connection: ConnectionRow) => void,
+): readonly Column<ConnectionRow>[] {
   return [
     {
       title: "Client",
       sort: "cid",
       render: (one) => (
-        <button type="button" class="link" onClick={() => onOpen(one.cid)}>
+        <button type="button" class="link" onClick={() => onOpen(one)}>
           {one.cid} <Name text={one.name ?? ""} />
         </button>
       ),
     },
-    { title: "Account", render: (one) => <Name text={one.account ?? "$G"} /> },
+    { title: "Server", render: (one) => <Name text={serverName(one.server)} /> },
+    { title: "Account", isOptional: true, render: (one) => <Name text={one.account ?? "$G"} /> },
     { title: "User", isOptional: true, render: (one) => <Name text={one.authorized_user ?? ""} /> },
     {
       title: "Address",
@@ -45,7 +57,13 @@ function columnsOf(
           isNumber: true,
           render: (one) => bytes(one.pending_bytes),
         },
-    { title: "Round trip", sort: "rtt", isNumber: true, render: (one) => duration(one.rtt) },
+    {
+      title: "Round trip",
+      sort: "rtt",
+      isNumber: true,
+      isOptional: true,
+      render: (one) => duration(one.rtt),
+    },
     { title: "In", sort: "msgs_from", isNumber: true, render: (one) => count(one.in_msgs) },
     { title: "Out", sort: "msgs_to", isNumber: true, render: (one) => count(one.out_msgs) },
     {
@@ -55,10 +73,22 @@ function columnsOf(
       isOptional: true,
       render: (one) => bytes(one.out_bytes),
     },
-    { title: "Subs", sort: "subs", isNumber: true, render: (one) => count(one.subscriptions) },
+    {
+      title: "Subs",
+      sort: "subs",
+      isNumber: true,
+      isOptional: true,
+      render: (one) => count(one.subscriptions),
+    },
     isClosed
       ? { title: "Closed", sort: "stop", isNumber: true, render: (one) => ago(one.stop) }
-      : { title: "Idle", sort: "last", isNumber: true, render: (one) => one.idle },
+      : {
+          title: "Idle",
+          sort: "last",
+          isNumber: true,
+          isOptional: true,
+          render: (one) => one.idle,
+        },
     {
       title: "Client library",
       isOptional: true,
@@ -67,65 +97,99 @@ function columnsOf(
   ];
 }
 
-export function Connections({
-  route,
-  clients,
-}: {
+interface ConnectionsProps {
   readonly route: Route;
-  readonly clients: number;
-}): JSX.Element {
-  const [opened, setOpened] = useState({ cid: 0, state: "" });
-  const text = (name: string, otherwise = ""): string => route.query.get(name) ?? otherwise;
-  const state = text("state", "open");
-  const isClosed = state === "closed";
-  const sort = text("sort", isClosed ? "stop" : "pending");
-  const offset = Number(text("offset", "0")) || 0;
-  const filters = { acc: text("acc"), user: text("user"), filter_subject: text("subject") };
-  const path = pathOf("connz", { auth: 1, state, sort, offset, limit, ...filters });
-  const { value, error } = usePolled<Connz>(path, clients > manyClients ? 15_000 : 3000);
+  readonly servers: readonly ServerRow[];
+}
+
+function Filters({ route, servers }: ConnectionsProps): JSX.Element {
+  const onlyAccount = useOnlyAccount();
+  const text = (name: string): string => route.query.get(name) ?? "";
+  const set = (changes: Readonly<Record<string, string>>): void =>
+    setQuery(route, { ...changes, offset: 0 });
   const filter = (name: string, label: string): JSX.Element => (
     <label>
       {label}
       <input
         type="search"
         value={text(name)}
-        onChange={(event) =>
-          setQuery(route, { [name]: event.currentTarget.value.trim(), offset: 0 })
-        }
+        onChange={(event) => set({ [name]: event.currentTarget.value.trim() })}
       />
     </label>
   );
   return (
-    <Panel
-      title="Connections"
-      note={value === null ? "" : `${count(value.total)} ${state} on this server`}
-    >
-      <div class="filters">
+    <div class="filters">
+      <label>
+        State
+        <select
+          value={text("state") || "open"}
+          onChange={(event) => set({ state: event.currentTarget.value, sort: "" })}
+        >
+          <option value="open">open</option>
+          <option value="closed">closed</option>
+        </select>
+      </label>
+      {servers.length < 2 ? null : (
         <label>
-          State
+          Server
           <select
-            value={state}
-            onChange={(event) =>
-              setQuery(route, { state: event.currentTarget.value, sort: "", offset: 0 })
-            }
+            value={text("server")}
+            onChange={(event) => set({ server: event.currentTarget.value })}
           >
-            <option value="open">open</option>
-            <option value="closed">closed</option>
+            <option value="">all</option>
+            {servers.map(({ name }) => (
+              <option key={name} value={name}>
+                {serverName(name)}
+              </option>
+            ))}
           </select>
         </label>
-        {filter("acc", "Account")}
-        {filter("user", "User")}
-        {filters.acc === "" ? null : filter("subject", "Subscribed to")}
-      </div>
-      <ErrorText text={error} />
-      {opened.cid === 0 || opened.state !== state ? null : (
-        <Detail key={opened.cid} {...opened} onClose={() => setOpened({ cid: 0, state })} />
       )}
+      {onlyAccount === "" ? filter("acc", "Account") : null}
+      {filter("user", "User")}
+      {(onlyAccount || text("acc")) === "" ? null : filter("subject", "Subscribed to")}
+    </div>
+  );
+}
+
+export function Connections({ route, servers }: ConnectionsProps): JSX.Element {
+  const [opened, setOpened] = useState<Omit<DetailProps, "onClose"> | null>(null);
+  const text = (name: string, otherwise = ""): string => route.query.get(name) ?? otherwise;
+  const state = text("state", "open");
+  const isClosed = state === "closed";
+  const sort = text("sort", isClosed ? "stop" : "pending");
+  const offset = Number(text("offset", "0")) || 0;
+  const account = useOnlyAccount() || text("acc");
+  const subject = account === "" ? "" : text("subject");
+  const filters = { server: text("server"), account, user: text("user"), subject };
+  const path = pathOf("dashboard/connections", { state, sort, offset, limit, ...filters });
+  const clients = servers.reduce((sum, { stats }) => sum + (stats?.connections ?? 0), 0);
+  const { value, error } = usePolled<ConnectionsPage>(path, clients > manyClients ? 15_000 : 3000);
+  const { total = 0, max_listed: maxListed = 0 } = value ?? {};
+  const cut = total > maxListed ? `, of which the first ${count(maxListed)} are listed` : "";
+  return (
+    <Panel title="Connections" note={value === null ? "" : `${count(total)} ${state}${cut}`}>
+      <Filters route={route} servers={servers} />
+      <ErrorText text={error} />
+      {(value?.missing ?? []).map(({ server, reason }) => (
+        <p key={server} class="warning">
+          The clients of <Name text={serverName(server)} /> are not listed, because {reason}.
+        </p>
+      ))}
+      {opened?.state === state ? (
+        <Detail
+          key={`${opened.cid} ${opened.server}`}
+          {...opened}
+          onClose={() => setOpened(null)}
+        />
+      ) : null}
       <Table
         label="Connections"
-        columns={columnsOf(isClosed, (cid) => setOpened({ cid, state }))}
+        columns={columnsOf(isClosed, ({ cid, server }) => setOpened({ cid, server, state })).filter(
+          ({ title }) => title !== "Server" || servers.length > 1,
+        )}
         rows={value?.connections ?? []}
-        keyOf={({ cid }) => cid}
+        keyOf={({ cid, server }) => `${cid} ${server}`}
         sort={sort}
         onSort={(next) => setQuery(route, { sort: next, offset: 0 })}
         empty={value === null ? "Loading…" : "No matching clients."}
@@ -133,7 +197,7 @@ export function Connections({
       <Pager
         offset={offset}
         limit={limit}
-        total={value?.total ?? 0}
+        total={Math.min(total, maxListed)}
         onMove={(next) => setQuery(route, { offset: next })}
       />
     </Panel>
@@ -141,17 +205,23 @@ export function Connections({
 }
 
 interface DetailProps {
+  readonly server: string;
   readonly cid: number;
   readonly state: string;
   onClose(): void;
 }
 
-function Detail({ cid, state, onClose }: DetailProps): JSX.Element {
-  const { value } = usePolled<Connz>(
-    pathOf("connz", { cid, state, subs: "detail", auth: 1 }),
+function Detail({ server, cid, state, onClose }: DetailProps): JSX.Element {
+  const { value } = usePolled<ConnectionsPage>(
+    pathOf("dashboard/connections", { server, cid, state }),
     5000,
   );
-  const one = value?.connections?.[0];
+  const one = value?.connections[0];
+  const reason = value?.missing[0]?.reason;
+  const absence =
+    reason === undefined
+      ? "This connection no longer exists."
+      : `Its server sent no details, because ${reason}.`;
   const session = useSession();
   const subscriptions = one?.subscriptions_list_detail ?? [];
   const closer = useRef<HTMLButtonElement>(null);
@@ -170,21 +240,20 @@ function Detail({ cid, state, onClose }: DetailProps): JSX.Element {
         Client {cid} <Name text={one?.name ?? ""} />
       </h3>
       {one === undefined ? (
-        <p class="quiet">{value === null ? "Loading…" : "This connection no longer exists."}</p>
+        <p class="quiet">{value === null ? "Loading…" : absence}</p>
       ) : (
         <>
           <p>
-            Since {new Date(one.start).toLocaleString("en-GB")},{" "}
+            On <Name text={serverName(server)} /> since{" "}
+            {new Date(one.start).toLocaleString("en-GB")},{" "}
             {one.tls_version ? `TLS ${one.tls_version}` : "plaintext"}
-            {one.stalls ? `, stalled publishers ${count(one.stalls)} times` : ""}
+            {one.stalls ? `, stalled publishers ${plural(one.stalls, "time")}` : ""}
           </p>
           {session?.isSystem === true && state === "open" ? (
             <ActionButton
               title="Disconnect"
               description="Closes this client's connection. Most clients reconnect automatically."
-              run={() =>
-                request(`$SYS.REQ.SERVER.${value?.server_id}.KICK`, JSON.stringify({ cid }))
-              }
+              run={() => request(`$SYS.REQ.SERVER.${one.server_id}.KICK`, JSON.stringify({ cid }))}
             />
           ) : null}
           <Table
@@ -194,12 +263,14 @@ function Detail({ cid, state, onClose }: DetailProps): JSX.Element {
               { title: "Queue group", render: ({ qgroup }) => <Name text={qgroup ?? ""} /> },
               { title: "Messages", isNumber: true, render: ({ msgs }) => count(msgs) },
             ]}
-            rows={subscriptions.slice(0, 200)}
+            rows={subscriptions}
             keyOf={({ sid }) => sid}
             empty="No subscriptions."
           />
-          {subscriptions.length > 200 ? (
-            <p class="quiet">The first 200 of {count(subscriptions.length)}.</p>
+          {one.subscriptions > subscriptions.length ? (
+            <p class="quiet">
+              The first {subscriptions.length} of {count(one.subscriptions)}.
+            </p>
           ) : null}
         </>
       )}

@@ -7,7 +7,7 @@ import { messagesOf } from "../api/stored-messages.ts";
 import { useFetched } from "../api/use-fetched.ts";
 import { usePolled } from "../api/use-polled.ts";
 import { AssetGraphs } from "../jetstream/asset-graphs.tsx";
-import { BlockedKeys } from "../jetstream/blocked-keys.tsx";
+import { BlockedKeys, blockedKeyCount, heldBackCount } from "../jetstream/blocked-keys.tsx";
 import { ConsumerActions, filtersOf } from "../jetstream/consumer-actions.tsx";
 import { DeadLetters } from "../jetstream/dead-letters.tsx";
 import { Message } from "../jetstream/messages.tsx";
@@ -22,6 +22,8 @@ import {
   LoginHint,
   Name,
   Panel,
+  plural,
+  subjectList,
   visible,
 } from "../ui/format.tsx";
 import { Expandable, MessageView } from "../ui/message-view.tsx";
@@ -40,6 +42,7 @@ interface ConsumerProps {
 function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
   const { config, delivered, cluster } = consumer;
   const limit = Number(config["max_ack_pending"] ?? 0);
+  const blocked = blockedKeyCount(consumer);
   const push = consumer.push_bound === true ? "a subscriber is bound" : "no subscriber";
   return (
     <Details
@@ -49,13 +52,14 @@ function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
             <Name text={stream} />
           </a>
         ),
-        Filter: <Name text={filtersOf(config).join(", ") || "all subjects"} />,
+        Filter: <Name text={subjectList(filtersOf(config)) || "all subjects"} />,
         Clients:
           config["deliver_subject"] === undefined
-            ? `${count(consumer.num_waiting)} waiting pulls`
+            ? plural(consumer.num_waiting, "waiting pull")
             : push,
         Pending: `${count(consumer.num_pending)}${consumer.paused === true ? ", paused" : ""}`,
         Unacknowledged: `${count(consumer.num_ack_pending)}${limit > 0 ? ` of at most ${count(limit)}` : ""}`,
+        ...(blocked === 0 ? {} : { Blocked: <em class="bad">{plural(blocked, "key")}</em> }),
         Redelivered: count(consumer.num_redelivered),
         Delivered: `up to ${delivered.stream_seq}${delivered.last_active ? `, last ${ago(delivered.last_active)}` : ""}`,
         Acknowledged: `up to ${consumer.ack_floor.stream_seq}`,
@@ -88,13 +92,26 @@ function StoredBody({
 function Unacknowledged({ account, stream, consumer }: ConsumerProps): JSX.Element {
   const { unacknowledged = [], num_ack_pending: total } = consumer;
   const isOwn = useSession()?.account === account;
+  const blocked = blockedKeyCount(consumer);
   const note =
     unacknowledged.length < total
-      ? `the oldest ${unacknowledged.length} of ${count(total)}`
-      : count(total);
+      ? `the oldest ${unacknowledged.length} of ${count(total)} in flight`
+      : `${count(total)} in flight`;
   return (
     <Panel title="Unacknowledged messages" note={note}>
-      {total === 0 ? <p class="quiet">Every delivered message has been acknowledged.</p> : null}
+      {blocked === 0 ? null : (
+        <p class="error">
+          {plural(
+            blocked,
+            "message has failed and blocks its key",
+            "messages have failed and block their keys",
+          )}
+          .
+        </p>
+      )}
+      {total + blocked === 0 ? (
+        <p class="quiet">No message is waiting for an acknowledgement.</p>
+      ) : null}
       <ol class="messages">
         {unacknowledged.map(({ seq, deliveries, time }) => (
           <li key={seq}>
@@ -123,6 +140,7 @@ function Unacknowledged({ account, stream, consumer }: ConsumerProps): JSX.Eleme
 function Pending({ stream, consumer }: ConsumerProps): JSX.Element {
   const from = consumer.delivered.stream_seq + 1;
   const filters = filtersOf(consumer.config);
+  const held = heldBackCount(consumer);
   const wanted = Math.min(pendingListed, consumer.num_pending);
   const { value, error, reload } = useFetched(`${from} ${wanted} ${filters}`, async () => {
     const subjects = filters.length === 0 ? [""] : filters;
@@ -145,6 +163,11 @@ function Pending({ stream, consumer }: ConsumerProps): JSX.Element {
       title="Pending messages"
       note={`the next ${value?.length ?? 0} of ${count(consumer.num_pending)}`}
     >
+      {held === 0 ? null : (
+        <p class="quiet">
+          {plural(held, "message is held back by its key", "messages are held back by their keys")}.
+        </p>
+      )}
       <ErrorText text={error} />
       <ol class="messages">
         {(value ?? []).map((message) => (
@@ -210,8 +233,8 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
         <ConfigJson config={consumer.config} />
         {isOwn ? <ConsumerActions {...props} /> : <LoginHint account={account} />}
       </Panel>
+      <BlockedKeys account={account} consumer={consumer} />
       {value.history === undefined ? null : <AssetGraphs history={value.history} />}
-      <BlockedKeys metadata={metadata} isEditable={isOwn} />
       <Unacknowledged {...props} />
       {isOwn ? <Pending {...props} /> : null}
       {isOwn && deadLetterSubject !== undefined ? (

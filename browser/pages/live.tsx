@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 import { errorMessage } from "../api/http.ts";
 import { type LiveMessage, maxKeptMessages, useSubscription } from "../api/use-subscription.ts";
 import { fromBase64, headersOf, type Reply, send, useSession } from "../session/session.ts";
-import { bytes, count, ErrorText, LoginHint, Name, Panel } from "../ui/format.tsx";
+import { bytes, count, ErrorText, LoginHint, Name, oneSubject, Panel } from "../ui/format.tsx";
 import { Expandable, MessageView } from "../ui/message-view.tsx";
 import { preview } from "../ui/payload.tsx";
 
@@ -57,7 +57,7 @@ function Watch(): JSX.Element {
       >
         <label>
           Subject
-          <input name="subject" required pattern=".*\S.*" placeholder="orders.>" />
+          <input name="subject" required {...oneSubject} placeholder="orders.>" />
         </label>
         <button type="submit" class="main">
           Subscribe

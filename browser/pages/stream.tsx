@@ -5,6 +5,7 @@ import { pathOf } from "../api/http.ts";
 import type { ConsumerInfo, Source, StreamInfo } from "../api/responses.ts";
 import { usePolled } from "../api/use-polled.ts";
 import { AssetGraphs } from "../jetstream/asset-graphs.tsx";
+import { blockedKeyCount } from "../jetstream/blocked-keys.tsx";
 import { Bucket } from "../jetstream/bucket.tsx";
 import { CreateConsumerButton, filtersOf } from "../jetstream/consumer-actions.tsx";
 import { DeadLetters } from "../jetstream/dead-letters.tsx";
@@ -24,6 +25,7 @@ import {
   Name,
   Panel,
   plural,
+  subjectList,
   visible,
 } from "../ui/format.tsx";
 import { linkTo, type Route, setQuery } from "../ui/route.ts";
@@ -35,15 +37,20 @@ const nanosPerMilli = 1_000_000;
 function nameColumn(account: string, stream: string): Column<ConsumerInfo> {
   return {
     title: "Consumer",
-    render: ({ name, offline, paused = false }) => (
-      <>
-        <a href={linkTo("stream", account, stream, name)}>
-          <Name text={name} />
-        </a>
-        {paused ? <em> paused</em> : null}
-        {offline === "" ? null : <em class="bad"> {visible(offline)}</em>}
-      </>
-    ),
+    render: (consumer) => {
+      const { name, offline, paused = false } = consumer;
+      const blocked = blockedKeyCount(consumer);
+      return (
+        <>
+          <a href={linkTo("stream", account, stream, name)}>
+            <Name text={name} />
+          </a>
+          {paused ? <em> paused</em> : null}
+          {offline === "" ? null : <em class="bad"> {visible(offline)}</em>}
+          {blocked === 0 ? null : <em class="bad"> {plural(blocked, "key")} blocked</em>}
+        </>
+      );
+    },
   };
 }
 
@@ -92,7 +99,7 @@ const columns: readonly Column<ConsumerInfo>[] = [
   {
     title: "Filter",
     isOptional: true,
-    render: ({ config }) => <Name text={filtersOf(config).join(", ")} />,
+    render: ({ config }) => <Name text={subjectList(filtersOf(config))} />,
   },
 ];
 
@@ -106,7 +113,7 @@ function Summary({ info }: { readonly info: StreamInfo }): JSX.Element {
   return (
     <Details
       rows={{
-        Subjects: <Name text={(config.subjects ?? []).join(", ")} />,
+        Subjects: <Name text={subjectList(config.subjects ?? [])} />,
         ...stored,
         Retention: `${config.retention}, in ${config.storage === "file" ? "files" : "memory"}, ${plural(config.num_replicas, "replica")}`,
         Leader: <Leader cluster={cluster} />,
@@ -140,18 +147,25 @@ function Origins({ info }: { readonly info: StreamInfo }): JSX.Element | null {
   );
 }
 
-function Content({
-  config,
-  lastSequence,
-}: {
-  readonly config: StreamInfo["config"];
+interface ContentProps {
+  readonly info: StreamInfo;
   readonly lastSequence: number;
-}): JSX.Element {
+}
+
+/** Renders the keys of a key-value bucket or the objects of an object store, and nothing for any other stream. */
+function BucketContent({ info: { config }, lastSequence }: ContentProps): JSX.Element | null {
+  const props = { stream: config.name, isMirror: config["mirror"] !== undefined };
+  if (config.name.startsWith("KV_")) {
+    return <Bucket {...props} />;
+  }
+  return config.name.startsWith("OBJ_") ? <Objects {...props} lastSequence={lastSequence} /> : null;
+}
+
+function Content({ info: { config }, lastSequence }: ContentProps): JSX.Element {
   const props = { stream: config.name, lastSequence };
   return (
     <>
-      {config.name.startsWith("KV_") ? <Bucket stream={config.name} /> : null}
-      {config.name.startsWith("OBJ_") ? <Objects {...props} /> : <DeadLetters {...props} />}
+      {config.name.startsWith("OBJ_") ? null : <DeadLetters {...props} />}
       <Messages {...props} isEditable={config["deny_delete"] !== true} />
     </>
   );
@@ -179,6 +193,7 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
       </Panel>
       {value?.state === undefined ? null : (
         <>
+          {isOwn ? <BucketContent info={value} lastSequence={value.state.last_seq} /> : null}
           <Panel title="Consumers" note={count(value.state.consumer_count)}>
             <Table
               label="Consumers"
@@ -196,7 +211,7 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
             <div class="buttons">{isOwn ? <CreateConsumerButton stream={name} /> : null}</div>
           </Panel>
           {value.history === undefined ? null : <AssetGraphs history={value.history} />}
-          {isOwn ? <Content config={value.config} lastSequence={value.state.last_seq} /> : null}
+          {isOwn ? <Content info={value} lastSequence={value.state.last_seq} /> : null}
         </>
       )}
     </>

@@ -6,8 +6,8 @@ import type { StreamRow, Streams as StreamsPage } from "../api/responses.ts";
 import { usePolled } from "../api/use-polled.ts";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
 import { CreateButtons } from "../jetstream/stream-forms.tsx";
-import { useSession } from "../session/session.ts";
-import { ago, bytes, count, ErrorText, Name, Panel, visible } from "../ui/format.tsx";
+import { useOnlyAccount } from "../session/session.ts";
+import { ago, bytes, count, ErrorText, Name, Panel, subjectList, visible } from "../ui/format.tsx";
 import { linkTo, type Route, setQuery } from "../ui/route.ts";
 import { type Column, Pager, Table } from "../ui/table.tsx";
 
@@ -39,7 +39,7 @@ const columns: readonly Column<StreamRow>[] = [
       const more = subjects.length - maxSubjects;
       return (
         <>
-          <Name text={subjects.slice(0, maxSubjects).join(", ")} />
+          <Name text={subjectList(subjects.slice(0, maxSubjects))} />
           {more > 0 ? ` and ${more} more` : ""}
         </>
       );
@@ -91,7 +91,7 @@ const columns: readonly Column<StreamRow>[] = [
 
 export function Streams({ route }: { readonly route: Route }): JSX.Element {
   const text = (name: string, otherwise = ""): string => route.query.get(name) ?? otherwise;
-  const session = useSession();
+  const onlyAccount = useOnlyAccount();
   const sort = text("sort", "name");
   const offset = Number(text("offset", "0")) || 0;
   const query = { account: text("account"), search: text("search"), sort, offset, limit };
@@ -99,7 +99,7 @@ export function Streams({ route }: { readonly route: Route }): JSX.Element {
   return (
     <Panel title="Streams" note={value === null ? "" : count(value.total)}>
       <div class="filters">
-        {["search", "account"].map((name) => (
+        {(onlyAccount === "" ? ["search", "account"] : ["search"]).map((name) => (
           <label key={name}>
             {name === "search" ? "Name contains" : "Account"}
             <input
@@ -111,7 +111,7 @@ export function Streams({ route }: { readonly route: Route }): JSX.Element {
             />
           </label>
         ))}
-        {session === null || session.isSystem ? null : <CreateButtons account={session.account} />}
+        {onlyAccount === "" ? null : <CreateButtons account={onlyAccount} />}
       </div>
       <ErrorText text={error} />
       <Table

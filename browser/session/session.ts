@@ -2,7 +2,7 @@
 // page sends it, so other sites cannot use it.
 
 import { useEffect, useState } from "preact/hooks";
-import { errorMessage, HttpError, post } from "../api/http.ts";
+import { errorMessage, HttpError, post, read } from "../api/http.ts";
 
 export interface Session {
   readonly session: string;
@@ -35,9 +35,16 @@ export function useSession(): Session | null {
   useEffect(() => {
     const onChange = (): void => setSession(current);
     changed.addEventListener("change", onChange);
+    onChange();
     return () => changed.removeEventListener("change", onChange);
   }, []);
   return session;
+}
+
+/** Returns the account to which the login narrows the view, or "" for a visitor and for a user of the system account. */
+export function useOnlyAccount(): string {
+  const session = useSession();
+  return session === null || session.isSystem ? "" : session.account;
 }
 
 type Fields = Readonly<Record<string, string>>;
@@ -58,16 +65,32 @@ export async function logOut(): Promise<void> {
   await post("dashboard/logout", {}, session);
 }
 
-/** Sends a request as the logged-in user. If the session has ended, it is cleared. */
-export async function asUser<T>(name: string, body: object): Promise<T> {
+/** If the server reports that the session has ended, it is cleared. */
+async function inSession<T>(call: (session: string) => Promise<T>): Promise<T> {
+  const used = current;
   try {
-    return await post<T>(`dashboard/${name}`, body, current?.session ?? "");
+    return await call(used?.session ?? "");
   } catch (failure) {
-    if (failure instanceof HttpError && failure.status === 401) {
+    if (
+      failure instanceof HttpError &&
+      failure.status === 401 &&
+      used !== null &&
+      used === current
+    ) {
       storeSession(null);
     }
     throw reworded(failure);
   }
+}
+
+/** Sends a request as the logged-in user. */
+export function asUser<T>(name: string, body: object): Promise<T> {
+  return inSession((session) => post<T>(`dashboard/${name}`, body, session));
+}
+
+/** Reads an endpoint. The dashboard's own endpoints narrow their responses to the account of the logged-in user. */
+export function readAsViewer<T>(path: string): Promise<T> {
+  return inSession((session) => read<T>(path, session));
 }
 
 /** Rewords the protocol's permissions violation for display. */

@@ -13,9 +13,31 @@ export function count(value: number): string {
   return Math.abs(value) < 100_000 ? whole.format(value) : short.format(value);
 }
 
-export function plural(value: number, word: string): string {
-  return `${count(value)} ${word}${value === 1 ? "" : "s"}`;
+export function plural(value: number, one: string, many = `${one}s`): string {
+  return `${count(value)} ${value === 1 ? one : many}`;
 }
+
+/** Formats subjects in the form that `parseSubjects` reads. A subject may contain a comma, and is quoted if it does. */
+export function subjectList(subjects: readonly string[]): string {
+  return subjects.map((one) => (/,|^"/.test(one) ? JSON.stringify(one) : one)).join(", ");
+}
+
+/** Splits a list at spaces and commas, except inside JSON quotes. Returns null if the quotes are invalid. */
+export function parseSubjects(text: string): readonly string[] | null {
+  try {
+    return Array.from(text.matchAll(/"(?:[^"\\]|\\.)*"|[^\s,]+/g), ([word]) =>
+      word.startsWith('"') ? String(JSON.parse(word)) : word,
+    );
+  } catch {
+    return null;
+  }
+}
+
+/** The attributes of an input that takes a single subject. They reject a list, which would silently match nothing. */
+export const oneSubject = {
+  pattern: "(?!.*[*>],)\\s*\\S+\\s*",
+  title: "Enter one subject, not a list.",
+} as const;
 
 export function rate(value: number): string {
   return value > 0 && value < 10 ? value.toFixed(1) : count(value);

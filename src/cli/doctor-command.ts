@@ -1,5 +1,6 @@
 // Implements the `doctor` command, which reports problems and data loss in a store or a running server and suggests fixes.
 
+import { plural } from "../base/plural.ts";
 import { DiskError, messageOf, ServerError } from "../base/server-error.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { withoutLogin } from "../config/options/link-url.ts";
@@ -54,7 +55,7 @@ export async function doctorCommand(
   print(
     parsed.isJson
       ? `${JSON.stringify({ errors, warnings, findings: diagnostics }, null, 2)}\n`
-      : `${withoutLogin(parsed.target)}: ${errors + warnings === 0 ? "no problems found" : `${errors} errors, ${warnings} warnings`}\n`,
+      : `${withoutLogin(parsed.target)}: ${errors + warnings === 0 ? "no problems found" : `${plural(errors, "error")}, ${plural(warnings, "warning")}`}\n`,
   );
   return errors > 0 ? 1 : 0;
 }

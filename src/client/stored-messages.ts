@@ -1,8 +1,9 @@
-// Reads a stream's messages, one at a time through the ordinary JetStream API. Long messages are truncated.
+// Reads and searches a stream's messages, one at a time through the ordinary JetStream API. Long messages are truncated.
 
 import { utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { trimEnd } from "../base/trim.ts";
+import { parseGoTime } from "../formats/go-time.ts";
 import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Clock } from "../ports/clock.ts";
 import { type ClientConnection, timeoutError } from "./client-connection.ts";
@@ -10,6 +11,8 @@ import { type ClientConnection, timeoutError } from "./client-connection.ts";
 /** Limits on the number of reads, and on the time spent, for one response. */
 const maxReads = 1000;
 const readingMillis = 6000;
+/** A search by header or text responds after this long, so that its caller can show progress and cancel it. */
+const searchStepMillis = 500;
 const replyTimeoutMillis = 1000;
 const maxMessages = 100;
 /** A listing ends early after this much message data. */
@@ -28,6 +31,12 @@ export interface MessagesQuery {
   readonly from: number;
   /** Start at this RFC 3339 time; "" if unset. */
   readonly since: string;
+  /** A forward listing ends at the first message after this RFC 3339 time; "" if unset. */
+  readonly until: string;
+  /** "Name" requires that header, and "Name: text" also that its value contains the text. Case is ignored. "" matches all. */
+  readonly header: string;
+  /** The payload must contain this text, ignoring case. "" matches all. */
+  readonly text: string;
   /** Return messages below this sequence, newest first; 0 if unset. */
   readonly before: number;
   /** Return the last message of each of these subjects. */
@@ -43,6 +52,9 @@ export const defaultQuery: Omit<MessagesQuery, "stream"> = {
   subject: "",
   from: 0,
   since: "",
+  until: "",
+  header: "",
+  text: "",
   before: 0,
   lastOf: [],
   count: 1,
@@ -68,7 +80,10 @@ export class StoredMessages {
   readonly #clock: Pick<Clock, "monotonicMillis">;
   readonly #wanted: MessagesQuery;
   readonly #end: number;
+  readonly #stepEnd: number;
   #reads = 0;
+  #searched = 0;
+  #lastSearched = 0;
   #bytes = 0;
 
   constructor(
@@ -80,6 +95,8 @@ export class StoredMessages {
     this.#clock = clock;
     this.#wanted = wanted;
     this.#end = clock.monotonicMillis() + readingMillis;
+    const isSearch = wanted.header !== "" || wanted.text !== "";
+    this.#stepEnd = isSearch ? clock.monotonicMillis() + searchStepMillis : this.#end;
   }
 
   read(): Promise<Messages> {
@@ -96,7 +113,13 @@ export class StoredMessages {
 
   /** After `read`: whether a listing with fewer messages than requested may have ended before the stream did. */
   get hasReachedLimit(): boolean {
-    return this.#isOver || this.#bytes >= maxListingBytes;
+    const isStepOver = this.#searched > 0 && this.#clock.monotonicMillis() >= this.#stepEnd;
+    return this.#isOver || isStepOver || this.#bytes >= maxListingBytes;
+  }
+
+  /** After `read`: how many messages were examined, and the sequence of the last one, after which the caller can continue. */
+  get progress(): { readonly searched: number; readonly lastSearched: number } {
+    return { searched: this.#searched, lastSearched: this.#lastSearched };
   }
 
   get #count(): number {
@@ -115,7 +138,7 @@ export class StoredMessages {
         return message;
       }
       if (message.value !== null) {
-        found.push(message.value);
+        found.push(truncated(message.value));
       }
     }
     return accepted(found);
@@ -124,7 +147,7 @@ export class StoredMessages {
   async #before(before: number): Promise<Messages> {
     const found: StoredMessage[] = [];
     let below = before;
-    while (found.length < this.#count && below > 1 && !this.#isOver) {
+    while (found.length < this.#count && below > 1 && !this.hasReachedLimit) {
       const message = await this.#lastBelow(below);
       if (!message.ok) {
         return message;
@@ -132,7 +155,9 @@ export class StoredMessages {
       if (message.value === null) {
         break;
       }
-      found.push(message.value);
+      if (this.#examine(message.value)) {
+        found.push(truncated(message.value));
+      }
       below = message.value.seq;
     }
     return accepted(found);
@@ -182,20 +207,36 @@ export class StoredMessages {
   async #forward(first: JsonObject): Promise<Messages> {
     const found: StoredMessage[] = [];
     const next = { next_by_subj: this.#wanted.subject || ">" };
+    const until = parseGoTime(this.#wanted.until);
     let position = first;
-    while (found.length < this.#count && !this.#isOver && this.#bytes < maxListingBytes) {
+    while (found.length < this.#count && !this.hasReachedLimit) {
       const message = await this.#get({ ...next, ...position });
       if (!message.ok) {
         return message;
       }
-      if (message.value === null) {
+      if (message.value === null || isAfter(message.value, until)) {
         break;
       }
-      found.push(message.value);
-      this.#bytes += message.value.data.length;
+      if (this.#examine(message.value)) {
+        // Only forward listings enforce `maxListingBytes`, so only they return whole messages.
+        const shown = this.#wanted.isWhole ? message.value : truncated(message.value);
+        found.push(shown);
+        this.#bytes += shown.data.length;
+      }
       position = { seq: message.value.seq + 1 };
     }
     return accepted(found);
+  }
+
+  /** Counts the message as searched, and returns whether it passes the header and text filters. */
+  #examine({ seq, headers, data }: StoredMessage): boolean {
+    const { header, text } = this.#wanted;
+    this.#searched += 1;
+    this.#lastSearched = seq;
+    return (
+      (header === "" || hasHeader(lowerCaseText(headers), header.toLowerCase())) &&
+      (text === "" || lowerCaseText(data).includes(text.toLowerCase()))
+    );
   }
 
   async #get(which: JsonObject): Promise<Found> {
@@ -234,19 +275,47 @@ export class StoredMessages {
     }
     const fields = new Fields(message);
     const data = fields.string("data", "");
-    // Only forward listings enforce `maxListingBytes`, so only they return whole messages.
-    const isWhole =
-      this.#wanted.isWhole && this.#wanted.before === 0 && this.#wanted.lastOf.length === 0;
-    const isTruncated = !isWhole && data.length > maxPreviewLength;
     const stored = {
       seq: fields.number("seq", 0),
       subject: fields.string("subject", ""),
       time: fields.string("time", ""),
       headers: fields.string("hdrs", ""),
-      data: isTruncated ? data.slice(0, maxPreviewLength) : data,
+      data,
       size: Math.floor((trimEnd(data, "=").length * 3) / 4),
-      isTruncated,
+      isTruncated: false,
     };
     return fields.problem === null ? accepted(stored) : refused(fields.problem);
   }
+}
+
+function truncated(message: StoredMessage): StoredMessage {
+  return message.data.length > maxPreviewLength
+    ? { ...message, data: message.data.slice(0, maxPreviewLength), isTruncated: true }
+    : message;
+}
+
+function isAfter({ time }: StoredMessage, untilNanos: bigint | null): boolean {
+  return untilNanos !== null && (parseGoTime(time) ?? 0n) > untilNanos;
+}
+
+function lowerCaseText(base64: string): string {
+  try {
+    return utf8Text(Uint8Array.fromBase64(base64)).toLowerCase();
+  } catch {
+    return "";
+  }
+}
+
+function hasHeader(block: string, wanted: string): boolean {
+  const [name, part] = nameAndValue(wanted);
+  return block
+    .split("\r\n")
+    .slice(1)
+    .map(nameAndValue)
+    .some(([found, value]) => found === name && value.includes(part));
+}
+
+function nameAndValue(line: string): readonly [string, string] {
+  const [name = "", ...rest] = line.split(":");
+  return [name.trim(), rest.join(":").trim()];
 }

@@ -3,7 +3,10 @@
 import builtPage from "../../web/dashboard.txt" with { type: "text" };
 import { FirstInOrder } from "../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../base/gradual.ts";
+import type { Joined } from "../client/client-connection.ts";
 import { GradualValue } from "../formats/gradual-json.ts";
+import { Fields } from "../formats/json-fields.ts";
+import { connzRefusal } from "../monitor/pages/connz.ts";
 import { relativeRootPath } from "../monitor/pages/root.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import type { Host } from "../ports/host.ts";
@@ -12,6 +15,7 @@ import { accountCountBody } from "../system/account-counts.ts";
 import type { AccountTraffic } from "../system/server-stats.ts";
 import { ClusterPages } from "./cluster/cluster-pages.ts";
 import type { ClusterQueries } from "./cluster/cluster-queries.ts";
+import { connzOptionsOf } from "./cluster/connection-reports.ts";
 import { History } from "./history.ts";
 import { DashboardPage, jsonResponse, prefersHtml } from "./page.ts";
 import { type LoginPolicy, SessionPages } from "./session/session-pages.ts";
@@ -30,12 +34,15 @@ export interface DashboardDeps {
   readonly basePath: string;
 }
 
-type Answer = (query: URLSearchParams) => HttpReply;
+/** `user` is null without a login. */
+type Answer = (query: URLSearchParams, user: Joined | null) => HttpReply;
 
 const maxRows = 200;
 const scanBatchSize = 100;
 
 interface AccountsQuery {
+  /** "" selects all accounts. */
+  readonly account: string;
   /** A substring of the name; "" matches all. */
   readonly search: string;
   readonly offset: number;
@@ -62,10 +69,11 @@ export class Dashboard implements Disposable {
     this.#sessions = new SessionPages({ ...host, accept, loginPolicy });
     this.#answers = new Map<string, Answer>([
       ["history", (query) => jsonResponse(this.#history.since(numberOf(query, "since", 0)))],
-      ["cluster", async () => jsonResponse(await this.#cluster.status())],
-      ["streams", (query) => this.#streams(query)],
-      ["accounts", (query) => this.#accounts(query)],
-      ["stream", (query) => this.#stream(query)],
+      ["cluster", async (_, user) => jsonResponse(await this.#cluster.status(onlyAccountOf(user)))],
+      ["connections", (query, user) => this.#connections(query, user)],
+      ["streams", (query, user) => this.#streams(query, user)],
+      ["accounts", (query, user) => this.#accounts(query, user)],
+      ["stream", (query, user) => this.#stream(query, user)],
     ]);
   }
 
@@ -80,15 +88,37 @@ export class Dashboard implements Disposable {
       return null;
     }
     const name = path.slice(directory.length);
-    return method === "POST"
-      ? this.#sessions.answer(name, request)
-      : (this.#answers.get(name)?.(new URLSearchParams(request.query)) ?? null);
+    if (method === "POST") {
+      return this.#sessions.answer(name, request);
+    }
+    const answer = this.#answers.get(name);
+    return answer === undefined
+      ? null
+      : this.#sessions.asViewer(request, (user) =>
+          answer(new URLSearchParams(request.query), user),
+        );
   }
 
-  async #streams(query: URLSearchParams): Promise<HttpResponse> {
+  async #connections(query: URLSearchParams, user: Joined | null): Promise<HttpResponse> {
+    const filter = {
+      account: onlyAccountOf(user) || (query.get("account") ?? ""),
+      user: query.get("user") ?? "",
+      subject: query.get("subject") ?? "",
+      isClosed: query.get("state") === "closed",
+      sort: query.get("sort") ?? "",
+      cid: numberOf(query, "cid", 0),
+    };
+    const error = connzRefusal(connzOptionsOf(new Fields(filter)));
+    const server = query.get("server") ?? "";
+    return error === null
+      ? jsonResponse(await this.#cluster.connections({ ...filter, server, ...windowOf(query) }))
+      : jsonResponse({ error }, 400);
+  }
+
+  async #streams(query: URLSearchParams, user: Joined | null): Promise<HttpResponse> {
     return jsonResponse(
       await this.#cluster.streams({
-        account: query.get("account") ?? "",
+        account: onlyAccountOf(user) || (query.get("account") ?? ""),
         search: query.get("search") ?? "",
         sort: query.get("sort") ?? "",
         ...windowOf(query),
@@ -96,14 +126,20 @@ export class Dashboard implements Disposable {
     );
   }
 
-  #accounts(query: URLSearchParams): HttpResponse {
+  #accounts(query: URLSearchParams, user: Joined | null): HttpResponse {
     const search = query.get("search") ?? "";
-    return jsonResponse(accountsPage(this.#view, { search, ...windowOf(query) }));
+    const account = onlyAccountOf(user);
+    return jsonResponse(accountsPage(this.#view, { account, search, ...windowOf(query) }));
   }
 
-  async #stream(query: URLSearchParams): Promise<HttpResponse> {
+  async #stream(query: URLSearchParams, user: Joined | null): Promise<HttpResponse> {
+    const account = query.get("account") ?? "";
+    if (user !== null && !user.isSystem && user.account !== account) {
+      return jsonResponse({ error: "this page belongs to another account" }, 403);
+    }
     const page = await this.#cluster.stream({
-      account: query.get("account") ?? "",
+      account,
+      showsOrderingKeys: user !== null,
       stream: query.get("name") ?? "",
       consumer: query.get("consumer") ?? "",
       ...windowOf(query),
@@ -116,6 +152,11 @@ export class Dashboard implements Disposable {
     this.#cluster[Symbol.dispose]();
     this.#sessions[Symbol.dispose]();
   }
+}
+
+/** Returns the account to which a login narrows the view, or "" for a visitor and for a user of the system account. */
+function onlyAccountOf(user: Joined | null): string {
+  return user === null || user.isSystem ? "" : user.account;
 }
 
 function loginPolicyOf(view: ServerView, isPortGuarded: boolean): LoginPolicy {
@@ -143,11 +184,15 @@ function accountsPage(view: ServerView, wanted: AccountsQuery): object {
   return new GradualValue(() => pageOf(view, wanted));
 }
 
-function* pageOf(view: ServerView, { search, offset, limit }: AccountsQuery): Gradual<object> {
+function* pageOf(
+  view: ServerView,
+  { account, search, offset, limit }: AccountsQuery,
+): Gradual<object> {
   const part = search.toLowerCase();
   const first = new FirstInOrder(busiestFirst, offset + Math.min(limit, maxRows));
   let total = 0;
-  yield* forEachInBatches(view.accountNames(), scanBatchSize, (name) => {
+  const names = account === "" ? view.accountNames() : [account];
+  yield* forEachInBatches(names, scanBatchSize, (name) => {
     const traffic = name.toLowerCase().includes(part) ? view.accountTraffic(name) : undefined;
     if (traffic !== undefined) {
       first.add(traffic);

@@ -214,6 +214,7 @@ export class MonitorServer {
       leaderOnly: query.flag("leader-only"),
       raft: query.flag("raft"),
       streamLeaderOnly: query.flag("stream-leader-only"),
+      showsOrderingKeys: false,
     });
   }
 

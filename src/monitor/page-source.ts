@@ -133,6 +133,7 @@ function renderJsz(view: ServerView, options: OptionReader, account: string | nu
     leaderOnly: options.flag("leader_only"),
     raft: options.flag("raft"),
     streamLeaderOnly: options.flag("stream_leader_only"),
+    showsOrderingKeys: true,
   };
   if (account !== null) {
     return of(jszOfAccount(view, wanted));

@@ -66,6 +66,24 @@ test("any server shows the streams, problems and failed servers of the whole clu
     ],
   });
 
+  const remote = await connect({ port: mesh.at(1).port, name: "remote", reconnect: false });
+  remote.subscribe("far.away");
+  await remote.flush();
+  expect(await viewer.page("/dashboard/connections?sort=msgs_from")).toMatchObject({
+    total: 2,
+    connections: [{ server: "s0" }, { server: "s1", name: "remote" }],
+    missing: [],
+  });
+  expect(
+    await viewer.page(`/dashboard/connections?server=s1&cid=${remote.info?.client_id}`),
+  ).toMatchObject({
+    connections: [{ subscriptions_list_detail: [{ subject: "far.away" }] }],
+  });
+  expect(await viewer.page("/dashboard/connections?server=other")).toMatchObject({
+    missing: [{ server: "other", reason: "it is not a running server of this cluster" }],
+  });
+  await remote.close();
+
   const stuck = { durable_name: "stuck", ack_policy: "explicit", max_ack_pending: 1 } as const;
   await manager.consumers.add("ONE", stuck);
   await (await jetstream(connection).consumers.get("ONE", "stuck")).next();

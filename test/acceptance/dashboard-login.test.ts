@@ -6,9 +6,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { createUser } from "@nats-io/nkeys";
-import { connect } from "@nats-io/transport-node";
+import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { signedLogin } from "../../browser/session/nkey-login.ts";
 import { createServer, type EmbeddedServer } from "../../src/index.ts";
+import { blockKey, tenantsConfig } from "../support/blocked-tenants.ts";
 import { certificateFiles } from "../support/certificate-files.ts";
 import { TestOperator } from "../support/tokens.ts";
 
@@ -51,6 +52,13 @@ class Page {
       body: JSON.stringify(body),
     });
     return { status: answer.status, body: (await answer.json()) as Answer["body"] };
+  }
+
+  async get(path: string): Promise<{ readonly status: number; readonly text: string }> {
+    const answer = await fetch(`${this.#server.monitorUrl}/${path}`, {
+      headers: { "midge-session": this.session },
+    });
+    return { status: answer.status, text: await answer.text() };
   }
 
   async login(
@@ -239,4 +247,41 @@ describe("a server with special requirements for client connections", () => {
       status: 401,
     });
   });
+});
+
+test("ordering keys are shown only to their account and the system account, and a login narrows the view", async () => {
+  await using server = await start(tenantsConfig);
+  const connectAs = (user: string): Promise<NatsConnection> =>
+    connect({ servers: server.url, user, pass: "secret", reconnect: false });
+  await blockKey(await connectAs("red"), "APPLES", "alice");
+  await blockKey(await connectAs("blue"), "PLUMS", "bob");
+  const page = new Page(server);
+  const red = "dashboard/stream?account=RED_INC&name=APPLES";
+  const lists = [
+    "cluster",
+    "streams?account=RED_INC",
+    "accounts",
+    "connections?account=RED_INC",
+  ].map((name) => `dashboard/${name}`);
+  const paths = [red, `${red}&consumer=keyed`, ...lists, "jsz?consumers=1&config=1", "metrics"];
+  for (const [user, withKey, withAccount] of [
+    ["", [], paths],
+    ["blue", [], paths.slice(-2)],
+    ["red", paths.slice(0, 2), paths],
+    ["admin", paths.slice(0, 2), paths],
+  ] as const) {
+    if (user !== "") {
+      await page.login({ user, pass: "secret" });
+    }
+    const responses = await Promise.all(paths.map((path) => page.get(path)));
+    const containing = (text: string): readonly string[] =>
+      paths.filter((_, at) => responses[at]?.text.includes(text));
+    expect([user, containing("alice")]).toEqual([user, withKey]);
+    expect([user, containing("RED_INC")]).toEqual([user, withAccount]);
+  }
+  const options = JSON.stringify({ streams: true, consumer: true, config: true });
+  const jsz = await (await connectAs("admin")).request("$SYS.REQ.SERVER.PING.JSZ", options);
+  expect(jsz.string()).toContain("alice");
+  await page.post("logout", {});
+  expect((await page.get(red)).status).toBe(401);
 });

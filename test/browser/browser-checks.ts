@@ -77,6 +77,17 @@ export async function confirm(dialog: Locator, title: string): Promise<void> {
   await dialog.getByRole("button", { name: title, exact: true }).click();
 }
 
+/** An expression that finds a word of the dashboard's own that is broken across lines in a button or a table. */
+const brokenWord = `[...document.querySelectorAll("button, td, td *, th")]
+  .filter((element) => element.closest("bdi") === null)
+  .flatMap((element) => [...element.childNodes].filter((node) => node.nodeType === Node.TEXT_NODE))
+  .flatMap((node) => [...node.data.matchAll(/\\w+/g)].filter((word) => {
+    const range = new Range();
+    range.setStart(node, word.index);
+    range.setEnd(node, word.index + word[0].length);
+    return new Set([...range.getClientRects()].map(({ top }) => top)).size > 1;
+  }))[0]?.[0]`;
+
 export class BrowserChecks {
   readonly #browser: Browser;
   readonly #directory: string | undefined;
@@ -130,6 +141,13 @@ export class BrowserChecks {
     }
     const width = Number(await page.evaluate("document.documentElement.scrollWidth"));
     ensure(width <= size, `${name} is ${width} pixels wide in a window of ${size}`);
+    const broken = await page.evaluate(brokenWord);
+    ensure(broken === undefined, `${name} breaks the word "${broken}"`);
+    const [wrong] =
+      /(?<![\d,.])\b1 (?:[a-z]+ )?(?:key|message|pull|client|time|problem)s\b/.exec(
+        String(await page.evaluate("document.body.innerText")),
+      ) ?? [];
+    ensure(wrong === undefined, `${name} says "${wrong}"`);
     ensure(
       (await page.evaluate("window.attacked")) === undefined,
       "user content was interpreted as HTML",

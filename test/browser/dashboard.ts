@@ -6,6 +6,8 @@ import { checkCluster } from "./cluster.ts";
 import { launchBrowser } from "./launch-browser.ts";
 import { checkLogins } from "./logins.ts";
 import { checkReading } from "./reading.ts";
+import { checkSearching } from "./searching.ts";
+import { checkTenants } from "./tenants.ts";
 import { checkUnusualContent } from "./unusual-content.ts";
 
 async function countFailures(): Promise<number> {
@@ -16,6 +18,8 @@ async function countFailures(): Promise<number> {
   const checks = new BrowserChecks(browser, process.argv[2]);
   await checkReading(checks);
   await checkLogins(checks);
+  await checkTenants(checks);
+  await checkSearching(checks);
   await checkUnusualContent(checks);
   await checkCluster(checks);
   return checks.failed;

@@ -1,12 +1,18 @@
-// Provides the dashboard's views of the whole cluster: its status, its stream list and the details of one stream.
+// Provides the dashboard's views of the whole cluster: its status, its connections, its streams and the details of one stream.
 
 import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { productVersion, serverVersion } from "../../protocol/version.ts";
-import { type ClusterQueries, entriesIn, type Reply } from "./cluster-queries.ts";
-import { clusterStatus } from "./cluster-status.ts";
+import { type ClusterQueries, entriesIn, noReport, type Reply } from "./cluster-queries.ts";
+import { clusterStatus, concerns } from "./cluster-status.ts";
 import {
+  type ConnectionFilter,
+  maxListedConnections,
+  mergedConnections,
+} from "./connection-reports.ts";
+import {
+  detailFor,
   type IndexQuery,
   isSortedByName,
   maxRows,
@@ -18,6 +24,13 @@ import {
 const rosterMillis = 1000;
 
 export interface StreamsQuery extends Omit<IndexQuery, "count"> {
+  readonly offset: number;
+  readonly limit: number;
+}
+
+export interface ConnectionsQuery extends ConnectionFilter {
+  /** "" selects all servers. */
+  readonly server: string;
   readonly offset: number;
   readonly limit: number;
 }
@@ -35,15 +48,62 @@ export class ClusterPages implements Disposable {
       view.options().cluster && timers.every(rosterMillis, () => queries.roster.others());
   }
 
-  async status(): Promise<object> {
+  /** Unless `account` is "", the findings about other accounts are omitted. */
+  async status(account: string): Promise<object> {
     const replies = await this.#queries.queryAll("report", {});
     const { name, cluster } = this.#view.identity();
     const own = { name, cluster, state: "up", lastSeenMillis: 0 } as const;
+    const { servers, findings } = clusterStatus([own, ...this.#queries.roster.others()], replies);
     return {
       server: name,
       version: productVersion,
       protocol_version: serverVersion,
-      ...clusterStatus([own, ...this.#queries.roster.others()], replies),
+      servers,
+      findings: findings.filter((finding) => account === "" || concerns(account, finding)),
+    };
+  }
+
+  /** First selects the connections of the page, then requests their rows from their servers. */
+  async connections({ server, offset, limit, ...filter }: ConnectionsQuery): Promise<object> {
+    const count = offset + Math.min(limit, maxRows);
+    const query = { ...filter, count };
+    const replies =
+      server === ""
+        ? await this.#queries.queryAll("connections", query)
+        : new Map([[server, await this.#queries.queryServer(server, "connections", query)]]);
+    const indexes = new Map<string, JsonObject>();
+    /** The servers whose connections are not listed, and why. */
+    const missing = new Map<string, string>();
+    let total = 0;
+    for (const [name, reply] of replies) {
+      // An earlier release without JetStream responds to an unknown query with an empty object.
+      if (reply.ok && typeof reply.value["total"] === "number") {
+        indexes.set(name, reply.value);
+        total += reply.value["total"];
+      } else {
+        missing.set(name, reply.ok ? noReport.unsupported : reply.refusal);
+      }
+    }
+    const merged = await this.#queries.inTurns(mergedConnections(indexes, filter.sort, count));
+    const entries = merged.slice(offset);
+    const rows = new Map<string, JsonObject>();
+    const requests = [...Map.groupBy(entries, ([, , name]) => name)].map(async ([name, own]) => {
+      const cids = own.map(([, cid]) => cid);
+      const reply = await this.#queries.queryServer(name, "connection-rows", { ...filter, cids });
+      if (!reply.ok) {
+        missing.set(name, reply.refusal);
+        return;
+      }
+      for (const row of new Fields(reply.value).array("rows").filter(isJsonObject)) {
+        rows.set(`${row["cid"]} ${name}`, row);
+      }
+    });
+    await Promise.all(requests);
+    return {
+      total,
+      max_listed: maxListedConnections,
+      connections: entries.flatMap(([, cid, name]) => rows.get(`${cid} ${name}`) ?? []),
+      missing: Array.from(missing, ([name, reason]) => ({ server: name, reason })),
     };
   }
 
@@ -64,9 +124,12 @@ export class ClusterPages implements Disposable {
   /** Returns null if no server knows the stream. */
   async stream(query: StreamQuery): Promise<object | null> {
     const local = await this.#queries.queryLocal("stream", query);
-    return local.ok && rankOf(local.value) === rank.leader
-      ? local.value
-      : bestInformed(successful(await this.#queries.queryAll("stream", query)));
+    if (local.ok && rankOf(local.value) === rank.leader) {
+      return local.value;
+    }
+    const best = bestInformed(successful(await this.#queries.queryAll("stream", query)));
+    // Servers of earlier releases send the ordering keys to every viewer.
+    return best && detailFor(query, best);
   }
 
   [Symbol.dispose](): void {

@@ -18,6 +18,7 @@ import type { ServerView } from "../../monitor/server-view.ts";
 import type { Host } from "../../ports/host.ts";
 import { productVersion } from "../../protocol/version.ts";
 import { AssetHistory } from "./asset-history.ts";
+import { connectionIndex, connectionRows } from "./connection-reports.ts";
 import { type IndexEntry, streamDetail, streamIndex, streamRows } from "./stream-reports.ts";
 
 const replyTimeoutMillis = 1500;
@@ -31,6 +32,8 @@ export const noReport = {
   timeout: "it did not respond in time",
   unsupported: "it runs nats-server or an earlier release, or has no system account",
   guarded: "it requires http_auth, and the server that you are viewing does not",
+  down: "it is not a running server of this cluster",
+  tooLarge: "its report is larger than max_payload",
   busy: "it is busy with other dashboard requests",
 } as const;
 
@@ -42,7 +45,7 @@ export interface ClusterQueriesDeps {
   readonly client: InternalClient | null;
 }
 
-export type QueryKind = "report" | "index" | "rows" | "stream";
+export type QueryKind = "report" | "index" | "rows" | "stream" | "connections" | "connection-rows";
 export type Reply = Result<JsonObject, string>;
 
 /** One failed server can cause a finding for every stream. Further findings of a check are only counted. */
@@ -77,10 +80,19 @@ export class ClusterQueries implements Disposable {
     return replyIn(await this.#run(new Fields({ ...query, kind })));
   }
 
+  /** Like `queryAll`, this reaches only the servers of the roster, whatever name the viewer has given. */
+  async queryServer(server: string, kind: QueryKind, query: object): Promise<Reply> {
+    if (server === this.#deps.view.identity().name) {
+      return await this.queryLocal(kind, query);
+    }
+    const isUp = this.roster.others().some(({ name, state }) => name === server && state === "up");
+    return isUp ? await this.#request(server, this.#bodyOf(kind, query)) : refused(noReport.down);
+  }
+
   /** Returns the replies by server name, beginning with this server's. Servers that are not up are skipped. */
   async queryAll(kind: QueryKind, query: object): Promise<ReadonlyMap<string, Reply>> {
     const { view } = this.#deps;
-    const body = goJson({ ...query, kind, guarded: view.options().httpAuth !== null });
+    const body = this.#bodyOf(kind, query);
     const others = this.roster.others().filter(({ state }) => state === "up");
     const remote = others.map(async ({ name }) => [name, await this.#request(name, body)] as const);
     const local = await this.queryLocal(kind, query);
@@ -97,6 +109,10 @@ export class ClusterQueries implements Disposable {
     this.#history[Symbol.dispose]();
     this.#subscription?.[Symbol.dispose]();
     this.#deps.client?.[Symbol.dispose]();
+  }
+
+  #bodyOf(kind: QueryKind, query: object): string {
+    return goJson({ ...query, kind, guarded: this.#deps.view.options().httpAuth !== null });
   }
 
   /** The name is hashed because it may contain dots and wildcards. */
@@ -131,7 +147,14 @@ export class ClusterQueries implements Disposable {
     // An open monitoring port must not expose a server that protects its own.
     const isAllowed = view.options().httpAuth === null || query.boolean("guarded", false);
     const body = isAllowed ? this.#run(query) : Promise.resolve(errorBody(noReport.guarded));
-    void body.then((text) => this.#isDisposed || client?.publish(reply, text));
+    void body.then((text) => {
+      const bytes = utf8Bytes(text);
+      // The other server would close the route on a larger message.
+      const isTooLarge = bytes.length > view.options().maxPayload;
+      if (!this.#isDisposed) {
+        client?.publish(reply, isTooLarge ? errorBody(noReport.tooLarge) : bytes);
+      }
+    });
   }
 
   /** Resolves with the reply as JSON text, and never rejects. */
@@ -140,7 +163,7 @@ export class ClusterQueries implements Disposable {
     if (query.string("kind", "") !== "report") {
       return this.#running >= maxRunningQueries
         ? Promise.resolve(errorBody(noReport.busy))
-        : this.#overTurns(streamReport(view, this.#history, query));
+        : this.#overTurns(listReport(view, this.#history, query));
     }
     if (this.#report === null || host.clock.monotonicMillis() >= this.#reportExpiryMillis) {
       this.#reportExpiryMillis = Number.POSITIVE_INFINITY;
@@ -163,6 +186,17 @@ export class ClusterQueries implements Disposable {
     } finally {
       this.#running -= 1;
     }
+  }
+}
+
+function listReport(view: ServerView, history: AssetHistory, query: Fields): Gradual<object> {
+  switch (query.string("kind", "")) {
+    case "connections":
+      return connectionIndex(view, query);
+    case "connection-rows":
+      return connectionRows(view, query);
+    default:
+      return streamReport(view, history, query);
   }
 }
 
@@ -191,6 +225,7 @@ function* streamReport(view: ServerView, history: AssetHistory, query: Fields): 
         account,
         stream: text("stream"),
         consumer: text("consumer"),
+        showsOrderingKeys: query.boolean("showsOrderingKeys", false),
         offset: number("offset"),
         limit: number("limit"),
       });

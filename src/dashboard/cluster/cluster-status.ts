@@ -13,6 +13,8 @@ import { serverDown } from "../../monitor/diagnosis/local-diagnosis.ts";
 import { inside, objectsIn } from "../../monitor/diagnosis/page-fields.ts";
 import { noReport, type Reply } from "./cluster-queries.ts";
 
+const accountInSubject = /account '([^']{1,256})'/;
+
 export interface ServerRow {
   readonly name: string;
   readonly cluster: string;
@@ -93,9 +95,24 @@ function* mergedFindings(
     const findings = readFindings(report).filter((finding) => !seen.has(keyOf(finding)));
     for (const finding of findings) {
       seen.add(keyOf(finding));
-      yield finding;
+      yield withoutQuotedKeys(finding);
     }
   }
+}
+
+/** Servers of earlier releases quote ordering keys, which are user data, before the totals of these findings. */
+function withoutQuotedKeys(finding: Finding): Finding {
+  const { check, problem } = finding;
+  const start = check === "keys_blocked" || check === "key_stuck" ? problem.indexOf(': "') : -1;
+  return start < 0
+    ? finding
+    : { ...finding, problem: problem.slice(0, start) + problem.slice(problem.lastIndexOf(";")) };
+}
+
+/** Whether a user of the account is shown the finding: it is about that account, or about no account in particular. */
+export function concerns(account: string, { asset, subject }: Finding): boolean {
+  const owner = asset?.[0] ?? accountInSubject.exec(subject)?.[1];
+  return owner === undefined || owner === account;
 }
 
 /** The counts are lower bounds, because the findings that different servers have omitted may be the same ones. */

@@ -4,10 +4,12 @@
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { FirstInOrder } from "../../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
 import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
 import type { AssignedStream } from "../../jetstream/api/cluster-status.ts";
 import { consumerInfoJson } from "../../jetstream/api/consumer-info.ts";
 import { streamInfoJson, timeOf } from "../../jetstream/api/stream-info.ts";
+import { withoutOrderingKeys } from "../../jetstream/consumer/order/order-status.ts";
 import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
 import type { JetStreamView } from "../../monitor/server-view.ts";
 import { type AssetHistory, consumerTotals } from "./asset-history.ts";
@@ -33,6 +35,8 @@ export interface StreamQuery {
   readonly stream: string;
   /** If this is not "", only this consumer is listed, with its unacknowledged messages. */
   readonly consumer: string;
+  /** The viewer belongs to the stream's account or to the system account. */
+  readonly showsOrderingKeys: boolean;
   readonly offset: number;
   readonly limit: number;
 }
@@ -225,7 +229,13 @@ export function* streamDetail(
     });
     yield;
   }
-  return detail;
+  return detailFor(query, detail);
+}
+
+/** Removes the ordering keys from the details of a stream, unless the viewer may see them. */
+export function detailFor({ showsOrderingKeys }: StreamQuery, detail: JsonObject): JsonObject {
+  const consumers = new Fields(detail).array("consumers").filter(isJsonObject);
+  return showsOrderingKeys ? detail : { ...detail, consumers: consumers.map(withoutOrderingKeys) };
 }
 
 function selectedConsumers(stream: ApiStream, query: StreamQuery): readonly ApiConsumer[] {

@@ -2,13 +2,18 @@
 // messages, and dead letters. All of them require POST.
 
 import { utf8Text } from "../../base/bytes.ts";
-import { type ClientConnection, protocolWord } from "../../client/client-connection.ts";
+import {
+  type ClientConnection,
+  type Joined,
+  protocolWord,
+} from "../../client/client-connection.ts";
 import { DeadLetterStream } from "../../client/dead-letter-stream.ts";
 import { StoredMessages } from "../../client/stored-messages.ts";
+import { parseGoTime } from "../../formats/go-time.ts";
 import { splitHostPort } from "../../formats/http-origin.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { HttpRequest, HttpResponse } from "../../ports/http.ts";
+import type { HttpReply, HttpRequest, HttpResponse } from "../../ports/http.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { violation } from "../../protocol/violation.ts";
 import { jsonResponse } from "../page.ts";
@@ -77,6 +82,13 @@ export class SessionPages implements Disposable {
   answer(name: string, request: HttpRequest): Promise<HttpResponse> | null {
     const answer = this.#answers.get(name);
     return answer === undefined ? null : this.#validated(answer, request);
+  }
+
+  /** Calls `answer` with the logged-in user, or with null if the request names no session. Rejects a session that has ended. */
+  asViewer(request: HttpRequest, answer: (user: Joined | null) => HttpReply): HttpReply {
+    const session = request.header("midge-session");
+    const user = session === "" ? null : this.#sessions.userOf(session);
+    return session !== "" && user === null ? refusal(unauthorized, "log in first") : answer(user);
   }
 
   [Symbol.dispose](): void {
@@ -210,6 +222,9 @@ export class SessionPages implements Disposable {
       subject: fields.string("subject", ""),
       from: fields.integer("from", 0),
       since: fields.string("since", ""),
+      until: fields.string("until", ""),
+      header: fields.string("header", ""),
+      text: fields.string("text", ""),
       before: fields.integer("before", 0),
       lastOf: fields.strings("last"),
       count: fields.integer("count", 1),
@@ -222,10 +237,17 @@ export class SessionPages implements Disposable {
     ) {
       return refusal(badRequest, fields.problem ?? "invalid stream name or API prefix");
     }
+    if (wanted.until !== "" && parseGoTime(wanted.until) === null) {
+      return refusal(badRequest, "until must be an RFC 3339 time");
+    }
     const listing = new StoredMessages(client, this.#deps.clock, wanted);
     const found = await listing.read();
     return found.ok
-      ? jsonResponse({ messages: found.value, hasReachedLimit: listing.hasReachedLimit })
+      ? jsonResponse({
+          messages: found.value,
+          hasReachedLimit: listing.hasReachedLimit,
+          ...listing.progress,
+        })
       : refusal(badGateway, found.refusal);
   }
 }

@@ -64,6 +64,7 @@ export class Sessions implements Disposable {
   readonly #checking: Map<ClientConnection, string> = new Map();
   /** The clients that may log in without a secret. */
   readonly #anonymous: WeakSet<ClientConnection> = new WeakSet();
+  readonly #users: WeakMap<ClientConnection, Joined> = new WeakMap();
   #forgetting: Disposable | null = null;
 
   constructor(deps: SessionsDeps) {
@@ -113,6 +114,7 @@ export class Sessions implements Disposable {
       return joined;
     }
     const session = this.#newSecret();
+    this.#users.set(client, joined.value);
     this.#keep(this.#sessions, session, begun, idleMillis);
     return accepted({ session, ...joined.value });
   }
@@ -125,6 +127,12 @@ export class Sessions implements Disposable {
     }
     this.#keep(this.#sessions, session, held, idleMillis);
     return held.client;
+  }
+
+  /** Returns null if the session does not exist or has ended. Pages poll with this, so it does not restart the idle timeout. */
+  userOf(session: string): Joined | null {
+    const client = this.#sessions.get(this.#digest(session))?.client;
+    return client === undefined || client.isClosed ? null : (this.#users.get(client) ?? null);
   }
 
   end(session: string): void {

@@ -21,7 +21,6 @@ import type { PageResult } from "./page-result.ts";
 import { type Window, windowOf } from "./window.ts";
 
 const everySubject = ">";
-const defaultOrder = "cid";
 const gradualFrom = 1000;
 const scanBatchSize = 100;
 
@@ -45,12 +44,16 @@ export interface ConnzOptions {
 }
 
 /** An open or a closed connection. */
-type Listed = ConnectionRecord | ClosedConnectionRecord;
+export type Listed = ConnectionRecord | ClosedConnectionRecord;
 
-type Compare = (first: Listed, second: Listed) => number;
+/** Connections are sorted by `key`, ascending if `direction` is 1 and descending if it is -1. */
+export interface ConnectionOrder {
+  readonly key: (connection: Listed) => number | bigint | string;
+  readonly direction: 1 | -1;
+}
 
 /** The sort orders. Ties are listed oldest first. */
-const ordersAt = (nowNanos: bigint): ReadonlyMap<string, Compare> =>
+const ordersAt = (nowNanos: bigint): ReadonlyMap<string, ConnectionOrder> =>
   new Map([
     ["cid", rising((one) => one.id)],
     ["start", rising((one) => one.id)],
@@ -69,7 +72,7 @@ const ordersAt = (nowNanos: bigint): ReadonlyMap<string, Compare> =>
   ]);
 
 export function connz(view: ServerView, options: ConnzOptions): PageResult {
-  const refusal = refusalOf(options);
+  const refusal = connzRefusal(options);
   if (refusal !== null) {
     return refused(refusal);
   }
@@ -81,25 +84,39 @@ export function connz(view: ServerView, options: ConnzOptions): PageResult {
   return accepted(new GradualValue(() => pageOf(view, options, now, window)));
 }
 
-/** Yields regularly, because there may be too many connections to scan in one turn. */
+export function orderOf(sort: string, nowNanos: bigint): ConnectionOrder {
+  return ordersAt(nowNanos).get(sort) ?? rising((one) => one.id);
+}
+
+/** Visits the connections that pass the filters. Yields regularly, because there may be too many to scan in one turn. */
+export function eachConnection(
+  view: ServerView,
+  options: ConnzOptions,
+  visit: (connection: Listed) => void,
+): Gradual<void> {
+  return forEachInBatches(ofState(view, options.state), scanBatchSize, (connection) => {
+    if (isWanted(view, options, connection)) {
+      visit(connection);
+    }
+  });
+}
+
 function* pageOf(
   view: ServerView,
   options: ConnzOptions,
   now: bigint,
   { offset, limit }: Window,
 ): Gradual<object> {
-  const order = options.sort === "" ? defaultOrder : options.sort;
-  const first = new FirstInOrder(
-    ordersAt(now).get(order) ?? rising((one) => one.id),
-    offset + limit,
-  );
+  const { key, direction } = orderOf(options.sort, now);
+  const first = new FirstInOrder<Listed>((one, other) => {
+    const [own, others] = [key(one), key(other)];
+    return own === others ? one.id - other.id : direction * (own < others ? -1 : 1);
+  }, offset + limit);
   /** Number of matching connections across all pages. */
   let total = 0;
-  yield* forEachInBatches(ofState(view, options.state), scanBatchSize, (connection) => {
-    if (isWanted(view, options, connection)) {
-      total += 1;
-      first.add(connection);
-    }
+  yield* eachConnection(view, options, (connection) => {
+    total += 1;
+    first.add(connection);
   });
   const list = first.items().slice(offset);
   return {
@@ -121,7 +138,7 @@ function page(id: string, now: bigint, total: number, window: Window, listed: nu
   };
 }
 
-function refusalOf({ sort, state, filterSubject, account }: ConnzOptions): string | null {
+export function connzRefusal({ sort, state, filterSubject, account }: ConnzOptions): string | null {
   if (sort !== "" && !ordersAt(0n).has(sort)) {
     return `invalid sorting option: ${sort}`;
   }
@@ -164,7 +181,7 @@ function isClosed(connection: Listed): connection is ClosedConnectionRecord {
   return "stopNanos" in connection;
 }
 
-function connectionBody(
+export function connectionBody(
   view: ServerView,
   options: ConnzOptions,
   connection: Listed,
@@ -288,17 +305,12 @@ export function subscriptionBody(
   };
 }
 
-type SortKey = (connection: Listed) => number | bigint | string;
-
-function rising(key: SortKey, direction = 1): Compare {
-  return (first, second) => {
-    const [one, other] = [key(first), key(second)];
-    return one === other ? first.id - second.id : direction * (one < other ? -1 : 1);
-  };
+function rising(key: ConnectionOrder["key"]): ConnectionOrder {
+  return { key, direction: 1 };
 }
 
-function falling(key: SortKey): Compare {
-  return rising(key, -1);
+function falling(key: ConnectionOrder["key"]): ConnectionOrder {
+  return { key, direction: -1 };
 }
 
 function endOf(connection: Listed, nowNanos: bigint): bigint {

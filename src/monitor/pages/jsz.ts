@@ -10,6 +10,7 @@ import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import type { ApiAccount, ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
 import { consumerInfoJson, replicasOf } from "../../jetstream/api/consumer-info.ts";
 import { sourceStatusJson, stateJson } from "../../jetstream/api/stream-info.ts";
+import { withoutOrderingKeys } from "../../jetstream/consumer/order/order-status.ts";
 import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
 import {
   type JetStreamStats,
@@ -38,6 +39,8 @@ export interface JszOptions {
   readonly limit: number;
   readonly raft: boolean;
   readonly streamLeaderOnly: boolean;
+  /** Ordering keys are user data, so only requests in the system account receive them. */
+  readonly showsOrderingKeys: boolean;
 }
 
 export const noRaftNodes = "No Raft nodes registered";
@@ -241,7 +244,8 @@ function streamBody(
   const mirror = stream.mirrorStatus();
   const sources = stream.sourceStatus();
   const body = (consumer: ApiConsumer): object => {
-    const { config, ...rest } = consumerInfoJson(jetStream.context, stream, consumer, true);
+    const full = consumerInfoJson(jetStream.context, stream, consumer, true);
+    const { config, ...rest } = options.showsOrderingKeys ? full : withoutOrderingKeys(full);
     const info = { ...rest, num_pending: reportedPending(consumer, rest["num_pending"]) };
     return options.config ? { ...info, config } : info;
   };

@@ -3,19 +3,9 @@ import fc from "fast-check";
 import { utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
 import { accepted } from "../../../src/base/result.ts";
 import type { Request } from "../../../src/client/client-connection.ts";
-import { StoredMessages } from "../../../src/client/stored-messages.ts";
+import { defaultQuery, StoredMessages } from "../../../src/client/stored-messages.ts";
 
-const plain = {
-  stream: "S",
-  prefix: "$JS.API",
-  subject: "",
-  from: 0,
-  since: "",
-  before: 0,
-  lastOf: [],
-  count: 5,
-  isWhole: false,
-};
+const plain = { ...defaultQuery, stream: "S", count: 5 };
 
 /** A fake JetStream API for a stream with these sequences. */
 function apiOf(sequences: readonly number[], data = ""): { reads: number; request: typeof answer } {
@@ -95,5 +85,54 @@ describe("stored messages", () => {
     };
     expect(await messages(false)).toMatchObject({ size: 300_000, isTruncated: true });
     expect(await messages(true)).toMatchObject({ size: 300_000, isTruncated: false, data });
+  });
+});
+
+describe("a search", () => {
+  const base64 = (text: string): string => utf8Bytes(text).toBase64();
+  const stored = [
+    { data: "first", hdrs: "NATS/1.0\r\nRegion: Europe\r\n\r\n" },
+    { data: `${"x".repeat(100_000)} Größe`, hdrs: "" },
+    { data: "Region: Europe", hdrs: "NATS/1.0\r\nRegions: Europe\r\n\r\n" },
+    { data: "größer", hdrs: "NATS/1.0\r\nRegion: Asia\r\nRegion: a:b\r\n\r\n" },
+  ].map(({ data, hdrs }, at) => ({
+    seq: at + 1,
+    time: `2026-01-01T00:00:0${at + 1}Z`,
+    data: base64(data),
+    hdrs: base64(hdrs),
+  }));
+  const api = {
+    request: ({ payload }: Request) => {
+      const message = stored[(JSON.parse(utf8Text(payload)) as { seq: number }).seq - 1];
+      const body = message === undefined ? { error: { err_code: 10_037 } } : { message };
+      return Promise.resolve(accepted([{ payload: utf8Bytes(JSON.stringify(body)) }]));
+    },
+  };
+
+  test.each([
+    [{ text: "GRÖßE" }, [2, 4]],
+    [{ text: "größe", before: 5 }, [4, 2]],
+    [{ header: "region" }, [1, 4]],
+    [{ header: "Region: euro" }, [1]],
+    [{ header: "Region:a:b" }, [4]],
+    [{ header: "Region", text: "first" }, [1]],
+    [{ until: "2026-01-01T00:00:03Z" }, [1, 2, 3]],
+  ])("for %j finds %j", async (wanted, sequences) => {
+    expect(await read(api, wanted)).toEqual(sequences);
+  });
+
+  test("that finds nothing ends after a limited time or number of messages, and reports its position", async () => {
+    const many = apiOf(Array.from({ length: 5000 }, (_, index) => index + 1));
+    for (const [millisPerRead, searched] of [
+      [0, 1000],
+      [100, 5],
+    ] as const) {
+      const clock = { monotonicMillis: () => many.reads * millisPerRead };
+      const wanted = { ...plain, before: 5001, text: "absent" };
+      const search = new StoredMessages(many as object as Client, clock, wanted);
+      expect(await search.read()).toEqual(accepted([]));
+      expect(search.hasReachedLimit).toBe(true);
+      expect(search.progress).toEqual({ searched, lastSearched: 5001 - searched });
+    }
   });
 });

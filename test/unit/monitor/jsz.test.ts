@@ -19,6 +19,7 @@ const plain: JszOptions = {
   limit: 0,
   raft: false,
   streamLeaderOnly: false,
+  showsOrderingKeys: false,
 };
 
 const whole: HealthzOptions = {

@@ -1,6 +1,8 @@
 // Defines the status of an ordered consumer, and its form in the metadata of consumer info. Client libraries drop unknown fields
 // of a response but pass metadata on.
 
+import { isJsonObject, type JsonObject, parseJson } from "../../../formats/json-fields.ts";
+
 /** The most keys that consumer info lists as longest blocked. */
 export const maxKeysShown = 10;
 /** A longer key is truncated in consumer info. */
@@ -68,4 +70,18 @@ export function orderStatusMetadata(status: KeyOrderStatus): Metadata {
     ...(status.limit === "" ? {} : { [names.limit]: status.limit }),
     ...(keys.length === 0 ? {} : { [names.longestBlocked]: JSON.stringify(keys) }),
   };
+}
+
+/** Removes the text of the ordering keys from consumer info, for readers outside the consumer's account and the system account. */
+export function withoutOrderingKeys(info: JsonObject): JsonObject {
+  const { config } = info;
+  const metadata = isJsonObject(config) ? config["metadata"] : undefined;
+  if (!isJsonObject(config) || !isJsonObject(metadata) || !(names.longestBlocked in metadata)) {
+    return info;
+  }
+  const parsed = parseJson(String(metadata[names.longestBlocked]));
+  const keys = parsed.ok && Array.isArray(parsed.value) ? parsed.value.filter(isJsonObject) : [];
+  const redacted = JSON.stringify(keys.map((one) => ({ ...one, key: undefined })));
+  const shown = { ...metadata, [names.longestBlocked]: redacted };
+  return { ...info, config: { ...config, metadata: shown } };
 }

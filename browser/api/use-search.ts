@@ -1,0 +1,64 @@
+// Provides a hook that searches a stream in short steps. The search shows its progress, can be cancelled, and pauses after a fixed
+// number of messages.
+
+import { useEffect, useState } from "preact/hooks";
+import { errorMessage } from "./http.ts";
+import { type MessageQuery, readStep, type Step } from "./stored-messages.ts";
+
+/** A search pauses after this many messages, until the user continues it. */
+const maxSearchedMessages = 100_000;
+
+interface Progress extends Step {
+  readonly isRunning: boolean;
+  readonly error: string;
+}
+
+export interface Search extends Progress {
+  cancel(): void;
+  /** Continues a search that was cancelled, has paused or has failed. */
+  resume(): void;
+}
+
+function startOf(query: MessageQuery): Progress {
+  return { messages: [], searched: 0, rest: { count: 1, ...query }, isRunning: true, error: "" };
+}
+
+/** A new `query` object starts a new search. */
+export function useSearch(stream: string, query: MessageQuery): Search {
+  const [state, setState] = useState(() => ({
+    ...startOf(query),
+    query,
+    pauseAt: maxSearchedMessages,
+  }));
+  const current =
+    state.query === query ? state : { ...startOf(query), query, pauseAt: maxSearchedMessages };
+  const { rest, isRunning } = current;
+  // Each run of this effect is one step. Its result changes `rest`, which starts the next one.
+  useEffect(() => {
+    if (!isRunning || rest === null) {
+      return undefined;
+    }
+    let isActive = true;
+    readStep(stream, rest).then(
+      (step) => {
+        const searched = current.searched + step.searched;
+        const messages = [...current.messages, ...step.messages];
+        const continues = (step.rest?.count ?? 0) > 0 && searched < current.pauseAt;
+        if (isActive) {
+          setState({ ...current, messages, searched, rest: step.rest, isRunning: continues });
+        }
+      },
+      (failure: unknown) =>
+        isActive && setState({ ...current, isRunning: false, error: errorMessage(failure) }),
+    );
+    return () => {
+      isActive = false;
+    };
+  }, [stream, query, current.searched, isRunning]);
+  const pauseAt = current.searched + maxSearchedMessages;
+  return {
+    ...current,
+    cancel: () => setState({ ...current, isRunning: false }),
+    resume: () => setState({ ...current, isRunning: true, error: "", pauseAt }),
+  };
+}

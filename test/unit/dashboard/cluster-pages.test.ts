@@ -1,0 +1,87 @@
+// Tests how the dashboard merges the replies of several servers, including those of earlier releases.
+
+import { expect, test } from "bun:test";
+import { atOnce } from "../../../src/base/gradual.ts";
+import { accepted } from "../../../src/base/result.ts";
+import { ClusterPages } from "../../../src/dashboard/cluster/cluster-pages.ts";
+import { noReport } from "../../../src/dashboard/cluster/cluster-queries.ts";
+import type { JsonObject } from "../../../src/formats/json-fields.ts";
+
+type Deps = ConstructorParameters<typeof ClusterPages>;
+type Server = (kind: string, query: { readonly cids?: readonly number[] }) => JsonObject;
+
+/** The viewed server is "a". */
+function pagesOf(servers: Readonly<Record<string, Server>>): ClusterPages {
+  const queryServer = async (name: string, kind: string, query: object): Promise<unknown> =>
+    accepted(servers[name]?.(kind, query) ?? {});
+  const queries = {
+    roster: { others: () => [] },
+    inTurns: atOnce,
+    queryServer,
+    queryLocal: (kind: string, query: object) => queryServer("a", kind, query),
+    queryAll: async (kind: string, query: object) =>
+      new Map(Object.entries(servers).map(([name, reply]) => [name, accepted(reply(kind, query))])),
+  };
+  const view = { options: () => ({ cluster: null }), identity: () => ({ name: "a", cluster: "" }) };
+  return new ClusterPages(view as object as Deps[0], queries as object as Deps[1], {} as Deps[2]);
+}
+
+test("ordering keys in the details from an earlier release are shown only to viewers who may see them", async () => {
+  const metadata = { "midge.order.longest_blocked": '[{"key":"alice","seq":7}]' };
+  const pages = pagesOf({ b: () => ({ rank: 3, consumers: [{ config: { metadata } }] }) });
+  const query = { account: "A", stream: "S", consumer: "", offset: 0, limit: 1 };
+  expect(await pages.stream({ ...query, showsOrderingKeys: true })).toMatchObject({
+    consumers: [{ config: { metadata } }],
+  });
+  expect(await pages.stream({ ...query, showsOrderingKeys: false })).toMatchObject({
+    consumers: [{ config: { metadata: { "midge.order.longest_blocked": '[{"seq":7}]' } } }],
+  });
+});
+
+test("ordering keys in the findings of an earlier release are removed", async () => {
+  const problem =
+    '1 keys are blocked: "al;ice" (sequence 7, 1s, 0 held back); 0 keys are in flight';
+  const pages = pagesOf({ b: () => ({ findings: [{ check: "keys_blocked", problem }] }) });
+  expect(await pages.status("")).toMatchObject({
+    findings: [{ problem: "1 keys are blocked; 0 keys are in flight" }],
+  });
+});
+
+test("the findings for an account omit those about other accounts", async () => {
+  const findings = [
+    { subject: "stream 'A > S'", asset: ["A", "S"] },
+    { subject: "stream 'B > S'", asset: ["B", "S"] },
+    { subject: "MQTT in account 'A'" },
+    { subject: "MQTT in account 'B'" },
+    { subject: "JetStream" },
+  ];
+  expect(await pagesOf({ a: () => ({ findings }) }).status("A")).toMatchObject({
+    findings: [findings[0], findings[2], findings[4]],
+  });
+});
+
+test("the connections of all servers are sorted and paged as one list, which names the servers that it omits", async () => {
+  const serverWith =
+    (server: string, pending: readonly number[]): Server =>
+    (kind, { cids = [] }) =>
+      kind === "connections"
+        ? { total: pending.length, entries: pending.map((bytes, at) => [bytes, at + 1]) }
+        : { rows: cids.map((cid) => ({ server, cid })) };
+  const pages = pagesOf({
+    a: serverWith("a", [9, 5, 1]),
+    b: serverWith("b", [7, 6]),
+    c: () => ({}),
+  });
+  const filter = { account: "", user: "", subject: "", isClosed: false, cid: 0, server: "" };
+  expect(
+    await pages.connections({ ...filter, sort: "pending", offset: 1, limit: 3 }),
+  ).toMatchObject({
+    total: 5,
+    connections: [
+      { server: "b", cid: 1 },
+      { server: "b", cid: 2 },
+      { server: "a", cid: 2 },
+    ],
+    missing: [{ server: "c", reason: noReport.unsupported }],
+  });
+});
