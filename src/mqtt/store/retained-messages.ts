@@ -1,5 +1,7 @@
 // Stores and reads the retained messages of one account. They stay in their stream, one for each subject, and take no memory here.
 
+import { bigNanosPerMilli } from "../../base/time-units.ts";
+import { parseGoTime } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { matches } from "../../subjects/overlap.ts";
 import { mqttLateMillis } from "../../subjects/reserved.ts";
@@ -57,6 +59,8 @@ interface Write {
   readonly begunMillis: number;
   /** The value of the header with the wall time, or "" to replace any message. */
   time: string;
+  /** Whether `time` has been converted to the clock of the stream's leader. */
+  hasLeaderTime: boolean;
   readonly callbacks: ((isStored: boolean) => void)[];
   /** The next write to the same subject. */
   successor: Write | null;
@@ -82,6 +86,8 @@ export class RetainedMessages {
   readonly #deps: RetainedDeps;
   /** The newest unfinished write of each subject. */
   readonly #writes: Map<string, Write> = new Map();
+  /** The rejected writes that wait for the time of the stream's leader. */
+  readonly #disputed: Write[] = [];
   #last: Write | null = null;
   #backlogBytes = 0;
 
@@ -105,6 +111,7 @@ export class RetainedMessages {
       message: keptMessage(message),
       begunMillis: this.#deps.clock.monotonicMillis(),
       time: String(Math.floor(this.#deps.clock.wallMillis())),
+      hasLeaderTime: false,
       callbacks: [onDone],
       successor: null,
       isStored: null,
@@ -149,17 +156,40 @@ export class RetainedMessages {
     );
   }
 
-  /** If the write was not late by this server's measure, the clocks of the servers differ, and it is the newest after all. */
+  /** This server's clock may be behind, so a write counts as replaced only if it is also late by the clock of the stream's leader. */
   #onSuperseded(write: Write): void {
-    if (
-      write.time !== "" &&
-      this.#deps.clock.monotonicMillis() - write.begunMillis < mqttLateMillis
-    ) {
-      write.time = "";
-      this.#deps.streams.soon(() => this.#repeat(write));
-    } else {
+    const { streams, clock, onRejected } = this.#deps;
+    if (write.hasLeaderTime || write.time === "") {
+      onRejected("it was delayed, and a later one has been stored meanwhile");
       this.#finish(write, true);
+    } else if (clock.monotonicMillis() - write.begunMillis < mqttLateMillis) {
+      write.time = "";
+      streams.soon(() => this.#repeat(write));
+    } else if (this.#disputed.push(write) === 1) {
+      streams.soon(() => this.#repeatWithLeaderTime());
     }
+  }
+
+  /** The delay of the request makes the writes seem later than they were, so an error favours storing them. */
+  #repeatWithLeaderTime(): void {
+    const { streams, clock } = this.#deps;
+    const sentMillis = clock.monotonicMillis();
+    const writes = this.#disputed.splice(0);
+    streams.api(`STREAM.INFO.${retainedStream}`, null, (reply) => {
+      const nanos = reply.kind === "ok" ? parseGoTime(String(reply.body["ts"])) : null;
+      for (const write of writes) {
+        if (nanos !== null) {
+          const ageMillis = sentMillis - write.begunMillis;
+          write.time = String(Math.ceil(Number(nanos / bigNanosPerMilli) + 1 - ageMillis));
+          write.hasLeaderTime = true;
+        }
+      }
+      streams.after(nanos === null ? retryMillis : 0, () => {
+        for (const write of writes) {
+          this.#repeat(write);
+        }
+      });
+    });
   }
 
   /** A write that a newer one has replaced is not repeated, and shares the outcome of the newest. */

@@ -120,4 +120,29 @@ describe.each(["a cluster", "leaf nodes without JetStream"] as const)("on %s", (
       expect(await retained()).toBe(payload);
     }
   });
+
+  test.each([
+    ["its server's clock is behind", [0, -60_000, 0], [0, -60_000, 0]],
+    ["the clock of the earlier message's server is ahead", [0, 0, 60_000], [0, 0, 60_000]],
+    ["all clocks were set back", [0, 0, 0], [-60_000, -60_000, -60_000]],
+  ])("a delayed retained message replaces an earlier one although %s", async (_, before, after) => {
+    const { world, cut, heal, retained } = await start();
+    const setClocks = (offsets: readonly number[]): void => {
+      for (const [at, millis] of offsets.entries()) {
+        world.servers.simulation.machine(ip(at)).wallOffsetMillis = millis;
+      }
+    };
+    setClocks(before);
+    const [first, second] = [
+      await world.connect("first", clean, 2),
+      await world.connect("second", clean, 1),
+    ];
+    expect(await world.say(first, publish("state", "past", 1, true))).toEqual([puback]);
+    setClocks(after);
+    cut();
+    second.send(publish("state", "here", 1, true));
+    await world.run(3000);
+    await heal();
+    expect([second.take(), await retained()]).toEqual([[puback], "here"]);
+  });
 });

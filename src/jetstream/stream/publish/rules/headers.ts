@@ -84,8 +84,15 @@ export function lateRetainedRefusal(
   // A message that is still being replicated cannot be read.
   const last =
     sequence > store.state.lastSequence ? null : lastMessageOf(draft.subject, view, store);
-  const lastMillis = last?.headers.number(natsHeader.mqttRetainedAt) ?? 0;
-  return lastMillis > atMillis ? apiErrors.streamWrongLastSequence(sequence) : null;
+  if (last === null) {
+    return null;
+  }
+  // A clock that was ahead must not make a message seem later than its own storing, or than the present.
+  const statedMillis = last.headers.number(natsHeader.mqttRetainedAt) ?? 0;
+  const lastMillis = Math.min(statedMillis, message.timeMicros / 1000);
+  return lastMillis > atMillis && lastMillis <= clock.wallMillis()
+    ? apiErrors.streamWrongLastSequence(sequence)
+    : null;
 }
 
 export function mayRollUp(config: StreamConfig): boolean {
