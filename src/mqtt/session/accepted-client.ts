@@ -24,7 +24,7 @@ import type { StoredSession } from "../store/stored-session.ts";
 import { type ConnectTerms, noClientLimits, serverLimits } from "./connect-terms.ts";
 import type { AdmittedClient, ClientLimits, Device, FastPath } from "./device.ts";
 import type { ConnectedClient, MqttAccount } from "./mqtt-account.ts";
-import { grantedExpiry } from "./mqtt-deps.ts";
+import { storedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
 import { Receiver } from "./receiver.ts";
 
@@ -291,7 +291,8 @@ export class AcceptedClient implements Device, ConnectedClient {
     if (expirySeconds !== null && expirySeconds > 0 && this.#expirySeconds === 0) {
       throw protocolError("the session expiry interval cannot be raised from 0");
     }
-    this.#expirySeconds = grantedExpiry(deps, expirySeconds ?? this.#expirySeconds);
+    this.#expirySeconds =
+      expirySeconds === null ? this.#expirySeconds : storedExpiry(deps, expirySeconds);
     this.#will = code === reasonCode.success ? null : this.#will;
     connection.closeFor(closedReason.clientClosed);
   }

@@ -8,9 +8,9 @@ import { hasUnprintable } from "../message/topics.ts";
 import type { Connect } from "../packet/client-packets.ts";
 import { PacketError, reasonCode, type Version } from "../packet/codes.ts";
 import { encodeProperty, property } from "../packet/properties.ts";
-import type { Will } from "../store/operations.ts";
+import { unsetExpiry, type Will } from "../store/operations.ts";
 import type { ClientLimits } from "./device.ts";
-import { grantedExpiry, type MqttDeps, uniqueId, version3Expiry } from "./mqtt-deps.ts";
+import { grantedExpiry, type MqttDeps, storedExpiry, uniqueId } from "./mqtt-deps.ts";
 import { maxIncomingAliases, maxUnreleasedMessages } from "./publisher.ts";
 
 /** The limits of a client that sets none. The packet size is the largest that MQTT can encode. */
@@ -68,22 +68,19 @@ export function termsOfConnect(deps: MqttDeps, version: Version, connect: Connec
     version === 5 &&
     maxKeepaliveSeconds > 0 &&
     (connect.keepaliveSeconds || Number.POSITIVE_INFINITY) > maxKeepaliveSeconds;
-  const wanted =
-    version === 5 || cleanStart
-      ? (properties.number(property.sessionExpiry) ?? 0)
-      : version3Expiry(deps);
-  const expirySeconds = grantedExpiry(deps, wanted);
+  const wanted = properties.number(property.sessionExpiry) ?? 0;
+  const granted = grantedExpiry(deps, wanted);
   return {
     clientId,
     cleanStart,
     keepaliveSeconds: isCapped ? maxKeepaliveSeconds : connect.keepaliveSeconds,
-    expirySeconds,
+    expirySeconds: version === 5 || cleanStart ? storedExpiry(deps, wanted) : unsetExpiry,
     limits: limitsOf(connect),
     will: willOf(deps, connect),
     overrides:
       encodeProperty(property.assignedClientId, connect.clientId === "" ? clientId : null) +
       encodeProperty(property.serverKeepalive, isCapped ? maxKeepaliveSeconds : null) +
-      encodeProperty(property.sessionExpiry, expirySeconds === wanted ? null : expirySeconds),
+      encodeProperty(property.sessionExpiry, granted === wanted ? null : granted),
   };
 }
 

@@ -22,11 +22,10 @@ import { growStreams, type OpenedStreams, openStreams } from "../store/streams.t
 import {
   apiPrefixOf,
   apiTimeoutMillis,
-  grantedExpiry,
+  configuredExpiry,
   type MqttDeps,
   queueLimitsOf,
   uniqueId,
-  version3Expiry,
 } from "./mqtt-deps.ts";
 import { NatsServerPeers } from "./nats-server-peers.ts";
 import { SharedGroups } from "./shared-groups.ts";
@@ -353,6 +352,7 @@ export class MqttAccount implements Disposable {
       isConnectedHere: (client) => this.clients.has(client),
       onWill: (will, onDone) => this.publishWill(will, onDone),
       entryLimits: () => this.#entryLimits(),
+      configuredExpiry: () => configuredExpiry(deps),
       takeTurn: (queue, persistentMembers) => this.groups.takeTurn(queue, persistentMembers),
       onPassed: (message, queue) => this.groups.pass(message, queue),
       onLost: (text) => this.#onLost(text),
@@ -380,7 +380,6 @@ export class MqttAccount implements Disposable {
       streams: this.#streams,
       store,
       clock,
-      expirySeconds: grantedExpiry(this.#deps, version3Expiry(this.#deps)),
       notice: (text) => log.notice(`MQTT in account ${goQuote(this.#account.name)}: ${text}`),
       warn: (text) => this.warn(text),
     });

@@ -66,7 +66,7 @@ export function apiTimeoutMillis(deps: MqttServerDeps): number {
   return deps.options().apiTimeoutMillis || defaultApiTimeoutMillis;
 }
 
-export function grantedExpiry(deps: MqttDeps, wantedSeconds: number): number {
+export function grantedExpiry(deps: MqttServerDeps, wantedSeconds: number): number {
   const { inactiveThresholdMillis } = deps.options();
   return inactiveThresholdMillis > 0
     ? Math.min(wantedSeconds, Math.ceil(inactiveThresholdMillis / 1000))
@@ -81,10 +81,16 @@ export function queueLimitsOf(deps: MqttServerDeps): QueueLimits {
   };
 }
 
-/** Version 3 has no expiry interval, so its persistent sessions get the configured one. */
-export function version3Expiry(deps: MqttServerDeps): number {
-  const seconds = Math.ceil(deps.options().sessionExpiryMillis / 1000);
-  return seconds > 0 ? Math.min(seconds, neverExpires) : neverExpires;
+/** Returns the form in which the expiry interval of a version 5 client is stored. */
+export function storedExpiry(deps: MqttServerDeps, wantedSeconds: number): number {
+  return Math.min(grantedExpiry(deps, wantedSeconds), neverExpires);
+}
+
+/** Version 3 has no expiry interval, so the configured one applies to its persistent sessions. */
+export function configuredExpiry(deps: MqttServerDeps): number | undefined {
+  const configured = Math.ceil(deps.options().sessionExpiryMillis / 1000);
+  const seconds = grantedExpiry(deps, configured > 0 ? configured : neverExpires);
+  return seconds < neverExpires ? seconds : undefined;
 }
 
 /** Returns 22 characters that are unique among all servers. */

@@ -12,7 +12,7 @@ import { fromBase64 } from "../message/message-properties.ts";
 import { noIds } from "../message/subscription.ts";
 import { isHiddenFrom, topicOfSubject } from "../message/topics.ts";
 import { lowerQos, type Qos, qosIn } from "../packet/codes.ts";
-import type { Operation } from "./operations.ts";
+import { type Operation, unsetExpiry } from "./operations.ts";
 import type { SessionStore } from "./session-store.ts";
 import { type Reply, retryMillis, type StreamClient } from "./stream-client.ts";
 
@@ -44,8 +44,6 @@ export interface InheritanceDeps {
   readonly streams: StreamClient;
   readonly store: SessionStore;
   readonly clock: Clock;
-  /** The session expiry interval of a 3.1.1 client. */
-  readonly expirySeconds: number;
   notice(text: string): void;
   warn(text: string): void;
 }
@@ -195,10 +193,10 @@ export class InheritedSessions {
   }
 
   async #copySession(record: JsonObject): Promise<void> {
-    const { store, expirySeconds } = this.#deps;
+    const { store } = this.#deps;
     const id = String(record["id"]);
     const client = byteTextOf(id);
-    const owner = { client, connection: 0, expirySeconds };
+    const owner = { client, connection: 0, expirySeconds: unsetExpiry };
     await this.#write([{ kind: "attach", ...owner, cleanStart: true, will: null }]);
     const session = store.state.sessions.get(client)?.number;
     if (session === undefined) {

@@ -52,6 +52,8 @@ export interface LogWriterDeps {
   readonly isShared: boolean;
   /** Returns undefined while the log may have readers that ignore the limits of an entry. */
   entryLimits(): QueueLimits | undefined;
+  /** Returns the configured expiry of sessions whose client could not choose one, if there is one. */
+  configuredExpiry(): number | undefined;
   /** Called before each entry is put together. */
   beforeEntry(): void;
   /** Called after entries were applied. `isOwn` says whether this server appended one. */
@@ -111,6 +113,12 @@ export class LogWriter {
 
   get isIdle(): boolean {
     return !this.#isBusy;
+  }
+
+  /** The default expiry that the next entry will have. */
+  get defaultExpirySeconds(): number | undefined {
+    const seconds = this.#deps.configuredExpiry();
+    return seconds === undefined || this.#deps.entryLimits() === undefined ? undefined : seconds;
   }
 
   submit(submission: Submission): void {
@@ -239,6 +247,7 @@ export class LogWriter {
 
   #entryOf(submissions: readonly Submission[]): Entry {
     const { server, serverName, clock } = this.#deps;
+    const limits = this.#deps.entryLimits();
     this.#number += 1;
     this.#appending = submissions;
     this.#byOperation = [];
@@ -258,7 +267,8 @@ export class LogWriter {
       number: this.#number,
       atMillis: Math.round(clock.wallMillis()),
       operations,
-      limits: this.#deps.entryLimits(),
+      limits,
+      defaultExpirySeconds: limits && this.#deps.configuredExpiry(),
     };
   }
 

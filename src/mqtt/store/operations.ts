@@ -40,8 +40,10 @@ export function isPublishableWill({ subject, reply }: Message): boolean {
   return isPublishableSubject(subject) && (reply === "" || isPublishableSubject(reply));
 }
 
-/** The session expiry interval that means "never". */
-export const neverExpires = 0xffffffff;
+/** The stored expiry of a session whose client could not choose one. The `defaultExpirySeconds` of each entry applies to it. */
+export const unsetExpiry = 0xffffffff;
+/** The stored expiry that means "never". Release 1.0.0 reads it as 136 years. */
+export const neverExpires = 0xfffffffe;
 
 /**
  * Is held in place of a QoS 2 message that has been published, until its PUBREL. Earlier releases publish a held message at PUBREL,
@@ -147,6 +149,8 @@ export interface Entry {
    * the entry as that release does: with the default limits, and without eviction, `passed`, handover and pending wills.
    */
   readonly limits?: QueueLimits | undefined;
+  /** The writer's configured expiry for sessions with `unsetExpiry`. It is left out if there is none, and whenever `limits` is. */
+  readonly defaultExpirySeconds?: number | undefined;
 }
 
 export const formatCodec: Codec<1> = plain((stored) => stored === 1);
@@ -229,4 +233,5 @@ export const entryCodec: Codec<Entry> = record({
   atMillis: count,
   operations: listOf(operationCodec),
   limits: appended(record({ sessionBytes: count, accountBytes: count })),
+  defaultExpirySeconds: appended(count),
 });

@@ -83,7 +83,7 @@ function list({ reader, writer }: SessionApiDeps, fields: Fields, respond: Respo
     let bytes = 0;
     for (const session of ids.slice(offset, offset + limit).flatMap((id) => all.get(id) ?? [])) {
       if (bytes < listBytes) {
-        sessions.push(describe(session));
+        sessions.push(describe(session, writer.defaultExpirySeconds));
         bytes += JSON.stringify(sessions.at(-1)).length;
       }
     }
@@ -92,7 +92,7 @@ function list({ reader, writer }: SessionApiDeps, fields: Fields, respond: Respo
   writer.submit({ operation: null, onDone });
 }
 
-function describe(session: StoredSession): object {
+function describe(session: StoredSession, defaultSeconds: number | undefined): object {
   const { owner, subscriptions, queue } = session;
   const time = (millis: number): string | undefined =>
     owner === null && Number.isFinite(millis)
@@ -104,7 +104,7 @@ function describe(session: StoredSession): object {
     connected: owner !== null,
     server: owner?.serverName,
     disconnected_at: time(session.detachedAtMillis),
-    expires_at: time(expiresAtMillis(session)),
+    expires_at: time(expiresAtMillis(session, defaultSeconds)),
     subscriptions: Array.from(listed, ({ filter, options }) => ({
       filter: readableText(filter),
       qos: qosIn(options),

@@ -12,7 +12,13 @@ import {
 import { hasExpired, type Message } from "../message/message.ts";
 import { type Terms, termsOf } from "../message/subscription.ts";
 import { interestOf } from "../message/topics.ts";
-import type { Entry, GroupTurns, Operation, Will } from "./operations.ts";
+import {
+  type Entry,
+  type GroupTurns,
+  type Operation,
+  unsetExpiry,
+  type Will,
+} from "./operations.ts";
 import { QueueSpace } from "./queue-space.ts";
 import { type Group, StoredInterest } from "./stored-interest.ts";
 import {
@@ -79,6 +85,8 @@ export class SessionState {
   readonly owned: Map<string, Set<StoredSession>> = new Map();
   /** The detached sessions that have a will or an expiry. */
   readonly timed: Set<StoredSession> = new Set();
+  /** The detached sessions to which the default expiry applies. */
+  readonly withDefaultExpiry: Set<StoredSession> = new Set();
   /** By client id. */
   readonly pendingWills: Map<string, PendingWill> = new Map();
   readonly totals: QueueTotals = new QueueTotals();
@@ -330,7 +338,7 @@ export class SessionState {
   }
 
   #applyDue(session: StoredSession, entry: Entry): void {
-    if (expiresAtMillis(session) <= entry.atMillis) {
+    if (expiresAtMillis(session, entry.defaultExpirySeconds) <= entry.atMillis) {
       this.#end(session, entry);
     } else if (dueAtMillis(session) <= entry.atMillis) {
       this.#unlist(session);
@@ -394,8 +402,13 @@ export class SessionState {
     if (session.owner !== null) {
       const { server } = session.owner;
       this.owned.set(server, (this.owned.get(server) ?? new Set<StoredSession>()).add(session));
-    } else if (Number.isFinite(dueAtMillis(session))) {
+      return;
+    }
+    if (Number.isFinite(dueAtMillis(session))) {
       this.timed.add(session);
+    }
+    if (session.expirySeconds === unsetExpiry) {
+      this.withDefaultExpiry.add(session);
     }
   }
 
@@ -406,6 +419,7 @@ export class SessionState {
       this.owned.delete(server);
     }
     this.timed.delete(session);
+    this.withDefaultExpiry.delete(session);
   }
 
   // --- subscriptions and messages

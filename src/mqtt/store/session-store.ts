@@ -19,7 +19,7 @@ import { serveSessionApi } from "./session-api.ts";
 import type { SessionState, StateListener } from "./session-state.ts";
 import { SessionTimers } from "./session-timers.ts";
 import type { Group } from "./stored-interest.ts";
-import { dueAtMillis, type StoredSession } from "./stored-session.ts";
+import type { StoredSession } from "./stored-session.ts";
 
 /** Acknowledgements wait this long for another operation, since an entry of their own would delay the next publish by a sync. */
 const collectionMillis = 5;
@@ -36,7 +36,10 @@ interface AssignedWill {
 export interface SessionStoreDeps
   extends Pick<Host, "clock" | "timers">,
     Pick<LogReaderDeps, "streams" | "logId" | "onTrouble" | "warn">,
-    Pick<LogWriterDeps, "server" | "serverName" | "isShared" | "onRewound" | "entryLimits"> {
+    Pick<
+      LogWriterDeps,
+      "server" | "serverName" | "isShared" | "onRewound" | "entryLimits" | "configuredExpiry"
+    > {
   readonly client: InternalClient;
   readonly rows: RowMessages;
   /** Whether an MQTT client of this account on this server published the row. */
@@ -353,7 +356,7 @@ export class SessionStore implements StateListener, Disposable {
     for (const session of this.#changed) {
       this.#changed.delete(session);
       if (session.owner === null) {
-        this.timers.expect(dueAtMillis(session));
+        this.timers.expect(session);
       }
       this.#deps.onChanged(session);
     }

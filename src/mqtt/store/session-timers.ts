@@ -5,7 +5,7 @@ import type { Host } from "../../ports/host.ts";
 import type { LogReader } from "./log-reader.ts";
 import type { LogWriter } from "./log-writer.ts";
 import { maxEntryOperations } from "./session-state.ts";
-import { dueAtMillis } from "./stored-session.ts";
+import { dueAtMillis, type StoredSession } from "./stored-session.ts";
 
 /** The interval of `tick`, and of the heartbeats of a server that has sessions attached or wills pending. */
 export const tickMillis = 2000;
@@ -29,6 +29,8 @@ export class SessionTimers implements Disposable {
   #armedForMillis = Number.POSITIVE_INFINITY;
   #isScanning = false;
   #isChecking = false;
+  /** The default expiry for which the scan was scheduled. */
+  #defaultSeconds: number | undefined;
 
   constructor(deps: SessionTimersDeps) {
     this.#deps = deps;
@@ -39,8 +41,12 @@ export class SessionTimers implements Disposable {
     this.#isScanning = true;
   }
 
-  /** Makes sure that there is a scan at this wall time. */
-  expect(atMillis: number): void {
+  /** Makes sure that there is a scan at the deadline of a detached session. */
+  expect(session: StoredSession): void {
+    this.#scanAt(dueAtMillis(session, this.#defaultSeconds));
+  }
+
+  #scanAt(atMillis: number): void {
     const { clock, timers } = this.#deps;
     const now = clock.wallMillis();
     const at = Math.max(atMillis, now + scanMillis);
@@ -55,26 +61,36 @@ export class SessionTimers implements Disposable {
 
   /** Schedules the scan for the earliest deadline of all sessions. */
   expectAll(): void {
-    this.expect(
-      this.#deps.reader.state.timed
-        .values()
-        .reduce(
-          (earliest, session) => Math.min(earliest, dueAtMillis(session)),
-          Number.POSITIVE_INFINITY,
-        ),
-    );
+    this.#defaultSeconds = this.#deps.writer.defaultExpirySeconds;
+    let earliest = Number.POSITIVE_INFINITY;
+    for (const sessions of this.#withDeadlines()) {
+      for (const session of sessions) {
+        earliest = Math.min(earliest, dueAtMillis(session, this.#defaultSeconds));
+      }
+    }
+    this.#scanAt(earliest);
+  }
+
+  #withDeadlines(): ReadonlySet<StoredSession>[] {
+    const { timed, withDefaultExpiry } = this.#deps.reader.state;
+    return this.#defaultSeconds === undefined ? [timed] : [timed, withDefaultExpiry];
   }
 
   #scan(): void {
-    const { clock, reader, writer } = this.#deps;
+    const { clock, writer } = this.#deps;
     const now = clock.wallMillis();
     this.#armedForMillis = Number.POSITIVE_INFINITY;
     this.#isScanning = true;
-    const due = reader.state.timed.values().filter((session) => dueAtMillis(session) <= now);
+    const isDue = (session: StoredSession): boolean =>
+      dueAtMillis(session, this.#defaultSeconds) <= now;
+    const due = this.#withDeadlines()
+      .values()
+      .flatMap((sessions) => sessions.values().filter(isDue));
     for (const session of due.take(maxEntryOperations)) {
       writer.submit({
         operation: { kind: "due", session: session.number },
-        isNeeded: () => reader.state.timed.has(session) && dueAtMillis(session) <= now,
+        isNeeded: () =>
+          this.#withDeadlines().some((sessions) => sessions.has(session)) && isDue(session),
       });
     }
     const onDone = (): void => {
@@ -88,9 +104,12 @@ export class SessionTimers implements Disposable {
     this.#silence.delete(server);
   }
 
-  /** Counts the silence of other servers. A server that cannot read the log counts nothing, because it may be the isolated one. */
+  /** Applies a changed default expiry, and counts the silence of other servers. A server that cannot read the log counts nothing, because it may be the isolated one. */
   tick(): void {
     const { reader, writer, server } = this.#deps;
+    if (this.#defaultSeconds !== writer.defaultExpirySeconds) {
+      this.expectAll();
+    }
     const others = (): string[] =>
       [...reader.state.activeServers].filter((owner) => owner !== server);
     if (this.#isChecking || others().length === 0) {

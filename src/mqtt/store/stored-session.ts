@@ -3,7 +3,7 @@
 import type { DeliveryQueue } from "../message/delivery-queue.ts";
 import type { Message } from "../message/message.ts";
 import type { Subscription } from "../message/subscription.ts";
-import { neverExpires, type Will } from "./operations.ts";
+import { neverExpires, unsetExpiry, type Will } from "./operations.ts";
 
 /** The connection that a session is attached to. */
 export interface Owner {
@@ -37,20 +37,24 @@ export interface StoredSession extends SessionFields {
 }
 
 /** The wall time at which the session ends, or infinity. */
-export function expiresAtMillis({ owner, expirySeconds, detachedAtMillis }: SessionFields): number {
-  return owner !== null || expirySeconds === neverExpires
+export function expiresAtMillis(
+  { owner, expirySeconds, detachedAtMillis }: SessionFields,
+  defaultSeconds: number = neverExpires,
+): number {
+  const seconds = expirySeconds === unsetExpiry ? defaultSeconds : expirySeconds;
+  return owner !== null || seconds >= neverExpires
     ? Number.POSITIVE_INFINITY
-    : detachedAtMillis + expirySeconds * 1000;
+    : detachedAtMillis + seconds * 1000;
 }
 
 /** The wall time at which the will is published or the session ends, whichever is first, or infinity. */
-export function dueAtMillis(session: SessionFields): number {
+export function dueAtMillis(session: SessionFields, defaultSeconds?: number): number {
   const { owner, will, detachedAtMillis } = session;
   const willMillis =
     owner !== null || will === null
       ? Number.POSITIVE_INFINITY
       : detachedAtMillis + will.delaySeconds * 1000;
-  return Math.min(willMillis, expiresAtMillis(session));
+  return Math.min(willMillis, expiresAtMillis(session, defaultSeconds));
 }
 
 /** Whether this is the record of a clean session, which exists so that another server can publish its will. */

@@ -190,3 +190,30 @@ test("session_expiry ends the sessions of 3.1.1 clients only", async () => {
   await world.run(2000);
   expect([await isResumed(4), await isResumed(5)]).toEqual([false, true]);
 });
+
+test.each(["one server", "a cluster"] as const)(
+  "on %s, a changed session_expiry applies to the sessions that are already abandoned",
+  async (shape) => {
+    const world = await MqttWorld.start(shape, "session_expiry: 3s");
+    const reload = (mqtt: string): Promise<void> => {
+      for (const at of world.fronts) {
+        world.servers.reload(at, world.config(at, mqtt));
+      }
+      return world.run(5000);
+    };
+    const client = await world.nats();
+    const listed = async (): Promise<unknown> =>
+      (await world.request(client, "$MQTT.API.SESSION.LIST"))["sessions"];
+    await world.connect("connected", kept);
+    await world.say(await world.connect("forever", { level: 5, expiry: 0xffffffff }), disconnect);
+    await world.say(await world.connect("gone", kept), disconnect);
+    const others = [{ client_id: "connected" }, { client_id: "forever" }];
+    await reload("");
+    expect(await listed()).toMatchObject([...others, { client_id: "gone" }]);
+    await reload("session_expiry: 1h");
+    expect(await listed()).toMatchObject([...others, { expires_at: expect.any(String) }]);
+    await reload("session_expiry: 5s");
+    expect(await listed()).toMatchObject(others);
+    expect(JSON.stringify(await listed())).not.toContain("expires_at");
+  },
+);
