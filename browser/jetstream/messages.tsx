@@ -130,13 +130,13 @@ function SearchStatus({
     return <p class="quiet">Loading…</p>;
   }
   return (
-    <p class="filters">
-      <span role="status">
-        {isRunning ? "Searching" : "Stopped"}: {searched}.
-      </span>
+    <p class="pager">
       <button type="button" onClick={isRunning ? search.cancel : search.resume}>
         {isRunning ? "Cancel search" : "Continue search"}
       </button>
+      <span role="status">
+        {isRunning ? "Searching" : "Stopped"}: {searched}.
+      </span>
     </p>
   );
 }

@@ -77,8 +77,8 @@ export async function confirm(dialog: Locator, title: string): Promise<void> {
   await dialog.getByRole("button", { name: title, exact: true }).click();
 }
 
-/** An expression that finds a word of the dashboard's own that is broken across lines in a button or a table. */
-const brokenWord = `[...document.querySelectorAll("button, td, td *, th")]
+/** An expression that finds a word of the dashboard's own that is broken across lines in a button, a table or a list. */
+const brokenWord = `[...document.querySelectorAll("button, td, td *, th, summary small")]
   .filter((element) => element.closest("bdi") === null)
   .flatMap((element) => [...element.childNodes].filter((node) => node.nodeType === Node.TEXT_NODE))
   .flatMap((node) => [...node.data.matchAll(/\\w+/g)].filter((word) => {
