@@ -93,6 +93,10 @@ const slowMillis = 1000;
 /** The minimum interval between log lines. Slow requests in between are only counted. */
 const quietMillis = 1000;
 
+/** The cache of request info headers is emptied at this size, and leaves out longer header blocks. */
+const maxCachedClients = 256;
+const maxCachedHeaderBytes = 2048;
+
 export class ApiRouter {
   readonly #context: ApiContext;
   readonly #routes: Map<string, readonly Route[]> = new Map();
@@ -100,6 +104,8 @@ export class ApiRouter {
   /** Requests that exceed a turn's budget wait for the next turn, after all clients' messages. */
   readonly #waiting: Waiting[] = [];
   readonly #waitingInfos: Waiting[] = [];
+  /** The clients of recent relayed requests, by header block. */
+  readonly #clients: Map<string, ClientInfo | null> = new Map();
   readonly #slow: SlowRequests;
   readonly #held: HeldReplies;
   /** Null on a standalone server. */
@@ -177,7 +183,7 @@ export class ApiRouter {
     if (account.isSystem && watch.isCopy(reply)) {
       return;
     }
-    const relayed = account.isSystem ? relayedFor(message) : null;
+    const relayed = account.isSystem ? this.#relayedFor(message) : null;
     // A request that came through a service import is for the account that exports the service.
     const name = relayed === null ? account.name : String(relayed.svc ?? relayed.acc);
     const tokens = subject.split(".").slice(skipped);
@@ -218,6 +224,24 @@ export class ApiRouter {
     } else {
       this.#forward(this.#dispatch, request, route, finish);
     }
+  }
+
+  /** Every server receives each request of a cluster, and a client's requests repeat the same header. */
+  #relayedFor(message: PassingMessage): ClientInfo | null {
+    const { bytes, headerStart, headerLength } = message;
+    if (headerLength > maxCachedHeaderBytes) {
+      return relayedFor(message);
+    }
+    const headers = byteTextAt(bytes, headerStart, headerLength);
+    let client = this.#clients.get(headers);
+    if (client === undefined) {
+      if (this.#clients.size >= maxCachedClients) {
+        this.#clients.clear();
+      }
+      client = relayedFor(message);
+      this.#clients.set(headers, client);
+    }
+    return client;
   }
 
   #forward(
