@@ -11,7 +11,9 @@ import type { PeerTransport } from "./peer-transport.ts";
 import type { PeerId } from "./replica-id.ts";
 
 /** A frame is sent as soon as it reaches this size. Items are never split. */
-const maxFrameBytes = 1024 * 1024;
+const maxFrameBytes = 256 * 1024;
+/** The largest frame buffer that is kept after a heartbeat. It holds a full frame and the item that filled it. */
+const maxIdleBytes = 1024 * 1024;
 /** The largest frame buffer that is kept between heartbeats. Faulting in new pages costs more than copying data into them. */
 const maxBusyBytes = 16 * 1024 * 1024;
 /** The heartbeat interval. */
@@ -138,7 +140,7 @@ export class Peers {
       }
       if (this.#ticks % heartbeatTicks === 0) {
         if (peer.frame.isEmpty) {
-          peer.frame.clear(maxFrameBytes);
+          peer.frame.clear(maxIdleBytes);
         }
         this.postHeartbeat(id);
       }
