@@ -2,18 +2,23 @@
 // server.
 
 import { maxOf } from "../base/lists.ts";
+import { messageOrRethrow } from "../base/server-error.ts";
 import { ConfigError } from "../config/config-error.ts";
 import type { Flags } from "../config/flags.ts";
 import type { ConfigPorts } from "../config/load.ts";
-import type { Options } from "../config/options/options.ts";
-import { checkConfig } from "../config/report/check.ts";
+import { type CheckedConfig, checkConfig } from "../config/report/check.ts";
 import {
   type ConfigDiagnostic,
+  diagnosticAt,
   diagnosticIn,
   diagnosticText,
 } from "../config/report/diagnostic.ts";
 import { configSchema } from "../config/report/schema.ts";
 import { type EffectiveValue, formatConfig } from "../config/report/show.ts";
+import { nodeOf } from "../config/report/warnings.ts";
+import type { Host } from "../ports/host.ts";
+import { openListeners } from "../server/open-listeners.ts";
+import { Server } from "../server/server.ts";
 import { parseArguments } from "./arguments.ts";
 
 /** The text for stdout, and the exit code. */
@@ -24,8 +29,7 @@ export interface CommandOutput {
 
 export interface ConfigCommandDeps {
   readonly ports: ConfigPorts;
-  /** Returns the errors that are only detected by constructing a server from the options, one message per element. */
-  readonly errorsOf: (options: Options) => readonly string[];
+  readonly host: Host;
 }
 
 export const configUsage = `Usage: PROGRAM config check FILE [--json] [--strict] [flags]
@@ -86,17 +90,12 @@ function check(
   flags: Flags & { readonly config: string },
   isJson: boolean,
   isStrict: boolean,
-  { ports, errorsOf }: ConfigCommandDeps,
+  { ports, host }: ConfigCommandDeps,
 ): CommandOutput {
-  const { remarks: diagnostics, options, accountsLocation } = checkConfig(flags, ports);
-  const late = (options === null ? [] : errorsOf(options)).map((error) =>
-    diagnosticIn(
-      "error",
-      accountsLocation === null ? error : `${accountsLocation}: ${error}`,
-      flags.config,
-    ),
+  const checked = checkConfig(flags, ports);
+  const all = [...checked.remarks, ...checkServer(checked, flags.config, host)].toSorted(
+    byLocation,
   );
-  const all = [...diagnostics, ...late].toSorted(byLocation);
   const errors = all.filter(({ severity }) => severity === "error").length;
   const warnings = all.length - errors;
   const code = errors > 0 || (isStrict && warnings > 0) ? 1 : 0;
@@ -106,6 +105,27 @@ function check(
   const sum = `${flags.config}: ${counted(errors, "error")}, ${counted(warnings, "warning")}`;
   const lines = all.map(diagnosticText);
   return { text: [...lines, sum, ""].join("\n"), code };
+}
+
+/** Constructs a server without starting it, which reveals further errors and who may connect. */
+function checkServer(
+  { options, accountsLocation, entries }: CheckedConfig,
+  file: string,
+  host: Host,
+): readonly ConfigDiagnostic[] {
+  if (options === null) {
+    return [];
+  }
+  try {
+    const { authenticator } = new Server(options, host, null).broker;
+    return Array.from(openListeners(options, authenticator, host.crypto), ({ keys, reason }) =>
+      diagnosticAt("warning", nodeOf(entries, keys), reason),
+    );
+  } catch (failure) {
+    const prefix = accountsLocation === null ? "" : `${accountsLocation}: `;
+    const errors = messageOrRethrow(failure).split("\n");
+    return errors.map((error) => diagnosticIn("error", prefix + error, file));
+  }
 }
 
 function byLocation(one: ConfigDiagnostic, other: ConfigDiagnostic): number {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bun
 // This is the executable's entry point. It parses the command line, runs the server or a subcommand, and sets the exit code.
 
-import { failureOf, messageOrRethrow, ServerError } from "../base/server-error.ts";
+import { messageOrRethrow, ServerError } from "../base/server-error.ts";
 import "./prepare-runtime.ts";
 import type { Gradual } from "../base/gradual.ts";
 import { changesBetween } from "../config/diff/changes.ts";
@@ -201,13 +201,7 @@ function runRequest(request: Request): number | Promise<number> {
 }
 
 function explain(args: readonly string[]): number {
-  const { text, code } = configCommand(args, {
-    ports,
-    errorsOf: (options) => {
-      const failure = failureOf(() => new Server(options, host, null));
-      return failure === null ? [] : failure.message.split("\n");
-    },
-  });
+  const { text, code } = configCommand(args, { ports, host });
   print(text.replaceAll("PROGRAM", program));
   return code;
 }

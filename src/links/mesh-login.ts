@@ -17,7 +17,7 @@ export interface MeshLoginRules {
 
 /** Returns a promise if the password is a bcrypt hash. */
 export function authenticateServer(
-  { user, password }: LinkConnect,
+  { user, password }: Pick<LinkConnect, "user" | "password">,
   certificate: PeerCertificate | null,
   { options, urls, crypto }: MeshLoginRules,
 ): boolean | Promise<boolean> {

@@ -40,3 +40,10 @@ export const defaultClientListener: ClientListenerOptions = {
   noAuthUser: null,
   authTimeoutMillis: 0,
 };
+
+const loopback = /^(?:127\.\d+\.\d+\.\d+|::1|\[::1\]|localhost)$/i;
+
+/** Whether other machines can connect to the listener. */
+export function isExposed(listen: ListenOptions | null): boolean {
+  return listen !== null && !loopback.test(listen.host);
+}

@@ -22,6 +22,8 @@ export interface CheckedConfig {
   readonly options: Options | null;
   /** The location for errors that are only detected when the accounts are built. Null if there is no accounts block. */
   readonly accountsLocation: string | null;
+  /** The file's entries, for locating further diagnostics. */
+  readonly entries: ConfigEntries;
 }
 
 /** Checks the file that the flags name, with the flags applied on top of it. */
@@ -32,16 +34,16 @@ export function checkConfig(
   const diagnostics: ConfigDiagnostic[] = [];
   const path = flags.config;
   try {
-    const { options, accountsLocation } = examine(flags, ports, diagnostics);
+    const { options, ...rest } = examine(flags, ports, diagnostics);
     const isWrong = diagnostics.some(({ severity }) => severity === "error");
-    return { remarks: diagnostics, options: isWrong ? null : options, accountsLocation };
+    return { remarks: diagnostics, options: isWrong ? null : options, ...rest };
   } catch (failure) {
     if (!(failure instanceof ConfigError)) {
       throw failure;
     }
     // This error stopped the check, so nothing after it was examined.
     diagnostics.push(diagnosticIn("error", failure.message, path));
-    return { remarks: diagnostics, options: null, accountsLocation: null };
+    return { remarks: diagnostics, options: null, accountsLocation: null, entries: [] };
   }
 }
 
@@ -72,7 +74,7 @@ function examine(
     diagnostics.push(diagnosticAt("error", node, error));
   }
   pushAll(diagnostics, warningsIn(options, entries, unread));
-  return { options, accountsLocation };
+  return { options, accountsLocation, entries };
 }
 
 function diagnosticOf({ node, reason, spelling }: FoundError): ConfigDiagnostic {

@@ -1,17 +1,16 @@
-// Warns about valid settings that are probably mistakes: unauthenticated ports, permissions that have no effect, and values that
+// Warns about valid settings that are probably mistakes: an open monitoring port, permissions that have no effect, and values that
 // do not behave as they appear to.
 
 import { goQuote } from "../../formats/go-quote.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { anyTail, anyToken, tokensOf } from "../../subjects/tokens.ts";
-import type { ListenOptions } from "../options/listen-options.ts";
+import { isExposed } from "../options/listen-options.ts";
 import type { AccountOptions, Options } from "../options/options.ts";
 import type { SubjectLists, UserOptions } from "../options/user-options.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { type ConfigDiagnostic, diagnosticAt } from "./diagnostic.ts";
 
 const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
-const loopback = /^(?:127\.|::1$|localhost$)/i;
 const advisedPayload = 8 * 1024 * 1024;
 /** Tokens after `$JS.` that have another purpose and so cannot be domain names. */
 const reservedDomains: readonly string[] = ["ACK", "FC", "SNAPSHOT", "EVENT"];
@@ -23,10 +22,7 @@ const looks: readonly (readonly [
   keys: string,
   look: (options: Options, entries: ConfigEntries) => Iterable<ConfigWarning>,
 ])[] = [
-  [
-    "listen host net port http https http_port https_port authorization accounts operator tls cluster",
-    openPorts,
-  ],
+  ["listen host net http https http_port https_port http_auth", ofMonitoring],
   [
     "listen port http https http_port https_port websocket mqtt cluster gateway leafnodes",
     samePorts,
@@ -51,41 +47,13 @@ export function* warningsIn(
   }
 }
 
-function isOpen(listen: ListenOptions | null): boolean {
-  return listen !== null && !loopback.test(listen.host);
-}
-
-function* openPorts(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
-  const { authorization, accounts, client, cluster, http, https } = options;
-  const hasLogin =
-    authorization.user !== null ||
-    authorization.token !== null ||
-    authorization.users.length > 0 ||
-    accounts.some(({ users }) => users.length > 0) ||
-    options.operatorMode !== null ||
-    options.tls?.verifiesClients === true;
-  if (!hasLogin && isOpen(client)) {
-    const node = nodeOf(entries, "listen host net port");
-    yield [
-      node,
-      `no authentication is configured: any client that can reach port ${client.port} has full access`,
-    ];
-  }
-  if (isOpen(http ?? https) && options.httpAuth === null) {
+/** The other listeners are checked in server/open-listeners.ts, which needs the server's authenticator. */
+function* ofMonitoring(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
+  if (isExposed(options.http ?? options.https) && options.httpAuth === null) {
     const node = nodeOf(entries, "http https http_port https_port monitor_port");
     const reason =
       "the monitoring port is exposed without authentication: set http_auth, or listen on 127.0.0.1";
     yield [node, reason];
-  }
-  if (
-    cluster !== null &&
-    isOpen(cluster.listen) &&
-    cluster.login === null &&
-    cluster.tls === null
-  ) {
-    const reason =
-      "any server that can reach this port can join the cluster: configure authorization or tls";
-    yield [nodeOf(entries, "cluster"), reason];
   }
 }
 

@@ -51,10 +51,8 @@ accounts { A { users: [{ user: a, pasword: x }] }
 
 describe("warnings about likely mistakes", () => {
   const doubts: readonly (readonly [text: string, doubt: string])[] = [
-    ["port: 4222", "any client that can reach port 4222 has full access"],
     [`${quiet}http: "0.0.0.0:8222"`, "the monitoring port is exposed without authentication"],
     [`${quiet}http: 127.0.0.1:4222`, "port 4222 is already used by another listener"],
-    [`${quiet}cluster { name: c, port: 6222 }`, "can join the cluster"],
     [`${quiet}ping_max: 2\nping_max: 3`, '"ping_max" is defined twice'],
     [`${quiet}accounts { A {} }`, 'account "A" cannot be used'],
     [`${quiet}jetstream: enabled`, "set store_dir"],

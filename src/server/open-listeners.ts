@@ -1,0 +1,184 @@
+// Finds the listeners that admit a peer from the network without a secret. It sends anonymous logins through the code that
+// authenticates real connections, instead of restating its rules.
+
+import type { Authenticator } from "../auth/authenticator.ts";
+import type { Identity } from "../auth/identity.ts";
+import { readAccountClaims } from "../auth/jwt/account-claims.ts";
+import { decodeJwtOf } from "../auth/jwt/jwt.ts";
+import { readUserClaims } from "../auth/jwt/user-claims.ts";
+import type { MeshOptions } from "../config/options/link-options.ts";
+import { isExposed, type ListenOptions } from "../config/options/listen-options.ts";
+import type { OperatorModeOptions } from "../config/options/operator-mode-options.ts";
+import type { Options } from "../config/options/options.ts";
+import type { TlsOptions } from "../config/options/tls-options.ts";
+import type { ConnectionType } from "../config/options/user-options.ts";
+import { goQuote } from "../formats/go-quote.ts";
+import { authenticateServer } from "../links/mesh-login.ts";
+import type { Crypto } from "../ports/crypto.ts";
+import { connectDefaults } from "../protocol/connect-options.ts";
+
+export interface OpenListener {
+  /** The top-level configuration keys that can define the listener, separated by spaces. */
+  readonly keys: string;
+  readonly reason: string;
+}
+
+interface Entrance {
+  readonly keys: string;
+  readonly type: ConnectionType;
+  readonly peer: string;
+  readonly listen: ListenOptions | null;
+  /** Null if a peer can connect without TLS. */
+  readonly tls: TlsOptions | null;
+}
+
+/** The authenticator must not belong to a running server, because an auth callout service would receive the logins. */
+export function* openListeners(
+  options: Options,
+  authenticator: Authenticator,
+  crypto: Crypto,
+): Iterable<OpenListener> {
+  const names = ["", ...namesWithoutPassword(options)];
+  const reported = new Set<string>();
+  for (const { keys, type, peer, listen, tls } of entrancesOf(options)) {
+    if (!isReachable(listen, tls) || reported.has(keys)) {
+      continue;
+    }
+    const access =
+      options.operatorMode === null
+        ? accessWithoutSecret(authenticator, type, names)
+        : accessBySentinel(options.operatorMode, crypto);
+    if (access !== null) {
+      reported.add(keys);
+      yield { keys, reason: `any ${peer} that can reach port ${listen.port} ${access}` };
+    }
+  }
+  for (const [keys, mesh, what] of [
+    ["cluster", options.cluster, "cluster"],
+    ["gateway", options.gateway, "supercluster"],
+  ] as const) {
+    if (mesh !== null && isReachable(mesh.listen, mesh.tls) && admitsAnyServer(mesh, crypto)) {
+      const reason = `any server that can reach port ${mesh.listen.port} can join the ${what} and use every account: configure authorization or tls`;
+      yield { keys, reason };
+    }
+  }
+}
+
+/** The WebSocket port also serves leaf nodes and MQTT clients, each with the credentials of its own block. */
+function entrancesOf(options: Options): readonly Entrance[] {
+  const { client, websocket, mqtt, leafnodes } = options;
+  const leafListen = leafnodes?.listen ?? null;
+  const entrance = (
+    keys: string,
+    type: ConnectionType,
+    peer: string,
+    listen: ListenOptions | null,
+    tls: TlsOptions | null = null,
+  ): Entrance => ({ keys, type, peer, listen, tls });
+  const clientTls = options.allowsNonTls ? null : options.tls;
+  return [
+    entrance("listen host net port", "STANDARD", "client", client, clientTls),
+    entrance("mqtt", "MQTT", "MQTT client", mqtt, mqtt?.tls),
+    entrance("leafnodes leaf", "LEAFNODE", "leaf node", leafListen, leafnodes?.tls),
+    entrance("websocket ws", "WEBSOCKET", "WebSocket client", websocket, websocket?.tls),
+    entrance("websocket ws", "MQTT_WS", "MQTT client", mqtt && websocket, websocket?.tls),
+    entrance("websocket ws", "LEAFNODE_WS", "leaf node", leafListen && websocket, websocket?.tls),
+  ];
+}
+
+/** Whether a peer on another machine gets as far as authentication without a client certificate. */
+function isReachable(
+  listen: ListenOptions | null,
+  tls: TlsOptions | null,
+): listen is ListenOptions {
+  return isExposed(listen) && tls?.verifiesClients !== true;
+}
+
+function namesWithoutPassword({
+  authorization,
+  accounts,
+  leafnodes,
+  websocket,
+  mqtt,
+}: Options): readonly string[] {
+  const ofLeafnodes = leafnodes?.authorization;
+  const singles = [authorization, websocket, mqtt].map((block) => ({
+    name: block?.user,
+    password: block?.password,
+  }));
+  const listed = [authorization, ...accounts, ofLeafnodes].flatMap((block) => block?.users ?? []);
+  return [...singles, ofLeafnodes?.user, ...listed].flatMap((user) =>
+    user?.name && !user.password ? [user.name] : [],
+  );
+}
+
+function accessWithoutSecret(
+  authenticator: Authenticator,
+  type: ConnectionType,
+  names: readonly string[],
+): string | null {
+  const logins = names.values().map((name) => loginWithoutSecret(authenticator, type, name));
+  const identity = logins.find((one) => one !== null);
+  return identity ? accessOf(identity) : null;
+}
+
+/**
+ * In operator mode, only the default sentinel admits a peer without a JWT. A real login would contact the account resolver, so the
+ * JWTs are read instead. A sentinel that leads to an auth callout, or that may do nothing, admits no peer by itself.
+ */
+function accessBySentinel(
+  { defaultSentinel, preload }: OperatorModeOptions,
+  crypto: Crypto,
+): string | null {
+  const jwt = decodeJwtOf("user", defaultSentinel ?? "", crypto);
+  const user = jwt.ok ? readUserClaims(jwt.value) : jwt;
+  if (!user.ok) {
+    return null;
+  }
+  const { account, grants } = user.value;
+  const accountJwt = decodeJwtOf("account", preload[account] ?? "", crypto);
+  const claims = accountJwt.ok ? readAccountClaims(accountJwt.value, crypto) : accountJwt;
+  const { publish, subscribe } = grants.permissions ?? {};
+  const isPowerless = [publish, subscribe].every((lists) => lists?.deny.includes(">"));
+  return isPowerless || (claims.ok && claims.value.authorization !== null)
+    ? null
+    : `can use account ${goQuote(account)} as the default_sentinel, unless that account has an auth callout`;
+}
+
+/** Returns null if the login is rejected, or if the result depends on a password hash or an auth callout service. */
+function loginWithoutSecret(
+  authenticator: Authenticator,
+  connectionType: ConnectionType,
+  user: string,
+): Identity | null {
+  const transport = { id: 0, host: "", nonce: "", connectionType, tls: null, certificate: null };
+  const waiting = new AbortController();
+  const result = authenticator.authenticate(
+    { ...connectDefaults, user },
+    transport,
+    waiting.signal,
+  );
+  if (result instanceof Promise) {
+    result.catch(() => undefined);
+    waiting.abort();
+    return null;
+  }
+  return result.ok ? result.value : null;
+}
+
+function accessOf({ proof, account, user }: Identity): string {
+  if (proof === "none") {
+    return `has full access to account ${goQuote(account)} without credentials: configure users, or listen on 127.0.0.1`;
+  }
+  const how =
+    proof === "name" ? "which has no password" : "the user for logins without credentials";
+  return `can use account ${goQuote(account)} as ${goQuote(user)}, ${how}`;
+}
+
+function admitsAnyServer(options: MeshOptions, crypto: Crypto): boolean {
+  const login = { user: options.login?.user ?? "", password: "" };
+  return (
+    !options.login?.password &&
+    authenticateServer(login, null, { options, urls: [], crypto }) === true
+  );
+}
