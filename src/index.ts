@@ -10,12 +10,14 @@ import type {
   TlsFiles,
 } from "../types/index.d.ts";
 import { atOnce, type Gradual } from "./base/gradual.ts";
+import { nearestWord } from "./base/nearest-word.ts";
 import { ServerError } from "./base/server-error.ts";
 import { applyFlags, type Flags } from "./config/flags.ts";
 import { type ConfigPorts, configureGradually, loadOptionsFromText } from "./config/load.ts";
-import type { Options } from "./config/options/options.ts";
+import { defaultOptions, type Options } from "./config/options/options.ts";
 import { parseDuration } from "./config/syntax/quantity.ts";
 import { validateOptions } from "./config/validate.ts";
+import { addressOf, hostAndPort } from "./formats/address.ts";
 import { BunHost } from "./host/bun-host.ts";
 import { connectInProcess } from "./host/in-process-connection.ts";
 import { SilentLog } from "./host/silent-log.ts";
@@ -36,14 +38,27 @@ export { ServerError };
  */
 export async function createServer(wanted: CreateServerOptions = {}): Promise<EmbeddedServer> {
   const host = new BunHost("midge");
-  const log = wanted.log === "stderr" ? host.log : new SilentLog();
   const options = atOnce(readOptions(wanted, host));
+  // The log still writes to stderr here, so the warnings also reach the author of a program with a silent server.
+  for (const warning of warningsAbout(wanted, options)) {
+    host.log.warn(warning);
+  }
+  const isLogged = wanted.log === undefined ? options.log.file !== null : wanted.log === "stderr";
+  const log = isLogged ? host.log : new SilentLog();
   const server = new Server(options, withLog(host, log), () => readOptions(wanted, host));
-  await server.start();
+  const closeLog = (): void => log.configure(defaultOptions.log);
+  log.configure(options.log);
+  void server.whenStopped.then(closeLog);
+  try {
+    await server.start();
+  } catch (failure) {
+    closeLog();
+    throw failure;
+  }
   const address = { host: options.client.host, port: server.clientPort };
   return {
     ...address,
-    url: `${server.tls.info.tlsRequired ? "tls" : "nats"}://${address.host}:${address.port}`,
+    url: `${server.tls.info.tlsRequired ? "tls" : "nats"}://${hostAndPort(address)}`,
     monitorUrl: monitorUrlOf(options, server.monitorPort),
     id: server.id,
     name: server.name,
@@ -55,9 +70,58 @@ export async function createServer(wanted: CreateServerOptions = {}): Promise<Em
   };
 }
 
-function monitorUrlOf({ client, http, https }: Options, port: number): string | null {
-  const scheme = https === null ? "http" : "https";
-  return http === null && https === null ? null : `${scheme}://${client.host}:${port}`;
+function monitorUrlOf({ http, https }: Options, port: number): string | null {
+  const listen = http ?? https;
+  return listen && `${https === null ? "http" : "https"}://${addressOf(listen.host, port)}`;
+}
+
+/** The types require these tables to list every option. */
+const serverKeys: Record<keyof CreateServerOptions, true> = {
+  host: true,
+  port: true,
+  httpPort: true,
+  name: true,
+  config: true,
+  configFile: true,
+  jetStream: true,
+  tls: true,
+  user: true,
+  password: true,
+  token: true,
+  log: true,
+};
+const tlsKeys: Record<keyof TlsFiles, true> = {
+  certFile: true,
+  keyFile: true,
+  caFile: true,
+  verify: true,
+};
+const jetStreamKeys: Record<keyof JetStreamSettings, true> = {
+  storeDir: true,
+  syncInterval: true,
+  maxMemory: true,
+  maxStore: true,
+  domain: true,
+};
+
+/** Finds the mistakes that would otherwise go unnoticed in a program without type checks. */
+function* warningsAbout(wanted: CreateServerOptions, { authorization }: Options): Iterable<string> {
+  for (const [prefix, given, keys] of [
+    ["", wanted, serverKeys],
+    ["tls.", wanted.tls, tlsKeys],
+    ["jetStream.", wanted.jetStream, jetStreamKeys],
+  ] as const) {
+    const known = Object.keys(keys);
+    for (const key of Object.keys(given ?? {}).filter((one) => !known.includes(one))) {
+      const meant =
+        known.find((one) => one.toLowerCase() === key.toLowerCase()) ?? nearestWord(key, known);
+      const hint = meant === null ? "" : ` (did you mean "${prefix}${meant}"?)`;
+      yield `The unknown option "${prefix}${key}" is ignored${hint}`;
+    }
+  }
+  if (wanted.password && !authorization.user) {
+    yield 'The option "password" is ignored without "user", so clients do not have to send it: set "user" too, or use "token"';
+  }
 }
 
 /**

@@ -20,7 +20,7 @@ export interface CreateServerOptions {
   readonly user?: string;
   readonly password?: string;
   readonly token?: string;
-  /** "stderr" logs like the midge executable. Default: "silent". */
+  /** "stderr" logs like the midge executable. By default, the server logs only if the configuration has a `log_file`. */
   readonly log?: "silent" | "stderr";
 }
 

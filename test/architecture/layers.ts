@@ -274,7 +274,7 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "index.ts",
-    mayImport: ["base", "config", "server", "host"],
+    mayImport: ["base", "formats", "config", "server", "host"],
     holds: "the embedding API",
   },
   {

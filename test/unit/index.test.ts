@@ -1,10 +1,14 @@
 import { describe, expect, test } from "bun:test";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "@nats-io/transport-node";
 import { createServer, type EmbeddedServer, ServerError } from "../../src/index.ts";
 import { certificateFiles } from "../support/certificate-files.ts";
+
+const hasIpv6 = Object.values(networkInterfaces()).some((entries) =>
+  entries?.some(({ address }) => address === "::1"),
+);
 
 /** Returns the message of the startup error, or "" if there was none. */
 async function refusal(starting: Promise<EmbeddedServer>): Promise<string> {
@@ -27,6 +31,43 @@ describe("an embedded server", () => {
       expect(url).toBe(`nats://127.0.0.1:${port}`);
     }
     expect(second.port).not.toBe(first.port);
+  });
+
+  test.if(hasIpv6)("has valid URLs with an IPv6 address", async () => {
+    await using server = await createServer({ host: "::1", httpPort: 0 });
+    expect(server.url).toBe(`nats://[::1]:${server.port}`);
+    expect((await fetch(`${server.monitorUrl}/healthz`)).status).toBe(200);
+  });
+
+  test("warns about options that have no effect, and about no others", () => {
+    const program = `import { createServer } from "../../src/index.ts";
+      for (const options of [
+        { user: "a", password: "b", jetStream: true },
+        { password: "b", jetstream: true },
+        { jetStream: { storedir: "x" } },
+      ]) await (await createServer(options)).stop();`;
+    const { stderr } = Bun.spawnSync([process.execPath, "-e", program], { cwd: import.meta.dir });
+    expect(stderr.toString().match(/(?<=\[WRN\] ).*/g)).toEqual([
+      'The unknown option "jetstream" is ignored (did you mean "jetStream"?)',
+      expect.stringContaining('"password" is ignored without "user"'),
+      'The unknown option "jetStream.storedir" is ignored (did you mean "jetStream.storeDir"?)',
+    ]);
+  });
+
+  test.each([
+    [{}, true],
+    [{ log: "stderr" }, true],
+    [{ log: "silent" }, false],
+  ] as const)("with %j, writes the configured log_file: %p", async (options, isWritten) => {
+    const directory = mkdtempSync(join(tmpdir(), "midge-embedded-"));
+    const path = join(directory, "server.log");
+    try {
+      await (await createServer({ ...options, config: `log_file: "${path}"` })).stop();
+      const text = existsSync(path) ? readFileSync(path, "utf8") : "";
+      expect(/Server is ready.*Server Exiting/s.test(text)).toBe(isWritten);
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
   });
 
   test("speaks TLS with the files it is given", async () => {
