@@ -1,7 +1,7 @@
 // Runs the shell procedures of the manual as written, except that the example ports are replaced with free ones. It needs `bash`, `jq`
 // and the `nats` CLI in the PATH, and is skipped with a message otherwise.
 //
-// A comment directly before an `sh` block makes the block a step of a procedure:
+// A comment directly before an `sh` block, or a `ts` block with a program for Bun, makes the block a step of a procedure:
 //
 //   <!-- test: PROCEDURE; retry; wait for: TEXT -->
 //
@@ -9,10 +9,10 @@
 // background job, must then print. `retry` repeats a step that a reader would run only after an election or a link has settled.
 
 import { describe, test } from "bun:test";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { filesBelow } from "../architecture/source-files.ts";
+import { filesBelow, root } from "../architecture/source-files.ts";
 import { HeldPorts } from "../support/held-ports.ts";
 import { serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
@@ -30,8 +30,12 @@ const maxAttemptMillis = 2000;
 const maxProcedureMillis = 300_000;
 
 const markedBlock =
-  /^( *)<!-- test: ([\w-]+)(; retry)?(?:; wait for: (.*))? -->\n *```sh\n([\s\S]*?)^ *```/gm;
+  /^( *)<!-- test: ([\w-]+)(; retry)?(?:; wait for: (.*))? -->\n *```(sh|ts)\n([\s\S]*?)^ *```/gm;
 const examplePort = /\b[4678][24]2\d\b/g;
+
+function runProgram(program: string): string {
+  return `cat >example.ts <<'END'\n${program}END\n${Bun.$.escape(process.execPath)} example.ts\n`;
+}
 
 function readSteps(): readonly Step[] {
   // Other pages continue with the server that the getting started page starts, so that page comes first.
@@ -39,9 +43,12 @@ function readSteps(): readonly Step[] {
   return filesBelow("docs", ".md")
     .toSorted((a, b) => rank(a.path) - rank(b.path))
     .flatMap(({ text }) => [...text.matchAll(markedBlock)])
-    .map(([, indent = "", procedure = "", retry, expected = "", script = ""]) => ({
+    .map(([, indent = "", procedure = "", retry, expected = "", language, script = ""]) => ({
       procedure,
-      script: script.replace(new RegExp(`^${indent}`, "gm"), ""),
+      script: (language === "ts" ? runProgram(script) : script).replace(
+        new RegExp(`^${indent}`, "gm"),
+        "",
+      ),
       isRetried: retry !== undefined,
       expected,
     }));
@@ -68,6 +75,7 @@ class Shell implements AsyncDisposable {
       mode: 0o755,
     });
     writeFileSync(join(this.#directory, "output"), "");
+    symlinkSync(join(root, "node_modules"), join(this.#directory, "node_modules"));
     this.#bash = Bun.spawn(["bash"], {
       cwd: this.#directory,
       // A clean environment and home directory hide the user's own `nats` contexts.
