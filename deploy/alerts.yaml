@@ -28,6 +28,31 @@ groups:
           summary: "{{ $labels.server_id }}: a route or gateway to a running server is missing"
           description: Messages to that peer are lost. Check the firewall and the peer's advertised address.
 
+      - alert: MidgeHubDisconnected
+        expr: sum by (job, server_id) (midge_diagnostics{check="hub_disconnected"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.server_id }}: the leaf node is not connected to its hub"
+          description: No messages pass between them. Check the hub, the network and the remote's credentials.
+
+      # A rejection is reported for a minute, so this rule and the next one look back in time instead of waiting.
+      - alert: MidgeLimitReached
+        expr: sum by (job, server_id, check) (max_over_time(midge_diagnostics{check=~".+_rejected|file_descriptors",severity="error"}[5m])) > 0
+        for: 0s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.server_id }}: an exhausted resource rejects clients ({{ $labels.check }})"
+          description: Run midge doctor, or search the server log, to find the limit. Raise it, or free the resource.
+
+      - alert: MidgeClientsRejected
+        expr: sum by (job, server_id, check) (max_over_time(midge_diagnostics{check=~".+_rejected|access_denied",severity="warning"}[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server_id }}: clients keep exceeding their limits or permissions ({{ $labels.check }})"
+          description: Run midge doctor, or search the server log, to find the clients.
+
       - alert: MidgeStreamWithoutQuorum
         expr: sum by (job, server_id) (midge_diagnostics{check="stream_no_quorum"}) > 0
         for: 30s
@@ -78,7 +103,7 @@ groups:
 
       # Covers every other check, except two that are common on healthy servers.
       - alert: MidgeOtherFinding
-        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|keys_blocked|key_stuck|key_order_limit|certificate|health|slow_consumers|consumer_redelivering"}) > 0
+        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|keys_blocked|key_stuck|key_order_limit|certificate|health|hub_disconnected|.+_rejected|file_descriptors|access_denied|slow_consumers|consumer_redelivering"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -6,11 +6,12 @@ import type { AccountChanges, AccountRegistry } from "../accounts/account-regist
 import type { Authenticator } from "../auth/authenticator.ts";
 import { assert } from "../base/assert.ts";
 import { byteTextOf } from "../base/byte-text.ts";
+import { RecentRejections } from "../base/recent-rejections.ts";
 import { TurnWork } from "../base/turn-work.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
-import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
+import { type ClosedReason, causeOfClose, closedReason } from "../protocol/closed-reason.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
 import type { AccountIndex, Fabric, SlotIndex } from "../wasm/fabric.ts";
 import { Admissions } from "./admission/admissions.ts";
@@ -96,6 +97,7 @@ export class Broker {
   readonly imports: AccountImports;
   readonly internals: InternalClients;
   readonly traces: MessageTraces;
+  readonly rejections: RecentRejections;
   readonly accountListeners: Set<AccountListener> = new Set();
   readonly #deps: BrokerDeps;
   /** Shared by reference, so that every holder sees a change of the cluster name. */
@@ -118,6 +120,7 @@ export class Broker {
     this.#limits = limits;
     this.#authenticator = deps.authenticator;
     this.fabric = fabric;
+    this.rejections = new RecentRejections(clock);
     this.router = new Router(fabric);
     this.connections = new ConnectionRegistry(limits.maxClosedClients);
     this.admissions = this.#openAdmissions();
@@ -383,6 +386,7 @@ export class Broker {
       lingering: this.#lingering,
       closingSlots: this.#closingSlots,
       wheel: this.#wheel,
+      rejections: this.rejections,
       publishing: new TurnWork(clock, (run) => timers.endOfTurn(run), publishingBudgetMillis),
       connectionOf: (slot) => this.connections.at(slot)?.connection,
       onClosing: (connection, reason) => this.#onClosing(connection, reason),
@@ -398,6 +402,10 @@ export class Broker {
     const opened = this.connections.at(connection.slot);
     assert(opened !== undefined, "the closing connection is not registered");
     logClosing(log, opened, reason);
+    // The dashboard tells its user about a failed login.
+    if (!connection.origin?.dashboard) {
+      this.rejections.note(causeOfClose[reason] ?? null, this.admissions.accountOf(connection.cid));
+    }
     this.admissions.close(connection.cid);
     this.#linkShares.noteClosing(opened, reason);
     this.imports.onSlotClosing(connection.slot);

@@ -1,6 +1,7 @@
 // Diagnoses a running server through its monitoring port. Midge runs the checks itself, for its whole cluster. For nats-server and
 // earlier releases, the same checks run here on the responses of the standard endpoints.
 
+import { nanosPerMilli } from "../base/time-units.ts";
 import { trimEnd } from "../base/trim.ts";
 import { Fields, parseJsonObject } from "../formats/json-fields.ts";
 import { type ConsumerSample, checkConsumer } from "../monitor/diagnosis/consumer-checks.ts";
@@ -127,6 +128,24 @@ function consumerSample(consumer: Fields, wallMillis: number): ConsumerSample {
     isPaused: consumer.boolean("paused", false),
     lastDeliveryMillis: lastDelivery ?? timeIn(consumer, "created") ?? wallMillis,
     lastAckMillis: timeIn(inside(consumer, "ack_floor"), "last_active") ?? 0,
+    oldestPending: oldestPendingOf(consumer, lastDelivery ?? 0),
     deadLetterProblem: "",
   };
+}
+
+/** Estimates from the totals, because /jsz does not list unacknowledged messages. */
+function oldestPendingOf(
+  consumer: Fields,
+  lastDeliveryMillis: number,
+): ConsumerSample["oldestPending"] {
+  const ackPending = consumer.integer("num_ack_pending", 0);
+  const sequenceAt = (name: string): number => inside(consumer, name).number("consumer_seq", 0);
+  const sinceFloor = sequenceAt("delivered") - sequenceAt("ack_floor");
+  return ackPending === 0
+    ? null
+    : {
+        sinceMillis: lastDeliveryMillis,
+        ackWaitMillis: inside(consumer, "config").number("ack_wait", 0) / nanosPerMilli,
+        deliveries: consumer.integer("num_redelivered", 0) > 0 ? sinceFloor / ackPending : 1,
+      };
 }

@@ -15,9 +15,24 @@ import { type Accept, type BunSocket, placeholderHandlers, sharedHandlers } from
 import { exitingOnError } from "./fatal-errors.ts";
 import { listenOn, raiseBacklog } from "./listening.ts";
 import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";
+import { descriptorLimit, isSpare } from "./open-limit.ts";
 
 /** The backlog is raised after this many connections, because loading libc through FFI costs a small server 1 MiB. */
 const busyListenerConnections = 32;
+
+/** Descriptors belong to the process, so all its servers and listeners share these. */
+const descriptorWatchers: Set<(limit: number) => void> = new Set();
+
+/** Bun does not report a failed accept, and the peer would wait in the backlog. So the listener rejects it a little earlier. */
+function isOutOfDescriptors(socket: object): boolean {
+  if (!("fd" in socket && typeof socket.fd === "number" && isSpare(socket.fd))) {
+    return false;
+  }
+  for (const onRejected of descriptorWatchers) {
+    exitingOnError(() => onRejected(descriptorLimit()));
+  }
+  return true;
+}
 
 class BunListener implements Listener {
   readonly host: string;
@@ -126,13 +141,18 @@ export class BunNetwork implements Network {
     const handlers = sharedHandlers((socket) => {
       listener.onAccepted();
       return accept(socket);
-    });
+    }, isOutOfDescriptors);
     const { host, port } = address;
     const listener: BunListener = listenOn(host, port, (hostname) => {
       const options = { hostname, port, socket: handlers, allowHalfOpen: true };
       return new BunListener(host, Bun.listen<BunSocket>(options as never));
     });
     return listener;
+  }
+
+  watchDescriptors(onRejected: (limit: number) => void): Disposable {
+    descriptorWatchers.add(onRejected);
+    return { [Symbol.dispose]: () => void descriptorWatchers.delete(onRejected) };
   }
 
   interfaceAddresses(): readonly string[] {

@@ -83,6 +83,16 @@ export class BunProcess implements ProcessInfo {
     }
   }
 
+  addressSpaceLimit(): number | null {
+    try {
+      const soft = /^Max address space +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"));
+      return soft === null ? null : Number(soft[1]);
+    } catch {
+      // This system has no /proc.
+      return null;
+    }
+  }
+
   environment(name: string): string | undefined {
     return process.env[name];
   }

@@ -224,12 +224,19 @@ export function codeOf(error: Error): string {
 }
 
 /** There is deliberately no `error` handler: an exception from the server's handlers must stop the process, not be swallowed. */
-export function sharedHandlers(accept: Accept): Bun.SocketHandler<BunSocket> {
+export function sharedHandlers(
+  accept: Accept,
+  isRejected?: (socket: object) => boolean,
+): Bun.SocketHandler<BunSocket> {
   return {
     binaryType: "uint8array",
     open(socket): void {
       const opened = new BunSocket(socket);
       socket.data = opened;
+      if (isRejected?.(socket) === true) {
+        opened.terminate();
+        return;
+      }
       socket.setNoDelay(true);
       exitingOnError(() => opened.answerInTime(accept));
     },

@@ -1,11 +1,50 @@
 // Manages the process's file descriptor limit. When it is reached, a file that can be reopened later is closed. Some descriptors
-// are reserved for files, so that sockets cannot use them all.
+// are reserved for files, so that sockets cannot use them all, and the last few stay free, so that a listener can still accept a
+// connection in order to close it.
 
 import { closeSync, openSync } from "node:fs";
 import { devNull } from "node:os";
 
 /** Used if the limit cannot be read. Most systems allow at least this many. */
 const defaultLimit = 256;
+
+/** These also serve the monitoring port and outgoing connections. */
+const spareDescriptors = 16;
+/** An operator can raise the limit of a running process, so a limit that was reached is read again after this time. */
+const limitValidMillis = 1000;
+
+let known: { readonly limit: number; readonly atMillis: number } | null = null;
+
+/** The process's limit on open files, as it was last read. */
+export function descriptorLimit(): number {
+  known ??= { limit: limitOfProcess(), atMillis: performance.now() };
+  return known.limit;
+}
+
+/** Whether all descriptors but the spare ones are in use. The system always assigns the lowest free number. */
+export function isSpare(descriptor: number): boolean {
+  if (descriptor < descriptorLimit() - spareDescriptors) {
+    return false;
+  }
+  if (known !== null && performance.now() - known.atMillis > limitValidMillis) {
+    known = null;
+  }
+  return descriptor >= descriptorLimit() - spareDescriptors;
+}
+
+/** Opens /dev/null. Returns null if that fails or would take a spare descriptor. */
+function openPlaceholder(): number | null {
+  try {
+    const descriptor = openSync(devNull, "r");
+    if (!isSpare(descriptor)) {
+      return descriptor;
+    }
+    closeSync(descriptor);
+  } catch {
+    // No descriptor is left.
+  }
+  return null;
+}
 
 type GiveUp = () => boolean;
 
@@ -16,7 +55,7 @@ export class OpenLimit {
   readonly #kept: number[] = [];
   #wanted = 0;
 
-  constructor(max: number = limitOfProcess()) {
+  constructor(max: number = descriptorLimit()) {
     this.max = max;
   }
 
@@ -42,6 +81,12 @@ export class OpenLimit {
 
   /** Returns the result of `open`. If descriptors have run out, frees one and retries for as long as that is possible. */
   within<T>(open: () => T): T {
+    const free = openPlaceholder();
+    if (free === null) {
+      this.#evictOne();
+    } else {
+      closeSync(free);
+    }
     for (;;) {
       try {
         const opened = open();
@@ -64,12 +109,13 @@ export class OpenLimit {
     while (this.#kept.length > this.#wanted) {
       this.#closeKept();
     }
-    try {
-      while (this.#kept.length < this.#wanted) {
-        this.#kept.push(openSync(devNull, "r"));
+    while (this.#kept.length < this.#wanted) {
+      const descriptor = openPlaceholder();
+      if (descriptor === null) {
+        // The reserve is refilled the next time a file is opened.
+        return;
       }
-    } catch {
-      // The reserve is refilled the next time a file is opened.
+      this.#kept.push(descriptor);
     }
   }
 

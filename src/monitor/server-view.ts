@@ -2,6 +2,7 @@
 
 import type { ImportsAndExports } from "../accounts/imports.ts";
 import type { HistogramView } from "../base/histogram.ts";
+import type { RejectionSeries } from "../base/recent-rejections.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
@@ -158,6 +159,8 @@ export interface ServerView extends SystemView {
   missedHubs(): readonly LeafnodeRemote[];
   /** An error message if all operator JWTs have expired; otherwise null. */
   operatorsExpiry(): string | null;
+  /** The recent rejections of clients and leaf nodes. Those of JetStream are kept by account. */
+  rejections(): readonly RejectionSeries[];
   closedConnections(): readonly ClosedConnectionRecord[];
   /** The connection's subscriptions, or those it had when it closed, as byte text. May be iterated over several turns. */
   subscriptionsOf(

@@ -58,5 +58,7 @@ export interface ProcessInfo {
   cpuPercent(): number;
   /** CPU time used since the process started, summed over all cores. */
   cpuSeconds(): number;
+  /** The limit on the address space in bytes (`ulimit -v`). Null or absent if there is none. */
+  addressSpaceLimit?(): number | null;
   environment(name: string): string | undefined;
 }

@@ -89,6 +89,11 @@ export interface Network {
     found: (addresses: readonly string[]) => void,
     fail: (error: NetworkError) => void,
   ): Disposable;
+  /**
+   * Calls back for each connection that a listener closes at once because the process has almost `limit` files open. Absent if
+   * there is no such limit.
+   */
+  watchDescriptors?(onRejected: (limit: number) => void): Disposable;
   /** The addresses of this machine's interfaces that are up, loopback too. */
   interfaceAddresses(): readonly string[];
 }

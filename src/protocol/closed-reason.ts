@@ -1,5 +1,7 @@
 // Lists the reasons for closing a connection, as worded in monitoring and in disconnect events.
 
+import type { RejectionCause } from "../base/recent-rejections.ts";
+
 export const closedReason = {
   clientClosed: "Client Closed",
   authenticationTimeout: "Authentication Timeout",
@@ -45,3 +47,16 @@ export const closedReason = {
 } as const;
 
 export type ClosedReason = (typeof closedReason)[keyof typeof closedReason];
+
+/** The reasons that the diagnosis reports. Timeouts and TLS errors are not among them, because health probes cause those. */
+export const causeOfClose: Readonly<Partial<Record<ClosedReason, RejectionCause>>> = {
+  [closedReason.maxConnectionsExceeded]: "serverConnections",
+  [closedReason.maxAccountConnectionsExceeded]: "accountConnections",
+  [closedReason.maxSubscriptionsExceeded]: "subscriptions",
+  [closedReason.maxPayloadExceeded]: "payload",
+  [closedReason.maxControlLineExceeded]: "controlLine",
+  [closedReason.authenticationViolation]: "credentials",
+  [closedReason.missingAccount]: "credentials",
+  [closedReason.proxyRequired]: "credentials",
+  [closedReason.proxyNotTrusted]: "credentials",
+};

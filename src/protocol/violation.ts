@@ -2,6 +2,7 @@
 // reason.
 
 import { utf8Bytes } from "../base/bytes.ts";
+import type { RejectionCause } from "../base/recent-rejections.ts";
 import { goQuote, goQuoteBytes } from "../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "./closed-reason.ts";
 
@@ -123,6 +124,14 @@ export function revokedSubscriptionViolation(subject: Text, queue: Text, sid: Te
 
 export function tooManyTokensViolation(subject: Text): OpenViolation {
   return open(`Permissions Violation for Subscription to ${quoted(subject)}, too many tokens`);
+}
+
+/** Returns null for an error that the diagnosis does not report. */
+export function causeOfViolation(sent: OpenViolation): RejectionCause | null {
+  if (sent === violation.tooManySubscriptions) {
+    return "subscriptions";
+  }
+  return sent.text.startsWith("Permissions Violation") ? "permissions" : null;
 }
 
 /** The line for the client: -ERR 'text'. */

@@ -138,8 +138,7 @@ function accessBySentinel(
   const { account, grants } = user.value;
   const accountJwt = decodeJwtOf("account", preload[account] ?? "", crypto);
   const claims = accountJwt.ok ? readAccountClaims(accountJwt.value, crypto) : accountJwt;
-  const { publish, subscribe } = grants.permissions ?? {};
-  const isPowerless = [publish, subscribe].every((lists) => lists?.deny.includes(">"));
+  const isPowerless = [grants.publish, grants.subscribe].every(({ deny }) => deny.includes(">"));
   return isPowerless || (claims.ok && claims.value.authorization !== null)
     ? null
     : `can use account ${goQuote(account)} as the default_sentinel, unless that account has an auth callout`;

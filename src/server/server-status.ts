@@ -2,6 +2,7 @@
 // collected from the server's modules on demand.
 
 import type { Account } from "../accounts/account.ts";
+import type { RejectionSeries } from "../base/recent-rejections.ts";
 import type { Broker } from "../broker/broker.ts";
 import type {
   ClosedConnectionRecord,
@@ -351,6 +352,10 @@ export class ServerStatus implements ServerView {
 
   missedHubs(): readonly LeafnodeRemote[] {
     return this.#from.leafnodes.missedHubs;
+  }
+
+  rejections(): readonly RejectionSeries[] {
+    return this.#from.broker.rejections.current();
   }
 
   closedConnections(): readonly ClosedConnectionRecord[] {

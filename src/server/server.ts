@@ -8,6 +8,7 @@ import { messageOf } from "../base/server-error.ts";
 import { StartError } from "../base/start-error.ts";
 import { Broker } from "../broker/broker.ts";
 import { LameDuck } from "../broker/lame-duck.ts";
+import { LogThrottle } from "../broker/log-throttle.ts";
 import { MemoryManager } from "../broker/memory-manager.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { featureFlagLines } from "../config/options/feature-flags.ts";
@@ -40,6 +41,8 @@ import { backgroundTask, type Pending, Services } from "./service.ts";
 import { openSystemService, type SystemService } from "./system-service.ts";
 
 const seedBytes = 4;
+/** The runtime and the smaller WASM modules reserve between 4 and 5 GiB. The rest is a margin for the heap. */
+const runtimeAddressBytes = 8 * 2 ** 30;
 
 export class Server implements RunningState {
   readonly broker: Broker;
@@ -119,6 +122,7 @@ export class Server implements RunningState {
     return new Services([
       [this.reloads, "background"],
       [backgroundTask(() => new MemoryManager(host, broker.fabric.outboxMemory)), "background"],
+      [backgroundTask(() => watchDescriptors(host, broker)), "background"],
       [this.monitor, "monitoring"],
       [this.system ?? {}, "system"],
       [this.accountSource, "system"],
@@ -350,6 +354,18 @@ export class Server implements RunningState {
   }
 }
 
+function watchDescriptors({ network, clock, log }: Host, { rejections }: Broker): Disposable {
+  const throttle = new LogThrottle(clock);
+  const onRejected = (limit: number): void => {
+    rejections.note("descriptors");
+    const text = `Rejecting connections, the process is out of file descriptors: the limit is ${limit} (ulimit -n, LimitNOFILE= in systemd)`;
+    if (throttle.allows(text)) {
+      log.error(text);
+    }
+  };
+  return network.watchDescriptors?.(onRejected) ?? new DisposableStack();
+}
+
 function accountsOf(options: Options, { random }: Host): AccountRegistry {
   const built = AccountRegistry.build(options, random);
   if (!built.ok) {
@@ -359,15 +375,30 @@ function accountsOf(options: Options, { random }: Host): AccountRegistry {
 }
 
 /** Retries once after a garbage collection, because the WASM memories of stopped servers may still occupy the address space. */
-function openFabric({ fabricModule, fabricBytes, memory }: Host, seed: number): WasmFabric {
-  const make = (): WasmFabric => new WasmFabric(fabricModule, seed, fabricBytes, memory.copy);
-  try {
-    return make();
-  } catch (failure) {
-    if (!(failure instanceof FabricFull)) {
-      throw failure;
+function openFabric(host: Host, seed: number): WasmFabric {
+  const { fabricModule, fabricBytes, memory } = host;
+  for (let isRetry = false; ; isRetry = true) {
+    try {
+      return new WasmFabric(fabricModule, seed, fabricBytes, memory.copy);
+    } catch (failure) {
+      if (!(failure instanceof FabricFull)) {
+        throw failure;
+      }
+      if (isRetry) {
+        throw addressSpaceError(host, failure);
+      }
+      memory.collect();
     }
-    memory.collect();
-    return make();
   }
+}
+
+/** Explains the failure if the process has a limit on its address space. */
+function addressSpaceError({ process, fabricBytes }: Host, failure: FabricFull): FabricFull {
+  const limit = process.addressSpaceLimit?.() ?? null;
+  if (limit === null) {
+    return failure;
+  }
+  const gib = (bytes: number): string => `${Number((bytes / 2 ** 30).toFixed(1))} GiB`;
+  const text = `the address space is limited to ${gib(limit)} (ulimit -v, LimitAS= in systemd), but the process needs ${gib(fabricBytes + runtimeAddressBytes)} with one server, which reserves ${gib(fabricBytes)}. Reserved address space uses no memory: raise or remove the limit, and limit memory with a cgroup instead`;
+  return new FabricFull(failure.code, text, failure);
 }

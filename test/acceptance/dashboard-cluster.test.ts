@@ -84,7 +84,12 @@ test("any server shows the streams, problems and failed servers of the whole clu
   });
   await remote.close();
 
-  const stuck = { durable_name: "stuck", ack_policy: "explicit", max_ack_pending: 1 } as const;
+  const stuck = {
+    durable_name: "stuck",
+    ack_policy: "explicit",
+    max_ack_pending: 1,
+    ack_wait: 1e9,
+  } as const;
   await manager.consumers.add("ONE", stuck);
   await (await jetstream(connection).consumers.get("ONE", "stuck")).next();
   const stalled = "consumer_stalled consumer '$G > ONE > stuck'";

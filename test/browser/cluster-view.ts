@@ -29,11 +29,12 @@ async function checkStalledConsumer(
   await goTo(page, "#/");
   const consumer = await cluster.client.consumers.get("EVENTS", "mailer");
   (await consumer.next())?.nak();
+  (await consumer.next())?.nak();
   await consumer.next();
   await consumer.next();
   await page.getByText("delivery is stalled: 2 messages").waitFor();
   await page.getByRole("link", { name: "APP > EVENTS > mailer" }).first().click();
-  await page.getByText("redelivered, 2 deliveries").waitFor();
+  await page.getByText("redelivered, 3 deliveries").waitFor();
   await page.getByText("2 of at most 2").waitFor();
   await page.locator("figcaption", { hasText: "pending 1" }).waitFor();
   await checks.screenshot(page, "consumer-anonymous");

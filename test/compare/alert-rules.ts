@@ -40,6 +40,7 @@ async function realSamples(): Promise<readonly [Samples, Samples]> {
     durable_name: "c",
     ack_policy: "explicit",
     max_ack_pending: 1,
+    ack_wait: 1e9,
   });
   await jetstream(connection).publish("t0");
   await (await jetstream(connection).consumers.get("t0", "c")).next();
@@ -78,11 +79,11 @@ function testCase(
 /** Returns the test file as JSON, which is valid YAML. */
 export async function alertRuleTest(): Promise<string> {
   const [healthy, failed] = await realSamples();
-  const withFinding = (check: string): Samples =>
+  const withFinding = (check: string, severity = ""): Samples =>
     new Map(
       Array.from(healthy, ([series, value]) => [
         series,
-        series.includes(`check="${check}"`) ? 1 : value,
+        series.includes(`check="${check}",severity="${severity}`) ? 1 : value,
       ]),
     );
   const alertOfCheck = {
@@ -95,6 +96,9 @@ export async function alertRuleTest(): Promise<string> {
     keys_blocked: "MidgeConsumerStuck",
     certificate: "MidgeCertificateExpiring",
     health: "MidgeUnhealthy",
+    hub_disconnected: "MidgeHubDisconnected",
+    file_descriptors: "MidgeLimitReached",
+    access_denied: "MidgeClientsRejected",
     storage_limit: "MidgeOtherFinding",
   };
   const tests = [
@@ -107,6 +111,13 @@ export async function alertRuleTest(): Promise<string> {
     testCase("failed for one scrape", failed, 1, []),
     testCase("not scraped", new Map([['up{job="midge"}', 0]]), 15, ["MidgeScrapeFailing"]),
     testCase("redeliveries", withFinding("consumer_redelivering"), 15, []),
+    testCase("a full account", withFinding("publishes_rejected", "error"), 1, [
+      "MidgeLimitReached",
+    ]),
+    testCase("one large message", withFinding("publishes_rejected", "warning"), 2, []),
+    testCase("large messages", withFinding("publishes_rejected", "warning"), 15, [
+      "MidgeClientsRejected",
+    ]),
     ...Object.entries(alertOfCheck).map(([check, alert]) =>
       testCase(check, withFinding(check), 15, [alert]),
     ),

@@ -3,11 +3,17 @@
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { RawJetStream } from "../support/jetstream-raw.ts";
 import { RawClient } from "../support/raw-client.ts";
-import { runProgram, ServerProcess } from "../support/server-process.ts";
+import {
+  runProgram,
+  ServerProcess,
+  serverCommand,
+  usersEnvironment,
+} from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 let directory: string;
@@ -83,7 +89,54 @@ describe("at start", () => {
   }, 15_000);
 });
 
+describe.if(process.platform === "linux")("a limit on the address space", () => {
+  test("that is too low is named with the size needed, and that size is enough", () => {
+    const path = join(directory, "streams.conf");
+    writeFileSync(path, "jetstream { store_dir: js }");
+    // The check of a configuration constructs a server, which reserves its address space.
+    const checkUnder = (gib: number) =>
+      Bun.spawnSync(
+        [
+          "/bin/sh",
+          "-c",
+          `ulimit -v ${gib * 2 ** 20}; exec "$@"`,
+          "sh",
+          ...serverCommand(),
+          "-t",
+          "-c",
+          path,
+        ],
+        { env: usersEnvironment() },
+      );
+    const { exitCode, stderr } = checkUnder(4);
+    expect(exitCode).toBe(1);
+    expect(stderr.toString()).toMatch(/limited to 4 GiB \(ulimit -v.* needs 12 GiB/);
+    expect(checkUnder(12).exitCode).toBe(0);
+  }, 30_000);
+});
+
 describe("a full table of file descriptors", () => {
+  test("leaves no client waiting, and is reported in the log and the diagnosis", async () => {
+    await using server = await ServerProcess.start({ fileLimit: 80, monitoring: true });
+    const sockets = Array.from({ length: 120 }, () => connect(server.port, "127.0.0.1"));
+    const outcomes = await Promise.all(
+      sockets.map(
+        (socket) =>
+          new Promise((resolve) => {
+            socket.on("data", () => resolve("greeted"));
+            socket.on("error", () => undefined).on("close", () => resolve("closed"));
+          }),
+      ),
+    );
+    expect(new Set(outcomes)).toEqual(new Set(["greeted", "closed"]));
+    const report = await fetch(`http://127.0.0.1:${server.monitoringPort}/dashboard/cluster`);
+    expect(await report.text()).toContain('"file_descriptors"');
+    expect(server.log()).toContain("out of file descriptors: the limit is 80 (ulimit -n");
+    for (const socket of sockets) {
+      socket.destroy();
+    }
+  }, 30_000);
+
   test("does not affect connected clients, and new ones are accepted once descriptors are free", async () => {
     const limit = 80;
     await using server = await ServerProcess.start({ fileLimit: limit });
@@ -97,7 +150,7 @@ describe("a full table of file descriptors", () => {
       );
       opening.push(one);
     }
-    // Some clients connect, and the others wait in the backlog or are closed. They need no error, but the server must not crash.
+    // Some clients connect, and the others are closed.
     await waitUntil("clients until the table is full", () => clients.length >= limit / 4, 8000);
     await Promise.all(clients.slice(0, 10).map((client) => client.roundTrip()));
     expect(server.isRunning).toBe(true);

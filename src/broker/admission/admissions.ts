@@ -42,6 +42,11 @@ export class Admissions implements Disposable {
     return admission;
   }
 
+  /** The account that the session has authenticated for, even if it could not join it. "" before authentication. */
+  accountOf(cid: number): string {
+    return this.#open.get(cid)?.identity?.account ?? "";
+  }
+
   close(cid: number): void {
     this.#open.get(cid)?.end();
     this.#open.delete(cid);

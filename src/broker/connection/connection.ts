@@ -2,13 +2,14 @@
 // final bytes on close. It acts only on the fabric's outcomes; the session implements the protocol.
 
 import { containedError } from "../../base/input-guard.ts";
+import type { RecentRejections, RejectionCause } from "../../base/recent-rejections.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { TlsSession } from "../../ports/tls-session.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
-import { errorLine, type Violation } from "../../protocol/violation.ts";
+import { causeOfViolation, errorLine, type Violation } from "../../protocol/violation.ts";
 import { type Fabric, noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
@@ -62,6 +63,7 @@ export interface ConnectionDeps {
   readonly wheel: DeadlineWheel<Connection>;
   /** Shares the time of a turn among publishers whose messages cause much work. */
   readonly publishing: TurnWork;
+  readonly rejections: RecentRejections;
   connectionOf(slot: SlotIndex): Connection | undefined;
   /**
    * Called while the slot is still open, so that its counters can be read. Returns a callback to run after the slot is closed.
@@ -540,7 +542,14 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
     if (result.closes) {
       this.closeFor(result.reason);
+    } else {
+      this.noteRejection(causeOfViolation(result));
     }
+  }
+
+  /** Counts a rejected operation that leaves the connection open. */
+  noteRejection(cause: RejectionCause | null): void {
+    this.#deps.rejections.note(cause, this.#session?.account?.name);
   }
 
   /**

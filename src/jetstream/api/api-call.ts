@@ -4,6 +4,7 @@ import { byteTextBytes } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { isContainedError, unexpectedErrorText } from "../../base/input-guard.ts";
 import { loggable } from "../../base/loggable.ts";
+import type { RejectionCause } from "../../base/recent-rejections.ts";
 import type { Result } from "../../base/result.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 import { parseJsonText } from "../../formats/exact-json.ts";
@@ -232,6 +233,7 @@ export class ApiCall {
       this.drop();
       return;
     }
+    this.account.rejections.note(causeOf(error));
     const response = {
       type: this.#type,
       error: errorJson(this.#reported(error)),
@@ -317,6 +319,25 @@ export class ApiCall {
     if (this.#watchedReply !== "") {
       this.context.watch.copyReply(this.#watchedReply, json);
     }
+  }
+}
+
+/** Returns null if the error is not caused by a resource limit. */
+function causeOf({ errCode, description }: ApiError): RejectionCause | null {
+  switch (errCode) {
+    case apiErrors.maximumStreamsLimit.errCode:
+      return "streamCount";
+    case apiErrors.maximumConsumersLimit.errCode:
+      return "consumerCount";
+    case apiErrors.accountResourcesExceeded.errCode:
+    case apiErrors.insufficientResources.errCode:
+    case apiErrors.memoryResourcesExceeded.errCode:
+    case apiErrors.storageResourcesExceeded.errCode:
+      return "reservation";
+    case apiErrors.clusterNoPeers("").errCode:
+      return description.includes("insufficient") ? "reservation" : null;
+    default:
+      return null;
   }
 }
 

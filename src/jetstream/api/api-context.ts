@@ -5,6 +5,7 @@
 // rejected request changes nothing.
 
 import type { Gradual } from "../../base/gradual.ts";
+import type { RecentRejections } from "../../base/recent-rejections.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -79,6 +80,8 @@ export interface ApiAccount {
   /** Whether JetStream is on for this account. */
   readonly isEnabled: boolean;
   readonly counts: ApiCounts;
+  /** The publishes and requests that a limit rejected on this server, by stream. */
+  readonly rejections: RecentRejections;
   readonly advisories: Advisories;
   usage(): AccountUsage;
   /** The account's bytes on all servers of the cluster, available without iterating over the streams. */

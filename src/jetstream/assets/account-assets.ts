@@ -1,6 +1,7 @@
 // Holds one account's JetStream on this server: its limits, its usage and its streams. On a standalone server it also validates
 // and carries out stream requests, serially for each stream name; in a cluster the meta leader does that.
 
+import { RecentRejections } from "../../base/recent-rejections.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { messageOf } from "../../base/server-error.ts";
 import {
@@ -38,6 +39,7 @@ export class AccountAssets implements ApiAccount {
   readonly accountClient: AccountClient;
   readonly isSystem: boolean;
   readonly counts: ApiCounts = new ApiCounts();
+  readonly rejections: RecentRejections;
   readonly resources: AccountResources;
   readonly advisories: Advisories;
   readonly host: StreamHost;
@@ -54,6 +56,7 @@ export class AccountAssets implements ApiAccount {
     this.isSystem = isSystem;
     this.#deps = accountDeps;
     this.#isEnabled = limits !== null;
+    this.rejections = new RecentRejections(accountDeps.clock);
     this.resources = new AccountResources(accountDeps.resources, limits ?? zeroLimits);
     const { domain } = accountDeps.settings;
     this.advisories = new Advisories({ ...accountDeps, accountClient, domain });

@@ -23,7 +23,8 @@ import { AccountStream } from "./account-stream.ts";
 import { ConfigIndex } from "./config-index.ts";
 import type { LeaderConsumers } from "./leader-consumers.ts";
 
-export interface HostAccount extends Pick<ApiAccount, "name" | "accountClient" | "advisories"> {
+export interface HostAccount
+  extends Pick<ApiAccount, "name" | "accountClient" | "advisories" | "rejections"> {
   readonly resources: AccountResources;
 }
 
@@ -108,6 +109,7 @@ export class StreamHost {
       events: {
         onConfigured: (current) => this.#claim(local, current),
         onFailed: (reason) => deps.onFailed({ ...location, consumer: "", reason }),
+        onRejected: (cause) => this.#account.rejections.note(cause, config.name),
         onBatchAbandoned: (batch, reason) => advisories.batchAbandoned(config.name, batch, reason),
       },
       settings: settings.stream,

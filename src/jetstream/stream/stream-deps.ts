@@ -1,5 +1,6 @@
 // Defines the dependencies and settings that a stream is constructed with.
 
+import type { RejectionCause } from "../../base/recent-rejections.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
@@ -35,6 +36,8 @@ export interface StreamEvents {
   onConfigured?(config: StreamConfig): void;
   /** Called once when the store fails. The stream then rejects all publishes. */
   onFailed(reason: string): void;
+  /** Called for a message that is not stored. The cause is null unless it is a limit. */
+  onRejected?(cause: RejectionCause | null): void;
   /** Called when a batch is abandoned. The reason is "timeout", "large", "incomplete" or "unsupported". */
   onBatchAbandoned(batchId: string, reason: string): void;
 }

@@ -7,8 +7,10 @@ import type { BusyKey, KeyOrderStatus } from "../../jetstream/consumer/order/ord
 import type { Finding } from "./diagnostic.ts";
 import type { StreamName } from "./stream-checks.ts";
 
-/** A busy consumer is often at max_ack_pending. It counts as stalled only after this time without an acknowledgement. */
-const stalledMillis = 2000;
+/** A busy consumer is often at max_ack_pending. Even with a very short ack_wait, it gets this time to acknowledge a message. */
+const minStalledMillis = 2000;
+/** One retry is normal. A message that is delivered this often keeps failing. */
+const failingDeliveries = 3;
 const idleMillis = 10 * 60 * 1000;
 /** A key counts as stuck when later messages have waited this long for the same message. */
 const stuckSeconds = 60;
@@ -28,6 +30,12 @@ export interface ConsumerSample {
   readonly lastDeliveryMillis: number;
   /** The wall time of the last acknowledgement; 0 if there has been none. */
   readonly lastAckMillis: number;
+  /** The oldest unacknowledged message. Its ack wait restarts with a redelivery, a NAK or a progress acknowledgement. */
+  readonly oldestPending: {
+    readonly sinceMillis: number;
+    readonly ackWaitMillis: number;
+    readonly deliveries: number;
+  } | null;
   /** Why dead letters cannot be stored; "" if they can. */
   readonly deadLetterProblem: string;
   /** Absent or null unless the consumer orders by key. */
@@ -47,15 +55,24 @@ export function* checkConsumer(
   }
 }
 
+/** Whether the unacknowledged messages may still be processed normally. The consumer's ack_wait says how long that may take. */
+function hasWorkInProgress(
+  { oldestPending, lastAckMillis }: ConsumerSample,
+  wallMillis: number,
+): boolean {
+  if (oldestPending === null) {
+    return false;
+  }
+  const { sinceMillis, ackWaitMillis, deliveries } = oldestPending;
+  const lastProgress = Math.max(lastAckMillis, deliveries < failingDeliveries ? sinceMillis : 0);
+  return wallMillis - lastProgress <= Math.max(ackWaitMillis, minStalledMillis);
+}
+
 function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Problem> {
   const { maxAckPending, ackPending, redelivered, pending, deadLetterProblem } = consumer;
   const isFull = maxAckPending > 0 && ackPending >= maxAckPending;
-  // After a quiet period, the wait begins with the first deliveries. Redeliveries are not progress.
-  const lastProgress = Math.max(
-    consumer.lastAckMillis,
-    redelivered > 0 ? 0 : consumer.lastDeliveryMillis,
-  );
-  if (isFull && wallMillis - lastProgress > stalledMillis) {
+  const isWorking = hasWorkInProgress(consumer, wallMillis);
+  if (isFull && !isWorking && !consumer.isPaused) {
     yield {
       check: "consumer_stalled",
       severity: "error",
@@ -74,7 +91,7 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
     };
   }
   const idle = wallMillis - consumer.lastDeliveryMillis;
-  if (pending > 0 && !consumer.hasClient && !consumer.isPaused && idle > idleMillis) {
+  if (pending > 0 && !consumer.hasClient && !isWorking && !consumer.isPaused && idle > idleMillis) {
     const duration = goDuration(Math.round(idle / millisPerSecond) * nanosPerSecond);
     yield {
       check: "consumer_idle",

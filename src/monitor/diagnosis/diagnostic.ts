@@ -39,6 +39,13 @@ export const checkNames = [
   "key_stuck",
   "key_order_limit",
   "mqtt_drops",
+  "hub_disconnected",
+  "file_descriptors",
+  "connections_rejected",
+  "subscriptions_rejected",
+  "publishes_rejected",
+  "requests_rejected",
+  "access_denied",
 ] as const;
 
 export type CheckName = (typeof checkNames)[number];
@@ -49,6 +56,9 @@ export interface Finding extends Diagnostic {
   /** The account, the stream and perhaps the consumer that the finding is about. */
   readonly asset?: readonly string[];
 }
+
+/** The share of a limit above which it is reported. */
+export const nearLimit = 0.9;
 
 /** From the most to the least severe. */
 export const severities: readonly Diagnostic["severity"][] = ["error", "warning", "note"];

@@ -12,12 +12,17 @@ import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts"
 import type { ClusterStatus, ReplicationProgress } from "../../jetstream/api/cluster-status.ts";
 import type { SourceStatus } from "../../jetstream/stream/source/source-reader.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { gradualHealthz, type HealthBody, plainHealthz } from "../pages/healthz.ts";
+import { gradualHealthz, type HealthBody, missedHub, plainHealthz } from "../pages/healthz.ts";
 import { varz } from "../pages/varz.ts";
 import type { ServerView, TlsListener } from "../server-view.ts";
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
 import { type ConsumerSample, checkConsumer } from "./consumer-checks.ts";
 import type { Finding } from "./diagnostic.ts";
+import {
+  checkAccountStorage,
+  checkClientRejections,
+  checkJetStreamRejections,
+} from "./rejection-checks.ts";
 import {
   checkCertificate,
   checkConnections,
@@ -98,7 +103,14 @@ export class LocalDiagnosis {
     if (status !== null && down.length > 0) {
       yield* quorumFindings(status, down, reported);
     }
-    for (const account of jetStream?.accounts ?? []) {
+    if (jetStream === null) {
+      return;
+    }
+    for (const account of jetStream.accounts) {
+      yield* checkAccountStorage(account, jetStream.context.catalog);
+      for (const finding of checkJetStreamRejections(account)) {
+        yield located(finding, where);
+      }
       for (const stream of account.streams()) {
         yield* this.#streamFindings(stream, status, reported, where);
         yield null;
@@ -119,6 +131,17 @@ export class LocalDiagnosis {
     }
     yield* checkRoutes(general);
     yield* checkStorage(general);
+    yield* checkClientRejections(view.rejections());
+    for (const remote of view.missedHubs()) {
+      yield {
+        check: "hub_disconnected",
+        severity: "error",
+        subject: "leaf node",
+        problem: missedHub(remote).error,
+        advice:
+          "no messages pass between this server and its hub: check that the hub is running and reachable, and the log for connection and authentication errors",
+      };
+    }
     for (const { account, droppedMessages } of view.mqtt().accounts) {
       if (droppedMessages > 0) {
         yield {
@@ -257,7 +280,21 @@ function consumerSample(consumer: ApiConsumer): ConsumerSample {
     isPaused: status.pauseRemainingNanos > 0n,
     lastDeliveryMillis: Number(lastDelivery / bigNanosPerMilli),
     lastAckMillis: Number((status.ackFloor.lastActiveNanos ?? 0n) / bigNanosPerMilli),
+    oldestPending: status.ackPending > 0 ? oldestPendingOf(consumer) : null,
     deadLetterProblem: status.deadLetters?.problem ?? "",
     keyOrder: status.keyOrder ?? null,
   };
+}
+
+function oldestPendingOf(consumer: ApiConsumer): ConsumerSample["oldestPending"] {
+  const { pending, redelivered } = consumer.backup(Number.MAX_SAFE_INTEGER, 1);
+  const [oldest] = pending;
+  if (oldest === undefined) {
+    return null;
+  }
+  const { ackWaitNanos, backoffNanos } = consumer.config;
+  const redeliveries = redelivered.get(oldest.sequence) ?? 0;
+  const waitNanos = backoffNanos[redeliveries] ?? backoffNanos.at(-1) ?? ackWaitNanos;
+  const ackWaitMillis = Number(waitNanos / bigNanosPerMilli);
+  return { sinceMillis: oldest.timeMillis, ackWaitMillis, deliveries: redeliveries + 1 };
 }

@@ -4,10 +4,9 @@
 import { plural } from "../../base/plural.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import type { Fields } from "../../formats/json-fields.ts";
-import type { Finding } from "./diagnostic.ts";
+import { type Finding, nearLimit } from "./diagnostic.ts";
 import { inside, objectsIn } from "./page-fields.ts";
 
-const nearLimit = 0.9;
 const millisPerDay = 24 * 60 * 60 * 1000;
 const warningDays = 14;
 const missingLink = /^(?:No route to|Only \d+ of \d+ route|No outbound gateway)/;

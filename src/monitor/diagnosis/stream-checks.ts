@@ -3,9 +3,8 @@
 import { plural } from "../../base/plural.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
-import { type Finding, formatRanges } from "./diagnostic.ts";
+import { type Finding, formatRanges, nearLimit } from "./diagnostic.ts";
 
-const nearLimit = 0.9;
 const silentSeconds = 30;
 
 /** Names are readable text. */

@@ -140,7 +140,7 @@ function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health
 }
 
 /** Omits user names, passwords and file paths, because /healthz may be public. */
-function missedHub({ account, urls }: LeafnodeRemote): Problem {
+export function missedHub({ account, urls }: LeafnodeRemote): Problem {
   const urlList = urls
     .map((url) => JSON.stringify(`${url.scheme}://${hostAndPort(url)}`))
     .join(" ");

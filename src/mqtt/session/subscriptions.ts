@@ -94,6 +94,7 @@ export class Subscriptions {
       const isAtLimit =
         this.#byFilter.size >= maxClientFilters || admission.isAtSubscriptionLimit(account);
       this.#unsubscribe(active);
+      this.#device.session.connection.noteRejection(isAtLimit ? "subscriptions" : null);
       return isAtLimit ? reasonCode.quotaExceeded : reasonCode.notAuthorized;
     }
     this.#index(active);

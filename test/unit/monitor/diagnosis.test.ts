@@ -113,7 +113,13 @@ test("a follower is lagging if it is behind by a second or by many entries, but 
   const jetStream = {
     isRecovered: true,
     context: { cluster: { status } },
-    accounts: [{ streams: () => [stream] }],
+    accounts: [
+      {
+        streams: () => [stream],
+        rejections: { current: () => [] },
+        bytesUsed: () => ({ limits: {} }),
+      },
+    ],
   };
   stage.view.streams = jetStream as unknown as JetStreamView;
   const after = (millis: number, committed: number, match: number): string => {
@@ -129,7 +135,8 @@ test("a follower is lagging if it is behind by a second or by many entries, but 
   expect(after(1, 1030, 30)).toContain("1000 entries behind");
 });
 
-test("a consumer at max_ack_pending is stalled only without recent acknowledgements", () => {
+test("a consumer at max_ack_pending is stalled only after ack_wait without progress", () => {
+  const oldestPending = { sinceMillis: 10_000, ackWaitMillis: 30_000, deliveries: 1 };
   const full: ConsumerSample = {
     name: "C",
     maxAckPending: 10,
@@ -139,19 +146,19 @@ test("a consumer at max_ack_pending is stalled only without recent acknowledgeme
     hasClient: true,
     isPaused: false,
     lastDeliveryMillis: 10_000,
-    lastAckMillis: 10_000,
+    lastAckMillis: 0,
+    oldestPending,
     deadLetterProblem: "",
   };
-  const checksAt = (now: number, changes: Partial<ConsumerSample> = {}): readonly string[] =>
-    Array.from(
-      checkConsumer({ account: "A", name: "S" }, { ...full, ...changes }, now),
-      ({ check }) => check,
-    );
-  expect(checksAt(11_000)).toEqual([]);
-  expect(checksAt(12_001)).toEqual(["consumer_stalled"]);
-  // After a quiet period, the last acknowledgement is old although the clients have only just received their messages.
-  expect(checksAt(61_000, { lastDeliveryMillis: 60_000 })).toEqual([]);
-  expect(checksAt(61_000, { lastDeliveryMillis: 60_000, redelivered: 1 })).toContain(
-    "consumer_stalled",
-  );
+  const isStalled = (now: number, oldest: object = {}, lastAckMillis = 0): boolean => {
+    const sample = { ...full, lastAckMillis, oldestPending: { ...oldestPending, ...oldest } };
+    const findings = [...checkConsumer({ account: "A", name: "S" }, sample, now)];
+    return findings.some(({ check }) => check === "consumer_stalled");
+  };
+  expect(isStalled(40_000)).toBe(false);
+  expect(isStalled(40_001)).toBe(true);
+  expect(isStalled(40_001, {}, 39_000)).toBe(false);
+  expect(isStalled(12_000, { ackWaitMillis: 1 })).toBe(false);
+  expect(isStalled(61_000, { sinceMillis: 60_000, deliveries: 2 })).toBe(false);
+  expect(isStalled(61_000, { sinceMillis: 60_000, deliveries: 3 })).toBe(true);
 });

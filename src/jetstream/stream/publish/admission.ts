@@ -11,7 +11,7 @@ import { messageTag } from "../../store/message-store.ts";
 import { UnreadableError } from "../../store/unreadable.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import { type SchedulingStream, scheduleRefusal } from "../schedule/schedule-rules.ts";
-import type { StorageBudget, StreamSettings } from "../stream-deps.ts";
+import type { StorageBudget, StreamEvents, StreamSettings } from "../stream-deps.ts";
 import type { StreamView } from "../stream-view.ts";
 import { addToCounter, incrementRefusal } from "./counter.ts";
 import { IdHash, RunIds } from "./id-hash.ts";
@@ -30,6 +30,7 @@ import {
 import {
   type Admitted,
   budgetRule,
+  causeOfError,
   limitsRule,
   recordSizeRule,
   sequenceRule,
@@ -41,6 +42,7 @@ export interface AdmittingStream extends SchedulingStream {
   readonly budget: StorageBudget;
   readonly settings: StreamSettings;
   readonly log: Log;
+  readonly events: Pick<StreamEvents, "onRejected">;
   /** Whether any consumer's filter matches this subject. */
   isWanted(subject: TextBytes): boolean;
 }
@@ -114,6 +116,7 @@ export class Admission {
   #keeps(draft: MessageDraft, admitted: Admitted): boolean {
     if (typeof admitted !== "number") {
       this.error = admitted;
+      this.#stream.events.onRejected?.(causeOfError.get(admitted) ?? null);
       draft.shorten(1);
       return false;
     }

@@ -212,7 +212,10 @@ export class Publishing {
 
   /** Replies at once, because the queue must not grow. */
   #replyBusy(draft: MessageDraft): void {
-    const { failure, committer } = this.#stream;
+    const { failure, committer, events } = this.#stream;
+    if (failure === null && committer.refusal !== "leaving") {
+      events.onRejected?.("publishBacklog");
+    }
     if (!this.#wantsReply(draft)) {
       return;
     }

@@ -1,6 +1,7 @@
 // Provides a test fixture for the JetStream API: one account with an engine of plain maps, an account client that records its
 // calls, a fixed clock, and turns that the test ends.
 
+import { RecentRejections } from "../../../../src/base/recent-rejections.ts";
 import { TurnWork } from "../../../../src/base/turn-work.ts";
 import {
   type AccountBytes,
@@ -201,6 +202,7 @@ export class StageStream implements ApiStream {
 }
 
 export class StageAccount implements ApiAccount {
+  readonly rejections: RecentRejections = new RecentRejections({ monotonicMillis: () => 0 });
   readonly name: string;
   readonly accountClient: StageAccountClient;
   readonly counts: ApiCounts = new ApiCounts();

@@ -1,5 +1,6 @@
 // Defines the admission rules for sizes and limits: those of a message, a stream, an account and the server.
 
+import type { RejectionCause } from "../../../../base/recent-rejections.ts";
 import { maxSubjectLength } from "../../../../storage/log/record.ts";
 import { mqttLogStream } from "../../../../subjects/reserved.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
@@ -30,6 +31,18 @@ const tooManyBytes: ApiError = apiErrors.streamStoreFailed("maximum bytes exceed
 const tooManyOfSubject: ApiError = apiErrors.streamStoreFailed(
   "maximum messages per subject exceeded",
 );
+
+/** The errors that the diagnosis reports. `tooManyOfSubject` is not among them, because applications use it as a lock. */
+export const causeOfError: ReadonlyMap<ApiError, RejectionCause> = new Map([
+  [apiErrors.insufficientResources, "serverStorage"],
+  [apiErrors.accountResourcesExceeded, "accountStorage"],
+  [apiErrors.noLimits, "accountStorage"],
+  [tooManyMessages, "streamFull"],
+  [tooManyBytes, "streamFull"],
+  [apiErrors.streamMessageExceedsMaximum, "messageSize"],
+  [apiErrors.streamHeaderExceedsMaximum, "messageSize"],
+  [tooLarge, "messageSize"],
+]);
 
 export function sizeRule(draft: MessageDraft, config: StreamConfig): Admitted {
   const max = config.maxMessageSize < 0 ? Number.POSITIVE_INFINITY : config.maxMessageSize;

@@ -1,0 +1,194 @@
+// Reports the limits and permissions that have rejected clients within the last minute, and accounts that are about to run out of
+// storage.
+
+import { readableText } from "../../base/byte-text.ts";
+import { plural } from "../../base/plural.ts";
+import type { RejectionCause, RejectionSeries } from "../../base/recent-rejections.ts";
+import { friendlyBytes } from "../../config/syntax/quantity.ts";
+import type { ApiAccount, StreamCatalog } from "../../jetstream/api/api-context.ts";
+import { type CheckName, type Finding, nearLimit } from "./diagnostic.ts";
+
+/** A mistyped password is not a problem of the server. A misconfigured client retries, and soon reaches this count. */
+const minDenials = 5;
+
+/** An exhausted resource is an error, because it affects correct clients. A client that exceeds its own limits is a warning. */
+type Rule = readonly [
+  check: CheckName,
+  severity: Finding["severity"],
+  noun: string,
+  why: string,
+  advice: string,
+];
+
+const rules: Readonly<Record<RejectionCause, Rule>> = {
+  descriptors: [
+    "file_descriptors",
+    "error",
+    "connection",
+    "the process is out of file descriptors",
+    "raise the hard limit on open files (ulimit -Hn, LimitNOFILE= in systemd)",
+  ],
+  serverConnections: [
+    "connections_rejected",
+    "error",
+    "connection",
+    "the server is at its connection limit",
+    "raise max_connections, or connection_rate_limit in tls, or inspect the clients with /connz?sort=idle",
+  ],
+  accountConnections: [
+    "connections_rejected",
+    "error",
+    "connection",
+    "the account is at its connection limit",
+    "raise the account's max_connections or max_leafnodes, or inspect its clients with /connz?acc=",
+  ],
+  credentials: [
+    "access_denied",
+    "warning",
+    "login",
+    "the credentials are wrong, expired or revoked",
+    "/connz?state=closed&auth=1 and the server log list the clients",
+  ],
+  permissions: [
+    "access_denied",
+    "warning",
+    "operation",
+    "the user lacks the permission",
+    "the server log names the users and subjects: search it for Violation",
+  ],
+  subscriptions: [
+    "subscriptions_rejected",
+    "warning",
+    "subscription",
+    "a connection is at its subscription limit",
+    "raise max_subscriptions of the server, account or user, or find the leak with /connz?sort=subs",
+  ],
+  payload: [
+    "publishes_rejected",
+    "warning",
+    "message",
+    "the payload is too large",
+    "raise max_payload of the server, account or user, or use an object store",
+  ],
+  controlLine: [
+    "publishes_rejected",
+    "warning",
+    "operation",
+    "the protocol line is too long",
+    "use shorter subjects, or raise max_control_line",
+  ],
+  serverStorage: [
+    "publishes_rejected",
+    "error",
+    "message",
+    "the server is at its storage limit",
+    "set limits on the largest streams (max_age, max_bytes), or raise the server's max_file or max_mem",
+  ],
+  accountStorage: [
+    "publishes_rejected",
+    "error",
+    "message",
+    "the account is at its storage limit",
+    "set limits on its largest streams (max_age, max_bytes), or raise the account's max_file or max_mem",
+  ],
+  streamFull: [
+    "publishes_rejected",
+    "error",
+    "message",
+    "the stream is full and discards new messages",
+    "make sure that its consumers keep up, or raise max_msgs or max_bytes",
+  ],
+  messageSize: [
+    "publishes_rejected",
+    "warning",
+    "message",
+    "the stream's size limit for messages is lower",
+    "raise the stream's max_msg_size, or use an object store",
+  ],
+  publishBacklog: [
+    "publishes_rejected",
+    "warning",
+    "message",
+    "too many are waiting for the disk or the replicas",
+    "reduce the number of publishes in flight, and check the latency of the disk",
+  ],
+  streamCount: [
+    "requests_rejected",
+    "error",
+    "API request",
+    "the account is at its limit on streams",
+    "delete unused streams, buckets and object stores, or raise the account's max_streams",
+  ],
+  consumerCount: [
+    "requests_rejected",
+    "error",
+    "API request",
+    "the account or a stream is at its limit on consumers",
+    "delete unused consumers, or raise max_consumers of the account or the stream",
+  ],
+  reservation: [
+    "requests_rejected",
+    "error",
+    "API request",
+    "the account or the servers lack the resources",
+    "lower the max_bytes of streams, or raise max_file or max_mem of the account or the servers",
+  ],
+};
+
+/** The targets of the broker's rejections are accounts. */
+export function* checkClientRejections(all: readonly RejectionSeries[]): Iterable<Finding> {
+  for (const series of all) {
+    const { target } = series;
+    yield* findingOf(series, { subject: target === "" ? "connections" : `account '${target}'` });
+  }
+}
+
+/** The targets of an account's JetStream rejections are its streams. */
+export function* checkJetStreamRejections({ name, rejections }: ApiAccount): Iterable<Finding> {
+  for (const series of rejections.current()) {
+    const stream = readableText(series.target);
+    yield* findingOf(
+      series,
+      stream === ""
+        ? { subject: `account '${name}'` }
+        : { subject: `stream '${name} > ${stream}'`, asset: [name, stream] },
+    );
+  }
+}
+
+function* findingOf(
+  { cause, count }: RejectionSeries,
+  about: Pick<Finding, "subject" | "asset">,
+): Iterable<Finding> {
+  const [check, severity, noun, why, advice] = rules[cause];
+  if (check !== "access_denied" || count >= minDenials) {
+    const problem = `${plural(count, `${noun} was`, `${noun}s were`)} rejected recently: ${why}`;
+    yield { ...about, check, severity, problem, advice };
+  }
+}
+
+/** If every stream has `max_bytes`, the streams are known to fit, and the account may be full without rejecting anything. */
+export function* checkAccountStorage(
+  account: ApiAccount,
+  catalog: StreamCatalog,
+): Iterable<Finding> {
+  const { memory, storage, limits } = account.bytesUsed();
+  for (const [kind, word, used, max] of [
+    ["memory", "memory", memory, limits.maxMemory],
+    ["file", "disk", storage, limits.maxStorage],
+  ] as const) {
+    if (
+      max > 0 &&
+      used > max * nearLimit &&
+      catalog.configs(account.name).some((one) => one.storage === kind && one.maxBytes <= 0)
+    ) {
+      yield {
+        check: "storage_limit",
+        severity: "warning",
+        subject: `account '${account.name}'`,
+        problem: `${friendlyBytes(used)} of ${friendlyBytes(max)} ${word} are used: new messages are rejected at the limit`,
+        advice: rules.accountStorage[4],
+      };
+    }
+  }
+}
