@@ -159,19 +159,6 @@ describe.if(foundNode !== null)("midge/node", () => {
     expect(found).toEqual({ code: 0, out: "mine mine true true\n", err: "" });
   });
 
-  test("runs the manual's example as a .js file", () => {
-    const manual = readFileSync(join(root, "docs/embedding.md"), "utf8");
-    const [, example = ""] = /^```js\n(.*?)^```/ms.exec(manual) ?? [];
-    const directory = join(project, "example");
-    mkdirSync(join(directory, "node_modules"), { recursive: true });
-    symlinkSync(join(modules, "@nats-io"), join(directory, "node_modules", "@nats-io"));
-    // `npm init` writes this type, with which Node.js does not detect `import` syntax.
-    write("example/package.json", '{ "type": "commonjs" }');
-    const { code, out } = run([node, "--test", write("example/greeting.test.js", example)]);
-    expect(out).toContain("a greeting is answered");
-    expect(code).toBe(0);
-  });
-
   test("reports errors, and reloads its configuration file", () => {
     const program = `
       import { writeFileSync } from "node:fs";

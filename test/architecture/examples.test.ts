@@ -54,7 +54,8 @@ describe("a configuration in the documents", () => {
 
 describe.if(foundNode !== null)("a program for Node.js in the documents", () => {
   test.each(examplesIn("js"))("runs on Node.js, and its tests pass: $name", ({ text }) => {
-    const path = join(root, "build", `example-${process.pid}.mjs`);
+    // In a project that `npm init` has created, a .js file is CommonJS.
+    const path = join(root, "build", `example-${process.pid}.cjs`);
     mkdirSync(join(root, "build"), { recursive: true });
     writeFileSync(path, text);
     try {
