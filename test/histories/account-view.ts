@@ -29,7 +29,9 @@ export async function viewOf(session: ApiSession): Promise<View> {
     for (const consumer of consumers.sort()) {
       view[`${name} consumer ${consumer}`] = await consumerView(session, name, consumer, sequences);
     }
-    view[`${name} next sequence`] = (await session.publish(`${name}.next`, "")).seq;
+    view[`${name} next sequence`] = (
+      await session.publish(`${name}.next`, "", { "Nats-Msg-Id": "next" })
+    ).seq;
   }
   return view;
 }

@@ -82,16 +82,33 @@ export class History {
       await this.#stop(deployment, version);
       at = Math.min(at + random.pick([0, 1, 1, 2]), this.#servers.length - 1);
     }
-    const { settings } = deployment;
+    return await this.#restart(deployment.settings, lastVersion, isRestorable ? backups : null);
+  }
+
+  /** With `earlier` backups, nats-server restores them. Otherwise it makes them now, and its streams are the oracle for their contents. */
+  async #restart(
+    settings: Settings,
+    lastVersion: number,
+    earlier: Outcome["backups"] | null,
+  ): Promise<Outcome> {
     await using oracle = this.#copy("oracle", settings);
     await this.#start(oracle);
     await waitUntil("equal replicas", () => hasEqualReplicas(oracle), 10_000, oracle.pollMillis);
-    if (isRestorable) {
+    if (earlier !== null) {
+      const backups = earlier;
       const view = await deploymentView(oracle, backups);
+      for (const [name, { state }] of Object.entries<Json>(backups)) {
+        const [restored] = view[`restored ${name} state`];
+        if (restored > state.messages) {
+          throw new Error(
+            `nats-server restored ${restored} of ${state.messages} messages of ${name}`,
+          );
+        }
+      }
       return { settings, backups, view, exempt: lastVersion === 10 ? rewoundIn(view) : [] };
     }
     // The backup of a cluster lacks some consumers, or their unacknowledged messages.
-    backups = this.#isClustered ? {} : await backupsOf(oracle);
+    const backups = this.#isClustered ? {} : await backupsOf(oracle);
     const view = await deploymentView(oracle, {});
     const restored = this.#isClustered ? {} : asRestored(view);
     return { settings, backups, view: { ...view, ...restored }, exempt: [] };
@@ -161,8 +178,8 @@ export class History {
     const { previousKey: _, ...settings } = old;
     const cipher = random.pick(["chacha", "aes"] as const);
     const roll = random.below(8);
-    // 2.15 loses its consumers when the key changes.
-    const canChangeKey = version >= 10 && version < 15;
+    // Later versions lose their consumers when the key changes.
+    const canChangeKey = version === 10 || version === 11;
     if (roll < 2 && (isFirst || !this.#isClustered)) {
       return { ...settings, cipher, key: old.key ?? "first key" };
     }

@@ -68,8 +68,8 @@ export class FileBackup {
     const { config, store } = this.#restore;
     store.skipTo(this.#wanted.lastSequence + 1);
     const complete = this.#complete;
-    const isKept = config.retention === "limits";
-    for (const consumer of isKept ? complete : yield* keepingPassedMessages(complete, store)) {
+    const isQueue = config.retention === "workqueue";
+    for (const consumer of isQueue ? yield* keepingPassedMessages(complete, store) : complete) {
       this.#restore.addConsumer(consumer);
     }
   }

@@ -205,7 +205,7 @@ async function consumersOf(
   if (
     writer === null ||
     deps.cluster !== null ||
-    stream.description.config.retention === "limits"
+    stream.description.config.retention !== "workqueue"
   ) {
     return stored.map((one) => encodeConsumer(deps, stream, one));
   }
