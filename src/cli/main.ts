@@ -14,6 +14,7 @@ import {
 } from "../config/load.ts";
 import type { Options } from "../config/options/options.ts";
 import { BunHost } from "../host/bun-host.ts";
+import { loneClient } from "../host/lone-client.ts";
 import type { LogSettings } from "../ports/log.ts";
 import { product } from "../protocol/version.ts";
 import { Server } from "../server/server.ts";
@@ -166,6 +167,7 @@ async function serve(flags: Flags): Promise<number> {
   for (const note of loaded.notes) {
     host.log.warn(note);
   }
+  loneClient.isEnabled = loaded.options.cluster === null;
   handleSignals(process, server, host.log);
   try {
     await server.start();

@@ -1,5 +1,5 @@
-// Implements positional file I/O with the synchronous calls of node:fs. Only syncs run in the background, because their duration
-// depends on the disk: in the kernel's queue if possible, and otherwise in the thread pool.
+// Implements positional file I/O with the synchronous calls of node:fs. A sync runs in the background, because its duration
+// depends on the disk: in the kernel's queue if possible, and otherwise in the thread pool. Only a lone client's runs on the main thread.
 
 import {
   closeSync,
@@ -12,10 +12,12 @@ import {
   writeSync,
   writevSync,
 } from "node:fs";
+import type { DiskError } from "../base/server-error.ts";
 import type { DiskFile, FileAccess, OnSynced } from "../ports/disk.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { type KernelSyncs, kernelSyncs } from "./kernel-syncs.ts";
+import { type LoneClient, loneClient } from "./lone-client.ts";
 import type { OpenLimit } from "./open-limit.ts";
 
 const flags: Readonly<Record<FileAccess, string>> = { read: "r", update: "r+", create: "w+" };
@@ -31,6 +33,7 @@ export class BunDiskFile implements DiskFile {
   readonly path: string;
   readonly #limit: OpenLimit;
   readonly #kernel: KernelSyncs;
+  readonly #lone: LoneClient;
   readonly #descriptor: number;
   /**
    * Descriptors available for syncs. Concurrent syncs need one each, because the system reports a failure once per descriptor.
@@ -46,8 +49,10 @@ export class BunDiskFile implements DiskFile {
     access: FileAccess,
     limit: OpenLimit,
     kernel: KernelSyncs = kernelSyncs,
+    lone: LoneClient = loneClient,
   ) {
     this.#kernel = kernel;
+    this.#lone = lone;
     this.path = path;
     this.#limit = limit;
     this.#descriptor = attempt("open", path, () => openSync(path, flags[access], fileMode));
@@ -119,7 +124,13 @@ export class BunDiskFile implements DiskFile {
       this.#waiting.push(onDone);
       return;
     }
+    const sinceMillis = performance.now();
+    const mayBlock = this.#lone.onSyncStarted(sinceMillis);
+    const isSmall = this.#unsyncedBytes <= maxKernelSyncBytes;
+    this.#unsyncedBytes = 0;
     const onEnded: OnSynced = (failure) => {
+      const now = performance.now();
+      this.#lone.onSyncEnded(now, now - sinceMillis);
       this.#idle.push(descriptor);
       const next = this.#waiting.shift();
       if (next !== undefined) {
@@ -127,11 +138,10 @@ export class BunDiskFile implements DiskFile {
       }
       onDone(failure);
     };
-    const isSmall = this.#unsyncedBytes <= maxKernelSyncBytes;
-    this.#unsyncedBytes = 0;
-    const onResult = (errno: number): void =>
-      onEnded(errno === 0 ? null : diskFailure("sync", this.path, errnoName(errno)));
-    if (!(isSmall && this.#kernel.start(descriptor, onResult))) {
+    if (isSmall && mayBlock) {
+      // The rest of the turn's work comes first, which includes writing to the sockets.
+      queueMicrotask(() => exitingOnError(() => onEnded(this.#syncBlocking(descriptor))));
+    } else if (!(isSmall && this.#syncInKernel(descriptor, onEnded))) {
       fdatasync(descriptor, (cause) => {
         const isDone = cause === null || cause === undefined;
         exitingOnError(() => onEnded(isDone ? null : failureOf("sync", this.path, cause)));
@@ -151,6 +161,22 @@ export class BunDiskFile implements DiskFile {
       }
       this.#limit.closed();
     }
+  }
+
+  #syncBlocking(descriptor: number): DiskError | null {
+    try {
+      fdatasyncSync(descriptor);
+      return null;
+    } catch (cause) {
+      return failureOf("sync", this.path, cause);
+    }
+  }
+
+  /** Returns false if the kernel's queue does not take the sync. */
+  #syncInKernel(descriptor: number, onEnded: OnSynced): boolean {
+    return this.#kernel.start(descriptor, (errno) =>
+      onEnded(errno === 0 ? null : diskFailure("sync", this.path, errnoName(errno))),
+    );
   }
 
   /** Opens another descriptor for the file. Returns null if that fails or the path now refers to a different file. */

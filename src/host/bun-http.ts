@@ -14,6 +14,7 @@ import type { TlsSettings } from "../ports/tls.ts";
 import { tlsVersions } from "./bun-tls-context.ts";
 import { rethrowFatal } from "./fatal-errors.ts";
 import { listenOn } from "./listening.ts";
+import { loneClient } from "./lone-client.ts";
 import { loopTurns } from "./loop-turns.ts";
 import { plainAddress } from "./network-failure.ts";
 
@@ -105,8 +106,10 @@ function serveOn(
     development: false,
     // Outside development mode Bun enables port reuse by default, and a second server would take half of the requests.
     reusePort: false,
-    fetch: (request, server) =>
-      responseTo(request, plainAddress(server.requestIP(request)?.address), handler),
+    fetch: (request, server) => {
+      loneClient.onRead(server, 0);
+      return responseTo(request, plainAddress(server.requestIP(request)?.address), handler);
+    },
     error: (error) => {
       // An exception here is a bug and must stop the process, so rethrow it outside Bun's request handling.
       setImmediate(rethrowFatal, error);

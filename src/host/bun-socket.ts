@@ -4,6 +4,7 @@ import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { FairReading, quickChunkBytes, steadyChunkBytes } from "./fair-reading.ts";
 import { exitingOnError, rethrowFatal } from "./fatal-errors.ts";
+import { loneClient } from "./lone-client.ts";
 import { loopTurns } from "./loop-turns.ts";
 import { plainAddress } from "./network-failure.ts";
 
@@ -159,6 +160,7 @@ export class BunSocket implements Socket {
 
   /** Handles a chunk that Bun has read. Large chunks go through `FairReading`. */
   read(chunk: Uint8Array): void {
+    loneClient.onRead(this, chunk.length);
     if (chunk.length < quickChunkBytes && this.#reading?.isBehind !== true) {
       this.#quickChunks = Math.min(this.#quickChunks + 1, steadyChunks);
       this.#handlers.data(chunk);

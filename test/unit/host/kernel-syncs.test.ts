@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { DiskError } from "../../../src/base/server-error.ts";
 import { BunDiskFile } from "../../../src/host/bun-disk-file.ts";
 import { KernelSyncs, openSyncQueue, type SyncQueue } from "../../../src/host/kernel-syncs.ts";
+import { LoneClient } from "../../../src/host/lone-client.ts";
 import { OpenLimit } from "../../../src/host/open-limit.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "midge-kernel-syncs-"));
@@ -120,6 +121,18 @@ test("the thread pool takes large syncs, rejected ones, and those beyond the que
 test("the thread pool takes all syncs where there is no queue", async () => {
   using file = fileOf("portable", new KernelSyncs(() => null));
   expect([await synced(file), await synced(file)]).toEqual([null, null]);
+});
+
+test("a lone client's sync ends in the same turn, after the caller has returned", async () => {
+  const { queue, syncs } = await stage();
+  const lone = new LoneClient();
+  lone.onSyncStarted = () => true;
+  using file = new BunDiskFile(join(directory, "lone"), "create", new OpenLimit(256), syncs, lone);
+  const results: (DiskError | null)[] = [];
+  file.sync((failure) => results.push(failure));
+  expect(results).toEqual([]);
+  await Promise.resolve();
+  expect([results, queue.running]).toEqual([[null], []]);
 });
 
 test("running syncs still end if the signals fail", async () => {
