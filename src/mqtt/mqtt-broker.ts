@@ -21,7 +21,7 @@ import { apiPrefixOf, type MqttServerDeps } from "./session/mqtt-deps.ts";
 import { MqttSession, type MqttSessionDeps } from "./session/mqtt-session.ts";
 import { StreamAcks } from "./session/stream-acks.ts";
 import { keepsOnlyWill } from "./store/stored-session.ts";
-import { logStream } from "./store/streams.ts";
+import { logStream, retainedPrefix, retainedStream } from "./store/streams.ts";
 
 /** The interval at which accounts are checked for a session log that this server does not follow yet. */
 const discoveryMillis = 500;
@@ -66,8 +66,9 @@ export class MqttBroker implements AccountListener {
       },
       retainedOf: (name) => {
         const account = broker.accountNamed(name);
-        return account === null ? undefined : this.#homes.get(account)?.store?.retained;
+        return account === null ? undefined : this.#homes.get(account)?.retained;
       },
+      isLoading: (account) => this.#isLoading(account),
       homeOf: (account) => this.#homeOf(account),
       authTimeoutMillis: () => {
         const { authTimeoutMillis, tls } = deps.options();
@@ -153,15 +154,30 @@ export class MqttBroker implements AccountListener {
     this.#streamAcks.capturing.indexImports(this.#allAccounts());
     for (const account of this.#allAccounts()) {
       const isKnown = (this.#homes.get(account)?.store ?? null) !== null;
-      const subject = `${apiPrefixOf(this.#deps, account)}.DIRECT.GET.${logStream}`;
-      if (
-        !isKnown &&
-        account.isOpen &&
-        this.#deps.broker.fabric.hasListener(account.index, subject, reservedQueue)
-      ) {
+      if (!isKnown && this.#servesLog(account)) {
         this.#homeOf(account)?.open();
       }
     }
+  }
+
+  #servesLog(account: Account): boolean {
+    const subject = `${apiPrefixOf(this.#deps, account)}.DIRECT.GET.${logStream}`;
+    return (
+      account.isOpen && this.#deps.broker.fabric.hasListener(account.index, subject, reservedQueue)
+    );
+  }
+
+  /** The catalog also knows streams that are still recovering, or have no leader. */
+  #isLoading(account: Account): boolean {
+    if (this.#homes.get(account)?.isSettled) {
+      return false;
+    }
+    const hasStreams =
+      this.#deps.localStreamOn(account, `${retainedPrefix}a`)?.name === retainedStream ||
+      this.#servesLog(account);
+    const home = hasStreams && account.isOpen ? this.#homeOf(account) : null;
+    home?.open();
+    return home !== null;
   }
 
   #retainFromNats(account: Account, subject: string, op: PendingOp): void {

@@ -14,6 +14,7 @@ import { type ReasonCode, reasonCode } from "../packet/codes.ts";
 import { InheritedSessions } from "../store/inherited-sessions.ts";
 import type { Will } from "../store/operations.ts";
 import { type Notice, PeerNotices } from "../store/peer-notices.ts";
+import type { RetainedMessages } from "../store/retained-messages.ts";
 import { SessionStore } from "../store/session-store.ts";
 import { tickMillis } from "../store/session-timers.ts";
 import type { StoredSession } from "../store/stored-session.ts";
@@ -86,6 +87,10 @@ export class MqttAccount implements Disposable {
   readonly totals: QueueTotals = new QueueTotals();
   /** Null until it has been loaded, and in an account without JetStream. */
   store: SessionStore | null = null;
+  /** Is set when the session log has been read, which is before `store` is. */
+  retained: RetainedMessages | undefined;
+  /** The session log has been read, or has turned out to be unavailable for a lasting reason. */
+  isSettled = false;
   isClosing = false;
   /** Null on a server without links. */
   readonly natsServers: NatsServerPeers | null;
@@ -239,6 +244,7 @@ export class MqttAccount implements Disposable {
   }
 
   #admitWaiting(isAvailable: boolean): void {
+    this.isSettled = true;
     for (const client of this.#waiting) {
       this.#waiting.delete(client);
       if (isAvailable) {
@@ -371,7 +377,30 @@ export class MqttAccount implements Disposable {
       }
       this.#admitWaiting(true);
     };
-    store.load(() => (deps.hasImportedStore ? this.#inherit(store, onLoaded) : onLoaded()));
+    store.load(() => {
+      this.retained = store.retained;
+      this.isSettled = true;
+      this.#afterImporters(store.formerWillSubjects, () => {
+        store.detachFormer();
+        deps.hasImportedStore ? this.#inherit(store, onLoaded) : onLoaded();
+      });
+    });
+  }
+
+  /** Whether a message would miss the sessions of another account, because this server has not loaded them yet. */
+  reachesLoadingAccount(subject: string): boolean {
+    return this.streamAcks.capturing.mayReach(this.#account, subject, this.#deps.isLoading);
+  }
+
+  /** This account's clients wait meanwhile, so the wait for other accounts is limited. */
+  #afterImporters(subjects: readonly string[], action: () => void): void {
+    const { clock } = this.#deps;
+    const deadline = clock.monotonicMillis() + apiTimeoutMillis(this.#deps);
+    const check = (): void =>
+      clock.monotonicMillis() < deadline && subjects.some((one) => this.reachesLoadingAccount(one))
+        ? this.#streams.after(retryMillis, check)
+        : action();
+    check();
   }
 
   #inherit(store: SessionStore, onDone: () => void): void {

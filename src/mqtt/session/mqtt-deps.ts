@@ -53,6 +53,8 @@ export interface MqttDeps extends MqttServerDeps {
   readonly startedMillis: number;
   /** Returns the retained messages of an account, if this server has opened them. */
   retainedOf(account: string): RetainedMessages | undefined;
+  /** Whether the account has MQTT streams that this server has yet to read. It begins to read them if necessary. */
+  isLoading(account: Account): boolean;
   /** Makes the acknowledgement of the message that this connection is publishing wait for one more write, if there is one. */
   awaitWrite(origin: SlotIndex): OnStored | undefined;
 }

@@ -43,6 +43,7 @@ export const maxPublishLineBytes: number = 192 * 1024;
 
 /** PINGRESP follows the acknowledgements of earlier packets, unless they take longer than this. */
 const pingDelayMillis = 1000;
+const loadingPollMillis = 20;
 
 /** The packet that acknowledges a publish, by QoS. */
 const responseTypes: readonly number[] = [0, packetType.puback, packetType.pubrec];
@@ -114,10 +115,32 @@ export class Publisher {
     }
     const hasResponse = message.qos > 0 || message.retain;
     const type = responseTypes[message.qos] ?? 0;
-    return this.#outgoing(
+    return this.#publish(
       message,
       hasResponse ? this.#respond(type, packet.packetId, messageBytes(message)) : null,
     );
+  }
+
+  /** A QoS 1 or 2 message waits until this server has loaded the sessions of the accounts that import it. */
+  #publish(message: Message, response: Response | null): Outgoing | null {
+    const { home, session } = this.#device;
+    if (message.qos === 0 || !home.reachesLoadingAccount(message.subject)) {
+      return this.#outgoing(message, response);
+    }
+    session.wait();
+    this.#resumeWith(keptMessage(message), response);
+    return null;
+  }
+
+  /** Ends a wait of the session, which then publishes the message before it reads another packet. */
+  #resumeWith(message: Message, response: Response | null): void {
+    const { home, session } = this.#device;
+    if (!session.connection.isClosed && home.reachesLoadingAccount(message.subject)) {
+      session.deps.timers.after(loadingPollMillis, () => this.#resumeWith(message, response));
+    } else {
+      this.#deferred = () => this.#outgoing(message, response);
+      session.resume();
+    }
   }
 
   takeDeferred(): Outgoing | null {
@@ -290,7 +313,7 @@ export class Publisher {
       stored === null ||
       !home.streamAcks.capturing.mayCapture(session.account, message.subject)
     ) {
-      return this.#outgoing(message, response);
+      return this.#publish(message, response);
     }
     // The message id is stored first, so that the stream recognizes the message if any server has to publish it again.
     const held = keptMessage(home.streamAcks.identified(message));
@@ -299,12 +322,14 @@ export class Publisher {
       operation: { kind: "hold", session: stored.number, packetId, message: held },
       onDone: (isStored) => {
         if (isStored) {
-          this.#deferred = () => this.#publishHeld(held, response);
+          response.isHeld = true;
+          response.heldSubject = "";
+          this.#resumeWith(held, response);
         } else {
           this.#write(response)(false);
           this.#complete(response);
+          session.resume();
         }
-        session.resume();
       },
     });
     return null;
@@ -318,7 +343,7 @@ export class Publisher {
     }
     response.isHeld = true;
     response.heldSubject = "";
-    return this.#outgoing(message, response);
+    return this.#publish(message, response);
   }
 
   /** Takes PUBREL. Returns the same as `onPublish`, because earlier releases stored a message unpublished until then. */

@@ -97,6 +97,7 @@ export class RetainedReplay {
     }
     const [key, job] = this.#jobs.entries().next().value ?? [];
     const retained = job && deps.retainedOf(job.account);
+    const exporter = job?.shadow ? deps.broker.accountNamed(job.account) : null;
     if (job?.hasStats) {
       job.hasStats = false;
       for (const message of device.home.stats.filter((one) => matches(job.pattern, one.subject))) {
@@ -107,6 +108,9 @@ export class RetainedReplay {
     if (key === undefined || job === undefined) {
       this.#release();
       this.#deps.onFinished();
+    } else if (exporter !== null && deps.isLoading(exporter)) {
+      this.#release();
+      deps.timers.after(pollMillis, () => this.#step());
     } else if (retained === undefined || subscriptions.get(job.subscription.filter) === null) {
       this.#jobs.delete(key);
       deps.timers.endOfTurn(() => this.#step());

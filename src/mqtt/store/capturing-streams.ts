@@ -25,6 +25,14 @@ export interface CapturingStream {
   readonly isRemote?: boolean;
 }
 
+/** A message as it appears in another account. */
+interface Copy {
+  readonly account: Account;
+  readonly subject: string;
+  /** It has passed a service import. */
+  readonly isRequest: boolean;
+}
+
 export interface CapturingStreamsDeps {
   accountNamed(name: string): Account | null;
   /** Returns the stream on this subject, in one account. */
@@ -65,21 +73,45 @@ export class CapturingStreams {
   find(account: Account, subject: string): CapturingStream[] {
     const { streamOn } = this.#deps;
     const found = [streamOn(account, subject)];
-    for (const importer of this.#importers.get(account.name) ?? []) {
-      for (const one of importer.isOpen ? importer.streamImports : []) {
-        if (one.exporter === account.name && matches(byteTextOf(one.from), subject)) {
-          const shadows = shadowsFor(one.to, [one]);
-          found.push(...shadows.map((shadow) => streamOn(importer, shownSubject(shadow, subject))));
-        }
-      }
-    }
-    for (const one of account.importsAndExports.serviceImports) {
-      found.push(matches(byteTextOf(one.from), subject) ? this.#behind(one, subject) : null);
+    for (const copy of this.#copiesOf(account, subject)) {
+      const stream = streamOn(copy.account, copy.subject);
+      found.push(stream && copy.isRequest ? { ...stream, isImported: true } : stream);
     }
     return found.filter((stream) => stream !== null);
   }
 
-  #behind(one: ServiceImport, subject: string): CapturingStream | null {
+  /** Whether a message on this subject may reach another account that passes the test. */
+  mayReach(account: Account, subject: string, test: (other: Account) => boolean): boolean {
+    return (
+      this.isExporting(account) &&
+      account.mappings
+        .destinationsOf(subject)
+        .some((to) => this.#copiesOf(account, to).some((copy) => test(copy.account)))
+    );
+  }
+
+  #copiesOf(account: Account, subject: string): Copy[] {
+    const copies: (Copy | null)[] = [];
+    for (const importer of this.#importers.get(account.name) ?? []) {
+      for (const one of importer.isOpen ? importer.streamImports : []) {
+        if (one.exporter === account.name && matches(byteTextOf(one.from), subject)) {
+          for (const shadow of shadowsFor(one.to, [one])) {
+            copies.push({
+              account: importer,
+              subject: shownSubject(shadow, subject),
+              isRequest: false,
+            });
+          }
+        }
+      }
+    }
+    for (const one of account.importsAndExports.serviceImports) {
+      copies.push(matches(byteTextOf(one.from), subject) ? this.#behind(one, subject) : null);
+    }
+    return copies.filter((copy) => copy !== null);
+  }
+
+  #behind(one: ServiceImport, subject: string): Copy | null {
     const exporter = this.#deps.accountNamed(one.exporter);
     const target =
       one.transform?.rewrite(subject) ?? (one.keepsSubject ? subject : byteTextOf(one.to));
@@ -88,8 +120,7 @@ export class CapturingStreams {
     if (!exporter?.isOpen || only === undefined || other !== undefined) {
       return null;
     }
-    const stream = this.#deps.streamOn(exporter, only);
-    return stream && { ...stream, isImported: true };
+    return { account: exporter, subject: only, isRequest: true };
   }
 }
 

@@ -123,19 +123,37 @@ export class SessionStore implements StateListener, Disposable {
     return this.reader.state;
   }
 
-  /** Loads the sessions, and detaches those that were attached to this server before it restarted. */
+  /** Loads the sessions, and begins to capture their messages. */
   load(onLoaded: () => void): void {
-    const { client, serverName, isShared } = this.#deps;
+    const { client } = this.#deps;
     this.reader.catchUp(0, () => {
       this.#adoptState();
-      for (const server of this.state.activeServers) {
-        const [session] = this.state.owned.get(server) ?? [];
-        if (!isShared || session?.owner?.serverName === serverName) {
-          this.writer.submit({ operation: { kind: "abandon", server } });
-        }
-      }
       this.#api = serveSessionApi({ client, reader: this.reader, writer: this.writer });
       onLoaded();
+    });
+  }
+
+  /** The subjects of the wills that `detachFormer` may publish. */
+  get formerWillSubjects(): string[] {
+    const { owned, pendingWills } = this.state;
+    const servers = this.#formerServers;
+    const sessions = servers.flatMap((server) => [...(owned.get(server) ?? [])]);
+    const pending = [...pendingWills.values()].filter(({ server }) => servers.includes(server));
+    return [...sessions, ...pending].flatMap(({ will }) => will?.message.subject ?? []);
+  }
+
+  /** Detaches the sessions that were attached to this server before it restarted. */
+  detachFormer(): void {
+    for (const server of this.#formerServers) {
+      this.writer.submit({ operation: { kind: "abandon", server } });
+    }
+  }
+
+  get #formerServers(): string[] {
+    const { server: own, serverName, isShared } = this.#deps;
+    return [...this.state.activeServers].filter((server) => {
+      const [session] = this.state.owned.get(server) ?? [];
+      return server !== own && (!isShared || session?.owner?.serverName === serverName);
     });
   }
 

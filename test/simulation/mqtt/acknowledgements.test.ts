@@ -7,7 +7,7 @@ import { encode } from "../../../src/mqtt/store/record-codec.ts";
 import { maxEntryOperations } from "../../../src/mqtt/store/session-state.ts";
 import { field, publishPacket as publish, subscribePacket } from "../../support/raw-mqtt.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
-import { ack, MqttWorld, shapes } from "./mqtt-world.ts";
+import { ack, hello, MqttWorld, shapes, Wire } from "./mqtt-world.ts";
 
 const [puback, pubrec, pubrel, pubcomp] = [0x40, 0x50, 0x62, 0x70];
 const kept = { expiry: 60 };
@@ -231,6 +231,44 @@ describe.each(["one server", "a cluster"] as const)("with accounts on %s", (shap
     ]);
   });
 });
+
+test.each([1, 2])(
+  "directly after a restart, imports carry a QoS %d message, the wills of the crash and retained messages",
+  async (qos) => {
+    const accounts = `accounts {
+      A { jetstream: true, users: [{ user: a, password: a }], exports: [{ stream: out }], imports: [{ stream { account: B, subject: state } }] }
+      B { jetstream: true, users: [{ user: b, password: b }], exports: [{ stream: state }], imports: [{ stream { account: A, subject: out } }] }
+    }`;
+    const world = await MqttWorld.start("a cluster", "", accounts);
+    const away = await world.connect("away", { ...kept, user: "b" });
+    const state = publish("state", "m", { retain: true });
+    await world.say(away, subscribePacket("out", 1), state, "\xe0\0");
+    await world.connect("first", { user: "a", will: { topic: "out", flags: 0x08 } }, 0);
+    // The longer log of B takes longer to load.
+    const filler = await world.connect("filler", { ...kept, user: "b" });
+    await world.say(filler, subscribePacket("fill", 1), "\xe0\0");
+    const source = await world.connect("source", { user: "b" });
+    source.send(publish("fill", "x".repeat(500_000), { qos: 1 }).repeat(4));
+    await world.run(3000);
+    for (const at of world.fronts) {
+      world.servers.kill(at);
+    }
+    for (const at of world.fronts) {
+      world.servers.start(at);
+    }
+    await world.servers.millisUntil(() => world.servers.at(0).mqtt.broker !== null);
+    const [device, reader] = [new Wire(world.outside, 0), new Wire(world.outside, 1)];
+    device.send(hello("device", { user: "a" }) + publish("out", "live", { qos }));
+    reader.send(hello("reader", { user: "a" }) + subscribePacket("state"));
+    await world.run(12_000);
+    const queued = (await world.connect("away", { ...kept, user: "b" })).take();
+    expect([
+      device.take().at(-1),
+      reader.take().at(-1),
+      queued.map((one) => one.slice(-4)).sort(),
+    ]).toEqual([ack(0x30 + qos * 0x10, 1), state, ["gone", "live"]]);
+  },
+);
 
 test("a leaf node does not wait for a stream of its hub on a subject that it may not export", async () => {
   const world = await MqttWorld.start("leaf nodes without JetStream");
