@@ -203,9 +203,10 @@ function* removedRanges(index: NatsIndex): Generator<readonly [first: number, la
   for (const block of [...index.blocks.values()].filter(({ bytes }) => bytes > 0)) {
     yield [next, block.firstSequence - 1];
     const deleted = block.deleted();
-    for (let first = deleted.nextPresent(0); first >= 0; ) {
+    // After 2.10 has encrypted a store, a block's set may include the messages of earlier blocks.
+    for (let first = deleted.nextPresent(block.firstSequence); first >= 0; ) {
       const end = deleted.nextAbsent(first);
-      yield [first, end - 1];
+      yield [first, Math.min(end - 1, block.lastSequence)];
       first = deleted.nextPresent(end);
     }
     next = Math.max(next, block.lastSequence + 1);

@@ -393,6 +393,17 @@ describe("a backup in the version 1 format", () => {
     ).toEqual([...expected]);
   });
 
+  test("keeps the messages of one block that the set of a later block lists as deleted", () => {
+    // The second block has the sequences 4 and 5, and its set has 0 to 4.
+    const set = [22, 2, 1, 0, 0, 0, 5, 0, 0, 0, ...noHash, 0b11111, ...new Array(257).fill(0)];
+    const listed = [2, ...[1, 99, 1, 0, 3, 0, 0], ...[2, 33, 4, 0, 5, 0, 5, ...set]];
+    const index = Buffer.from([11, 1, 4, 99, 1, 0, 5, 0, 0, ...listed, 2, ...noHash, ...noHash]);
+    index.writeBigUInt64LE(natsHashOf("S").of(index.subarray(0, -8)), index.length - 8);
+    const restored = new Restored();
+    read(restored, files([block, ["msgs/index.db", index]]));
+    expect([1, 2, 3, 4, 5].filter((at) => restored.store.isPresent(at))).toEqual([1, 2, 3, 5]);
+  });
+
   test("applies its index in short steps, and stops if the restore is abandoned meanwhile", () => {
     const many = Array.from({ length: 3000 }, (_, at) => ({ sequence: at + 1, subject: "s.a" }));
     // The index of a stream that is empty after 3000 messages.
