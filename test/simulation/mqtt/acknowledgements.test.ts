@@ -256,7 +256,8 @@ test.each([1, 2])(
     for (const at of world.fronts) {
       world.servers.start(at);
     }
-    await world.servers.millisUntil(() => world.servers.at(0).mqtt.broker !== null);
+    const isListening = (at: number): boolean => world.servers.at(at).mqtt.broker !== null;
+    await world.servers.millisUntil(() => world.fronts.every(isListening));
     const [device, reader] = [new Wire(world.outside, 0), new Wire(world.outside, 1)];
     device.send(hello("device", { user: "a" }) + publish("out", "live", { qos }));
     reader.send(hello("reader", { user: "a" }) + subscribePacket("state"));
