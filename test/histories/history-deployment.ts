@@ -44,6 +44,13 @@ export class HistoryDeployment extends Deployment {
     return ApiSession.open(this.servers[server]?.url ?? "", user);
   }
 
+  /** Does not wait until the servers are healthy. A failure is thrown only after every start has ended, so that all can be stopped. */
+  async launch(command?: readonly string[]): Promise<void> {
+    const starts = this.routePorts.map((_, index) => this.startOne(index, command));
+    await Promise.allSettled(starts);
+    await Promise.all(starts);
+  }
+
   override configOf(index: number): string {
     const { names, systemAccount, cipher, key, previousKey } = this.settings;
     const routes = this.routePorts.map((port) => `"nats://127.0.0.1:${port}"`).join(", ");

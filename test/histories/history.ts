@@ -193,7 +193,7 @@ export class History {
   }
 
   async #start(deployment: HistoryDeployment): Promise<void> {
-    await Promise.all(deployment.routePorts.map((_, at) => deployment.startOne(at, this.#command)));
+    await deployment.launch(this.#command);
     const [loss] = /Error (?:adding consumer|decrypting).*/.exec(deployment.log()) ?? [];
     if (loss !== undefined) {
       throw new Error(`nats-server cannot read its own store: ${loss}`);
@@ -307,7 +307,7 @@ export class History {
 
 /** Starts Midge, and waits until it is healthy or its import has stopped. */
 async function needsDecision(deployment: HistoryDeployment): Promise<boolean> {
-  await Promise.all(deployment.routePorts.map((_, index) => deployment.startOne(index)));
+  await deployment.launch();
   const state = async (): Promise<string | false> => {
     const pages = await Promise.all(deployment.servers.map((server) => server.page("/healthz")));
     return deployment.log().includes("need a decision")
