@@ -161,3 +161,19 @@ test("an open monitoring port does not show a server that requires http_auth", a
   });
   expect(await response.json()).toMatchObject({ servers: [{ stats: {} }, { stats: {} }] });
 });
+
+test("a report larger than max_payload is replaced by an error instead of closing the route", async () => {
+  await using mesh = await ServerMesh.start([0, 1].map(() => ({ config: "max_payload: 4096" })));
+  const remote = await connect({ port: mesh.at(1).port, reconnect: false });
+  for (let at = 0; at < 200; at++) {
+    remote.subscribe(`a.subject.with.many.tokens.${at}`);
+  }
+  await remote.flush();
+  const path = `/dashboard/connections?server=s1&cid=${remote.info?.client_id}`;
+  await waitUntil(
+    "the error",
+    async () => JSON.stringify(await mesh.at(0).page(path)).includes("larger than max_payload"),
+    waitMillis,
+  );
+  await remote.close();
+}, 60_000);
