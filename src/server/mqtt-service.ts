@@ -85,6 +85,10 @@ export class MqttService implements Service {
       (Object.hasOwn(defaultJetStreamDomains, account)
         ? defaultJetStreamDomains[account] || null
         : null);
+    const hasRemoteStreams = ({ name }: Account): boolean => {
+      const own = deps.jetStream.engine?.settings.domain;
+      return own === undefined || (domainOf(name) ?? own) !== own;
+    };
     const serverDeps = {
       ...deps.host,
       broker: deps.broker,
@@ -94,10 +98,11 @@ export class MqttService implements Service {
       options,
       domainOf,
       localStreamOn: (account: Account, subject: string) => this.#localStreamOn(account, subject),
-      hasRemoteStreams: ({ name }: Account) => {
-        const own = deps.jetStream.engine?.settings.domain;
-        return own === undefined || (domainOf(name) ?? own) !== own;
-      },
+      hasRemoteStreams,
+      hasStreamsOnHub: (account: Account) =>
+        hasRemoteStreams(account) &&
+        (domainOf(account.name) !== null ||
+          ![...deps.cluster.mesh.servers].some(({ info }) => info.jetstream)),
       lacksJetStream: ({ name }: Account) =>
         domainOf(name) === null &&
         (deps.options.leafnodes?.remotes.length ?? 0) === 0 &&

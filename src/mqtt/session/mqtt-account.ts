@@ -352,9 +352,7 @@ export class MqttAccount implements Disposable {
         }
       },
       mayRetain: (subject) =>
-        deps.domainOf(this.#account.name) === null ||
-        !deps.hasRemoteStreams(this.#account) ||
-        deps.mayReachHub(this.#account, subject),
+        !deps.hasStreamsOnHub(this.#account) || deps.mayReachHub(this.#account, subject),
       isConnectedHere: (client) => this.clients.has(client),
       onWill: (will, onDone) => this.publishWill(will, onDone),
       entryLimits: () => this.#entryLimits(),

@@ -33,6 +33,8 @@ export interface MqttServerDeps extends Pick<Host, "clock" | "timers" | "random"
   localStreamOn(account: Account, subject: string): CapturingStream | null;
   /** Whether the account's MQTT streams are in a JetStream that this server is not part of. */
   hasRemoteStreams(account: Account): boolean;
+  /** Whether they are not in this server's cluster either. */
+  hasStreamsOnHub(account: Account): boolean;
   /** Whether the cluster is known to have no JetStream for the account. It then does not reply to API requests. */
   lacksJetStream(account: Account): boolean;
   /** False if the account's links to its hub deny the subject. */

@@ -155,6 +155,18 @@ test.each([
   expect(await world.say(leaf, subscribe("#"))).toHaveLength(1 + own);
 });
 
+test("a leaf node that uses its hub's streams without a domain does not export a denied retained message", async () => {
+  const noDomain = 'default_js_domain { "$G": "" }';
+  const world = await MqttWorld.start("one server", "", `leafnodes { port: 7422 }\n${noDomain}`);
+  const remote = `leafnodes { remotes: [{ url: "nats://${ip(0)}:7422", deny_exports: "local.>" }] }`;
+  world.servers.start(1, `mqtt { port: 1883 }\n${remote}\n${noDomain}`);
+  await world.run(2000);
+  const [hub, leaf] = [await world.connect("hub", {}, 0), await world.connect("leaf", {}, 1)];
+  const retained = (topic: string): string => publish(topic, "m", { retain: true });
+  await world.say(leaf, retained("local/door"), retained("open"));
+  expect(await world.say(hub, subscribe("#"))).toEqual([suback, retained("open")]);
+});
+
 test("the topics below $SYS/broker/ show the subscriber's own account and server, as far as it may see them", async () => {
   const accounts = `accounts {
     A { jetstream: true, users: [{ user: a, password: a, permissions { subscribe { deny: "$SYS.broker.clients.total" } } }] }
