@@ -103,6 +103,15 @@ test("a small backup comes in one chunk and ends without a status", async () => 
   expect(backup.state).toMatchObject({ messages: 1, first_seq: 1, last_seq: 1 });
 });
 
+test("a stream and a consumer with non-ASCII names are restored", async () => {
+  await addSmallStream("café");
+  await manager.consumers.add("café", { durable_name: "thé", ack_policy: AckPolicy.Explicit });
+  const backup = await backUp(running.connection, "café");
+  await manager.streams.delete("café");
+  await restore(running.connection, "café", backup);
+  expect(await manager.consumers.info("café", "thé")).toMatchObject({ num_pending: 1 });
+});
+
 test("a receiver that does not acknowledge gets no more than the window", async () => {
   await manager.streams.add({ name: "WINDOW", subjects: ["window"] });
   for (let index = 0; index < 50; index++) {

@@ -1,6 +1,7 @@
 // Handles the requests to back up and restore a stream: validates them, publishes the advisories and starts the transfer. The
 // backup formats are implemented in backup/.
 
+import { readableText } from "../../base/byte-text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
@@ -90,7 +91,7 @@ function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: typeof snapshotK
   const { context, account } = call;
   const { log, clock, timers } = context;
   const { name, config } = stream.access;
-  const where = `'${account.name} > ${name}'`;
+  const where = `'${account.name} > ${readableText(name)}'`;
   log.notice(`Starting snapshot for stream ${where}`);
   const began = clock.wallNanos();
   const state = stateJson(stream);
@@ -154,7 +155,7 @@ function receiveBackup(
   const { context, account } = call;
   const { log, clock, timers } = context;
   const { name } = restore.config;
-  const where = `'${account.name} > ${name}'`;
+  const where = `'${account.name} > ${readableText(name)}'`;
   const began = clock.wallNanos();
   const nowMicros = Number(began / bigNanosPerMicro);
   const subject = `$JS.SNAPSHOT.RESTORE.${name}.${context.newId()}`;
@@ -184,7 +185,7 @@ function receiveBackup(
       }
     },
   }).start();
-  call.answer({ deliver_subject: subject });
+  call.answer({ deliver_subject: readableText(subject) });
 }
 
 function advise(
@@ -196,6 +197,7 @@ function advise(
   const subject = `$JS.EVENT.ADVISORY.STREAM.${kind.toUpperCase()}.${event.stream}`;
   account.advisories.send(subject, `io.nats.jetstream.advisory.v1.${kind}`, {
     ...event,
+    stream: readableText(event.stream),
     client,
     domain: omitEmpty(context.settings.domain),
     error: error ?? undefined,
