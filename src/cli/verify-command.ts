@@ -110,6 +110,7 @@ async function reach(
   resources: DisposableStack,
 ): Promise<Reached> {
   const reached: Reached = { accounts: [], cluster: null };
+  const found: (SurveyedAccount & { domain: string; isNamedByDomain: boolean })[] = [];
   for (const [at, flags] of logins.entries()) {
     const unnamed = `${unnamedPrefix}${at + 1}`;
     const { client, account, prefix } = await logIn(host, flags).catch((failure: unknown) => {
@@ -117,23 +118,41 @@ async function reach(
     });
     resources.defer(() => client.close());
     const survey = new AccountSurvey(host, client, prefix);
-    const streams = await survey.streamNames();
-    if (streams === null) {
+    const listed = await survey.streamNames();
+    if (listed === null) {
       reached.cluster ??= await survey.cluster();
       continue;
     }
     const own = recorded.includes(unnamed) ? unnamed : account || (await survey.accountName());
+    const name = own || unnamed;
+    const isNamedByDomain = name !== unnamed && flags.has("js-domain");
+    found.push({ ...listed, name, survey, isNamedByDomain });
+  }
+  for (const { domain, isNamedByDomain, ...one } of found) {
     // One account has separate streams in each domain.
-    const domain = own === unnamed ? "" : (flags.get("js-domain") ?? "");
-    const name = own === "" ? unnamed : [own, domain].filter(Boolean).join(" in domain ");
-    if (!reached.accounts.some((one) => one.name === name)) {
-      reached.accounts.push({ name, survey, streams });
+    const hasSeveral = found.some((other) => other.name === one.name && other.domain !== domain);
+    const suffix = domain !== "" && (isNamedByDomain || hasSeveral) ? ` in domain ${domain}` : "";
+    const account = { ...one, name: one.name + suffix };
+    const earlier = reached.accounts.find(({ name }) => name === account.name);
+    if (earlier === undefined) {
+      reached.accounts.push(account);
+    } else if ((await identityOf(earlier)) !== (await identityOf(account))) {
+      throw new ServerError(
+        "verify",
+        `two logins of the account ${account.name} reach different streams: use a separate record for each server or cluster`,
+      );
     }
   }
   if (reached.accounts.length === 0) {
     throw new ServerError("verify", "no login reaches an account with JetStream");
   }
   return reached;
+}
+
+/** Distinguishes accounts of the same name on unrelated servers. */
+async function identityOf({ survey, streams }: SurveyedAccount): Promise<string> {
+  const first = streams[0] === undefined ? null : await survey.stream(streams[0]);
+  return [first?.values["created"], ...streams].join(" ");
 }
 
 function reportUnreached({ accounts, cluster }: Reached, report: RecordDeps["report"]): void {

@@ -99,10 +99,15 @@ export class AccountSurvey {
     return replies.length === 0 ? null : { servers, accountsWithStreams: [...new Set(accounts)] };
   }
 
-  /** Returns null if the account has no JetStream. */
-  async streamNames(): Promise<readonly string[] | null> {
+  /** The account's streams, and the JetStream domain that has them. Returns null if the account has no JetStream. */
+  async streamNames(): Promise<{ streams: readonly string[]; domain: string } | null> {
     const info = await this.#api("INFO", null, errorCode.notEnabled);
-    return info.has("error") ? null : this.#names("STREAM.NAMES", "streams");
+    return info.has("error")
+      ? null
+      : {
+          streams: await this.#names("STREAM.NAMES", "streams"),
+          domain: info.string("domain", ""),
+        };
   }
 
   consumerNames(stream: string): Promise<readonly string[]> {

@@ -16,15 +16,15 @@ interface Setup extends AsyncDisposable {
   readonly file: string;
   readonly session: ApiSession;
   readonly url: string;
-  /** Returns the output, ending with the exit code. */
+  /** A user may be given as a URL with a password. Returns the output, ending with the exit code. */
   verify(action: string, ...users: readonly string[]): Promise<string>;
 }
 
-async function setUp(): Promise<Setup> {
+async function setUp(domain = ""): Promise<Setup> {
   const resources = new AsyncDisposableStack();
   const root = resources.use(temporaryDirectory());
   const config = `
-    jetstream { store_dir: "${root.path}" }
+    jetstream { store_dir: "${root.path}"${domain && `, domain: ${domain}`} }
     accounts {
       A { jetstream: enabled, users: [{ user: a, password: a }] }
       B { jetstream: enabled, users: [{ user: b, password: b }] }
@@ -38,15 +38,17 @@ async function setUp(): Promise<Setup> {
     const print = (more: string): void => {
       text += more;
     };
-    const logins = users.flatMap((user) => ["--user", user, "--password", user]);
+    const logins = users.flatMap((user) => ["-s", user.includes("@") ? user : loginOf(url, user)]);
     const output = { program: "midge", print, fail: print };
-    const code = await verifyCommand([action, file, "-s", url, ...logins], host, output).catch(
-      messageOf,
-    );
+    const code = await verifyCommand([action, file, ...logins], host, output).catch(messageOf);
     return `${text}exit ${code}`;
   };
   const session = resources.use(await ApiSession.open(url, "a"));
   return { file, url, session, verify, [Symbol.asyncDispose]: () => resources.disposeAsync() };
+}
+
+function loginOf(url: string, user: string): string {
+  return `nats://${user}:${user}@${url.replace("nats://", "")}`;
 }
 
 async function fill(session: ApiSession, name: string, count: number, more = {}): Promise<void> {
@@ -162,6 +164,17 @@ test("an account without a login is an error, when recording and when comparing"
   const output = await verify("compare", "a", "sys");
   expect(output).toContain("difference: the accounts B have streams, and none of them has a login");
   expect(output).toContain("difference: stream 'B > S': no login reaches its account");
+});
+
+test.each([
+  ["in two domains are both recorded", "edge", "2 streams with 3 messages"],
+  ["without a distinct domain are rejected", "hub", "reach different streams"],
+])("two servers with the same account %s", async (_, domain, expected) => {
+  await using hub = await setUp("hub");
+  await using other = await setUp(domain);
+  await fill(hub.session, "S", 1);
+  await fill(other.session, "S", 2);
+  expect(await hub.verify("record", "a", "a", loginOf(other.url, "a"))).toContain(expected);
 });
 
 test("a record that was cut or edited is rejected", async () => {
