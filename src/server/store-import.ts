@@ -297,7 +297,7 @@ export class StoreImport {
       listener.problem(problem);
     };
     const cluster = NatsCluster.find(this.#store, onProblem);
-    if (cluster !== null) {
+    if (cluster !== null && cluster.peers.length > 0) {
       const names = namesByPeer(this.#deps.nameHints ?? [], (name) => nameHash(host.crypto, name));
       const each = cluster.peers.map((peer) => describePeer(peer, names, cluster.assignments));
       listener.note(

@@ -139,6 +139,21 @@ test("a cluster waits for all its servers, and restores the replica counts", asy
   expect(first.log()).toContain("stream 'A > KV_settings': its replicas differ");
 }, 180_000);
 
+test("a server without the meta group waits for the others, and its outdated replica is not used", async () => {
+  await using old = unpacked("2.15-cluster");
+  const { deployment, store } = old;
+  for (const path of ["SYS/_js_/_meta_", "A/streams/KV_settings/msgs"]) {
+    rmSync(join(store, "jetstream", path), { recursive: true });
+  }
+  const first = await deployment.startOne(0);
+  const isWaiting = (): boolean => first.log().includes("a server that has the meta group");
+  await waitUntil("the log line", isWaiting, limitMillis);
+  await Promise.all([deployment.startOne(1), deployment.startOne(2)]);
+  await deployment.healthy();
+  await deployment.replicated();
+  expect(await viewOf(deployment.url)).toEqual(old.kept.view);
+}, 180_000);
+
 test("a cluster does not leave out a stream with messages until the operator accepts that", async () => {
   await using old = unpacked("2.15-cluster");
   const { deployment, store, root } = old;

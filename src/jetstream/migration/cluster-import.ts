@@ -24,15 +24,20 @@ import {
 import type { FormerPlacement } from "../meta-group/placement.ts";
 import type { Stores, StreamLocation } from "../store/stores.ts";
 import { decodeStreamDescription, streamConfigJson } from "../stream/config/stream-config-json.ts";
-import { type PlannedStream, planCluster, type ServerInventory } from "./cluster-plan.ts";
+import {
+  type PlannedStream,
+  planCluster,
+  reportRemoved,
+  type ServerInventory,
+} from "./cluster-plan.ts";
 import { emptyInventory, type Inventory, inventoryCodec } from "./inventory.ts";
 import {
   type ExchangeDeps,
   InventoryCollector,
-  type LostDeclarations,
+  type OperatorDecisions,
   offerInventory,
 } from "./inventory-exchange.ts";
-import { streamLabel } from "./nats-store.ts";
+import { type OnProblem, streamLabel } from "./nats-store.ts";
 import { forEachConcurrently, writeConsumers, written } from "./stream-writer.ts";
 
 const pollMillis = 50;
@@ -81,9 +86,7 @@ const remainderCodec: Codec<Remainder> = record<Remainder>({
 });
 
 /** The import's own small files. The methods throw ServerError. */
-export interface ImportFiles extends LostDeclarations {
-  /** Whether the operator has accepted a plan that may lose messages. */
-  isAccepted(): boolean;
+export interface ImportFiles extends OperatorDecisions {
   /** Returns null if the file does not exist. */
   read(name: "inventory" | "remainder"): Uint8Array | null;
   write(name: "inventory" | "remainder", content: Uint8Array): void;
@@ -176,7 +179,7 @@ export class ClusterImport {
       new InventoryCollector(this.#deps, {
         own,
         lostPeers: this.#lostPeers,
-        declarations: this.#deps.files,
+        decisions: this.#deps.files,
         onComplete: (inventories) => {
           this.#applying = onComplete(inventories);
         },
@@ -186,12 +189,14 @@ export class ClusterImport {
 
   /** After a crash it is repeated with the same result, until the remainder is saved. */
   async #apply(own: Inventory, inventories: readonly ServerInventory[]): Promise<Remainder> {
-    const { stores, files, log, peer } = this.#deps;
-    const { streams: plan, conflicts } = planCluster(
-      inventories,
-      ({ severity, subject, text: problem }) =>
-        log[severity === "error" ? "error" : "warn"](`JetStream import: ${subject}: ${problem}`),
-    );
+    const { stores, files, log, peer, serverName } = this.#deps;
+    const onProblem: OnProblem = ({ severity, subject, text: problem }) =>
+      log[severity === "error" ? "error" : "warn"](`JetStream import: ${subject}: ${problem}`);
+    const common = planCluster(inventories, onProblem);
+    const plan = common.streams;
+    const conflicts = inventories.some((one) => one.peer === peer)
+      ? common.conflicts
+      : common.conflicts + reportRemoved({ ...own, peer, serverName }, common, onProblem);
     if (conflicts > 0 && !files.isAccepted()) {
       throw new ServerError(
         "import",

@@ -5,13 +5,14 @@ import { readableText } from "../../base/byte-text.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import type { Report } from "./import-problem.ts";
-import type {
-  Assigned,
-  AssignedStream,
-  Assignments,
-  HeldConsumer,
-  HeldStream,
-  Inventory,
+import {
+  type Assigned,
+  type AssignedStream,
+  type Assignments,
+  byRecency,
+  type HeldConsumer,
+  type HeldStream,
+  type Inventory,
 } from "./inventory.ts";
 import { contradict } from "./message-digest.ts";
 import { type OnProblem, reportOn, streamLabel } from "./nats-store.ts";
@@ -52,14 +53,11 @@ export function planCluster(
   onProblem: OnProblem,
 ): ClusterPlan {
   const servers = inventories.toSorted((one, other) => (one.peer < other.peer ? -1 : 1));
-  const keyOf = ({ account, name }: HeldStream | AssignedStream): string => `${account} ${name}`;
   const replicas = Map.groupBy(
     servers.flatMap((server) => server.streams.map((held) => ({ server, held }))),
     ({ held }) => keyOf(held),
   );
-  const [latest] = servers
-    .flatMap(({ assignments }) => assignments ?? [])
-    .sort((one, other) => other.index - one.index);
+  const [latest] = servers.toSorted(byRecency).flatMap(({ assignments }) => assignments ?? []);
   const byKey = (assignments: Assignments | null | undefined): Map<string, AssignedStream> =>
     new Map(assignments?.streams.map((stream) => [keyOf(stream), stream]));
   const assigned = byKey(latest);
@@ -96,13 +94,11 @@ export function planCluster(
       conflicts++;
       report("error", "no server has its files, so it is not imported");
     } else if (assignment === undefined && latest !== undefined) {
-      reportChoice(...whyLeftOut(candidates, knownTo));
+      reportChoice(...whyLeftOut(servers, candidates, knownTo));
     } else {
-      if (candidates.some(({ held }) => !isSame(held, best.held))) {
-        reportChoice(
-          isUndisputed(best.held, candidates),
-          `its replicas differ, and that of ${best.server.serverName} is chosen`,
-        );
+      const objection = objectionTo(best, candidates, assignment);
+      if (objection !== null) {
+        reportChoice(...objection);
       }
       plan.push({
         account,
@@ -118,6 +114,37 @@ export function planCluster(
   return { streams: plan, conflicts };
 }
 
+/**
+ * Reports the streams of a server that was removed from the meta group; the plan uses none of them. Returns the number of those that
+ * have messages and that the cluster does not have.
+ */
+export function reportRemoved(
+  server: ServerInventory,
+  { streams }: ClusterPlan,
+  onProblem: OnProblem,
+): number {
+  const planned = new Set(streams.map(keyOf));
+  let conflicts = 0;
+  for (const held of server.streams) {
+    const isSafe = held.messages === 0 || planned.has(keyOf(held));
+    conflicts += isSafe ? 0 : 1;
+    reportOn(streamLabel({ ...held, name: readableText(held.name) }), onProblem)(
+      isSafe ? "warning" : "error",
+      `this server was removed from the cluster, so its replica is not imported${isSafe ? "" : ", and the cluster has no such stream"}: ${describeReplica({ server, held })}`,
+    );
+  }
+  return conflicts;
+}
+
+function keyOf({ account, name }: Pick<HeldStream, "account" | "name">): string {
+  return `${account} ${name}`;
+}
+
+/** Whether the server had another name, and thus another ID, when it last ran nats-server. */
+export function isRenamed({ peer, peers }: ServerInventory): boolean {
+  return peers.length > 0 && !peers.includes(peer);
+}
+
 /** A renamed server has another ID than in the assignment, so it is recognized by its replica. */
 function formerServersOf(
   servers: readonly ServerInventory[],
@@ -129,12 +156,34 @@ function formerServersOf(
   return [...all].map(({ serverName }) => serverName);
 }
 
-/** For a stream without an assignment. A server that still has the assignment was down when the stream was deleted. */
+/** Returns null if the chosen replica is assigned to its server, and equal to all others. */
+function objectionTo(
+  { server, held }: Replica<HeldStream>,
+  candidates: readonly Replica<HeldStream>[],
+  assignment: Assigned | undefined,
+): [isSafe: boolean, text: string] | null {
+  const { peer, serverName } = server;
+  if (assignment?.peers.includes(peer) === false && !isRenamed(server)) {
+    return [false, `its servers have no files, and an outdated replica on ${serverName} is chosen`];
+  }
+  return candidates.every((one) => isSame(one.held, held))
+    ? null
+    : [isUndisputed(held, candidates), `its replicas differ, and that of ${serverName} is chosen`];
+}
+
+/**
+ * For a stream without an assignment. A server that still has the assignment was down when the stream was deleted. If that is a
+ * majority, the deletion was never committed.
+ */
 function whyLeftOut(
+  servers: readonly ServerInventory[],
   replicas: readonly Replica<HeldStream>[],
   knownTo: KnownTo,
 ): [isSafe: boolean, text: string] {
-  const wasDeleted = replicas.every(({ server }) => knownTo(server) !== undefined);
+  const unaware = servers.filter((server) => knownTo(server) !== undefined);
+  const wasDeleted =
+    2 * unaware.length <= servers.length &&
+    replicas.every(({ server }) => unaware.includes(server));
   const reason = wasDeleted ? "the cluster had deleted it" : "the meta group does not list it";
   const isEmpty = replicas.every(({ held }) => held.messages === 0);
   return [wasDeleted || isEmpty, `${reason}, so its files are not imported`];
@@ -234,7 +283,7 @@ function compareReplicas(one: HeldStream, other: HeldStream): number {
 }
 
 /**
- * Orders the replicas of one consumer, the most advanced first. The Raft index comes first, because a reset moves a consumer back.
+ * Orders the replicas of one consumer, the most advanced first. The Raft position comes first, because a reset moves a consumer back.
  * After the same deliveries, a replica may have skipped messages on its own, so the position of the majority is preferred.
  */
 function byProgress(replicas: readonly Replica<HeldConsumer>[]): readonly Replica<HeldConsumer>[] {
@@ -242,6 +291,7 @@ function byProgress(replicas: readonly Replica<HeldConsumer>[]): readonly Replic
     replicas.filter(({ held }) => held.deliveredSequence === deliveredSequence).length;
   return replicas.toSorted(
     ({ held: one }, { held: other }) =>
+      other.logTerm - one.logTerm ||
       other.logIndex - one.logIndex ||
       other.deliveries - one.deliveries ||
       votesFor(other) - votesFor(one) ||

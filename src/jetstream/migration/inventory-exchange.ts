@@ -15,8 +15,14 @@ import {
   record,
   text,
 } from "../meta-group/codec.ts";
-import type { ServerInventory } from "./cluster-plan.ts";
-import { describePeer, type Inventory, inventoryCodec, namesByPeer } from "./inventory.ts";
+import { isRenamed, type ServerInventory } from "./cluster-plan.ts";
+import {
+  byRecency,
+  describePeer,
+  type Inventory,
+  inventoryCodec,
+  namesByPeer,
+} from "./inventory.ts";
 
 /** A request names an offset in the inventory. It goes to all servers, or to one if that server's ID is appended. */
 const requestSubject = "$MIDGE.IMPORT.GET";
@@ -56,9 +62,11 @@ export interface ExchangeDeps
   readonly nameHints: readonly string[];
 }
 
-/** The servers that the operator has declared lost on this server. The methods throw ServerError. */
-export interface LostDeclarations {
-  /** Peer IDs. */
+/** What the operator has decided on this server. The methods throw ServerError. */
+export interface OperatorDecisions {
+  /** Whether the operator has accepted a plan that may lose messages. */
+  isAccepted(): boolean;
+  /** The peer IDs of the servers that are declared lost. */
   declaredLost(): readonly string[];
   withdrawLost(peer: string): void;
 }
@@ -67,7 +75,7 @@ export interface Collection {
   readonly own: Inventory;
   /** The servers that the import does not wait for. The collector adds to the set. */
   readonly lostPeers: Set<string>;
-  readonly declarations: LostDeclarations;
+  readonly decisions: OperatorDecisions;
   readonly onComplete: (inventories: readonly ServerInventory[]) => void;
 }
 
@@ -101,6 +109,31 @@ export function offerInventory(
   return subscriptions;
 }
 
+interface Membership {
+  /** The IDs of the meta group's servers. Empty if no inventory lists them; the only member is then the server itself. */
+  readonly peers: readonly string[];
+  readonly members: readonly ServerInventory[];
+}
+
+/**
+ * Selects the inventories to plan with, as seen by the server `own`. The most recent ones list the members, because a server that
+ * was down does not know which were added or removed since.
+ */
+export function membershipOf(own: string, all: readonly ServerInventory[]): Membership {
+  // The overlap of the lists recognizes a renamed server, and excludes another cluster that shares the system account.
+  const overlapping = (ids: readonly string[]): readonly ServerInventory[] =>
+    all.filter((one) => [one.peer, ...one.peers].some((id) => id === own || ids.includes(id)));
+  const known = overlapping([]).flatMap((one) => one.peers);
+  // A removed server may have no list, and be on none.
+  const related = known.length === 0 ? all : overlapping(known);
+  const sorted = related.filter((one) => one.peers.length > 0).sort(byRecency);
+  const latest = sorted.filter((one) => byRecency(one, sorted[0] ?? one) === 0);
+  const peers = [...new Set(latest.flatMap((one) => one.peers))];
+  const isMember = (one: ServerInventory): boolean =>
+    peers.length === 0 ? one.peer === own : peers.includes(one.peer) || isRenamed(one);
+  return { peers, members: related.filter(isMember) };
+}
+
 /**
  * Collects the inventories of all servers that nats-server's meta group had. It waits for each without a time limit, unless the
  * operator declares it lost. The servers adopt that decision from each other, so that all plan with the same inventories.
@@ -129,8 +162,7 @@ export class InventoryCollector implements Disposable {
   }
 
   #retry(): void {
-    const { own, lostPeers, onComplete } = this.#collection;
-    const { peers } = own;
+    const { lostPeers, decisions, onComplete } = this.#collection;
     // If the declarations cannot be read now, the next retry reads them again.
     failureOf(() => this.#adoptDeclarations());
     if (lostPeers.has(this.#deps.peer)) {
@@ -140,13 +172,9 @@ export class InventoryCollector implements Disposable {
       );
       return;
     }
-    // The overlap of the peer lists recognizes a renamed server, and excludes another cluster that shares the system account.
-    const members = [...this.#complete.values()].filter(
-      (one) =>
-        one.peer === this.#deps.peer ||
-        (!lostPeers.has(one.peer) && [one.peer, ...one.peers].some((peer) => peers.includes(peer))),
-    );
-    if (members.length + lostPeers.size >= peers.length) {
+    const { peers, members } = this.#membership();
+    const needed = peers.filter((peer) => !lostPeers.has(peer)).length;
+    if (peers.length === 0 ? decisions.isAccepted() : members.length >= needed) {
       this[Symbol.dispose]();
       for (const lost of this.#describe([...lostPeers])) {
         this.#deps.log.warn(`JetStream import continues without ${lost}`);
@@ -158,7 +186,9 @@ export class InventoryCollector implements Disposable {
       const missing = peers.filter((peer) => !this.#complete.has(peer) && !lostPeers.has(peer));
       const found = members.map(({ serverName }) => serverName).join(", ");
       this.#deps.log.notice(
-        `JetStream import is waiting for all ${peers.length} servers of the nats-server cluster to start as Midge: found ${found}; missing ${this.#describe(missing).join(", ")}. If a server no longer exists, run "import --without" with its name or peer ID (see "import --help")`,
+        peers.length === 0
+          ? 'JetStream import is waiting for a server that has the meta group of the nats-server cluster. If none has it, run "import --accept" to add the streams of this server to the cluster as they are'
+          : `JetStream import is waiting for all ${peers.length} servers of the nats-server cluster to start as Midge: found ${found}; missing ${this.#describe(missing).join(", ")}. If a server no longer exists, run "import --without" with its name or peer ID (see "import --help")`,
       );
     }
     this.#request(requestSubject, 0);
@@ -167,11 +197,17 @@ export class InventoryCollector implements Disposable {
     }
   }
 
+  #membership(): Membership {
+    const { lostPeers } = this.#collection;
+    const all = [...this.#complete.values()].filter(({ peer }) => !lostPeers.has(peer));
+    return membershipOf(this.#deps.peer, all);
+  }
+
   #adoptDeclarations(): void {
-    const { own, lostPeers, declarations } = this.#collection;
-    for (const peer of declarations.declaredLost().filter((one) => !lostPeers.has(one))) {
+    const { own, lostPeers, decisions } = this.#collection;
+    for (const peer of decisions.declaredLost().filter((one) => !lostPeers.has(one))) {
       if (this.#complete.has(peer) || this.#partial.has(peer)) {
-        declarations.withdrawLost(peer);
+        decisions.withdrawLost(peer);
         this.#deps.log.warn(
           `JetStream import: ${this.#describe([peer])} has responded, so it is not treated as lost`,
         );
@@ -197,7 +233,9 @@ export class InventoryCollector implements Disposable {
   #receive(body: Uint8Array): void {
     const part = decode(partCodec, body);
     const { own, lostPeers } = this.#collection;
-    for (const peer of part?.lostPeers.filter((one) => own.peers.includes(one)) ?? []) {
+    const isKnown = (id: string): boolean =>
+      own.peers.includes(id) || this.#membership().peers.includes(id);
+    for (const peer of part?.lostPeers.filter(isKnown) ?? []) {
       lostPeers.add(peer);
     }
     const received = this.#partial.get(part?.peer ?? "") ?? { parts: [], length: 0 };

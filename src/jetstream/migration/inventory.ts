@@ -17,7 +17,8 @@ import type { Checkpoint } from "./message-digest.ts";
 import type { EncodedConsumer } from "./stream-writer.ts";
 
 export interface HeldConsumer extends EncodedConsumer {
-  /** The last index of its Raft group on this server; 0 if it has none. */
+  /** The term and index of the last entry of its Raft group on this server; 0 if it has none. */
+  readonly logTerm: number;
   readonly logIndex: number;
   readonly deliveries: number;
   readonly deliveredSequence: number;
@@ -59,17 +60,26 @@ export interface AssignedStream extends Assigned {
 }
 
 export interface Assignments {
-  /** The last Raft index of the meta group that they reflect. */
+  /** The term and index of the last entry of the meta group that they reflect. It may never have been committed. */
+  readonly term: number;
   readonly index: number;
   readonly streams: readonly AssignedStream[];
 }
 
 export interface Inventory {
-  /** nats-server's IDs of all servers of the meta group. */
+  /** nats-server's IDs of all servers of the meta group. Empty if this server's copy of the list is missing or unreadable. */
   readonly peers: readonly string[];
   /** Null if this server's copy of the meta group's state is unreadable. */
   readonly assignments: Assignments | null;
   readonly streams: readonly HeldStream[];
+}
+
+/** Orders the most recent state of the meta group first. A deposed leader may have the longest log, so the term decides. */
+export function byRecency(
+  { assignments: one }: Inventory,
+  { assignments: other }: Inventory,
+): number {
+  return (other?.term ?? -1) - (one?.term ?? -1) || (other?.index ?? 0) - (one?.index ?? 0);
 }
 
 export const emptyInventory: Inventory = { peers: [], assignments: null, streams: [] };
@@ -81,16 +91,23 @@ const assignedFields = {
   peers: list(text<string>()),
 };
 
-interface StoredInventory extends Omit<Inventory, "streams"> {
-  readonly streams: readonly Omit<HeldStream, keyof Content>[];
+interface StoredStream extends Omit<HeldStream, keyof Content | "consumers"> {
+  readonly consumers: readonly Omit<HeldConsumer, "logTerm">[];
+}
+
+interface StoredInventory extends Pick<Inventory, "peers"> {
+  readonly assignments: Omit<Assignments, "term"> | null;
+  readonly streams: readonly StoredStream[];
   /** One for each stream. Release 1.0.0 did not write them. */
   readonly contents: readonly Content[];
+  /** The term of the assignments, and then those of all consumers in order. Release 1.0.0 did not write them. */
+  readonly terms: readonly number[];
 }
 
 const storedCodec = record<StoredInventory>({
   peers: list(text()),
   assignments: nullable(
-    record<Assignments>({
+    record<Omit<Assignments, "term">>({
       index: number,
       streams: list(
         record<AssignedStream>({
@@ -102,7 +119,7 @@ const storedCodec = record<StoredInventory>({
     }),
   ),
   streams: list(
-    record<Omit<HeldStream, keyof Content>>({
+    record<StoredStream>({
       account: text(),
       name: text(),
       description: bytes,
@@ -110,7 +127,7 @@ const storedCodec = record<StoredInventory>({
       messages: number,
       isDamaged: flag,
       consumers: list(
-        record<HeldConsumer>({
+        record<Omit<HeldConsumer, "logTerm">>({
           name: text(),
           description: bytes,
           snapshot: nullable(bytes),
@@ -128,16 +145,29 @@ const storedCodec = record<StoredInventory>({
       checkpoints: list(record<Checkpoint>({ sequence: number, messages: number, sum: number })),
     }),
   ),
+  terms: appendedList(number),
 });
 
 export const inventoryCodec: Codec<Inventory> = {
-  write: (writer, value) => storedCodec.write(writer, { ...value, contents: value.streams }),
+  write: (writer, value) => {
+    const ofConsumers = value.streams.flatMap(({ consumers }) =>
+      consumers.map((one) => one.logTerm),
+    );
+    const terms = [value.assignments?.term ?? 0].concat(ofConsumers);
+    storedCodec.write(writer, { ...value, contents: value.streams, terms });
+  },
   read: (reader) => {
-    const { contents, streams, ...rest } = storedCodec.read(reader);
+    const { peers, assignments, streams, contents, terms } = storedCodec.read(reader);
+    let termAt = 1;
     const unknown = { bytes: 0, checkpoints: [] };
     return {
-      ...rest,
-      streams: streams.map((one, at) => ({ ...one, ...(contents[at] ?? unknown) })),
+      peers,
+      assignments: assignments && { ...assignments, term: terms[0] ?? 0 },
+      streams: streams.map((one, at) => ({
+        ...one,
+        ...(contents[at] ?? unknown),
+        consumers: one.consumers.map((held) => ({ ...held, logTerm: terms[termAt++] ?? 0 })),
+      })),
     };
   },
 };

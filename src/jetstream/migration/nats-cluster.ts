@@ -50,15 +50,20 @@ interface RawStream {
 
 const peerIdBytes = 8;
 const snapshotName = /^snap\.(\d+)\.(\d+)$/;
-/** The leader's ID, its term, the commit index, and the previous term and index. */
-const batchHeadBytes = 40;
+/** The commit index, and the previous term and index. They follow the leader's ID and its term. */
+const batchPositionBytes = 24;
+
+interface LogPosition {
+  readonly term: number;
+  readonly index: number;
+}
 
 /** Other types change the group's membership. */
 const entryType = { normal: 0, snapshot: 6 } as const;
 
 export class NatsCluster {
-  readonly peers: readonly string[];
-  readonly assignments: Assignments | null;
+  readonly peers: readonly string[] = [];
+  readonly assignments: Assignments | null = null;
   readonly #store: NatsStore;
   readonly #directory: string;
   /** By account and name, separated by a space. */
@@ -66,12 +71,15 @@ export class NatsCluster {
 
   /**
    * Returns null for the store of a standalone server. Each system account that the cluster ever had leaves a meta group behind.
-   * Every election writes to the log, so the current group is the one with the latest entry.
+   * Every election writes to the log, so the current group is the one with the latest entry. A server that was removed from its
+   * cluster has deleted its meta group, but not the directory of its groups or its streams.
    */
   static find(store: NatsStore, onProblem: OnProblem): NatsCluster | null {
     const { disk } = store.deps;
-    const [current, ...stale] = namesIn(disk, store.directory)
+    const directories = namesIn(disk, store.directory)
       .map((account) => `${store.directory}/${account}/${groupsDirectory}`)
+      .filter((directory) => disk.exists(directory));
+    const [current, ...stale] = directories
       .filter((directory) => disk.exists(`${directory}/${metaGroup}`))
       .map((directory) => ({ directory, nanos: lastWriteNanos(store, directory) }))
       .sort((one, other) => Number(other.nanos - one.nanos));
@@ -86,36 +94,44 @@ export class NatsCluster {
         report("warning", "this meta group of an earlier system account is ignored");
       }
     }
-    return current === undefined ? null : new NatsCluster(store, current.directory, onProblem);
+    const found = current?.directory ?? directories[0];
+    return found === undefined ? null : new NatsCluster(store, found, onProblem);
   }
 
   private constructor(store: NatsStore, directory: string, onProblem: OnProblem) {
     this.#store = store;
     this.#directory = directory;
     const report = reportOn("the cluster's meta group", onProblem);
+    if (!store.deps.disk.exists(`${directory}/${metaGroup}`)) {
+      report(
+        "warning",
+        "this server has no copy of it, as after its removal from the cluster, so the other servers decide which of its streams are imported",
+      );
+      return;
+    }
     this.peers = attempt(report, "error", () => readPeers(this.#filesOf(metaGroup))) ?? [];
-    const index = attempt(report, "error", () => this.#replay());
+    const last = attempt(report, "error", () => this.#replay());
     const streams = [...this.#streams.values()].flatMap(
       (raw) => assignedStream(raw, onProblem) ?? [],
     );
-    this.assignments = index === null ? null : { index, streams };
+    this.assignments = last && { ...last, streams };
   }
 
   #filesOf(group: string): NatsFiles {
     return groupFiles(this.#store, this.#directory, group);
   }
 
-  /** Returns the last index. */
-  #replay(): number {
+  /** Returns the position of the last entry. */
+  #replay(): LogPosition {
     const files = this.#filesOf(metaGroup);
     const snapshot = readSnapshot(files, metaGroup);
-    let last = snapshot.index;
+    let last: LogPosition = { term: snapshot.term, index: snapshot.index };
     this.#load(snapshot.data);
-    readLog(files, metaGroup, snapshot.index, (index, type, data) => {
-      if (index > last + 1) {
-        throw new UnreadableFileError(`its log lacks the entries after ${last}`);
+    readLog(files, metaGroup, snapshot.index, (position, type, data) => {
+      if (position.index > last.index + 1) {
+        throw new UnreadableFileError(`its log lacks the entries after ${last.index}`);
       }
-      last = index;
+      last = position;
       if (type === entryType.snapshot) {
         this.#load(data);
       } else if (type === entryType.normal) {
@@ -160,17 +176,17 @@ export class NatsCluster {
     }
   }
 
-  /** The last index of a consumer's Raft group. Returns 0 if it has no group, or if the group's files are unreadable. */
-  logIndexOf({ account, name }: NatsStream, consumer: string): number {
+  /** The last entry of a consumer's Raft group. Returns zeros if it has no group, or if the group's files are unreadable. */
+  logEndOf({ account, name }: NatsStream, consumer: string): LogPosition {
     const assignment = this.#streams.get(`${account} ${name}`)?.consumers.get(consumer);
     const group = textAt(assignment, "group", "name");
-    let last = 0;
+    let last: LogPosition = { term: 0, index: 0 };
     if (group !== "") {
       failureOf(() => {
         const files = this.#filesOf(group);
-        last = readSnapshot(files, group).index;
-        readLog(files, group, last, (index) => {
-          last = index;
+        last = readSnapshot(files, group);
+        readLog(files, group, last.index, (position) => {
+          last = position;
         });
       });
     }
@@ -181,7 +197,7 @@ export class NatsCluster {
   checkLog({ account, name, messages }: NatsStream, report: Report): void {
     const group = textAt(this.#streams.get(`${account} ${name}`)?.json, "group", "name");
     let later = 0;
-    const count = (_: number, type: number, data: Uint8Array): void => {
+    const count = (_: LogPosition, type: number, data: Uint8Array): void => {
       later += type === entryType.normal && messageTime(data) > messages.lastTimeNanos ? 1 : 0;
     };
     const reportLog: Report = (severity, text) => report(severity, `its Raft log: ${text}`);
@@ -329,7 +345,7 @@ function readPeers(files: NatsFiles): readonly string[] {
 function readSnapshot(
   files: NatsFiles,
   group: string,
-): { readonly index: number; readonly data: Uint8Array } {
+): LogPosition & { readonly data: Uint8Array } {
   const [latest] = files
     .list("snapshots")
     .flatMap((name) => {
@@ -338,13 +354,12 @@ function readSnapshot(
     })
     .sort((one, other) => other.term - one.term || other.index - one.index);
   if (latest === undefined) {
-    return { index: 0, data: new Uint8Array(0) };
+    return { term: 0, index: 0, data: new Uint8Array(0) };
   }
   const reader = fieldsOf(files.readChecked(`snapshots/${latest.name}`, group), latest.name);
-  reader.skip(8);
-  const index = reader.fixed(8);
+  const [term, index] = [reader.fixed(8), reader.fixed(8)];
   reader.skip(reader.fixed(4));
-  return { index, data: reader.rest() };
+  return { term, index, data: reader.rest() };
 }
 
 /** Visits the entries after the index `after`. Several entries may share an index. */
@@ -352,7 +367,7 @@ function readLog(
   files: NatsFiles,
   group: string,
   after: number,
-  visit: (index: number, type: number, data: Uint8Array) => void,
+  visit: (position: LogPosition, type: number, data: Uint8Array) => void,
 ): void {
   const report: Report = (severity, text) => {
     if (severity === "error") {
@@ -361,10 +376,12 @@ function readLog(
   };
   const visitBatch = ({ sequence, bytes, bodyStart, bodyLength }: BlockRecord): void => {
     const reader = fieldsOf(bytes.subarray(bodyStart, bodyStart + bodyLength), `entry ${sequence}`);
-    reader.skip(batchHeadBytes);
+    reader.skip(peerIdBytes);
+    const position = { term: reader.fixed(8), index: sequence };
+    reader.skip(batchPositionBytes);
     for (let left = sequence > after ? reader.fixed(2) : 0; left > 0; left--) {
       const entry = reader.take(reader.fixed(4));
-      visit(sequence, entry[0] ?? -1, entry.subarray(1));
+      visit(position, entry[0] ?? -1, entry.subarray(1));
     }
   };
   Array.from(new NatsMessages(files, group).read(visitBatch, report));

@@ -223,11 +223,13 @@ function encodeConsumer(
   stream: NatsStream,
   { description, state }: NatsConsumer,
 ): HeldConsumer {
+  const logEnd = cluster?.logEndOf(stream, readableText(description.name));
   return {
     name: description.name,
     description: encodeConsumerDescription(description),
     snapshot: state && snapshotOfBackup(state, wallMillis()),
-    logIndex: cluster?.logIndexOf(stream, readableText(description.name)) ?? 0,
+    logTerm: logEnd?.term ?? 0,
+    logIndex: logEnd?.index ?? 0,
     deliveries: state?.deliveredConsumer ?? 0,
     deliveredSequence: state?.deliveredStream ?? 0,
     pending: state?.pending.length ?? 0,

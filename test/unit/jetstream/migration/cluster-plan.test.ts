@@ -5,6 +5,7 @@ import {
 } from "../../../../src/jetstream/consumer/config/consumer-config-json.ts";
 import {
   planCluster,
+  reportRemoved,
   type ServerInventory,
 } from "../../../../src/jetstream/migration/cluster-plan.ts";
 import type {
@@ -38,6 +39,7 @@ function assigned(
     { name: "C", description: ofConsumer, created: consumerCreated, peers: members },
   ];
   return {
+    term: 1,
     index,
     streams: [{ account: "A", name: "S", description, created, peers: members, consumers }],
   };
@@ -73,6 +75,7 @@ function consumer(deliveries: number, pending: number, logIndex = 0): HeldConsum
     name: "C",
     description: ofConsumer,
     snapshot: Uint8Array.of(deliveries, pending),
+    logTerm: 1,
     logIndex,
     deliveries,
     deliveredSequence: deliveries,
@@ -130,7 +133,7 @@ test.each<[string, Partial<HeldStream>[], string, string]>([
 });
 
 test("a stream that the meta group never listed is a conflict if it has messages", () => {
-  const none = { index: 2, streams: [] };
+  const none = { term: 1, index: 2, streams: [] };
   expect(chosen(server("a", {}, none)).problems).toStartWith("error: the meta group does not list");
   expect(chosen(server("a", { messages: 0 }, none)).problems).toStartWith("warning");
 });
@@ -147,10 +150,38 @@ test("a server that was no longer a member is ignored", () => {
 });
 
 test("a stream that was deleted while a server was down does not return", () => {
-  expect(chosen(server("a", {}), server("b", null, { index: 2, streams: [] }))).toEqual({
+  expect(chosen(server("a", {}), server("b", null, { term: 1, index: 2, streams: [] }))).toEqual({
     peer: undefined,
     problems: expect.stringContaining("had deleted it"),
   });
+});
+
+test("a deposed meta leader with a longer log does not hide a stream that was created since", () => {
+  const deposed = server("a", null, { term: 1, index: 30, streams: [] });
+  expect(chosen(deposed, server("b", {}, { ...assigned(5), term: 2 }))).toEqual({
+    peer: "b",
+    problems: "",
+  });
+});
+
+test("a deletion that only a minority has is a conflict", () => {
+  const leader = server("a", null, { term: 1, index: 2, streams: [] });
+  expect(chosen(leader, server("b", {}), server("c", {})).problems).toStartWith("error");
+});
+
+test("an outdated replica is a conflict if it is the only one, unless its server was renamed", () => {
+  const moved = assigned(2, ["b"]);
+  expect(chosen(server("a", {}), server("b", null, moved)).problems).toStartWith(
+    "error: its servers have no files",
+  );
+  expect(chosen(server("new", {}, moved))).toEqual({ peer: "new", problems: "" });
+});
+
+test("a removed server's stream is a conflict only if the cluster does not have it", () => {
+  const plan = planCluster([server("a", {})], () => undefined);
+  const conflictsOf = (name: string): number =>
+    reportRemoved(server("d", { name }), plan, () => undefined);
+  expect([conflictsOf("S"), conflictsOf("T")]).toEqual([0, 1]);
 });
 
 test("a stream without any files is a conflict", () => {
@@ -189,6 +220,7 @@ test("a stream that was deleted and created again while a server was down has it
 test.each([
   ["deleted and created again", consumer(1, 0, 2), assigned(3, peers, "1", "2")],
   ["reset", consumer(1, 0, 21), assigned(1)],
+  ["led by another server", { ...consumer(9, 0, 15), logTerm: 2 }, assigned(1)],
 ])("a consumer that was %s while a server was down has its new state", (_, state, assignments) => {
   const servers = [
     server("a", { consumers: [consumer(8, 0, 20)] }),
@@ -207,7 +239,7 @@ test("a memory stream is planned without files, with the servers that had it", (
   const streams = assigned(1, ["b"]).streams.map((one) => ({ ...one, description: inMemory }));
   expect(
     planCluster(
-      ["a", "b"].map((peer) => server(peer, null, { index: 1, streams })),
+      ["a", "b"].map((peer) => server(peer, null, { term: 1, index: 1, streams })),
       () => undefined,
     ),
   ).toMatchObject({

@@ -12,6 +12,16 @@ const held = {
   consumers: [],
 };
 
+const consumer = {
+  name: "C",
+  description: Uint8Array.of(8),
+  snapshot: null,
+  logIndex: 4,
+  deliveries: 3,
+  deliveredSequence: 2,
+  pending: 1,
+};
+
 test("an inventory of release 1.0.0 is read, without sizes and checkpoints", () => {
   expect(decode(inventoryCodec, Uint8Array.fromHex("0101016100010141015301070a090000"))).toEqual({
     peers: ["a"],
@@ -20,13 +30,14 @@ test("an inventory of release 1.0.0 is read, without sizes and checkpoints", () 
   });
 });
 
-test("an inventory keeps each stream's size and checkpoints", () => {
+test("an inventory keeps each stream's size and checkpoints, and the Raft terms", () => {
   const streams = [1, 2].map((bytes) => ({
     ...held,
     bytes,
+    consumers: [{ ...consumer, logTerm: 10 + bytes }],
     checkpoints: [{ sequence: 10, messages: 9, sum: 2 ** 32 - bytes }],
   }));
-  const inventory = { peers: ["a"], assignments: null, streams };
+  const inventory = { peers: ["a"], assignments: { term: 3, index: 9, streams: [] }, streams };
   expect(decode(inventoryCodec, encode(inventoryCodec, inventory))).toEqual(inventory);
 });
 
