@@ -1,7 +1,7 @@
 // Follows "Swap the binary" of docs/migrating.md with real nats-servers, running the commands as the guide prints them.
 
 import { describe, expect, test } from "bun:test";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "@nats-io/transport-node";
 import { HeldPorts } from "../support/held-ports.ts";
@@ -72,14 +72,13 @@ class Site implements AsyncDisposable {
   /** Runs the command of the guide that begins with these words, on one server. */
   async run(start: string, index = 0): Promise<{ code: number | null; stdout: string }> {
     const line = guide.split("\n").find((one) => one.trim().startsWith(start)) ?? "";
-    const [program, ...args] = line
+    const command = line
       .trim()
       .replaceAll("localhost:4222", this.url.slice("nats://".length))
-      .replace("/var/lib/nats", this.#storeOf(index))
-      .split(" ");
-    if (program === "rm") {
-      rmSync(args.at(-1) ?? "", { recursive: true });
-      return { code: 0, stdout: "" };
+      .replaceAll("/var/lib/nats", this.#storeOf(index));
+    const [program, ...args] = command.split(" ");
+    if (program !== "midge") {
+      return { code: await Bun.spawn(["sh", "-c", command]).exited, stdout: "" };
     }
     writeFileSync(join(this.#root.path, "nats-server.conf"), this.#configOf(index));
     const { code, stdout, stderr } = await runProgram(args, this.#root.path, limitMillis);
@@ -219,7 +218,7 @@ describe.skipIf(!hasReference)(`the migration guide${skipNote}`, () => {
         `compared ${8 * clusters.size} streams with ${40 * clusters.size} messages`,
       );
       expect(compared).toEqual({ code: 0, stdout: expect.stringContaining(": 0 differences") });
-      await site.runEverywhere("rm -r");
+      await site.runEverywhere("test ! -d");
       await site.stop();
       await site.start();
       await site.settled();
