@@ -3,7 +3,7 @@
 import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { equalBytes, utf8Text } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
-import { decodeText, integer, sequence, shape } from "../../formats/json-kinds.ts";
+import { decodeText, flag, integer, sequence, shape } from "../../formats/json-kinds.ts";
 import { S2Error } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
 import { type ArchiveEntry, ArchiveReader, archiveMagic } from "./archive.ts";
@@ -11,7 +11,13 @@ import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import { readConsumerRecord } from "./consumer-record.ts";
 import { FileBackup } from "./file-backup.ts";
-import { type BackupRequest, RestoredMessages, type RestoreTarget } from "./restored-messages.ts";
+import { keepingPassedMessages } from "./nats-consumers.ts";
+import {
+  type BackupRequest,
+  type RestoredConsumer,
+  RestoredMessages,
+  type RestoreTarget,
+} from "./restored-messages.ts";
 
 const stateName = "state.json";
 const consumerPrefix = "consumers/";
@@ -19,8 +25,8 @@ const consumerPrefix = "consumers/";
 /** The interface of the readers for both backup versions. */
 interface FormatReader {
   write(bytes: Uint8Array): void;
-  /** Throws BackupError if the backup is incomplete. A format that has long work left returns it. */
-  end(): Gradual<void> | null;
+  /** Throws BackupError if the backup is incomplete. */
+  end(): Gradual<void>;
 }
 
 export class BackupReader {
@@ -49,7 +55,7 @@ export class BackupReader {
     if (this.#format === null) {
       throw new BackupError("unexpected EOF");
     }
-    for (const _ of this.#format.end() ?? []) {
+    for (const _ of this.#format.end()) {
       yield;
       this.#check();
     }
@@ -91,6 +97,7 @@ const stateKind = shape("server.StreamState", {
   first_seq: sequence,
   last_seq: sequence,
   consumer_count: integer,
+  midge_passed_acked: flag,
 });
 
 /** Reads a version 2 backup: the stream state, the consumers, the messages and an end entry. */
@@ -98,9 +105,11 @@ class ArchiveBackup implements FormatReader {
   readonly #restore: RestoreTarget;
   readonly #reader: ArchiveReader = new ArchiveReader((entry) => this.#take(entry));
   readonly #messages: RestoredMessages;
+  readonly #consumers: RestoredConsumer[] = [];
   /** Null until the state entry has been read. */
   #consumersLeft: number | null = null;
   #lastSequence = 0;
+  #passedAreAcked = false;
   #hasEnded = false;
 
   constructor(restore: RestoreTarget, wanted: BackupRequest) {
@@ -112,12 +121,17 @@ class ArchiveBackup implements FormatReader {
     this.#reader.write(bytes);
   }
 
-  end(): null {
+  *end(): Gradual<void> {
     if (!this.#hasEnded) {
       throw new BackupError("backup was truncated");
     }
-    this.#restore.store.skipTo(this.#lastSequence + 1);
-    return null;
+    const { config, store } = this.#restore;
+    store.skipTo(this.#lastSequence + 1);
+    const stored = this.#consumers;
+    const keepsPassed = config.retention === "workqueue" && !this.#passedAreAcked;
+    for (const consumer of keepsPassed ? yield* keepingPassedMessages(stored, store) : stored) {
+      this.#restore.addConsumer(consumer);
+    }
   }
 
   #take(entry: ArchiveEntry): void {
@@ -148,6 +162,7 @@ class ArchiveBackup implements FormatReader {
     }
     this.#consumersLeft = Math.max(0, state.value.consumer_count);
     this.#lastSequence = state.value.last_seq;
+    this.#passedAreAcked = state.value.midge_passed_acked;
     this.#restore.store.skipTo(state.value.first_seq);
   }
 
@@ -158,7 +173,7 @@ class ArchiveBackup implements FormatReader {
     }
     const name = path.slice(consumerPrefix.length);
     const record = readConsumerRecord(name, entry.content);
-    this.#restore.addConsumer({ name: byteTextOf(name), createdNanos: null, ...record });
+    this.#consumers.push({ name: byteTextOf(name), createdNanos: null, ...record });
   }
 
   #takeMessage(entry: ArchiveEntry): void {

@@ -50,7 +50,10 @@ export class BackupWriter {
       ? [...stream.consumers()].filter(({ offlineReason }) => offlineReason === "")
       : [];
     this.#out.write(archiveMagic);
-    const counted = { ...state, consumer_count: this.#consumers.length };
+    // A job may be backed up between its acknowledgement and its removal. In nats-server's backups, it may have been skipped instead.
+    const isQueue = stream.access.config.retention === "workqueue";
+    const passed = isQueue ? { midge_passed_acked: true } : {};
+    const counted = { ...state, consumer_count: this.#consumers.length, ...passed };
     this.#writeText("state.json", utf8Bytes(goJson(counted)));
   }
 

@@ -87,5 +87,8 @@ function neededBy(
   const pending = new Set(state.pending.map(({ sequence }) => sequence));
   const passed = ackPolicy === "explicit" ? state.deliveredStream : state.floorStream;
   return (sequence) =>
-    sequence > passed || pending.has(sequence) || state.redelivered.has(sequence);
+    sequence > passed ||
+    pending.has(sequence) ||
+    state.redelivered.has(sequence) ||
+    state.heldBack?.has(sequence) === true;
 }

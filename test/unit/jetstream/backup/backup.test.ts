@@ -131,15 +131,21 @@ const state: ConsumerBackup = {
   redelivered: new Map([[18, 2]]),
 };
 
-function streamOf(store: MemoryStore, consumers: readonly string[] = []): ApiStream {
+function streamOf(
+  store: MemoryStore,
+  consumers: readonly string[] = [],
+  config = plainConfig,
+): ApiStream {
   const made = consumers.map((name) => ({
     name,
     config: { ...askedConfig, name, durable: name },
     offlineReason: "",
     backup: () => state,
   }));
-  const stream: Pick<ApiStream, "consumers"> & { access: Pick<ApiStream["access"], "store"> } = {
-    access: { store },
+  const stream: Pick<ApiStream, "consumers"> & {
+    access: Pick<ApiStream["access"], "store" | "config">;
+  } = {
+    access: { store, config },
     consumers: () => made as Iterable<unknown> as Iterable<ApiConsumer>,
   };
   return stream as unknown as ApiStream;
@@ -175,6 +181,19 @@ describe("a backup", () => {
       return true;
     });
     expect(tagged).toBeGreaterThan(5);
+  });
+
+  test.each([
+    ["nats-server keeps", "limits", [6, 8, 10, 12, 16, 18, 20]],
+    ["this server does not keep", "workqueue", [18]],
+  ] as const)("of %s the jobs that their consumer has passed", (_, retention, kept) => {
+    const store = emptyStore();
+    fill(store, 10);
+    const restored = new Restored();
+    Object.assign(restored.config, { retention: "workqueue" });
+    // Only the backup of a work queue differs from nats-server's.
+    read(restored, written(streamOf(store, ["C"], { ...plainConfig, retention })));
+    expect(new Set(restored.consumers[0]?.state.redelivered.keys())).toEqual(new Set(kept));
   });
 
   test("of an empty stream keeps its sequence numbers", () => {
