@@ -42,6 +42,8 @@ export class History {
   /** The streams with their counts, and the consumers, at the last stop. */
   #assets = "";
   #hadFault = false;
+  /** The servers that had to catch up with their cluster. */
+  readonly #returned: Set<number> = new Set();
   /** The nats-server that ran last. */
   #command: readonly string[] = [];
 
@@ -96,7 +98,7 @@ export class History {
     await waitUntil("equal replicas", () => hasEqualReplicas(oracle), 10_000, oracle.pollMillis);
     if (earlier !== null) {
       const backups = earlier;
-      const view = await deploymentView(oracle, backups);
+      const view = await this.#restoredView(oracle, backups);
       for (const [name, { state }] of Object.entries<Json>(backups)) {
         const [restored] = view[`restored ${name} state`];
         if (restored > state.messages) {
@@ -114,6 +116,24 @@ export class History {
     return { settings, backups, view: { ...view, ...restored }, exempt: [] };
   }
 
+  /**
+   * Midge's restore removes the messages of an interest stream that no consumer needs. nats-server removes them at its next start,
+   * so it is restarted after it has restored those streams.
+   */
+  async #restoredView(oracle: HistoryDeployment, backups: Outcome["backups"]): Promise<View> {
+    const view = await accountView(oracle, "a");
+    const { interest = [], others = [] } = Object.groupBy(Object.entries(backups), ([, backup]) =>
+      (backup as Json).config.retention === "interest" ? "interest" : "others",
+    );
+    if (interest.length > 0) {
+      await restoreAll(oracle, interest);
+      await oracle.stop();
+      await this.#start(oracle);
+    }
+    await restoreAll(oracle, others);
+    return { ...view, ...asRestored(await accountView(oracle, "b")) };
+  }
+
   /** Returns the differences between Midge and the recorded outcome. */
   async compare(outcome: Outcome): Promise<string[]> {
     const { settings, view } = outcome;
@@ -121,8 +141,12 @@ export class History {
     if (this.#isClustered && this.#hadFault) {
       await this.#applyRaftLogs(midge);
     }
-    if (this.#isClustered && this.#random.isOne(2)) {
-      await this.#damageReplica(midge, view);
+    const damaged =
+      this.#isClustered && this.#random.isOne(2) ? await this.#damageReplica(midge, view) : null;
+    for (const index of this.#returned) {
+      if (index !== damaged) {
+        await this.#skipMiscounted(midge, index);
+      }
     }
     try {
       if (await needsDecision(midge)) {
@@ -144,6 +168,17 @@ export class History {
         await deployment.stop();
         return;
       }
+    }
+  }
+
+  /** A catch-up of nats-server can leave a replica with fewer messages than its index counts. This follows the manual's remedy. */
+  async #skipMiscounted(deployment: HistoryDeployment, index: number): Promise<void> {
+    const errors =
+      (await this.#import(deployment, index, "--check")).match(/^\s*error: .*/gm) ?? [];
+    if (errors.length > 0 && errors.every((line) => line.includes("its index counts"))) {
+      this.remedies.push(`import --skip-damaged on server ${index}`);
+      this.#hadFault = true;
+      await this.#import(deployment, index, "--skip-damaged");
     }
   }
 
@@ -229,6 +264,7 @@ export class History {
     if (fault !== "none") {
       const index = 1 + random.below(2);
       note(`${fault} of server ${index}`);
+      this.#returned.add(index);
       await deployment.servers[index]?.[Symbol.asyncDispose]();
       await traffic.run(10, true);
       // Removing the old server from the meta group needs a user of the system account.
@@ -273,8 +309,8 @@ export class History {
     }
   }
 
-  /** Damages one of three replicas. nats-server gets the intact stores, because it may elect the damaged replica. */
-  async #damageReplica(deployment: HistoryDeployment, view: View): Promise<void> {
+  /** Damages one of three replicas. nats-server gets the intact stores, because it may elect the damaged replica. Returns its server. */
+  async #damageReplica(deployment: HistoryDeployment, view: View): Promise<number | null> {
     const random = this.#random;
     const index = random.below(3);
     const store = deployment.storeOf(index);
@@ -282,7 +318,7 @@ export class History {
       (one) => view[`${one.split("/")[3]} config`]?.num_replicas === 3,
     );
     if (blocks.length === 0) {
-      return;
+      return null;
     }
     const path = join(store, random.pick(blocks));
     const bytes = readFileSync(path);
@@ -302,6 +338,7 @@ export class History {
     this.#hadFault = true;
     // This is the manual's remedy for a damaged replica.
     await this.#import(deployment, index, "--skip-damaged");
+    return index;
   }
 }
 
@@ -404,14 +441,25 @@ export async function deploymentView(
   deployment: HistoryDeployment,
   backups: Outcome["backups"],
 ): Promise<View> {
-  await using session = await deployment.session("a");
-  await using other = await deployment.session("b");
-  const view = await viewOf(session);
-  for (const [name, backup] of Object.entries(backups)) {
-    await restore(other.connection, name, backup);
+  const view = await accountView(deployment, "a");
+  await restoreAll(deployment, Object.entries(backups));
+  return { ...view, ...asRestored(await accountView(deployment, "b")) };
+}
+
+async function accountView(deployment: HistoryDeployment, user: "a" | "b"): Promise<View> {
+  await using session = await deployment.session(user);
+  return await viewOf(session);
+}
+
+async function restoreAll(
+  deployment: HistoryDeployment,
+  backups: readonly (readonly [name: string, Backup])[],
+): Promise<void> {
+  await using session = await deployment.session("b");
+  for (const [name, backup] of backups) {
+    await restore(session.connection, name, backup);
   }
   await deployment.replicated();
-  return { ...view, ...asRestored(await viewOf(other)) };
 }
 
 function asRestored(view: View): View {
