@@ -1,8 +1,5 @@
 // Provides small helpers that encode, copy, concatenate and compare byte arrays.
 
-/** Smaller arrays are cheaper to leave to the garbage collector. */
-const minFreedBytes = 16 * 1024;
-
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
 
@@ -33,21 +30,6 @@ export function copyBytes(
   intoOffset: number,
 ): void {
   into.set(from.subarray(start, end), intoOffset);
-}
-
-/**
- * Frees the memory of a large array that owns its buffer, so that the next allocation reuses its pages instead of faulting in new ones.
- * The array may be empty afterwards.
- */
-export function freeBytes(bytes: Uint8Array): void {
-  // Check the length first, because reading `buffer` of a small array allocates one.
-  if (bytes.length < minFreedBytes) {
-    return;
-  }
-  const { buffer } = bytes;
-  if (buffer instanceof ArrayBuffer && buffer.byteLength === bytes.length) {
-    buffer.transfer(0);
-  }
 }
 
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {

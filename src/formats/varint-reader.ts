@@ -1,5 +1,6 @@
 // Decodes the output of formats/varint-writer.ts. Malformed input sets `isBroken` and never throws.
 
+import type { BufferPool } from "../base/buffer-pool.ts";
 import { byteTextAt } from "../base/byte-text.ts";
 import { wholeNumber } from "../base/whole-number.ts";
 
@@ -99,9 +100,9 @@ export class VarintReader {
   }
 
   /** Like `range`, but returns a copy. */
-  copy(): Uint8Array {
+  copy(pool?: BufferPool): Uint8Array {
     const start = this.skip(this.size());
-    return this.#bytes.slice(start, this.#at);
+    return pool?.copy(this.#bytes, start, this.#at) ?? this.#bytes.slice(start, this.#at);
   }
 
   /** Skips `length` bytes, or none if fewer are left, and returns the offset of the first. */

@@ -1,5 +1,6 @@
 // Encodes integers up to 2^53 as varints (seven bits per byte, least significant first) into a growing buffer.
 
+import type { BufferPool } from "../base/buffer-pool.ts";
 import { type CopyBytes, copyBytes } from "../base/bytes.ts";
 import type { TextBytes } from "../base/text-bytes.ts";
 
@@ -29,8 +30,8 @@ export class VarintWriter {
   }
 
   /** Returns a copy of `bytes`. */
-  copy(): Uint8Array {
-    return this.#bytes.slice(0, this.#length);
+  copy(pool?: BufferPool): Uint8Array {
+    return pool?.copy(this.#bytes, 0, this.#length) ?? this.#bytes.slice(0, this.#length);
   }
 
   byte(value: number): void {

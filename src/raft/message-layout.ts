@@ -2,6 +2,7 @@
 // of entries are delta-encoded. Malformed input decodes to null.
 
 import { unreachable } from "../base/assert.ts";
+import { entryBuffers } from "../base/buffer-pool.ts";
 import { VarintReader } from "../formats/varint-reader.ts";
 import type { VarintWriter } from "../formats/varint-writer.ts";
 import {
@@ -224,7 +225,7 @@ function readEntries(reader: VarintReader): readonly Entry[] {
     const step = reader.number();
     index += step;
     term += reader.number();
-    const bytes = reader.copy();
+    const bytes = reader.copy(entryBuffers);
     reader.isBroken ||= step === 0 || !isEntry(kind, bytes) || !Number.isSafeInteger(index + term);
     entries.push({ index, term, kind, bytes });
   }

@@ -1,6 +1,7 @@
 // Drives all Raft groups of a server. At the end of each turn it performs their actions together, with one journal write, one
 // sync and one frame per peer. Idle groups cost nothing.
 
+import { entryBuffers } from "../base/buffer-pool.ts";
 import { containedError } from "../base/input-guard.ts";
 import { failureOf } from "../base/server-error.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
@@ -510,6 +511,7 @@ export class Replicator {
     }
     this.#journal.isReceivingSnapshot = this.#receiving.size > 0;
     this.#journal.rest();
+    entryBuffers.releaseIdle();
     const isRare = this.#ticks % rareTicks === 0;
     let busy = 1;
     for (const group of this.#demand.untrimmed) {

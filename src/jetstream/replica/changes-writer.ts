@@ -1,6 +1,7 @@
 // Collects a stream's frequent changes in one log entry of kind `changes` (entry-layout.ts). Each change is encoded when it is
 // proposed, and these bytes are what the journal, the followers and the leader's own store receive.
 
+import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { MessageDraft, SubjectGroup } from "../stream/publish/message-draft.ts";
@@ -74,7 +75,7 @@ export class ChangesWriter {
 
   /** Returns the entry and starts an empty one. */
   take(): Uint8Array {
-    const entry = this.#writer.copy();
+    const entry = this.#writer.copy(entryBuffers);
     entry[2] = this.hasConsumers ? 1 : 0;
     this.clear();
     return entry;

@@ -3,7 +3,8 @@
 // continues from the log alone.
 
 import { assert } from "../../base/assert.ts";
-import { type CopyBytes, freeBytes } from "../../base/bytes.ts";
+import { entryBuffers } from "../../base/buffer-pool.ts";
+import type { CopyBytes } from "../../base/bytes.ts";
 import { haltReason } from "../../base/input-guard.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
@@ -223,7 +224,7 @@ export class ReplicatedStream implements ReplicatedState {
   release(entries: readonly CommittedEntry[]): void {
     for (const { bytes } of entries) {
       if (isChanges(bytes)) {
-        freeBytes(bytes);
+        entryBuffers.give(bytes);
       }
     }
   }

@@ -1,0 +1,73 @@
+// Reuses the memory of large byte arrays that live for about a second, such as Raft entries. The allocator returns freed pages to the
+// kernel so soon that each new array would have to fault its pages in.
+
+/** Smaller arrays are cheaper to leave to the garbage collector, and larger ones are rare. */
+const minPooledBytes = 16 * 1024;
+const maxPooledBytes = 2 * 1024 * 1024;
+/** The limit on the free buffers in a pool. It covers what one compaction of a busy log returns. */
+const maxKeptBytes = 12 * 1024 * 1024;
+
+export class BufferPool {
+  /** The free buffers by length. */
+  readonly #free: Map<number, ArrayBuffer[]> = new Map();
+  readonly #lent: WeakSet<ArrayBufferLike> = new WeakSet();
+  #keptBytes = 0;
+  /** The lengths that were needed since the last call of `releaseIdle`. */
+  readonly #used: Set<number> = new Set();
+
+  get keptBytes(): number {
+    return this.#keptBytes;
+  }
+
+  /** Returns a copy of bytes[start, end). Its buffer may be longer. */
+  copy(bytes: Uint8Array, start: number, end: number): Uint8Array {
+    const length = end - start;
+    if (length < minPooledBytes || length > maxPooledBytes) {
+      return bytes.slice(start, end);
+    }
+    // Lengths are rounded up to a quarter of a power of two, so that buffers are interchangeable.
+    const step = 1 << (29 - Math.clz32(length));
+    const rounded = Math.ceil(length / step) * step;
+    const free = this.#free.get(rounded)?.pop();
+    this.#keptBytes -= free === undefined ? 0 : rounded;
+    this.#used.add(rounded);
+    const copy = new Uint8Array(free ?? new ArrayBuffer(rounded), 0, length);
+    this.#lent.add(copy.buffer);
+    copy.set(bytes.subarray(start, end));
+    return copy;
+  }
+
+  /** Takes back a result of `copy`, which becomes empty, so that it can never show another's bytes. Other arrays are ignored. */
+  give(bytes: Uint8Array): void {
+    // Check the length first, because reading `buffer` of a small array allocates one.
+    if (bytes.length < minPooledBytes || !this.#lent.delete(bytes.buffer)) {
+      return;
+    }
+    const buffer = (bytes.buffer as ArrayBuffer).transfer();
+    if (this.#keptBytes + buffer.byteLength > maxKeptBytes) {
+      buffer.transfer(0);
+      return;
+    }
+    const others = this.#free.get(buffer.byteLength) ?? [];
+    others.push(buffer);
+    this.#free.set(buffer.byteLength, others);
+    this.#keptBytes += buffer.byteLength;
+  }
+
+  /** Called about once a second. Frees the buffers whose length was not needed since the previous call. */
+  releaseIdle(): void {
+    for (const [length, buffers] of this.#free) {
+      if (!this.#used.has(length)) {
+        this.#free.delete(length);
+        this.#keptBytes -= length * buffers.length;
+        for (const buffer of buffers) {
+          buffer.transfer(0);
+        }
+      }
+    }
+    this.#used.clear();
+  }
+}
+
+/** The pool for Raft entries. All servers in a process share it. */
+export const entryBuffers: BufferPool = new BufferPool();

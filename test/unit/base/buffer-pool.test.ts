@@ -1,0 +1,35 @@
+import { expect, test } from "bun:test";
+import { BufferPool } from "../../../src/base/buffer-pool.ts";
+
+const source: Uint8Array = Uint8Array.from({ length: 60_000 }, (_, at) => at % 251);
+
+test("a returned copy becomes empty, and its memory holds the next one of a similar length", () => {
+  const pool = new BufferPool();
+  const first = pool.copy(source, 0, 50_000);
+  expect(first).toEqual(source.subarray(0, 50_000));
+  pool.give(first);
+  pool.give(first);
+  expect([first.length, pool.keptBytes]).toEqual([0, 56 * 1024]);
+  expect(pool.copy(source, 7, 52_000)).toEqual(source.subarray(7, 52_000));
+  expect(pool.keptBytes).toBe(0);
+});
+
+test("small copies and arrays from elsewhere are left alone", () => {
+  const pool = new BufferPool();
+  const arrays = [pool.copy(source, 0, 100), source.slice()];
+  for (const bytes of arrays) {
+    pool.give(bytes);
+  }
+  expect([...arrays.map(({ length }) => length), pool.keptBytes]).toEqual([100, 60_000, 0]);
+});
+
+test("the pool stays within its limit, and is emptied after an interval without use", () => {
+  const pool = new BufferPool();
+  for (const copy of Array.from({ length: 500 }, () => pool.copy(source, 0, 60_000))) {
+    pool.give(copy);
+  }
+  pool.releaseIdle();
+  expect(pool.keptBytes).toBe(12 * 1024 * 1024);
+  pool.releaseIdle();
+  expect(pool.keptBytes).toBe(0);
+});
