@@ -206,6 +206,28 @@ test("the check ignores the meta group of an earlier system account, and lists t
   expect(code).toBe(0);
 });
 
+test("a replica without an index omits the messages that its Raft snapshot lists as removed", async () => {
+  await using old = unpacked("2.15-cluster");
+  const summaries = async (...flags: readonly string[]): Promise<string[]> => {
+    const { stdout, code } = await runProgram(
+      ["import", ...flags, old.store],
+      old.root,
+      limitMillis,
+    );
+    expect(code).toBe(0);
+    return stdout
+      .split("\n")
+      .filter((line) => line.endsWith("3 replicas"))
+      .sort();
+  };
+  const indexed = await summaries("--check");
+  for (const path of new Bun.Glob("jetstream/A/streams/*/msgs/index.db").scanSync(old.store)) {
+    rmSync(join(old.store, path));
+  }
+  expect(indexed).not.toBeEmpty();
+  expect(await summaries()).toEqual(indexed);
+});
+
 test("leftover directories are listed, and are an error only if they hold messages", async () => {
   await using old = unpacked("2.15");
   const streams = join(old.store, "jetstream/A/streams");

@@ -15,6 +15,11 @@ export class FieldReader {
     this.malformed = malformed;
   }
 
+  /** The next byte, which is not consumed. It is undefined at the end. */
+  get next(): number | undefined {
+    return this.#bytes[this.#at];
+  }
+
   /** An unsigned varint below 2^53. */
   number(): number {
     let value = 0;

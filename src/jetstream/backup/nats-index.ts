@@ -1,6 +1,6 @@
 // Decodes the files in which nats-server records which messages of each block exist, for stores and backups alike. Messages that a
 // limit removed leave no other trace. `index.db` has versions 1 (nats-server 2.10) to 4 (2.14 and 2.15). Before 2.10, each block had
-// its own `<n>.idx`. The functions throw the error of their reader.
+// its own `<n>.idx`. The Raft snapshot of a replicated stream records the same. The functions throw the error of their reader.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -12,6 +12,8 @@ const erasedBit = 1n << 63n;
 const indexMagic = 11;
 const latestVersion = 4;
 const setMagic = 22;
+const snapshotMagic = 42;
+const rangeMagic = 33;
 const subjectsPerStep = 1024;
 
 /** Bit n stands for the sequence `base` + n. */
@@ -83,6 +85,43 @@ export function decodeBlockIndex(reader: FieldReader, block: number): NatsIndex 
   const deleted = version === 2 && deletions > 0 ? readSet(reader) : (): SequenceSet => listed;
   const blocks = new Map([[block, { firstSequence, lastSequence, bytes, deleted }]]);
   return { messages, bytes, lastSequence, lastTimeNanos, blocks, lastBlock: block, lastHash };
+}
+
+/**
+ * Returns the sequences that a stream's Raft snapshot lists as removed. Returns none if they contradict its message count, because
+ * the set of a block may list sequences that exist in other blocks.
+ */
+export function decodeSnapshotRemovals(reader: FieldReader): SequenceSet {
+  const [magic, version] = [reader.byte(), reader.byte()];
+  if (magic !== snapshotMagic || version < 1 || version > 2) {
+    throw reader.malformed();
+  }
+  const messages = reader.number();
+  reader.number();
+  const [firstSequence, lastSequence] = [reader.number(), reader.number()];
+  // The count of failed proposals, and in version 2 the name, sequence and identity of each source.
+  reader.number();
+  for (let left = version === 2 ? reader.number() : 0; left > 0; left--) {
+    reader.skip(reader.number());
+    reader.number();
+    reader.skip(reader.number());
+  }
+  const removed = new SequenceSet();
+  const add = (first: number, last: number): undefined => {
+    removed.addRange(Math.max(first, 1), Math.min(last, lastSequence));
+  };
+  add(1, firstSequence - 1);
+  const hasDeletions = reader.number() > 0;
+  while (hasDeletions && reader.next !== undefined) {
+    if (reader.next === rangeMagic) {
+      reader.skip(1);
+      const first = reader.number();
+      add(first, first + reader.number() - 1);
+    } else {
+      readSet(reader)().eachRun(add);
+    }
+  }
+  return removed.size + messages === lastSequence ? removed : new SequenceSet();
 }
 
 /** Returns a test for the sequences of this block that were removed when the index was written. */

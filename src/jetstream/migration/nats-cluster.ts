@@ -3,11 +3,13 @@
 
 import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
+import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
 import { decodeS2 } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
 import type { BlockRecord } from "../backup/message-block.ts";
+import { decodeSnapshotRemovals } from "../backup/nats-index.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import { fieldsOf, type Report, UnreadableFileError } from "./import-problem.ts";
@@ -191,6 +193,22 @@ export class NatsCluster {
       });
     }
     return last;
+  }
+
+  /**
+   * Without a current index, the blocks may hold messages that a limit had removed. The stream's Raft snapshot lists those, and
+   * nats-server removes them again when it starts. A snapshot of 2.9 is not used, because each block's index has the same facts.
+   */
+  removedFrom({ account, name, messages }: NatsStream): SequenceSet {
+    const group = textAt(this.#streams.get(`${account} ${name}`)?.json, "group", "name");
+    let removed = new SequenceSet();
+    if (group !== "" && messages.index === null) {
+      failureOf(() => {
+        const { data } = readSnapshot(this.#filesOf(group), group);
+        removed = decodeSnapshotRemovals(fieldsOf(data, "its snapshot"));
+      });
+    }
+    return removed;
   }
 
   /** Reports messages that are in the stream's Raft log but not in its blocks. The stream's messages must have been read. */

@@ -113,7 +113,7 @@ export async function readStreams(
     if (stream === null) {
       return;
     }
-    const { checkpoints, consumers, summary } = await readStream(
+    const { summary, ...content } = await readStream(
       deps,
       stream,
       reportOn(streamLabel(name), onProblem),
@@ -124,18 +124,16 @@ export async function readStreams(
     });
     deps.onStream(summary);
     if (deps.cluster !== null) {
-      const { account, lastSequence, messages, bytes } = summary;
+      const { account, lastSequence, bytes } = summary;
       const description = encodeStreamDescription(stream.description);
       held.push({
         account,
         name: stream.description.config.name,
         description,
         lastSequence,
-        messages,
         bytes,
-        checkpoints,
         isDamaged,
-        consumers,
+        ...content,
       });
     }
   });
@@ -146,16 +144,27 @@ async function readStream(
   deps: StoreReadingDeps,
   stream: NatsStream,
   report: Report,
-): Promise<Pick<HeldStream, "checkpoints" | "consumers"> & { readonly summary: StreamSummary }> {
+): Promise<
+  Pick<HeldStream, "messages" | "checkpoints" | "consumers"> & { readonly summary: StreamSummary }
+> {
   const { account, name, description, messages, sourcePositions } = stream;
   const target = deps.target();
   // In a cluster, the server whose replica is chosen restores the replica count.
   const unreplicated = { ...description, config: { ...description.config, replicas: 1 } };
   const writer = target && (await StreamWriter.create(target, account, unreplicated));
   const tally = new Tally(stream);
+  const removed = deps.cluster?.removedFrom(stream);
+  let omitted = 0;
+  const visit = (record: BlockRecord): void => {
+    if (removed?.has(record.sequence)) {
+      omitted++;
+      writer?.omit(record);
+    } else if (tally.accepts(record)) {
+      writer?.add(record);
+    }
+  };
   let consumers: readonly HeldConsumer[] = [];
   try {
-    const visit = (record: BlockRecord): unknown => tally.accepts(record) && writer?.add(record);
     for (const bytes of messages.read(visit, report)) {
       deps.onProgress(bytes);
       await deps.nextTurn();
@@ -184,7 +193,9 @@ async function readStream(
     consumers: consumers.length,
     replicas: description.config.replicas,
   };
-  return { summary, consumers, checkpoints: writer?.digest.checkpoints(lastSequence) ?? [] };
+  // Replicas take their snapshots at different times, so they are compared with the omitted messages.
+  const checkpoints = writer?.digest.checkpoints(lastSequence) ?? [];
+  return { summary, consumers, checkpoints, messages: tally.messages + omitted };
 }
 
 /** The stream's messages must have been read. */

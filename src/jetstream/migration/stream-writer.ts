@@ -45,6 +45,8 @@ export class StreamWriter {
   readonly #location: StreamLocation;
   readonly #description: StreamDescription;
   readonly #messages: RestoredMessages;
+  /** Covers the omitted messages, and after `verify` also the stored ones. */
+  readonly #found: MessageDigest = new MessageDigest();
   /** The last change before the current block. */
   #ticket = 0;
 
@@ -82,6 +84,13 @@ export class StreamWriter {
       throw failure instanceof BackupError ? new ServerError("import", failure.message) : failure;
     }
     this.digest.add(record, Number(record.timeNanos & low32Bits));
+  }
+
+  /** Includes a message in the digest without storing it. */
+  omit(record: BlockRecord): void {
+    const nanos = Number(record.timeNanos & low32Bits);
+    this.digest.add(record, nanos);
+    this.#found.add(record, nanos);
   }
 
   /** Waits until the previous block is durable, so that at most two blocks are held in memory. */
@@ -139,7 +148,7 @@ export class StreamWriter {
     const { stores, nextTurn } = this.#deps;
     requireSuccess(this.store.failure);
     const store = openStore(stores, this.#location.account, this.#description.config);
-    const digest = new MessageDigest();
+    const digest = this.#found;
     const view = new MessageView();
     let next = store.nextPresent(1);
     const readSome = (): void => {
