@@ -5,6 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { AckPolicy, jetstream } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
+import { HeldPorts } from "../support/held-ports.ts";
 import { leafnodePortOf, startLeafnodePair, untilLinked } from "../support/leafnode-pair.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { startSharedDomain } from "../support/shared-domain.ts";
@@ -144,8 +145,9 @@ test.each(["hub", "leaf"] as const)(
 );
 
 test("an unclustered leaf node reports its own name as the cluster name to clients", async () => {
+  using held = new HeldPorts();
   await using server = await ServerProcess.start({
-    config: 'server_name: edge\nleafnodes { remotes: [{ url: "nats://127.0.0.1:9" }] }',
+    config: `server_name: edge\nleafnodes { remotes: [{ url: "nats://127.0.0.1:${held.takeClosing()}" }] }`,
     monitoring: true,
   });
   const client = await connect({ servers: server.url });

@@ -4,6 +4,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { HeldPorts } from "../support/held-ports.ts";
 import { runProgram } from "../support/server-process.ts";
 
 let root = "";
@@ -37,13 +38,15 @@ test.each([
   ["a stream", stream, "", []],
   ["a stream that lost its meta.inf", "A/streams/ORDERS/msgs/1.blk", "", []],
   ["only the meta group of a cluster", "$SYS/_js_/_meta_/meta.inf", "", []],
-  ["a stream, on a clustered server", stream, "", [...clustered, "--routes", "nats://127.0.0.1:1"]],
+  ["a stream, on a clustered server", stream, "", clustered],
   ["a stream, with store_dir one level too deep", stream, "jetstream", []],
 ])("the server refuses a store with %s", async (_, file, below, flags) => {
+  using held = new HeldPorts();
+  const routes = flags.length > 0 ? ["--routes", `nats://127.0.0.1:${held.takeClosing()}`] : [];
   create(file);
   const before = listing();
   const { code, stderr } = await runProgram(
-    ["-a", "127.0.0.1", "-p", "-1", "-js", "-sd", join(root, below), ...flags],
+    ["-a", "127.0.0.1", "-p", "-1", "-js", "-sd", join(root, below), ...flags, ...routes],
     root,
   );
   expect(stderr).toContain(

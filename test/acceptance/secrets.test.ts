@@ -3,14 +3,13 @@
 import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { createAccount } from "@nats-io/nkeys";
+import { HeldPorts } from "../support/held-ports.ts";
 import { RawClient } from "../support/raw-client.ts";
 import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 const secret = "s3cret";
-/** A port at which nothing listens. */
-const nowhere = `r:${secret}@127.0.0.1:1`;
-const config = `
+const configDialling = (address: string, nowhere = `r:${secret}@${address}`): string => `
   server_name: s
   http_auth { user: m, password: ${secret} }
   accounts {
@@ -35,7 +34,7 @@ const config = `
     authorization { user: l, password: ${secret}, account: A }
     remotes: [
       { url: "nats://${nowhere}" }
-      { url: "ws://${nowhere}", proxy { url: "http://127.0.0.1:1", username: p, password: ${secret} } }
+      { url: "ws://${nowhere}", proxy { url: "http://${address}", username: p, password: ${secret} } }
     ]
   }`;
 const endpoints = [
@@ -51,6 +50,8 @@ const endpoints = [
 ];
 
 test("passwords are not logged or shown", async () => {
+  using held = new HeldPorts();
+  const config = configDialling(`127.0.0.1:${held.takeClosing()}`);
   await using server = await ServerProcess.start({ config, monitoring: true, flags: ["-DVV"] });
   using service = await RawClient.open(server.port, { user: "auth", pass: secret });
   service.send("SUB $SYS.REQ.USER.AUTH 1\r\n");

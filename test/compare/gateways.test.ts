@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { connect, type Msg, type NatsConnection } from "@nats-io/transport-node";
+import { HeldPorts } from "../support/held-ports.ts";
 import { untilLinked } from "../support/leafnode-pair.ts";
 import { serverCommand } from "../support/server-process.ts";
 import { Supercluster } from "../support/supercluster.ts";
@@ -134,8 +135,9 @@ test.skipIf(!hasReference)(
   `a second cluster with its own streams causes a warning${skipNote}`,
   async () => {
     const config = 'jetstream { store_dir: "js" }';
-    // nats-server starts clustered JetStream only if it has routes. Nothing listens at this address.
-    const routed = 'cluster { name: west, listen: "127.0.0.1:-1", routes: ["nats://127.0.0.1:9"] }';
+    // nats-server starts clustered JetStream only if it has routes.
+    using held = new HeldPorts();
+    const routed = `cluster { name: west, listen: "127.0.0.1:-1", routes: ["nats://127.0.0.1:${held.takeClosing()}"] }`;
     await using all = await Supercluster.start([
       { name: "east", commands: [serverCommand()], config },
       { name: "west", commands: [referenceCommand], config: `${config}\n${routed}` },

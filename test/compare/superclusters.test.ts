@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
+import { HeldPorts } from "../support/held-ports.ts";
 import { serverCommand } from "../support/server-process.ts";
 import { Supercluster } from "../support/supercluster.ts";
 import { waitUntil } from "../support/wait-until.ts";
@@ -141,7 +142,8 @@ async function transcriptOf(command: readonly string[], route: string): Promise<
 test.skipIf(!hasReference)(
   `streams in two clusters behave as in nats-server${skipNote}`,
   async () => {
-    const theirs = await transcriptOf(referenceCommand, "nats://127.0.0.1:9");
+    using held = new HeldPorts();
+    const theirs = await transcriptOf(referenceCommand, `nats://127.0.0.1:${held.takeClosing()}`);
     const ours = await transcriptOf(serverCommand(), "");
     expect(ours).toEqual(theirs);
   },

@@ -12,6 +12,11 @@ export class HeldPorts implements Disposable {
     return this.#listen(0);
   }
 
+  /** For a peer that must be unreachable: while the port is held, every connection to it is closed at once. */
+  takeClosing(): number {
+    return this.#listen(0, (socket) => socket.terminate());
+  }
+
   /** For a server that restarts: no other socket is given this port while the server is down. */
   takeUnassigned(): number {
     for (let attempt = 1; ; attempt++) {
@@ -25,11 +30,11 @@ export class HeldPorts implements Disposable {
     }
   }
 
-  #listen(port: number): number {
+  #listen(port: number, open: (socket: Bun.Socket) => void = () => undefined): number {
     const listener = Bun.listen({
       hostname: "127.0.0.1",
       port,
-      socket: { data: () => undefined },
+      socket: { open, data: () => undefined },
     });
     this.#listeners.push(listener);
     return listener.port;
