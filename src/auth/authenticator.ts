@@ -143,7 +143,7 @@ export class Authenticator {
     }
     const implied = this.#impliedCredentials(identity, request, transport);
     return callout
-      .ask(request, transport, implied)
+      .ask(identity, request, transport, implied)
       .then((reply) =>
         reply.ok ? reply : refused({ ...refusal(request, reply.refusal).refusal, calloutAccount }),
       );

@@ -3,7 +3,7 @@
 import type { Gradual } from "../base/gradual.ts";
 import { goQuote } from "../formats/go-quote.ts";
 import { parseOrigin } from "../formats/http-origin.ts";
-import { isPublicNkey } from "../formats/nkey.ts";
+import { isPostQuantumNkey, isPublicNkey } from "../formats/nkey.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { ConfigError } from "./config-error.ts";
 import type { ClientListenerOptions } from "./options/listen-options.ts";
@@ -189,6 +189,9 @@ function operatorModeError(options: Options): string | null {
   const { operators, trustedKeys, resolver, preload, pinnedAccounts } = operatorMode;
   const wrongKey = trustedKeys.find((key) => !isPublicNkey(key, "operator"));
   const wrongPin = pinnedAccounts?.find((key) => !isPublicNkey(key, "account"));
+  if (isPostQuantumNkey(wrongKey ?? wrongPin ?? "")) {
+    return "post-quantum nkeys (ML-DSA) are not supported in trusted_keys or resolver_pinned_accounts";
+  }
   if (wrongKey !== undefined) {
     return `trust key ${goQuote(wrongKey)} required to be a valid public operator nkey`;
   }

@@ -56,6 +56,11 @@ export function isPublicNkey(text: string, role: NkeyRole): boolean {
   return decodePublicNkey(text)?.role === role;
 }
 
+/** Recognizes the public keys, key IDs and seeds of ML-DSA and X-Wing by their prefix, so that they can be rejected clearly. */
+export function isPostQuantumNkey(text: string): boolean {
+  return /^S?[ACNOUX]PQ[235W][A-Z2-7]{50}/.test(text);
+}
+
 /** The seed's own prefix takes five bits, and its role's prefix the next eight. */
 export function encodeNkeySeed(role: NkeyRole, seed: Uint8Array): string {
   const prefix = prefixes[role];

@@ -253,7 +253,7 @@ function calloutTransport({
       cluster: clusterName.text,
       tags: options.serverTags,
     },
-    request: (where, body, headers) => {
+    request: (where, body, headers, waitMillis) => {
       const account = accounts.find(where);
       if (account === null || !account.isOpen) {
         return Promise.resolve(null);
@@ -262,7 +262,7 @@ function calloutTransport({
       return new Promise((resolve) => {
         const onReply = (reply: { readonly body: Uint8Array } | null): void =>
           resolve(reply?.body.slice() ?? null);
-        client.request(calloutSubject, body, timeoutMillis, onReply, headers, calloutReplyPrefix);
+        client.request(calloutSubject, body, waitMillis, onReply, headers, calloutReplyPrefix);
       });
     },
   };

@@ -11,6 +11,7 @@ import {
   type Msg,
   type NatsConnection,
 } from "@nats-io/transport-node";
+import { leafnodePortOf } from "../support/leafnode-pair.ts";
 import { RawClient } from "../support/raw-client.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { signToken, TestOperator } from "../support/tokens.ts";
@@ -28,7 +29,12 @@ interface Request {
       readonly pass?: string;
       readonly auth_token?: string;
     };
-    readonly client_info: { readonly host: string; readonly kind: string; readonly type: string };
+    readonly client_info: {
+      readonly user?: string;
+      readonly host: string;
+      readonly kind: string;
+      readonly type: string;
+    };
   };
 }
 
@@ -164,6 +170,45 @@ describe("an auth callout in the configuration", () => {
     client.send("SUB app.a 1\r\nPUB app.a 2\r\nhi\r\n");
     await client.until("MSG app.a 1 2", 15_000);
     expect(asked).toEqual(["guest", "guest"]);
+  });
+
+  test("is asked about a leaf node that is configured outside allowed_accounts, but does not lock it out", async () => {
+    const users = "{ user: ann, password: p }, { user: silent, password: p }";
+    const accounts = config(", allowed_accounts: [APP]", 30).replace(
+      "APP {}",
+      `APP { users: [{ user: inside, password: p }] }\nEDGE { users: [${users}] }`,
+    );
+    await using server = await ServerProcess.start({
+      config: `${accounts}\nleafnodes { listen: "127.0.0.1:-1", compression: off, authorization { timeout: 30 } }`,
+      monitoring: true,
+    });
+    await using service = await connect({ servers: server.url, user: "auth", pass: "a" });
+    const asked: unknown[] = [];
+    service.subscribe(subject, {
+      callback: (_, message) => {
+        const request = claimsOf(message.string());
+        asked.push(request.nats.connect_opts.user);
+        const answer = decide(request);
+        if (answer !== null) {
+          message.respond(answer);
+        }
+      },
+    });
+    await service.flush();
+    const port = await leafnodePortOf(server);
+    const logIn = async (user: string, pass: string, expected: string): Promise<void> => {
+      using leaf = await RawClient.open(port, null);
+      leaf.send(`CONNECT ${JSON.stringify({ user, pass, name: user })}\r\n`);
+      await leaf.until(expected, 15_000);
+    };
+    await logIn("ann", "p", '"remote_account":"EDGE"');
+    await logIn("silent", "p", '"remote_account":"EDGE"');
+    await logIn("ann", "wrong", "Authorization Violation");
+    await logIn("inside", "p", "Authorization Violation");
+    await logIn("stranger", "right", "Authorization Violation");
+    await service.flush();
+    expect(asked).toEqual(["ann", "silent", "ann", "inside", "stranger"]);
+    await waitUntil("the warning", () => server.log().includes("is not in allowed_accounts"));
   });
 
   test("keeps its clients after a reload, unless the server's tags changed", async () => {
@@ -388,10 +433,12 @@ test("in operator mode a client without a JWT reaches the auth service through t
   await using server = await ServerProcess.start({ config, monitoring: true });
   const authenticator = credsAuthenticator(home.credentials({}, {}, serviceUser));
   const service = await connect({ servers: server.url, authenticator });
+  let askedAbout: string | undefined;
   service.subscribe(subject, {
     callback: (_, message) => {
       const request = claimsOf(message.string());
       const { auth_token: token } = request.nats.connect_opts;
+      askedAbout = request.nats.client_info.user;
       const parts = { kind: "user", subject: request.nats.user_nkey };
       const answer =
         token === "from elsewhere"
@@ -404,6 +451,8 @@ test("in operator mode a client without a JWT reaches the auth service through t
   expect(await attempt(server, { token: "from elsewhere" })).toBe("in");
   expect(await attempt(server, { token: "x" })).toMatch(refused);
   expect(await attempt(server, {})).toMatch(refused);
+  expect(await attempt(server, { user: "ann", pass: "x" })).toMatch(refused);
+  expect(askedAbout).toBe("ann");
   const unpinned = credsAuthenticator(other.credentials());
   expect(await server.page("/varz")).not.toHaveProperty("pinned_account_fails");
   expect(await attempt(server, { authenticator: unpinned })).toMatch(refused);

@@ -33,7 +33,12 @@ export interface CalloutTransport {
   readonly timeoutMillis: number;
   readonly server: CalloutServer;
   /** Resolves to null on a timeout or if there are no responders. */
-  request(account: string, body: Uint8Array, headers: Uint8Array): Promise<Uint8Array | null>;
+  request(
+    account: string,
+    body: Uint8Array,
+    headers: Uint8Array,
+    waitMillis: number,
+  ): Promise<Uint8Array | null>;
 }
 
 export interface CalloutRequest {
@@ -49,6 +54,8 @@ export interface CalloutRequest {
   readonly user: string;
   readonly userName: string;
   readonly userTags: readonly string[];
+  /** Shortens the wait for the response. */
+  readonly maxWaitMillis?: number | undefined;
 }
 
 export interface CalloutResponse {
@@ -95,7 +102,8 @@ export class CalloutService {
       return refused("Error encrypting auth request: the xkey of the service is not valid");
     }
     const headers = isSealed ? headerBlock([["Nats-Server-Xkey", this.#box.publicKey]]) : noHeaders;
-    const reply = await transport.request(callout.account, body, headers);
+    const waitMillis = Math.min(transport.timeoutMillis, callout.maxWaitMillis ?? Infinity);
+    const reply = await transport.request(callout.account, body, headers, waitMillis);
     return reply === null
       ? refused(
           `Authorization callout response not received in time on account "${callout.account}"`,
@@ -173,7 +181,10 @@ export class CalloutService {
       return refused(`Auth callout service returned an error: ${loggable(rejection)}`);
     }
     const text = jwt.nats["jwt"];
-    const user = this.#readUser(typeof text === "string" ? text : "", userKey);
+    if (typeof text !== "string" || text === "") {
+      return refused("Authorization response had validation errors: Error or Jwt is required");
+    }
+    const user = this.#readUser(text, userKey);
     return user.ok
       ? accepted({ token: jwt, isSealed, user: user.value })
       : refused(`Error validating user JWT: ${user.refusal}`);

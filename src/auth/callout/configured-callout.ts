@@ -7,7 +7,7 @@ import { sameValue } from "../../config/diff/same-value.ts";
 import type { AuthCalloutOptions, PermissionOptions } from "../../config/options/user-options.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { calloutSubject, calloutSubjects } from "../../subjects/reserved.ts";
-import { type Claim, claimOf, displayUser } from "../claim.ts";
+import { type Claim, claimOf, claimText, displayUser } from "../claim.ts";
 import type { Identity, Proof } from "../identity.ts";
 import { calloutProof, identityOfJwt } from "../jwt/jwt-identity.ts";
 import { isLeafnode, type TransportInfo } from "../transport-info.ts";
@@ -21,6 +21,9 @@ export interface ConfiguredCalloutDeps {
   defaultPermissionsOf(account: string): PermissionOptions | null | undefined;
   readonly warn: (text: string) => void;
 }
+
+/** How long a leaf node that does not need the service's approval waits for it. Shorter than the default authentication timeout. */
+const maxOptionalWaitMillis = 1000;
 
 export class ConfiguredCallout {
   readonly #options: AuthCalloutOptions;
@@ -45,12 +48,15 @@ export class ConfiguredCallout {
    * it. The service is never asked about its own users, and `allowed_accounts` does not exempt leaf nodes.
    */
   decidesOn(known: Identity | null, request: ConnectOptions, client: TransportInfo): boolean {
-    const { users, accounts } = this.#options;
     const { name } = known?.claim ?? claimOf(request);
+    const isAsked = this.#isDelegated(known) || isLeafnode(client.connectionType);
+    return isAsked && !this.#options.users.includes(name);
+  }
+
+  #isDelegated(known: Identity | null): boolean {
+    const { accounts } = this.#options;
     const account = known?.account ?? globalAccount;
-    const isDelegated =
-      account === globalAccount || accounts.length === 0 || accounts.includes(account);
-    return (isDelegated || isLeafnode(client.connectionType)) && !users.includes(name);
+    return account === globalAccount || accounts.length === 0 || accounts.includes(account);
   }
 
   /** Adds the denials that protect callout traffic if the identity is in the service's account. */
@@ -63,28 +69,40 @@ export class ConfiguredCallout {
 
   /**
    * `implied` holds credentials that the client did not send, but that the service is told. On failure, logs a warning and
-   * returns the reason for the debug log.
+   * returns the reason for the debug log. A leaf node that is configured outside `allowed_accounts` keeps its `known` identity
+   * instead, because the services of existing deployments do not expect to be asked about it.
    */
   async ask(
+    known: Identity | null,
     request: ConnectOptions,
     client: TransportInfo,
     implied: Partial<ConnectOptions>,
   ): Promise<Result<Identity, string>> {
+    const fallback = this.#isDelegated(known) ? null : known;
     const validated = await this.#authenticate(
       { ...request, ...implied },
       client,
       calloutProof(request),
+      fallback === null ? undefined : maxOptionalWaitMillis,
     );
-    if (!validated.ok) {
-      this.#deps.warn(validated.refusal);
+    if (validated.ok) {
+      return validated;
     }
-    return validated;
+    if (fallback === null) {
+      this.#deps.warn(validated.refusal);
+      return validated;
+    }
+    this.#deps.warn(
+      `${validated.refusal}; accepting the leaf node as ${claimText(fallback.claim)} because account "${fallback.account}" is not in allowed_accounts`,
+    );
+    return accepted(fallback);
   }
 
   async #authenticate(
     request: ConnectOptions,
     client: TransportInfo,
     proof: Proof,
+    maxWaitMillis: number | undefined,
   ): Promise<Result<Identity, string>> {
     const { account, issuer, xkey } = this.#options;
     const claimed = claimOf(request);
@@ -97,6 +115,7 @@ export class ConfiguredCallout {
       user: displayUser(claimed),
       userName: "",
       userTags: [],
+      maxWaitMillis,
     });
     if (!reply.ok) {
       return reply;

@@ -172,13 +172,15 @@ export class JwtUsers {
     { request, client, user, proof }: CalloutLogin,
   ): Promise<JwtAuthResult> {
     const { claims } = home;
+    const sent = claimOf(request);
+    const claimed: Claim = sent.name === "" ? { kind: "jwt", name: user.subject } : sent;
     const reply = await this.#deps.callout.ask({
       account: claims.subject,
       issuer: claims.subject,
       xkey: service.xkey,
       request,
       client,
-      user: user.subject,
+      user: claimed.name,
       userName: user.name,
       userTags: user.tags,
     });
@@ -192,10 +194,7 @@ export class JwtUsers {
     if (!target.ok) {
       return denied(`no valid account for auth callout response: ${target.refusal}`);
     }
-    const claim: Claim =
-      granted.name === ""
-        ? { kind: "jwt", name: user.subject }
-        : { kind: "user", name: granted.name };
+    const claim: Claim = granted.name === "" ? claimed : { kind: "user", name: granted.name };
     const result = this.#validateInAccount(target.value, granted, { claim, proof }, client, true);
     if (!result.ok) {
       this.#deps.warn(
@@ -324,7 +323,7 @@ function answerError(
     user.account === claims.subject || accounts[0] === "*" || accounts.includes(user.account);
   return isAllowed
     ? null
-    : `account "${user.account}" not permitted as valid account option for auth callout for account "${claims.subject}"`;
+    : `Account "${user.account}" not permitted as valid account option for auth callout for account "${claims.subject}"`;
 }
 
 /** Returns the user's own permissions, or those of the scoped signing key that signed the user. */

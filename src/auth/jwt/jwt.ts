@@ -132,6 +132,9 @@ function algorithmOf(header: JsonObject): Result<string, string> {
   if (fields.string("typ", "").toUpperCase() !== "JWT") {
     return refused("not supported type");
   }
+  if (algorithm.startsWith("ml-dsa-")) {
+    return refused("post-quantum JWTs (ML-DSA) are not supported");
+  }
   return algorithm === formerAlgorithm || algorithm === `${formerAlgorithm}-nkey`
     ? accepted(algorithm)
     : refused("unexpected algorithm");

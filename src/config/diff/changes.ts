@@ -180,9 +180,9 @@ function proxyChanges(old: readonly string[], next: readonly string[]): readonly
     });
 }
 
-/** Returns the verify_and_map settings of the client listener and the WebSocket listener. */
-function mapsUsers({ tls, websocket }: Options): readonly boolean[] {
-  return [tls, websocket?.tls].map((block) => block?.mapsUsers ?? false);
+/** Returns the verify_and_map settings of the listeners that authenticate users. */
+function mapsUsers({ tls, websocket, mqtt, leafnodes }: Options): readonly boolean[] {
+  return [tls, websocket?.tls, mqtt?.tls, leafnodes?.tls].map((block) => block?.mapsUsers ?? false);
 }
 
 const numberSettings = [
@@ -373,7 +373,7 @@ function mqttChanges(old: MqttOptions | null, next: MqttOptions | null): readonl
 
 function fixedMqttPart(mqtt: MqttOptions | null): ListenOptions | null {
   const reloadable = Object.fromEntries(mqttSettings.map(([field]) => [field, 0]));
-  return mqtt && { ...mqtt, ...reloadable, ...{ tls: mqtt.tls !== null } };
+  return mqtt && { ...mqtt, ...reloadable, ...{ tls: null } };
 }
 
 function isSameButForPort(before: ListenOptions | null, after: ListenOptions | null): boolean {

@@ -1,6 +1,6 @@
 // Converts a value in the configuration tree to the type that its key requires, or throws WrongType.
 
-import { isPublicNkey } from "../../formats/nkey.ts";
+import { isPostQuantumNkey, isPublicNkey } from "../../formats/nkey.ts";
 import { isPort, portForm } from "../options/listen-options.ts";
 import { parseDuration } from "../syntax/quantity.ts";
 import { type ConfigEntries, type ConfigNode, takeText } from "../syntax/tree.ts";
@@ -35,9 +35,18 @@ const publicKeyForms: Readonly<Record<PublicKeyRole, string>> = {
   user: "a user public key (U...)",
 };
 
+/** Returns the text of a key or seed, unless its algorithm is not implemented. */
+export function nkeyTextOf(node: ConfigNode): string {
+  const text = stringOf(node);
+  if (isPostQuantumNkey(text)) {
+    throw new WrongType(node, "post-quantum nkeys (ML-DSA, X-Wing) are not supported");
+  }
+  return text;
+}
+
 /** The error message omits an invalid value, because it may be the secret seed. */
 export function publicKeyOf(node: ConfigNode, role: PublicKeyRole): string {
-  const text = stringOf(node);
+  const text = nkeyTextOf(node);
   if (!isPublicNkey(text, role)) {
     throw new WrongType(node, wrongKind(node, publicKeyForms[role]));
   }

@@ -25,7 +25,7 @@ import {
 } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { booleanOf, entriesOf, itemsOf, stringOf, stringOrNull } from "./expect.ts";
+import { booleanOf, entriesOf, itemsOf, nkeyTextOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeUrls } from "./links.ts";
 import { decodeSubjects } from "./permissions.ts";
 import { decodeLinkTls } from "./tls.ts";
@@ -49,7 +49,7 @@ const credentials: RemoteKey = (reading, node, diagnostics) => {
   }
 };
 const seed: RemoteKey = (reading, node, diagnostics) => {
-  const text = stringOf(node);
+  const text = nkeyTextOf(node);
   if (decodeNkeySeed(text)?.role !== "user") {
     diagnostics.wrongKind(node, "a user seed (SU...)");
   } else if (reading.credentialsFile !== null) {

@@ -15,7 +15,15 @@ import {
 } from "./block-keys.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
-import { booleanOf, entriesOf, itemsOf, portOf, stringOf, stringOrNull } from "./expect.ts";
+import {
+  booleanOf,
+  entriesOf,
+  itemsOf,
+  nkeyTextOf,
+  portOf,
+  stringOf,
+  stringOrNull,
+} from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeTls, refuseOcsp } from "./tls.ts";
 import { wrongKind } from "./wrong-value.ts";
@@ -38,7 +46,7 @@ interface Proxy {
 }
 
 const proxyKeys: BlockKeys<Proxy> = aliases<BlockKey<Proxy>>("key public_key", (reading, node) => {
-  const key = stringOf(node);
+  const key = nkeyTextOf(node);
   const role = decodePublicNkey(key)?.role;
   if (role === undefined || role === "curve") {
     throw new WrongType(node, wrongKind(node, "a public nkey (U...)"));

@@ -153,6 +153,13 @@ test("every reload reads the certificates again and reports that", () => {
   expect(told("", "")).toEqual([]);
 });
 
+test("a reload can turn TLS on and off for MQTT", () => {
+  const mqtt = (more: string): string =>
+    `server_name: a\njetstream {}\nmqtt { port: 1883, ${more} }`;
+  expect(changed(mqtt(""), mqtt(`tls { ${files} }`))).toEqual([]);
+  expect(changed(mqtt(`tls { ${files} }`), mqtt(""))).toEqual([]);
+});
+
 test("the settings of a tls block can be reloaded", () => {
   const key = "a".repeat(64);
   const block = `${files}, timeout: 4, pinned_certs: ["${key}"], handshake_first: "200ms"`;

@@ -27,6 +27,16 @@ describe("keys of unsupported features", () => {
     expect(errorOf(text)).toBe(`t.conf:${what} is not supported yet`);
   });
 
+  const postQuantum = (prefix: string): string => `${prefix}PQ2${"A".repeat(56)}`;
+  test.each([
+    `authorization { users: [{ nkey: ${postQuantum("U")} }] }`,
+    `authorization { auth_callout { issuer: ${postQuantum("A")}, auth_users: [a] } }`,
+    `proxies { trusted: [{ key: ${postQuantum("U")} }] }`,
+    `leafnodes { remotes: [{ url: "nats://hub", nkey: ${postQuantum("SU")} }] }`,
+  ])("a post-quantum key is named as the problem in %s", (text) => {
+    expect(errorOf(text)).toContain("post-quantum nkeys (ML-DSA, X-Wing) are not supported");
+  });
+
   test("misspelled keys are distinguished from known ones", () => {
     expect(errorOf("mqtt { lisen: 1883 }")).toBe('t.conf:1:7: unknown field "lisen"');
   });
