@@ -26,7 +26,7 @@ import {
 import type { InterestFeed, OnInterestChange } from "./interest-feed.ts";
 import { messageBytes, type PassingMessage } from "./message.ts";
 import type { Router } from "./router.ts";
-import type { Subscriber } from "./subscriber.ts";
+import type { Backlog, Subscriber } from "./subscriber.ts";
 
 const noHeaders = new Uint8Array(0);
 const noShadows: InternalShadowsOf = () => [];
@@ -123,6 +123,11 @@ export class InternalClient implements SubscriptionHome, Disposable {
 
   get linkReads(): number {
     return this.#delivery.router.linkReads.countFor(this.account);
+  }
+
+  /** Called during a delivery: makes the connection that the message came from wait while the backlog is high. */
+  slowPublisher(backlog: Backlog): void {
+    this.#delivery.router.highBacklog = backlog;
   }
 
   hasInterest(subject: string): boolean {

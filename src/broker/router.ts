@@ -7,10 +7,12 @@ import { pushAll } from "../base/lists.ts";
 import type { AccountIndex, Fabric } from "../wasm/fabric.ts";
 import type { ConnectionSession } from "./connection/connection-session.ts";
 import { PassingMessage } from "./message.ts";
-import type { Subscriber } from "./subscriber.ts";
+import type { Backlog, Subscriber } from "./subscriber.ts";
 
 export class Router {
   readonly linkReads: LinkReads = new LinkReads();
+  /** Set by a subscriber that is falling behind. The connection whose input is being processed takes it. */
+  highBacklog: Backlog | null = null;
   readonly #fabric: Fabric;
   readonly #message: PassingMessage;
   /** By receiver number. 0 is never assigned. */

@@ -20,3 +20,9 @@ export interface KeptTrace {
   /** No consumer has interest, so the message gets a sequence number but is not stored. */
   readonly hasNoInterest: boolean;
 }
+
+/** The work that a subscriber has accepted but not finished. */
+export interface Backlog {
+  /** While this is true, the subscriber's publishers should wait. */
+  readonly isHigh: boolean;
+}

@@ -22,6 +22,8 @@ export interface ConnectionSession {
   readonly kind: SessionKind;
   /** Null if the session has no account yet, or carries all accounts. */
   readonly account: Account | null;
+  /** Whether Raft frames may share the connection with the messages of other accounts. */
+  readonly sharesReplication?: boolean;
   /** The text that follows the address in log messages. It is "" or starts with a space. */
   readonly logSuffix: string;
   /** Parses the peer's input. If omitted, the fabric parses it as the client protocol. */

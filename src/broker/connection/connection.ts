@@ -309,6 +309,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     let shouldContinue = true;
     let rowsToPart = firstPartRows;
     router.linkReads.note(this.#session);
+    router.highBacklog = null;
     while (shouldContinue) {
       const rows = fabric.rows.count;
       // A decoder other than the fabric returns `outcome.rows` even if its publishes have already been routed.
@@ -354,8 +355,25 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
     return (
       (full !== noSlot && this.#waitsFor(full, "indirect")) ||
-      (fullLink !== noSlot && this.#waitsFor(fullLink, "forwarded"))
+      (fullLink !== noSlot && this.#waitsFor(fullLink, "forwarded")) ||
+      this.#waitsForBacklog()
     );
+  }
+
+  /** Stalls this connection if its messages went to an internal subscriber that is falling behind. */
+  #waitsForBacklog(): boolean {
+    const { router, slowConsumers } = this.#deps;
+    const backlog = router.highBacklog;
+    if (backlog === null) {
+      return false;
+    }
+    router.highBacklog = null;
+    const isShared = this.#session?.sharesReplication === true;
+    const mustWait = slowConsumers.mustWaitForBacklog(backlog, this, isShared);
+    if (mustWait) {
+      this.hold();
+    }
+    return mustWait;
   }
 
   /**

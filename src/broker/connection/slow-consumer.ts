@@ -8,6 +8,8 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
+import type { Backlog } from "../subscriber.ts";
+import { BacklogWaits, maxBacklogWaitMillis, maxSharedBacklogWaitMillis } from "./backlog-waits.ts";
 
 /**
  * A blocked receiver that makes no progress for this long is declared stuck. The period is multiplied by the number of blocked
@@ -139,6 +141,7 @@ export class SlowConsumers {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #blocked: Set<Receiver> = new Set();
+  readonly #backlogs: BacklogWaits;
   #limits: SlowConsumerLimits;
   #resumeBytes = 0;
   #pauseBytes = 0;
@@ -152,6 +155,7 @@ export class SlowConsumers {
     this.#fabric = fabric;
     this.#clock = clock;
     this.#timers = timers;
+    this.#backlogs = new BacklogWaits(clock, timers);
     this.#limits = limits;
     this.applyLimits(limits);
   }
@@ -163,6 +167,21 @@ export class SlowConsumers {
     this.#pauseBytes = Math.min(maxPauseBytes, Math.floor((limits.maxPending / 4) * 3));
     this.#fabric.setStallBytes(stallBytes);
     this.#fabric.setMaxPending(limits.maxPending, limits.maxPending + maxLinkExcessBytes);
+  }
+
+  /**
+   * Like `mustWait`, for an internal subscriber. The wait ends well before the other end of a link would reach its write
+   * deadline.
+   */
+  mustWaitForBacklog(backlog: Backlog, publisher: Receiver & Waiter, isShared: boolean): boolean {
+    const maxWaitMillis = Math.min(
+      isShared ? maxSharedBacklogWaitMillis : maxBacklogWaitMillis,
+      this.#writeLimits(publisher).writeDeadlineMillis / 2,
+    );
+    return (
+      !this.#limits.noFastProducerStall &&
+      this.#backlogs.mustWait(backlog, publisher, maxWaitMillis)
+    );
   }
 
   get blockedCount(): number {

@@ -6,7 +6,7 @@ import type { DeliveryBatch } from "../../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../../base/stored-reply.ts";
 import type { InternalPublishOptions, OnReply } from "../../broker/internal-client.ts";
-import type { Subscriber } from "../../broker/subscriber.ts";
+import type { Backlog, Subscriber } from "../../broker/subscriber.ts";
 
 export interface SubjectChange {
   readonly subject: string;
@@ -55,6 +55,8 @@ export interface AccountClient {
    * once.
    */
   mustWait(onWritable: () => void): boolean;
+  /** Called during a delivery: makes the connection that the message came from wait while the backlog is high. */
+  slowPublisher(backlog: Backlog): void;
 }
 
 export const noSubscription: Disposable = { [Symbol.dispose]: (): void => undefined };
@@ -88,6 +90,7 @@ export const nullAccountClient: AccountClient = {
   hasListener: () => false,
   watchInterest: () => noSubscription,
   mustWait: () => false,
+  slowPublisher: ignore,
 };
 
 function ignore(): void {

@@ -34,6 +34,7 @@ export interface ReplicatedLog {
 /** A log entry that is not applied yet. */
 interface Proposal {
   readonly index: number;
+  readonly size: number;
   /** The ticket of its last change. */
   readonly ticket: number;
   /** One change, an encoded `changes` entry, or null if the entry changes only consumers. */
@@ -47,6 +48,7 @@ const minPurgedMessages = 8;
 export class LogCommitter implements Committer {
   proposed = 0;
   settled = 0;
+  waitingBytes = 0;
   /** The stream's consumers record their changes in the same log. */
   readonly consumers: ConsumerRecorder;
   readonly #target: CommitTarget;
@@ -165,7 +167,8 @@ export class LogCommitter implements Committer {
   committed(index: number): void {
     const later = this.#proposals.findIndex((proposal) => proposal.index > index);
     const done = this.#proposals.splice(0, later < 0 ? this.#proposals.length : later);
-    for (const { content, onCommitted } of done) {
+    for (const { size, content, onCommitted } of done) {
+      this.waitingBytes -= size;
       if (content !== null) {
         const removed = this.#apply(content);
         this.#view.applied();
@@ -191,6 +194,7 @@ export class LogCommitter implements Committer {
   abandon(): void {
     const awaiting = this.#awaitingApply.takeAll();
     this.#proposals = [];
+    this.waitingBytes = 0;
     this.#waiting.takeAll();
     this.#changes.clear();
     this.#isAwaited = false;
@@ -263,9 +267,11 @@ export class LogCommitter implements Committer {
     content: Proposal["content"],
     onCommitted: OnCommitted | undefined,
   ): void {
+    const size = bytes.length;
     const index = this.#log.append(bytes);
+    this.waitingBytes += size;
     this.#appended = this.#last;
-    this.#proposals.push({ index, ticket: this.#last, content, onCommitted });
+    this.#proposals.push({ index, size, ticket: this.#last, content, onCommitted });
   }
 
   /** Makes the entry that holds this ticket commit in one step with all later changes. */

@@ -40,6 +40,8 @@ export interface Committer {
   readonly inFlight: RetentionView | null;
   /** The number of messages that are proposed but not applied. */
   readonly waitingMessages: number;
+  /** The size of the log entries that are proposed but not applied. */
+  readonly waitingBytes: number;
 }
 
 /** The parts of a stream that its committer uses. */
@@ -67,6 +69,7 @@ export class LocalCommitter implements Committer {
   readonly refusal: null = null;
   readonly inFlight: null = null;
   readonly waitingMessages = 0;
+  readonly waitingBytes = 0;
   readonly takesReplacing = true;
   readonly #target: CommitTarget;
   readonly #store: MessageStore;

@@ -38,6 +38,7 @@ export interface GatewayDialTarget {
 
 export class GatewaySession extends LinkSession {
   readonly kind = "gateway" as const;
+  readonly sharesReplication = true;
   /** Always null: gateways are not pooled, and every line names its account. */
   readonly poolSlot: null = null;
   /** Null for an inbound connection. */

@@ -82,6 +82,10 @@ export class RouteSession extends LinkSession {
     return this.dialTarget !== null || this.connect !== null;
   }
 
+  get sharesReplication(): boolean {
+    return this.poolSlot?.isOnly === true;
+  }
+
   get isProven(): boolean {
     return this.provenMillis !== null;
   }

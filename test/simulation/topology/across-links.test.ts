@@ -2,6 +2,7 @@
 // the subjects of a consumer's messages.
 
 import { describe, expect, test } from "bun:test";
+import { maxBacklogWaitMillis } from "../../../src/broker/connection/backlog-waits.ts";
 import { maxIndirectBytes } from "../../../src/broker/connection/slow-consumer.ts";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 
@@ -123,6 +124,71 @@ describe("back-pressure", () => {
     await servers.millisUntil(() => acknowledged === 24);
     expect([acknowledged, await leaderAfter("INFO", "")]).toEqual([24, leader]);
     expect([0, 1, 2].map((index) => slowConsumers(servers, index))).toEqual([0, 0, 0]);
+  });
+
+  describe("from a stream", () => {
+    const jetStream = 'jetstream { store_dir: "/store", max_buffered_size: 4MB }';
+    const standalone = (link: string): string => `${link}\n${jetStream}`;
+
+    /** Sends all chunks at once, and collects the error code of each acknowledgement, or 0. */
+    async function send(
+      servers: ConfiguredServers,
+      from: number,
+      chunks: number,
+    ): Promise<readonly number[]> {
+      const publisher = servers.client(from, "SHOP");
+      await servers.run(100);
+      const codes: number[] = [];
+      publisher.subscribe("answers", (ack) => codes.push(JSON.parse(ack.body).error?.code ?? 0));
+      for (let chunk = 0; chunk < chunks; chunk++) {
+        publisher.write(`PUB chunk answers ${body.length}\r\n${body}\r\n`);
+      }
+      return codes;
+    }
+
+    async function create(servers: ConfiguredServers, replicas: number): Promise<string> {
+      const config = JSON.stringify({ name: "S", subjects: ["chunk"], num_replicas: replicas });
+      const admin = servers.client(0, "SHOP");
+      await servers.run(100);
+      const response = await servers.finish(admin.request("$JS.API.STREAM.CREATE.S", config));
+      await servers.run(500);
+      return JSON.parse(response?.body ?? "").cluster?.leader ?? "";
+    }
+
+    test.each([
+      ["a client", 0],
+      ["a leaf node", 1],
+    ])("slows %s down to the speed of the disk", async (_name, from) => {
+      const servers = await started([standalone(hub), leafOf(0)]);
+      await create(servers, 1);
+      servers.simulation.machine(ip(0)).disk.maxSyncMillis = 500;
+      const codes = await send(servers, from, 40);
+      await servers.millisUntil(() => codes.length === 40);
+      expect(codes).toEqual(new Array(40).fill(0));
+    });
+
+    test("ends when the disk makes no progress, so that the publisher gets an error", async () => {
+      const servers = await started([standalone("")]);
+      await create(servers, 1);
+      servers.simulation.machine(ip(0)).disk.maxSyncMillis = 1e9;
+      const codes = await send(servers, 0, 24);
+      await servers.run(maxBacklogWaitMillis + 1000);
+      expect(new Set(codes)).toEqual(new Set([429]));
+    });
+
+    test("slows an upload through a follower down to the speed of the replicas", async () => {
+      const member = `${routed(0)}\njetstream { store_dir: "/store" }`;
+      const servers = await started([member, member, member]);
+      await servers.run(3000);
+      const leader = Number((await create(servers, 3)).slice(1));
+      for (const index of [0, 1, 2]) {
+        servers.simulation.machine(ip(index)).disk.maxSyncMillis = 400;
+      }
+      const codes = await send(servers, (leader + 1) % 3, 300);
+      await servers.millisUntil(() => codes.length === 300);
+      expect(new Set(codes)).toEqual(new Set([0]));
+      expect([0, 1, 2].map((index) => slowConsumers(servers, index))).toEqual([0, 0, 0]);
+    });
   });
 
   test("reaches the publisher through a server in between", async () => {

@@ -136,6 +136,10 @@ export class FakeAccountClient implements AccountClient {
     }
   }
 
+  slowPublisher(): void {
+    // There is no connection to hold.
+  }
+
   mustWait(onWritable: () => void): boolean {
     if (this.isFull) {
       this.#waiting.push(onWritable);

@@ -3,9 +3,10 @@
 
 import type { ReplyRows } from "../../../base/answers.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
-import type { KeptTrace } from "../../../broker/subscriber.ts";
+import type { Backlog, KeptTrace } from "../../../broker/subscriber.ts";
 import { type RandomNumbers, SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
+import type { AccountClient } from "../../client/account-client.ts";
 import { unavailableOrRethrow } from "../../store/unreadable.ts";
 import { isFastBatchReplyAt } from "../batch/fast-batch-reply.ts";
 import type { Committer, OnCommitted } from "../committer.ts";
@@ -29,6 +30,7 @@ export interface PublishedStream extends AdmittingStream, RepublishingStream {
   /** The stream including its entries in flight. */
   readonly view: StreamView;
   readonly committer: Committer;
+  readonly accountClient: AccountClient;
   readonly batches: { take(draft: MessageDraft): boolean };
   propose(entry: StreamEntry, onCommitted?: OnCommitted): void;
 }
@@ -41,7 +43,10 @@ export interface PublishingDeps {
   readonly expiry: Expiry;
 }
 
-export class Publishing {
+/** Publishers are held above this many uncommitted bytes, which is half of what a Raft leader accepts. */
+const maxUnheldBytes = 32 * 1024 * 1024;
+
+export class Publishing implements Backlog {
   readonly admission: Admission;
   #republisher: Republisher | null = null;
   readonly #stream: PublishedStream;
@@ -57,6 +62,15 @@ export class Publishing {
     this.#queue = queue;
     this.#expiry = expiry;
     this.admission = new Admission(stream);
+  }
+
+  /** Whether the bytes that wait for the disk or the replicas are halfway to the limit at which publishes are rejected. */
+  get isHigh(): boolean {
+    const { failure, settings, committer } = this.#stream;
+    const isHigh =
+      committer.waitingBytes > maxUnheldBytes ||
+      this.#visibility.waitingBytes > settings.maxBufferedBytes / 2;
+    return isHigh && failure === null;
   }
 
   /** Sets up the subject transform and republishing from the configuration. */
@@ -84,6 +98,9 @@ export class Publishing {
    * unless it is admitted. `rows` has the reply subjects from `firstRow` on; a run of one can do without.
    */
   publish(draft: MessageDraft, rows: ReplyRows | null = null, firstRow = 0): void {
+    if (this.isHigh) {
+      this.#stream.accountClient.slowPublisher(this);
+    }
     const buffered = this.#bufferRule(draft);
     // Republishing looks up the previous message of each subject before the next one is stored.
     draft.shorten(this.#republisher === null ? buffered : 1);

@@ -103,6 +103,10 @@ export class StageAccountClient implements AccountClient {
     return { [Symbol.dispose]: (): void => undefined };
   }
 
+  slowPublisher(): void {
+    // There is no connection to hold.
+  }
+
   mustWait(): boolean {
     return false;
   }
