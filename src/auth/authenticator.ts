@@ -141,6 +141,9 @@ export class Authenticator {
       const detail = closedReason.authenticationViolation;
       return known.ok ? known : refused({ ...known.refusal, detail, calloutAccount });
     }
+    if (transport.isProbe === true) {
+      return refusal(request, "the auth callout service decides");
+    }
     const implied = this.#impliedCredentials(identity, request, transport);
     return callout
       .ask(identity, request, transport, implied)

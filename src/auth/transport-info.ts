@@ -16,6 +16,8 @@ export interface TransportInfo {
   readonly proxy?: string | null;
   /** The connection is accepted only with a secret, even where the configuration allows anonymous clients. */
   readonly requiresSecret?: boolean;
+  /** No peer is connecting: the server tests its own rules. An auth callout service is not asked, and counts as a refusal. */
+  readonly isProbe?: boolean;
 }
 
 export function isMqtt(type: ConnectionType): boolean {

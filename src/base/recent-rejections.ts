@@ -6,6 +6,8 @@ export type RejectionCause =
   | "serverConnections"
   | "accountConnections"
   | "credentials"
+  | "tlsHandshake"
+  | "loginTimeout"
   | "permissions"
   | "subscriptions"
   | "payload"
@@ -15,6 +17,8 @@ export type RejectionCause =
   | "streamFull"
   | "messageSize"
   | "publishBacklog"
+  | "waitingPulls"
+  | "pullSize"
   | "streamCount"
   | "consumerCount"
   | "reservation";
@@ -22,7 +26,7 @@ export type RejectionCause =
 /** Rejections with one cause and target, each of which followed the previous one within `recentMillis`. */
 export interface RejectionSeries {
   readonly cause: RejectionCause;
-  /** The name of an account or a stream, or "" if the rejections concern no particular one. */
+  /** The name of an account or a stream, "<stream> <consumer>", or "" if the rejections concern no particular one. */
   readonly target: string;
   count: number;
   lastMillis: number;

@@ -3,6 +3,7 @@
 
 import { nanosPerMilli } from "../base/time-units.ts";
 import { trimEnd } from "../base/trim.ts";
+import { isExposed } from "../config/options/listen-options.ts";
 import { Fields, parseJsonObject } from "../formats/json-fields.ts";
 import { type ConsumerSample, checkConsumer } from "../monitor/diagnosis/consumer-checks.ts";
 import { type Diagnostic, type Finding, readFindings } from "../monitor/diagnosis/diagnostic.ts";
@@ -13,6 +14,7 @@ import {
   checkHealth,
   checkRoutes,
   checkStorage,
+  openListener,
 } from "../monitor/diagnosis/server-checks.ts";
 import {
   checkLeader,
@@ -55,6 +57,10 @@ export async function* examineServer(
   const varz = await page("/varz");
   yield* checkHealth(await page("/healthz?details=true"));
   yield* checkConnections(varz);
+  const listen = { host: varz.string("host", "localhost"), port: varz.integer("port", 0) };
+  if (isExposed(listen) && !varz.boolean("auth_required", false)) {
+    yield openListener("client", listen.host);
+  }
   yield* checkCertificate("certificate", timeIn(varz, "tls_cert_not_after"), wallMillis);
   yield* checkRoutes(varz);
   yield* checkStorage(varz);

@@ -159,6 +159,8 @@ export interface ServerView extends SystemView {
   missedHubs(): readonly LeafnodeRemote[];
   /** An error message if all operator JWTs have expired; otherwise null. */
   operatorsExpiry(): string | null;
+  /** The listeners that admit a peer from the network without a secret. `peer` is its kind, such as "MQTT client". */
+  openListeners(): readonly { readonly peer: string; readonly host: string }[];
   /** The recent rejections of clients and leaf nodes. Those of JetStream are kept by account. */
   rejections(): readonly RejectionSeries[];
   closedConnections(): readonly ClosedConnectionRecord[];

@@ -48,7 +48,7 @@ export const closedReason = {
 
 export type ClosedReason = (typeof closedReason)[keyof typeof closedReason];
 
-/** The reasons that the diagnosis reports. Timeouts and TLS errors are not among them, because health probes cause those. */
+/** The reasons that the diagnosis reports. Timeouts and TLS errors are counted where they can be told from health probes. */
 export const causeOfClose: Readonly<Partial<Record<ClosedReason, RejectionCause>>> = {
   [closedReason.maxConnectionsExceeded]: "serverConnections",
   [closedReason.maxAccountConnectionsExceeded]: "accountConnections",

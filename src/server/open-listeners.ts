@@ -20,6 +20,10 @@ import { connectDefaults } from "../protocol/connect-options.ts";
 export interface OpenListener {
   /** The top-level configuration keys that can define the listener, separated by spaces. */
   readonly keys: string;
+  /** The kind of peer that is admitted, such as "MQTT client". */
+  readonly peer: string;
+  readonly host: string;
+  /** It may name a user that needs no password, so only readers of the configuration may see it. */
   readonly reason: string;
 }
 
@@ -32,7 +36,6 @@ interface Entrance {
   readonly tls: TlsOptions | null;
 }
 
-/** The authenticator must not belong to a running server, because an auth callout service would receive the logins. */
 export function* openListeners(
   options: Options,
   authenticator: Authenticator,
@@ -50,16 +53,17 @@ export function* openListeners(
         : accessBySentinel(options.operatorMode, crypto);
     if (access !== null) {
       reported.add(keys);
-      yield { keys, reason: `any ${peer} that can reach port ${listen.port} ${access}` };
+      const reason = `any ${peer} that can reach port ${listen.port} ${access}`;
+      yield { keys, peer, host: listen.host, reason };
     }
   }
-  for (const [keys, mesh, what] of [
-    ["cluster", options.cluster, "cluster"],
-    ["gateway", options.gateway, "supercluster"],
+  for (const [keys, mesh, peer, what] of [
+    ["cluster", options.cluster, "route", "cluster"],
+    ["gateway", options.gateway, "gateway", "supercluster"],
   ] as const) {
     if (mesh !== null && isReachable(mesh.listen, mesh.tls) && admitsAnyServer(mesh, crypto)) {
       const reason = `any server that can reach port ${mesh.listen.port} can join the ${what} and use every account: configure authorization or tls`;
-      yield { keys, reason };
+      yield { keys, peer, host: mesh.listen.host, reason };
     }
   }
 }
@@ -154,7 +158,7 @@ function loginWithoutSecret(
   const waiting = new AbortController();
   const result = authenticator.authenticate(
     { ...connectDefaults, user },
-    transport,
+    { ...transport, isProbe: true },
     waiting.signal,
   );
   if (result instanceof Promise) {

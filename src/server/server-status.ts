@@ -2,6 +2,7 @@
 // collected from the server's modules on demand.
 
 import type { Account } from "../accounts/account.ts";
+import type { Authenticator } from "../auth/authenticator.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
 import type { Broker } from "../broker/broker.ts";
 import type {
@@ -51,6 +52,7 @@ import { type LinkKind, linkKind } from "../wasm/fabric.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { MqttService } from "./mqtt-service.ts";
+import { type OpenListener, openListeners } from "./open-listeners.ts";
 import type { ServerParts } from "./service.ts";
 
 /** Number of a connection's subscriptions that are read in one batch. */
@@ -82,6 +84,12 @@ export class ServerStatus implements ServerView {
   readonly startNanos: bigint;
   readonly software: BuildInfo;
   readonly #from: RunningState;
+  /** Finding them reads every user, so the result is kept until a reload. */
+  #open: {
+    readonly options: Options;
+    readonly authenticator: Authenticator;
+    readonly listeners: readonly OpenListener[];
+  } | null = null;
 
   constructor(from: RunningState) {
     this.#from = from;
@@ -123,6 +131,16 @@ export class ServerStatus implements ServerView {
 
   isAuthRequired(): boolean {
     return this.#from.broker.authenticator.requirementsFor("STANDARD").isRequired;
+  }
+
+  openListeners(): readonly OpenListener[] {
+    const { options, broker, host } = this.#from;
+    const { authenticator } = broker;
+    if (this.#open?.options !== options || this.#open.authenticator !== authenticator) {
+      const listeners = [...openListeners(options, authenticator, host.crypto)];
+      this.#open = { options, authenticator, listeners };
+    }
+    return this.#open.listeners;
   }
 
   certificateExpiryMillis(listener: TlsListener): number | null {

@@ -178,6 +178,36 @@ test("invalid or incomplete handshakes are closed in time and do not block other
   expect(server.log()).not.toContain("[FTL]");
 });
 
+describe("the diagnosis reports", () => {
+  const reports = (server: ServerProcess, text: string): Promise<unknown> =>
+    waitUntil(text, async () =>
+      JSON.stringify((await server.page("/dashboard/cluster"))["findings"]).includes(text),
+    );
+
+  test("clients without a certificate, but not probes that speak no TLS", async () => {
+    await using server = await start("verify: true, timeout: 30");
+    for (let count = 0; count < 5; count++) {
+      const probe = await RawClient.open(server.port, null);
+      probe.send(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
+      await probe.untilClosed();
+    }
+    for (let count = 0; count < 6; count++) {
+      await expect(dial(server, { ca: authority })).rejects.toThrow();
+    }
+    await reports(server, '"6 connections were rejected recently: the TLS handshake failed');
+  });
+
+  test("clients beyond connection_rate_limit", async () => {
+    await using server = await start("connection_rate_limit: 1, timeout: 30");
+    await waitUntil("a throttled client", async () => {
+      const tries = [1, 2, 3].map(async () => (await dial(server, { ca: authority })).close());
+      await Promise.allSettled(tries);
+      return JSON.stringify(await connections(server, "state=closed")).includes("Maximum Conn");
+    });
+    await reports(server, "the server is at its connection limit");
+  });
+});
+
 /** Returns the name in the certificate that the server presents for this SNI server name. */
 async function shownTo({ port }: { readonly port: number }, servername: string): Promise<string> {
   const socket: TLSSocket = connectTls({ port, servername, rejectUnauthorized: false });

@@ -565,9 +565,12 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** Counts a rejected operation that leaves the connection open. */
-  noteRejection(cause: RejectionCause | null): void {
-    this.#deps.rejections.note(cause, this.#session?.account?.name);
+  /** Counts a rejection that leaves the connection open, or that its closed reason does not identify. `account` is "" before a login. */
+  noteRejection(
+    cause: RejectionCause | null,
+    account: string | undefined = this.#session?.account?.name,
+  ): void {
+    this.#deps.rejections.note(cause, account);
   }
 
   /**

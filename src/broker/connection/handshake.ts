@@ -230,7 +230,7 @@ export class ConnectionHandshake implements PendingHandshake {
     this.#connection.enter(nothing);
   }
 
-  /** Timeouts and non-TLS input are logged only at debug level, because health probes cause them constantly. */
+  /** Timeouts and non-TLS input are not counted and are logged only at debug level, because health probes cause them constantly. */
   #fail(code: string, message: string): void {
     const { peers, log } = this.#deps;
     const text = `TLS ${peers ? `${peers} ` : ""}handshake error: ${message}`;
@@ -240,6 +240,7 @@ export class ConnectionHandshake implements PendingHandshake {
       this.#debug(text);
     } else {
       log.error(`${this.#connection.label} - ${text}`);
+      this.#connection.noteRejection("tlsHandshake", "");
     }
     this.#connection.closeFor(closedReason.tlsHandshakeError);
   }

@@ -211,6 +211,8 @@ export class ClientSession implements Client, AdmittedSession {
     const { state } = this.admission;
     if (state === "judging" || (state === "greeted" && this.#deps.login.isRequired)) {
       this.#debug(violation.authenticationTimeout.text);
+      // A health probe also times out, but it never sends CONNECT.
+      this.connection.noteRejection(state === "judging" ? "loginTimeout" : null, "");
       this.connection.sendViolation(violation.authenticationTimeout);
     } else {
       this.#deps.keepalive.onDue(this.connection, nowMillis);

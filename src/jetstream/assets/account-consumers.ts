@@ -1,6 +1,7 @@
 // Creates, updates, recovers and deletes the consumers of one stream. A change to a durable consumer is on disk before the
 // request gets its reply. Message delivery is implemented by Consumer.
 
+import type { RecentRejections } from "../../base/recent-rejections.ts";
 import { messageOf, ServerError } from "../../base/server-error.ts";
 import type {
   AccountUsageLimits,
@@ -59,6 +60,7 @@ export interface ConsumersDeps {
   readonly stream: StreamAccess;
   readonly advisories: Advisories;
   readonly resources: AccountResources;
+  readonly rejections: RecentRejections;
   /** Set for a replicated stream. Its Raft log then stores the consumers, which have no separate files. */
   readonly log?: ConsumerLog;
 }
@@ -73,6 +75,8 @@ export class AccountConsumers implements ConsumerChanges {
   readonly #changes: KeyedQueue = new KeyedQueue();
   /** The error for all further create requests, once the stream is deleted, stopped or offline. */
   closedError: ApiError | null = null;
+  /** The balancer is transferring the stream's leadership. */
+  isBeingBalanced = false;
   #directCount = 0;
   #settings: ConsumerSettings | null = null;
   #settingsOf: EngineSettings | null = null;
@@ -396,6 +400,8 @@ export class AccountConsumers implements ConsumerChanges {
         advise: (subject, type, event) => this.#deps.advisories.send(subject, type, event),
         onInactive: () => this.remove(name, "inactive", () => undefined),
         onFailed: (reason) => accountDeps.onFailed({ ...location, consumer: name, reason }),
+        onRejected: (cause) =>
+          this.#deps.rejections.note(cause, `${this.#deps.stream.name} ${name}`),
       },
     });
     this.#byName.set(name, consumer);

@@ -152,9 +152,16 @@ export class StreamHost {
     budget: StreamBudget,
     consumers?: LeaderConsumers,
   ): AccountStream {
-    const { advisories, resources } = this.#account;
+    const { advisories, resources, rejections } = this.#account;
     const location = this.#locationOf(access.name);
-    const deps = { accountDeps: this.#deps, location, advisories, resources, stream: access };
+    const deps = {
+      accountDeps: this.#deps,
+      location,
+      advisories,
+      resources,
+      rejections,
+      stream: access,
+    };
     const local = new AccountStream(deps, stream, budget, consumers);
     this.#streams.set(access.name, local);
     return local;

@@ -1,5 +1,6 @@
 // Defines the dependencies and settings that a consumer is constructed with.
 
+import type { RejectionCause } from "../../base/recent-rejections.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
@@ -30,6 +31,8 @@ export interface ConsumerEvents {
   onInactive(): void;
   /** Called once when the consumer's journal fails. Its state can then no longer be persisted. */
   onFailed(reason: string): void;
+  /** A pull request exceeded one of the consumer's limits. */
+  onRejected?(cause: RejectionCause): void;
 }
 
 export interface ConsumerDeps {

@@ -187,9 +187,12 @@ export class Consumer implements StreamListener, CoreOwner {
     // Deferred deliveries are still sent if this server goes on to commit them, as when the stream is scaled down.
     const mayCommit = reason !== "shutdown" && stateStore.lease?.hasEnded === false;
     const unserved = mayCommit ? undefined : sender.deferred?.discard();
-    if (reason === "leadership" && isShortLived(this.config)) {
+    if ((reason === "leadership" || reason === "balancing") && isShortLived(this.config)) {
       this.#pull?.expireWhenServed(nextSubject(this.#deps.stream.name, this.name));
     } else if (reason !== "none") {
+      if (reason === "balancing") {
+        this.#pull?.expireWhenServed(nextSubject(this.#deps.stream.name, this.name));
+      }
       this.#pull?.endAll(reason, unserved);
     }
     return this.#end();

@@ -102,7 +102,7 @@ export class EngineCluster {
     this.status = new ClusterView(shared);
     this.assignments = new AssignmentReads(meta, this.#replicas, storage);
     const replicas = (): Iterable<LocalReplica> => this.#replicas.replicated();
-    const transfer = this.#transfer.begin.bind(this.#transfer);
+    const transfer = this.#transfer.beginBalancing.bind(this.#transfer);
     this.#balancer = this.#timedServices.use(new LeaderBalancer({ ...shared, replicas, transfer }));
     const usage = this.#makeUsage(shared);
     this.#administration = this.#makeAdministration(shared, placement, usage);

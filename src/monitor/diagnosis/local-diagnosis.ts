@@ -29,6 +29,7 @@ import {
   checkHealth,
   checkRoutes,
   checkStorage,
+  openListener,
 } from "./server-checks.ts";
 import {
   checkLeader,
@@ -125,6 +126,7 @@ export class LocalDiagnosis {
     const general = new Fields(parsed.ok ? parsed.value : {});
     yield* checkHealth(new Fields({ ...health }));
     yield* checkConnections(general);
+    yield* view.openListeners().map(({ peer, host }) => openListener(peer, host));
     for (const [listener, subject] of certificates) {
       const expiry = view.certificateExpiryMillis(listener);
       yield* checkCertificate(subject, expiry, this.#clock.wallMillis());

@@ -49,6 +49,20 @@ const rules: Readonly<Record<RejectionCause, Rule>> = {
     "the credentials are wrong, expired or revoked",
     "/connz?state=closed&auth=1 and the server log list the clients",
   ],
+  tlsHandshake: [
+    "access_denied",
+    "warning",
+    "connection",
+    "the TLS handshake failed",
+    "search the server log for 'handshake error': the peer's certificate is missing or not trusted, or the peer does not trust the server's",
+  ],
+  loginTimeout: [
+    "connections_rejected",
+    "error",
+    "login",
+    "the credentials could not be checked within the authentication timeout",
+    "check the auth callout service or the account resolver, lower the bcrypt cost, or raise timeout in authorization",
+  ],
   permissions: [
     "access_denied",
     "warning",
@@ -112,6 +126,20 @@ const rules: Readonly<Record<RejectionCause, Rule>> = {
     "too many are waiting for the disk or the replicas",
     "reduce the number of publishes in flight, and check the latency of the disk",
   ],
+  waitingPulls: [
+    "requests_rejected",
+    "warning",
+    "pull request",
+    "max_waiting requests are already waiting",
+    "run fewer workers, or create the consumer again with a higher max_waiting",
+  ],
+  pullSize: [
+    "requests_rejected",
+    "warning",
+    "pull request",
+    "the consumer allows fewer messages or bytes, or a shorter expiry",
+    "make the workers ask for less, or raise the consumer's max_batch, max_bytes or max_expires",
+  ],
   streamCount: [
     "requests_rejected",
     "error",
@@ -143,15 +171,16 @@ export function* checkClientRejections(all: readonly RejectionSeries[]): Iterabl
   }
 }
 
-/** The targets of an account's JetStream rejections are its streams. */
+/** The targets of an account's JetStream rejections are its streams and consumers. */
 export function* checkJetStreamRejections({ name, rejections }: ApiAccount): Iterable<Finding> {
   for (const series of rejections.current()) {
-    const stream = readableText(series.target);
+    const asset = [name, ...readableText(series.target).split(" ")];
+    const kind = asset.length > 2 ? "consumer" : "stream";
     yield* findingOf(
       series,
-      stream === ""
+      series.target === ""
         ? { subject: `account '${name}'` }
-        : { subject: `stream '${name} > ${stream}'`, asset: [name, stream] },
+        : { subject: `${kind} '${asset.join(" > ")}'`, asset },
     );
   }
 }

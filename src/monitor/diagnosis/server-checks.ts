@@ -10,7 +10,6 @@ import { inside, objectsIn } from "./page-fields.ts";
 const millisPerDay = 24 * 60 * 60 * 1000;
 const warningDays = 14;
 const missingLink = /^(?:No route to|Only \d+ of \d+ route|No outbound gateway)/;
-const loopback = /^(?:127\.|localhost$|::1$)/;
 
 type Kind = Pick<Finding, "check" | "severity" | "advice">;
 
@@ -138,16 +137,18 @@ export function* checkConnections(varz: Fields): Iterable<Finding> {
         "/connz?state=closed&sort=reason lists them: give them more resources, use queue groups, or have them read from a stream",
     };
   }
-  const host = varz.string("host", "localhost");
-  if (!varz.boolean("auth_required", false) && !loopback.test(host)) {
-    yield {
-      check: "no_authentication",
-      severity: "note",
-      subject: "connections",
-      problem: `clients can connect to ${host} without credentials`,
-      advice: "add users under authorization or accounts, or listen on 127.0.0.1 only",
-    };
-  }
+}
+
+/** Findings can be read without a login, so this one does not name the user or the account that is open. */
+export function openListener(peer: string, host: string): Finding {
+  return {
+    check: "no_authentication",
+    severity: "note",
+    subject: "connections",
+    problem: `${peer}s can connect to ${host} without credentials`,
+    advice:
+      "require credentials on this listener, or listen on 127.0.0.1 only; midge config check shows what such a peer may use",
+  };
 }
 
 /** `expiryMillis` is null if the listener has no certificate. */

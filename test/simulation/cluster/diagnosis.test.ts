@@ -8,7 +8,9 @@ import { examineServer } from "../../../src/doctor/server-examination.ts";
 import { checkNames, type Finding } from "../../../src/monitor/diagnosis/diagnostic.ts";
 import type { HttpClient } from "../../../src/ports/http-client.ts";
 import { root } from "../../architecture/source-files.ts";
+import { field, packet, twoBytes } from "../../support/raw-mqtt.ts";
 import { connect, dial, login, pub, type Step } from "../../unit/config/key-effects/probe.ts";
+import { hello } from "../mqtt/mqtt-world.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 const read = (path: string): string => readFileSync(join(root, path), "utf8");
@@ -103,6 +105,18 @@ const limit = "MidgeLimitReached";
 const misbehaving = "MidgeClientsRejected";
 const wrongLogin = (world: World) => dial(world, 4222).follow(world, [100, connect({ user: "x" })]);
 const hub = "leafnodes { port: 7422 }";
+const issuer = "ABJHLOVMPA4CI6R5KLNGOB4GSLNIY7IOUPAJC4YFNDLQVIOBYQGUWVLA";
+const mqtt = "mqtt { port: 1883 }";
+const device =
+  (id: string, user: string, ...steps: readonly Step[]) =>
+  (world: World) =>
+    dial(world, 1883).follow(world, [100, hello(id, { user }), 500, ...steps]);
+const mqttSubscribe = (count: number): string =>
+  packet(
+    0x82,
+    twoBytes(1) + Array.from({ length: count }, (_, at) => `${field(`t${at}`)}\0`).join(""),
+  );
+const pullWith = (request: object): string => pub("$JS.API.CONSUMER.MSG.NEXT.S.C", request, "job");
 
 const cases: readonly Case[] = [
   {
@@ -244,6 +258,56 @@ const cases: readonly Case[] = [
     alert: limit,
   },
   {
+    name: "a consumer's max_waiting",
+    healthy: says(stream("S"), consumer("C", { max_waiting: 2 }), "SUB job 1\r\n", pull, pull),
+    failing: says(pull),
+    finding: /^warning requests_rejected consumer 'A > S > C': 1 pull request .* max_waiting/,
+    alert: misbehaving,
+  },
+  {
+    name: "a consumer's max_batch",
+    healthy: says(stream("S"), consumer("C", { max_batch: 5 }), pullWith({ batch: 5 })),
+    failing: says(pullWith({ batch: 6 })),
+    finding: /^warning requests_rejected consumer 'A > S > C': 1 pull request .* fewer/,
+    alert: misbehaving,
+  },
+  {
+    name: "an account's max_connections for MQTT clients",
+    server: mqtt,
+    account: "limits { max_connections: 1 }",
+    healthy: device("one", "a"),
+    failing: device("two", "a"),
+    finding: /^error connections_rejected account 'A'/,
+    alert: limit,
+  },
+  {
+    name: "wrong credentials of MQTT clients",
+    server: mqtt,
+    healthy: device("one", "x"),
+    failing: (world) => Array.fromAsync([1, 2, 3, 4], () => device("one", "x")(world)),
+    finding: /^warning access_denied connections: 5 logins/,
+    alert: misbehaving,
+  },
+  {
+    name: "max_subscriptions for MQTT clients",
+    server: `${mqtt}\nmax_subscriptions: 4`,
+    healthy: device("one", "a", mqttSubscribe(1)),
+    failing: device("two", "a", mqttSubscribe(9)),
+    finding: /^warning subscriptions_rejected account 'A'/,
+    alert: misbehaving,
+  },
+  {
+    name: "an auth callout service that does not respond, unlike a probe that sends nothing",
+    server: `authorization { timeout: 1, auth_callout { issuer: ${issuer}, account: A, auth_users: [a] } }`,
+    healthy: async (world) => [
+      await world.say("SUB $SYS.REQ.USER.AUTH 1\r\n"),
+      await dial(world, 4222).follow(world, [3000]),
+    ],
+    failing: wrongLogin,
+    finding: /^error connections_rejected connections: 1 login .* timeout/,
+    alert: limit,
+  },
+  {
     name: "a worker that died, unlike a five-second job",
     healthy: says(...worker, 5000),
     failing: says(30_000),
@@ -319,6 +383,62 @@ describe("the diagnosis reports", () => {
     ]);
     await world.run(11_000);
     expect(await world.findings()).toEqual([]);
+  });
+
+  test("a stream that no servers have the space for, unlike one with unknown tags", async () => {
+    const world = new World();
+    const routes = [0, 1, 2].map((index) => `"nats://${ip(index)}:6222"`);
+    for (const index of [0, 1, 2]) {
+      const server = `cluster { name: c, port: 6222, routes: [${routes}] }
+        jetstream { store_dir: /data, max_file: 100000 }`;
+      world.start(index, configOf({ server }));
+    }
+    await world.run(8000);
+    const large = { num_replicas: 3, max_bytes: 80_000 };
+    await world.say(stream("S", large), 3000, stream("U", { placement: { tags: ["x"] } }), 2000);
+    expect(await world.findings()).toEqual([]);
+    await world.say(stream("T", large), 3000);
+    expect(await world.findings()).toEqual([
+      expect.stringMatching(/^error requests_rejected account 'A' on s\d: .* resources/),
+    ]);
+  });
+});
+
+describe("the note about missing authentication", () => {
+  const users = "authorization { user: a, password: a }";
+  const open = async (world: World): Promise<readonly string[]> => {
+    await world.run(3000);
+    const { findings } = await world.finish(world.fetchJson(0, "/dashboard/cluster"));
+    return (findings as Finding[])
+      .filter(({ check }) => check === "no_authentication")
+      .map(({ problem }) => problem.replace(" can connect to 0.0.0.0 without credentials", ""));
+  };
+
+  test.each([
+    ["accounts { $SYS { users: [{ user: s, password: s }] } }", ["clients"]],
+    ["authorization { users: [{ user: nameOnly }] }", ["clients"]],
+    [`${users}\ngateway { name: g, port: 7222 }`, ["gateways"]],
+    [`listen: "127.0.0.1:4222"\n${hub}`, ["leaf nodes"]],
+    [`${users}\n${hub}`, []],
+  ])("follows config check for %j, and ends with a reload", async (config, peers) => {
+    const world = new World();
+    world.start(0, `http: "0.0.0.0:8222"\n${config}`);
+    expect(await open(world)).toEqual(peers);
+    if (peers.includes("clients")) {
+      world.reload(0, `http: "0.0.0.0:8222"\n${users}`);
+      expect(await open(world)).toEqual([]);
+    }
+  });
+
+  test("sends no login to an auth callout service", async () => {
+    const world = new World();
+    const server = `authorization { auth_callout { issuer: ${issuer}, account: A, auth_users: [a] } }`;
+    world.start(0, configOf({ server }));
+    await world.run(500);
+    const service = dial(world, 4222);
+    await service.follow(world, [100, login("a"), "SUB $SYS.REQ.USER.AUTH 1\r\n"]);
+    expect(await open(world)).toEqual([]);
+    expect(service.received).not.toContain("MSG ");
   });
 });
 

@@ -183,6 +183,44 @@ test("the leader that an operator chose stays, and returns after a rolling resta
   });
 }, 120_000);
 
+test("a pull request expires in an automatic transfer, once the next leader accepts a new one", async () => {
+  const cluster = new StreamCluster(4);
+  await cluster.play(async () => {
+    const [name = ""] = await create(cluster, "R", 1);
+    const consumer = { stream_name: name, config: { durable_name: "D", ack_policy: "explicit" } };
+    await cluster.ask(0, `${api}.CONSUMER.CREATE.${name}.D`, consumer, done);
+    const preferred = (await leadersOf(cluster, [name]))[0] === "two" ? "three" : "two";
+    await cluster.ask(
+      0,
+      `${api}.STREAM.LEADER.STEPDOWN.${name}`,
+      { placement: { preferred } },
+      done,
+    );
+    await cluster.pause(1000);
+    await restart(cluster, cluster.at(preferred));
+    const received: string[] = [];
+    const client = cluster.client(0);
+    const pull = (): void =>
+      client.publish(
+        `${api}.CONSUMER.MSG.NEXT.${name}.D`,
+        '{"batch":7,"expires":90000000000}',
+        "in",
+      );
+    client.subscribe("in", ({ body, headers }) => {
+      received.push(body || headers.split("\r\n").slice(0, 2).join(", "));
+      if (body === "") {
+        pull();
+      }
+    });
+    pull();
+    await cluster.pause(25_000);
+    await cluster.ask(0, name, "job", done);
+    await cluster.pause(500);
+    expect(received).toEqual(["NATS/1.0 408 Request Timeout, Nats-Pending-Messages: 7", "job"]);
+    expect(await leadersOf(cluster, [name])).toEqual([preferred]);
+  });
+}, 60_000);
+
 test("a stream does not return to the server that an operator made step down", async () => {
   const cluster = new StreamCluster(5);
   await cluster.play(async () => {

@@ -4,7 +4,7 @@
 import { damageFile, damageRemovals } from "./file-damage.ts";
 import { localReplicas } from "./replica-comparison.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
-import type { Load, Workload } from "./workload.ts";
+import { type Load, success, type Workload } from "./workload.ts";
 
 const names = ["one", "two", "three", "four", "five"] as const;
 const initialMembers: readonly number[] = [0, 1, 2];
@@ -12,6 +12,16 @@ const initialMembers: readonly number[] = [0, 1, 2];
 const trimMillis = 12_000;
 const healthTimeoutMillis = 60_000;
 const healthPollMillis = 400;
+const balancePollMillis = 40;
+const duringTransfer = [
+  "leaderCrash",
+  "crash",
+  "partition",
+  "oneSidedReset",
+  "freeze",
+  "blackout",
+  "stepdown",
+] as const;
 
 /** A server without a meta leader starts its unreplicated streams, or gives up on them, well within this time. */
 const aloneMillis = 6000;
@@ -192,6 +202,58 @@ export class ClusterFaults {
   async stepdown(): Promise<void> {
     this.note("stream leader steps down");
     await this.#load.anyClient().request(`$JS.API.STREAM.LEADER.STEPDOWN.${this.#stream}`);
+  }
+
+  /** Overloads the stream's leader until the balancer moves the stream, and causes another fault during that transfer. */
+  async automaticTransfer(): Promise<void> {
+    const leader = await this.#leader();
+    this.note(`fix the leaders of three more streams on ${leader}`);
+    for (const name of ["BUSY", "IDLE1", "IDLE2"]) {
+      await this.#cluster.ask(
+        0,
+        `$JS.API.STREAM.CREATE.${name}`,
+        { name, num_replicas: 3 },
+        success,
+      );
+      await this.#fixLeader(name, leader);
+    }
+    for (let waited = 0; !this.#isBeingBalanced; waited += balancePollMillis) {
+      if (waited > healthTimeoutMillis) {
+        throw new Error("the balancer does not move the stream");
+      }
+      this.#load.burst(500);
+      // A stream that makes up most of its leader's load is not moved.
+      const client = this.#load.anyClient();
+      for (let sent = 0; sent < 4; sent++) {
+        void client.request("BUSY");
+      }
+      await this.#cluster.pause(balancePollMillis);
+    }
+    this.note("the balancer moves the stream");
+    await this.#pause(100);
+    await this[this.#cluster.simulation.random.pick(duringTransfer)]();
+  }
+
+  /** A step-down cannot name the current leader, so the leadership may have to go elsewhere first. */
+  async #fixLeader(stream: string, at: number): Promise<void> {
+    const subject = `$JS.API.STREAM.LEADER.STEPDOWN.${stream}`;
+    const placement = { preferred: names[at] };
+    const stepDown = (): Promise<string> =>
+      this.#cluster.ask(0, subject, { placement }, (reply) =>
+        reply.body.includes("already leader") ? "" : success(reply),
+      );
+    while ((await stepDown()) === "") {
+      await this.#cluster.ask(0, subject, "", success);
+      await this.#cluster.pause(200);
+    }
+  }
+
+  get #isBeingBalanced(): boolean {
+    return this.#cluster.alive.some((at) =>
+      [...(this.#cluster.server(at)?.jetStream.engine?.accounts ?? [])].some(
+        (account) => account.stream(this.#stream)?.consumerSet.isBeingBalanced,
+      ),
+    );
   }
 
   async metaStepdown(): Promise<void> {

@@ -30,6 +30,7 @@ const cycle: readonly AnyStory[] = [
   "keys-standalone",
   "damage",
   "regions",
+  "balancing",
   ...common,
   "reads-unreplicated",
   "restarts",

@@ -45,6 +45,7 @@ export type Story =
   | "busy"
   | "churn"
   | "stalls"
+  | "balancing"
   | "keys"
   | "keys-standalone"
   | "reads"
@@ -101,6 +102,12 @@ export const plots: Readonly<Record<Story, Plot>> = {
     workloads: [LogWorkload, QueueWorkload, QueueWorkload, BucketWorkload],
     faults: [...stalls, ...stalls, "rollingRestart", "earlyReturn", "isolatedRestart"],
     faultCount: 2,
+    layout: "three",
+  },
+  balancing: {
+    workloads: [LogWorkload, QueueWorkload, BucketWorkload],
+    faults: ["automaticTransfer"],
+    faultCount: 1,
     layout: "three",
   },
   keys: {

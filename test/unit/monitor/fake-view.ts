@@ -109,6 +109,10 @@ export class FakeView implements ServerView {
     return null;
   }
 
+  openListeners(): [] {
+    return [];
+  }
+
   rejections(): [] {
     return [];
   }

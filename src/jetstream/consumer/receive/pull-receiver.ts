@@ -23,7 +23,7 @@ import { block, endOfRequest, status } from "./status-headers.ts";
 
 /** A full queue is scanned for dead requests at most this often. In between, new requests are rejected without a scan. */
 const rescanMillis = 1000;
-/** How long the requests of a short-lived consumer are held after a leader change, until the next leader serves it. */
+/** How long the requests are held after a leader change, until the next leader serves the consumer. */
 const maxHandOverMillis = 2000;
 const handOverPollMillis = 20;
 
@@ -31,8 +31,8 @@ const handOverPollMillis = 20;
 const takes = "";
 const passes = "passes";
 
-/** Selects the status that waiting requests receive when the consumer stops: server shutdown, leadership change, or none. */
-export type StopReason = "shutdown" | "leadership" | "none";
+/** Selects the status that waiting requests receive when the consumer stops. "balancing" is a leadership change that no operator or fault caused. */
+export type StopReason = "shutdown" | "leadership" | "balancing" | "none";
 
 const lowestPriority = 9;
 
@@ -96,9 +96,13 @@ export class PullReceiver implements Receiver {
 
   /** Queues a request or rejects it, usually with a status. Returns whether it was queued. */
   take(to: Uint8Array, reply: string, wanted: PullSpec): boolean {
-    const refusal = this.#refusalOf(wanted);
-    if (refusal !== null) {
-      this.#core.sender.sendStatus(to, refusal);
+    const exceeded = this.#exceededLimitOf(wanted);
+    if (exceeded !== "") {
+      this.#core.deps.events.onRejected?.("pullSize");
+    }
+    const refusal = exceeded || refusalOfPriority(wanted.priority, this.#core.config, this.pin);
+    if (refusal !== "") {
+      this.#core.sender.sendStatus(to, block(refusal));
       return false;
     }
     const { now } = this.#core;
@@ -110,6 +114,7 @@ export class PullReceiver implements Receiver {
       return false;
     }
     if (queue.isFull) {
+      this.#core.deps.events.onRejected?.("waitingPulls");
       if (wanted.heartbeatMillis === 0) {
         this.#core.sender.sendStatus(to, status.exceededMaxWaiting);
       }
@@ -265,8 +270,9 @@ export class PullReceiver implements Receiver {
   }
 
   /**
-   * Lets the waiting requests expire once the next leader accepts new ones. Ordered consumers then pull again at once, whereas after
-   * "Leadership Change" they wait for missed heartbeats. nats-server does not move such a consumer with the stream leader.
+   * Lets the waiting requests expire once the next leader accepts new ones. Clients then pull again at once, whereas after
+   * "Leadership Change" some wait for missed heartbeats. This is for the moves that nats-server would not make: those of the
+   * balancer, and those of a short-lived consumer with its stream leader.
    */
   expireWhenServed(requestSubject: string): void {
     const { deps, accountClient, sender } = this.#core;
@@ -329,21 +335,20 @@ export class PullReceiver implements Receiver {
     }
   }
 
-  #refusalOf(wanted: PullSpec): Uint8Array | null {
-    const { config } = this.#core;
-    const { maxRequestBatch, maxRequestExpiresNanos, maxRequestMaxBytes } = config;
+  /** Returns the status for a request that asks for more than the consumer allows, or "". */
+  #exceededLimitOf(wanted: PullSpec): string {
+    const { maxRequestBatch, maxRequestExpiresNanos, maxRequestMaxBytes } = this.#core.config;
     if (maxRequestBatch > 0 && wanted.batch > maxRequestBatch) {
-      return block(`409 Exceeded MaxRequestBatch of ${maxRequestBatch}`);
+      return `409 Exceeded MaxRequestBatch of ${maxRequestBatch}`;
     }
     const maxExpiresNanos = Number(maxRequestExpiresNanos);
     if (maxExpiresNanos > 0 && wanted.expiresMillis * nanosPerMilli > maxExpiresNanos) {
-      return block(`409 Exceeded MaxRequestExpires of ${goDuration(maxExpiresNanos)}`);
+      return `409 Exceeded MaxRequestExpires of ${goDuration(maxExpiresNanos)}`;
     }
     if (maxRequestMaxBytes > 0 && wanted.maxBytes > maxRequestMaxBytes) {
-      return block(`409 Exceeded MaxRequestMaxBytes of ${maxRequestMaxBytes}`);
+      return `409 Exceeded MaxRequestMaxBytes of ${maxRequestMaxBytes}`;
     }
-    const refusal = refusalOfPriority(wanted.priority, config, this.pin);
-    return refusal === "" ? null : block(refusal);
+    return "";
   }
 
   /** Handles a `no_wait` request. Returns false if it was answered immediately with a status. */

@@ -45,6 +45,19 @@ export class LeadershipTransfer {
     return true;
   }
 
+  /** Like `begin`, but waiting pull requests end as if they had expired, because no worker expects this transfer. */
+  beginBalancing(replica: LocalReplica, to: ReplicaId): boolean {
+    const consumers = replica.local.consumerSet;
+    const hasBegun = this.begin(replica, to);
+    if (hasBegun) {
+      consumers.isBeingBalanced = true;
+      this.#timers.after(transferMillis, () => {
+        consumers.isBeingBalanced = false;
+      });
+    }
+    return hasBegun;
+  }
+
   /** Like `begin`, but at most once per `keepMillis`, for a caller that asks repeatedly while this server is a poor leader. */
   beginUnlessRecent(replica: LocalReplica): void {
     const { replicated } = replica;
