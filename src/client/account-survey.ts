@@ -101,8 +101,12 @@ export class AccountSurvey {
 
   /** The account's streams, and the JetStream domain that has them. Returns null if the account has no JetStream. */
   async streamNames(): Promise<{ streams: readonly string[]; domain: string } | null> {
-    const info = await this.#api("INFO", null, errorCode.notEnabled);
-    return info.has("error")
+    const tolerated = errorCode.notEnabled;
+    // nats-server does not respond in the system account if a leaf node extends its JetStream.
+    const info = await this.#api("INFO", null, tolerated, 1).catch(async () =>
+      (await this.cluster()) === null ? this.#api("INFO", null, tolerated) : null,
+    );
+    return info === null || info.has("error")
       ? null
       : {
           streams: await this.#names("STREAM.NAMES", "streams"),
@@ -236,7 +240,12 @@ export class AccountSurvey {
   }
 
   /** Repeats the request while there is no leader for it. An error with the code `tolerated` is returned like any reply. */
-  async #api(name: string, body: JsonObject | null, tolerated = 0): Promise<Fields> {
+  async #api(
+    name: string,
+    body: JsonObject | null,
+    tolerated = 0,
+    attempts = maxAttempts,
+  ): Promise<Fields> {
     const subject = `${this.#prefix}.${name}`;
     const payload = utf8Bytes(body === null ? "" : JSON.stringify(body));
     for (let attempt = 1; ; attempt++) {
@@ -251,7 +260,7 @@ export class AccountSurvey {
         return reply;
       }
       const reason = parsed.ok ? error.string("description", "failed") : parsed.refusal;
-      if (attempt === maxAttempts || (code !== errorCode.unavailable && reason !== timeoutError)) {
+      if (attempt === attempts || (code !== errorCode.unavailable && reason !== timeoutError)) {
         throw new ServerError("verify", `${subject}: ${reason}`);
       }
       await new Promise<void>((resolve) => this.#deps.timers.after(retryMillis, resolve));

@@ -18,6 +18,8 @@ interface Member {
   readonly cluster: string;
   readonly tags?: string;
   readonly maxFileStore?: string;
+  /** A leaf node that extends the JetStream of the first server's cluster. */
+  readonly isLeaf?: boolean;
 }
 
 /** The servers are named nats-0, nats-1 and so on. */
@@ -26,7 +28,7 @@ class Site implements AsyncDisposable {
   /** The servers that are part of the configuration. */
   present: readonly number[];
   readonly #root = temporaryDirectory();
-  readonly #members: readonly (Member & { route: number; gateway: number })[];
+  readonly #members: readonly (Member & { route: number; gateway: number; leaf: number })[];
 
   constructor(members: readonly Member[]) {
     using held = new HeldPorts();
@@ -34,6 +36,7 @@ class Site implements AsyncDisposable {
       ...one,
       route: held.takeUnassigned(),
       gateway: held.takeUnassigned(),
+      leaf: held.takeUnassigned(),
     }));
     this.present = [...members.keys()];
   }
@@ -49,23 +52,30 @@ class Site implements AsyncDisposable {
   #configOf(index: number): string {
     const { cluster, route, gateway, tags = "", maxFileStore = "1GB" } = this.#members[index] ?? {};
     const clusters = Map.groupBy(
-      this.#members.filter((_, at) => this.present.includes(at)),
+      this.#members.filter((one, at) => this.present.includes(at) && !one.isLeaf),
       (one) => one.cluster,
     );
     const routes = clusters.get(cluster ?? "")?.map((one) => `"nats://127.0.0.1:${one.route}"`);
     const gateways = [...clusters].map(
       ([name, [first]]) => `{ name: ${name}, url: "nats://127.0.0.1:${first?.gateway}" }`,
     );
+    const { leaf, isLeaf } = this.#members[index] ?? {};
+    const remoteOf = (user: string): string =>
+      `{ url: "nats://${user}:secret@127.0.0.1:${this.#members[0]?.leaf}", account: ${user.toUpperCase()} }`;
+    const links = isLeaf
+      ? `leafnodes { remotes: [${["sys", "app"].map(remoteOf)}] }`
+      : `cluster { name: ${cluster}, listen: "127.0.0.1:${route}", routes: [${routes}] }
+         leafnodes { listen: "127.0.0.1:${leaf}" }`;
     return `
       server_name: nats-${index}
       server_tags: [${tags}]
-      jetstream { store_dir: "${this.#storeOf(index)}", max_file_store: ${maxFileStore}, max_mem: 1GB }
+      jetstream { store_dir: "${this.#storeOf(index)}", max_file_store: ${maxFileStore}, max_mem: 1GB${isLeaf ? ", extension_hint: will_extend" : ""} }
       accounts {
         APP { jetstream: enabled, users: [{ user: app, password: secret }, { user: a, password: a }] }
         SYS { users: [{ user: sys, password: secret }] }
       }
       system_account: SYS
-      cluster { name: ${cluster}, listen: "127.0.0.1:${route}", routes: [${routes}] }
+      ${links}
       ${clusters.size > 1 ? `gateway { name: ${cluster}, listen: "127.0.0.1:${gateway}", gateways: [${gateways}] }` : ""}`;
   }
 
@@ -228,6 +238,23 @@ describe.skipIf(!hasReference)(`the migration guide${skipNote}`, () => {
     },
     600_000,
   );
+
+  test("a leaf node that extends the cluster keeps its stream", async () => {
+    await using site = new Site([east, east, { cluster: "", isLeaf: true, tags: "edge" }]);
+    await site.startOld();
+    {
+      await using session = await ApiSession.open(site.servers.get(2)?.url ?? "", "a");
+      await addStream(session, "EDGE", { placement: { tags: ["edge"] } });
+    }
+    await site.settled();
+    expect((await site.run("midge verify record")).stdout).toContain(
+      "10 messages, 1 consumers, on nats-2",
+    );
+    await site.stop();
+    await site.start();
+    await site.settled();
+    expect((await site.run("midge verify compare")).stdout).toContain(": 0 differences");
+  }, 600_000);
 
   test("a lost server is reported, and its replicas go to servers with enough space", async () => {
     await using site = new Site([

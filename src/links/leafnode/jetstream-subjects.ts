@@ -8,6 +8,15 @@ import type { Extension } from "./stream-extension.ts";
 const ofAccounts: readonly string[] = ["$JS.API.>", "$KV.>", "$OBJ.>"];
 /** The subjects on which the servers of a JetStream cluster coordinate. */
 const ofClusters: readonly string[] = ["$JSC.>", "$NRG.>", "$MIDGE.>"];
+/** The same without `$MIDGE.IMPORT.>`, on which the servers of a nats-server cluster must agree before they form a meta group. */
+const ofFormedClusters: readonly string[] = [
+  "$JSC.>",
+  "$NRG.>",
+  "$MIDGE.*",
+  "$MIDGE.API.>",
+  "$MIDGE.META.>",
+  "$MIDGE.REPLICA.>",
+];
 
 export interface StreamsLinked {
   readonly isSystem: boolean;
@@ -50,7 +59,8 @@ export function deniedBothWays(own: StreamsLinked, remote: RemoteStreams): reado
   const isShared = areShared(own, remote);
   if (own.isSystem) {
     const ofShared = keepsAll(own, remote) ? ofClusters : [];
-    return isShared ? ofShared : [...ofClusters, ...ofAccounts];
+    const ofServers = remote.extension === "coming" ? ofFormedClusters : ofClusters;
+    return isShared ? ofShared : [...ofServers, ...ofAccounts];
   }
   return own.areThere ? [] : isShared ? own.relayed : ofAccounts;
 }
