@@ -41,12 +41,12 @@ const longestMillis = 2 ** 31 - 1;
 export class BunTimers implements Timers {
   after(millis: number, action: () => void): Disposable {
     const due = new DueAction(timerTurns.work, action);
-    due.timer = setTimeout(exitingOnError, Math.min(millis, longestMillis), () => due.be());
+    due.timer = setTimeout(exitingOnError, timerMillis(millis), () => due.be());
     return due;
   }
 
   every(millis: number, action: () => void): Disposable {
-    const timer = setInterval(exitingOnError, Math.min(millis, longestMillis), action);
+    const timer = setInterval(exitingOnError, timerMillis(millis), action);
     return { [Symbol.dispose]: () => clearInterval(timer) };
   }
 
@@ -94,4 +94,9 @@ export class DueAction implements Disposable {
       clearTimeout(this.#timer);
     }
   }
+}
+
+/** Limits a delay to what a timer of the runtime accepts. Any other value would make it fire after a millisecond. */
+export function timerMillis(millis: number): number {
+  return Math.max(0, Math.min(millis, longestMillis));
 }

@@ -11,6 +11,7 @@ import type {
   Socket,
   SocketHandlers,
 } from "../ports/network.ts";
+import { timerMillis } from "./bun-clock.ts";
 import { type Accept, type BunSocket, placeholderHandlers, sharedHandlers } from "./bun-socket.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { listenOn, raiseBacklog } from "./listening.ts";
@@ -76,7 +77,7 @@ class Attempt implements Disposable {
     const host = ip ?? address.host;
     this.#fail = fail;
     const giveUp = (): void => this.#failWith(dialTimeout(host, port));
-    this.#timer = setTimeout(exitingOnError, timeoutMillis, giveUp);
+    this.#timer = setTimeout(exitingOnError, timerMillis(timeoutMillis), giveUp);
     const socket = sharedHandlers((opened) => this.#open(opened, open));
     // Bun throws synchronously for an invalid port. The promise turns that into an asynchronous failure like any other.
     const connected = new Promise((resolve) => {

@@ -10,6 +10,7 @@ import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { CertificateInfo, Handshake, Tls, TlsSettings } from "../ports/tls.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
+import { timerMillis } from "./bun-clock.ts";
 import { BunSocket, codeOf } from "./bun-socket.ts";
 import { examineSettings, secureContext } from "./bun-tls-context.ts";
 import { chainToTrusted, presentedCertificates } from "./certificate-chain.ts";
@@ -70,7 +71,7 @@ class Securing implements Disposable {
     this.#handshake = handshake;
     this.#open = open;
     this.#fail = fail;
-    this.#timer = setTimeout(runGuarded, handshake.timeoutMillis, () => {
+    this.#timer = setTimeout(runGuarded, timerMillis(handshake.timeoutMillis), () => {
       this.#end(new NetworkError("ETIMEDOUT", "tls: handshake timeout"));
     });
   }

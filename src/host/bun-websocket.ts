@@ -17,6 +17,7 @@ import type {
   Wire,
   WireHandlers,
 } from "../ports/websocket.ts";
+import { timerMillis } from "./bun-clock.ts";
 import { targetOf } from "./bun-http.ts";
 import { BunNetwork } from "./bun-network.ts";
 import { exitingOnError } from "./fatal-errors.ts";
@@ -120,7 +121,7 @@ class PendingUpgrade implements SocketHandlers {
     this.#socket = socket;
     this.#tls = tls;
     const giveUp = (): void => socket.terminate();
-    this.#deadline = setTimeout(exitingOnError, requestTimeoutMillis, giveUp);
+    this.#deadline = setTimeout(exitingOnError, timerMillis(requestTimeoutMillis), giveUp);
   }
 
   data(chunk: Uint8Array): void {

@@ -4,6 +4,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { WebsocketRequest, Wire, WireHandlers } from "../ports/websocket.ts";
+import { timerMillis } from "./bun-clock.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import type { MessageCompression } from "./websocket-wire.ts";
 import { WebsocketWire } from "./websocket-wire.ts";
@@ -38,7 +39,7 @@ export class WebsocketRequester implements SocketHandlers {
     this.#asking = asking;
     const { timeoutMillis } = asking.request;
     const giveUp = (): void => this.#fail("no response to the WebSocket upgrade request");
-    this.#deadline = setTimeout(exitingOnError, timeoutMillis, giveUp);
+    this.#deadline = setTimeout(exitingOnError, timerMillis(timeoutMillis), giveUp);
     this.#ask();
   }
 

@@ -66,7 +66,7 @@ export class LinkListener {
     // These are getters so that a reload also applies to open connections.
     this.#writeLimits = {
       get writeDeadlineMillis(): number {
-        return options().writeDeadlineMillis || broker.limits.writeDeadlineMillis;
+        return given(options().writeDeadlineMillis) || broker.limits.writeDeadlineMillis;
       },
       get writeTimeout(): WriteLimits["writeTimeout"] {
         const { writeTimeout } = options();
@@ -137,14 +137,19 @@ export class LinkListener {
     return {
       authTimeoutMillis: isDialled
         ? answerTimeoutMillis
-        : loginTimeoutMillis(own.authTimeoutMillis, own.tls),
+        : loginTimeoutMillis(given(own.authTimeoutMillis), own.tls),
       pingIntervalMillis: Math.min(
-        own.pingIntervalMillis || server.pingIntervalMillis,
+        given(own.pingIntervalMillis) || server.pingIntervalMillis,
         maxPingIntervalMillis,
       ),
-      pingMax: own.pingMax || server.pingMax,
-      probesIdle: own.pingIntervalMillis === 0 && (isDialled || probesAccepted),
+      pingMax: given(own.pingMax) || server.pingMax,
+      probesIdle: own.pingIntervalMillis <= 0 && (isDialled || probesAccepted),
       writeLimits: this.#writeLimits,
     };
   }
+}
+
+/** A negative setting of a link block counts as 0, which selects the default. */
+function given(value: number): number {
+  return Math.max(value, 0);
 }

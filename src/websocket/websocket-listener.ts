@@ -60,7 +60,7 @@ export function openWebsocketListener(deps: WebsocketListenerDeps): WebsocketLis
       port: options.port,
       compresses: options.compression,
       maxCompressedBytes: () => Math.max(minCompressedLimit, maxPayload() * compressedPayloads),
-      requestTimeoutMillis: options.handshakeTimeoutMillis || requestTimeoutMillis,
+      requestTimeoutMillis: Math.max(options.handshakeTimeoutMillis, 0) || requestTimeoutMillis,
       secure:
         options.tls === null
           ? null

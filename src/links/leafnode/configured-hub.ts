@@ -188,7 +188,7 @@ export class ConfiguredHub implements Disposable {
       this.#reconnect(0, false);
       return ignoringHandlers;
     }
-    const infoMillis = this.#remote.firstInfoTimeoutMillis || defaultInfoMillis;
+    const infoMillis = Math.max(this.#remote.firstInfoTimeoutMillis, 0) || defaultInfoMillis;
     const handlers = sessions.broker.open(socket, {
       open: (connection) => {
         const parts = this.#partsFor(account, to);

@@ -28,6 +28,25 @@ test("a reload that adds a cluster password closes only the routes that do not h
   expect(servers.at(0).cluster.mesh.routes).toEqual([]);
 });
 
+test.each(["ping_max: -1", 'ping_interval: "-1s"', "authorization { timeout: -1 }"])(
+  "routes stay open with %s in the cluster block",
+  async (setting) => {
+    const servers = new ConfiguredServers();
+    servers.start(0, cluster(setting));
+    servers.start(1, cluster(`${setting}, routes: ["nats://${ip(0)}:6222"]`));
+    servers.delay(2, 150);
+    await servers.run(5000);
+    const routes = [...servers.at(0).cluster.mesh.routes];
+    await servers.run(35_000);
+    expect(routes.map(({ connection }) => connection.isClosed)).toEqual([
+      false,
+      false,
+      false,
+      false,
+    ]);
+  },
+);
+
 test("a leaf node with one URL moves to another hub server when its own shuts down", async () => {
   const servers = new ConfiguredServers();
   const listener = (index: number): string => `leafnodes { listen: "${ip(index)}:7422" }`;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
-import { DueAction } from "../../../src/host/bun-clock.ts";
+import { DueAction, timerMillis } from "../../../src/host/bun-clock.ts";
 import { Loop } from "../base/loop.ts";
 
 test("actions that are due together run in order, over as many turns as needed", () => {
@@ -23,4 +23,8 @@ test("actions that are due together run in order, over as many turns as needed",
   loop.finish();
   expect(loop.longestMillis).toBeLessThanOrEqual(turnBudgetMillis + 0.5);
   expect(done).toEqual([...due.keys()].filter((at) => at !== 500));
+});
+
+test("a delay that a timer cannot represent is limited instead of firing at once", () => {
+  expect([-1000, 250, 2 ** 43].map(timerMillis)).toEqual([0, 250, 2 ** 31 - 1]);
 });
