@@ -159,6 +159,8 @@ test("a cluster does not leave out a stream with messages until the operator acc
   const { deployment, store, root } = old;
   const orphan = join(store, "jetstream/Bü/streams/KV_settings");
   cpSync(join(store, "jetstream/A/streams/KV_settings"), orphan, { recursive: true });
+  const { stdout } = await runProgram(["import", "--check", store], root, limitMillis);
+  expect(stdout).toContain("'Bü > KV_settings': this server's meta group does not list it");
   const servers = await Promise.all([0, 1, 2].map((index) => deployment.startOne(index)));
   for (const server of servers) {
     await waitUntil("the refusal", () => server.log().includes("need a decision"), limitMillis);

@@ -211,6 +211,16 @@ export class NatsCluster {
     return removed;
   }
 
+  /** Warns about a stream that the plan will not accept, unless another server's assignments are more recent. */
+  checkAssigned({ account, name }: NatsStream, report: Report): void {
+    if (this.assignments !== null && !this.#streams.has(`${account} ${name}`)) {
+      report(
+        "warning",
+        "this server's meta group does not list it, so the cluster's import may stop for a decision",
+      );
+    }
+  }
+
   /** Reports messages that are in the stream's Raft log but not in its blocks. The stream's messages must have been read. */
   checkLog({ account, name, messages }: NatsStream, report: Report): void {
     const group = textAt(this.#streams.get(`${account} ${name}`)?.json, "group", "name");

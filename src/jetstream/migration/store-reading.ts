@@ -182,6 +182,9 @@ async function readStream(
   await writer?.verify();
   tally.check(report);
   deps.cluster?.checkLog(stream, report);
+  if (tally.messages > 0) {
+    deps.cluster?.checkAssigned(stream, report);
+  }
   const { lastSequence } = messages;
   const summary = {
     account,
