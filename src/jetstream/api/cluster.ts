@@ -32,7 +32,7 @@ const moveKind = shape("server.JSApiMetaServerStreamMoveRequest", {
   tags: listOf(plainText),
 });
 
-const replicaMoveKind = shape("midge.ReplicaMoveRequest", { from: plainText, to: plainText });
+const replicaMoveKind = shape("server.JSApiReplicaMoveRequest", { from: plainText, to: plainText });
 
 type AdminHandler = (call: ApiCall, admin: ClusterAdmin) => void;
 

@@ -140,15 +140,22 @@ test("the load of each server follows assignments, updates and deletions, and su
   const state = new MetaState();
   const loadsOf = (from: MetaState | null): readonly unknown[] =>
     ["a", "b", "c"].map((peer) => from?.loads.of(peer as PeerId));
-  const none = { streams: 0, replicated: 0, reservedMemoryBytes: 0, reservedFileBytes: 0 };
+  const none = {
+    streams: 0,
+    replicated: 0,
+    leaders: 0,
+    reservedMemoryBytes: 0,
+    reservedFileBytes: 0,
+  };
   const one = { ...none, streams: 1, replicated: 1, reservedMemoryBytes: 9 };
   state.apply(stream);
-  expect(loadsOf(state)).toEqual([one, one, none]);
+  expect(loadsOf(state)).toEqual([{ ...one, leaders: 1 }, one, none]);
   state.apply(moved);
   state.apply({ ...stream, stream: { ...stream.stream, maxBytes: 20 } });
   const grown = { ...one, reservedMemoryBytes: 20 };
-  expect(loadsOf(state)).toEqual([none, grown, grown]);
-  expect(loadsOf(MetaState.decode(state.encode()))).toEqual([none, grown, grown]);
+  const first = { ...grown, leaders: 1 };
+  expect(loadsOf(state)).toEqual([none, first, grown]);
+  expect(loadsOf(MetaState.decode(state.encode()))).toEqual([none, first, grown]);
   state.apply({ kind: "streamGone", group: "S-1" });
   expect(loadsOf(state)).toEqual([none, none, none]);
 });
