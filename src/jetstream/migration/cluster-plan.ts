@@ -205,15 +205,18 @@ function describeReplica({ server, held }: Replica<HeldStream>): string {
 
 /**
  * Leaves out the copies of servers that were no longer members, or that were down while the stream or consumer was deleted and
- * created again. A test that no copy passes is ignored: servers may have been renamed, and older versions of nats-server change the
- * creation time when a create request is repeated.
+ * created again. A test that no copy passes is ignored: an outdated copy is then the only one, and older versions of nats-server
+ * change the creation time when a create request is repeated.
  */
 function assignedAmong<T>(
   candidates: readonly Replica<T>[],
   assignment: Assigned | undefined,
   knownTo: KnownTo<Assigned>,
 ): readonly Replica<T>[] {
-  const members = preferred(candidates, ({ server }) => assignment?.peers.includes(server.peer));
+  const members = preferred(
+    candidates,
+    ({ server }) => isRenamed(server) || assignment?.peers.includes(server.peer),
+  );
   return preferred(members, ({ server }) => {
     const own = knownTo(server);
     return own === undefined || own.created === assignment?.created;

@@ -177,6 +177,12 @@ test("an outdated replica is a conflict if it is the only one, unless its server
   expect(chosen(server("new", {}, moved))).toEqual({ peer: "new", problems: "" });
 });
 
+test("the replica of a renamed server is chosen if the others are behind", () => {
+  expect(chosen(server("a", {}), server("new", { lastSequence: 11, messages: 11 })).peer).toBe(
+    "new",
+  );
+});
+
 test("a removed server's stream is a conflict only if the cluster does not have it", () => {
   const plan = planCluster([server("a", {})], () => undefined);
   const conflictsOf = (name: string): number =>
