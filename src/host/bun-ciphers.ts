@@ -16,16 +16,24 @@ function chacha(): WasmChaCha {
 }
 
 export class BunCiphers implements Ciphers {
-  seal(cipher: CipherName, key: Uint8Array, nonce: Uint8Array, bytes: Uint8Array): Uint8Array {
+  seal(
+    cipher: CipherName,
+    key: Uint8Array,
+    nonce: Uint8Array,
+    bytes: Uint8Array,
+    headBytes = 0,
+  ): Uint8Array {
+    const whole = new Uint8Array(headBytes + bytes.length + tagBytes);
+    const sealed = whole.subarray(headBytes);
     if (cipher === "chacha20-poly1305") {
-      return chacha().seal(key, nonce, bytes);
+      chacha().seal(key, nonce, bytes, sealed);
+    } else {
+      const sealing = createCipheriv(cipher, key, nonce);
+      sealed.set(sealing.update(bytes));
+      sealing.final();
+      sealed.set(sealing.getAuthTag(), bytes.length);
     }
-    const sealing = createCipheriv(cipher, key, nonce);
-    const sealed = new Uint8Array(bytes.length + tagBytes);
-    sealed.set(sealing.update(bytes));
-    sealing.final();
-    sealed.set(sealing.getAuthTag(), bytes.length);
-    return sealed;
+    return whole;
   }
 
   open(

@@ -46,15 +46,14 @@ export class WasmChaCha {
     this.#transform(bytes, bytes, (length) => this.#exports.applyKeyStream(length));
   }
 
-  seal(key: Uint8Array, nonce: Uint8Array, bytes: Uint8Array): Uint8Array {
-    const sealed = new Uint8Array(bytes.length + tagBytes);
+  /** Writes the ciphertext and the tag to `sealed`. */
+  seal(key: Uint8Array, nonce: Uint8Array, bytes: Uint8Array, sealed: Uint8Array): void {
     this.#beginTag(key, nonce);
     this.#transform(bytes, sealed, (length) => {
       this.#exports.applyKeyStream(length);
       this.#exports.addToTag(length);
     });
     sealed.set(this.#finishTag(bytes.length), bytes.length);
-    return sealed;
   }
 
   /** `sealed` must be at least as long as a tag. Returns null if the tag does not match. */

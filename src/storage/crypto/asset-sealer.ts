@@ -99,8 +99,10 @@ export class AssetSealer implements Sealer {
     const view = new DataView(head.buffer);
     view.setUint16(1 + saltBytes, Math.floor(this.#count / 2 ** 32));
     view.setUint32(3 + saltBytes, this.#count % 2 ** 32);
-    const sealed = this.#options.ciphers.seal(cipher, this.#session.key, nonceOf(head), content);
-    return concatBytes([head, sealed]);
+    const { ciphers } = this.#options;
+    const frame = ciphers.seal(cipher, this.#session.key, nonceOf(head), content, headBytes);
+    frame.set(head);
+    return frame;
   }
 
   /** Returns null if the bytes fail authentication. */

@@ -10,8 +10,8 @@ export interface Sealer {
   /** Returns the bytes to store, valid until the next call. The input is not retained. */
   seal(bytes: Uint8Array): Uint8Array;
   /**
-   * Returns what `seal` was given, valid until the next call. Throws SealError for bytes that it did not seal, unless it accepts
-   * plaintext: then it returns the argument itself.
+   * Returns what `seal` was given, in a new array or as a part of the argument. Throws SealError for bytes that it did not seal,
+   * unless it accepts plaintext: then it returns the argument itself.
    */
   open(bytes: Uint8Array): Uint8Array;
 }
@@ -36,13 +36,18 @@ export interface SealerSource {
   sealerFor(request: SealRequest): Sealer | null;
 }
 
-/** Returns a copy of the opened bytes, the bytes themselves if there is no sealer, or null if they cannot be opened. */
+/** Returns the opened bytes in a buffer of their own, the bytes themselves if there is no sealer, or null if they cannot be opened. */
 export function openedOrNull(
   sealer: Pick<Sealer, "open"> | null,
   bytes: Uint8Array,
 ): Uint8Array | null {
+  if (sealer === null) {
+    return bytes;
+  }
   try {
-    return sealer === null ? bytes : sealer.open(bytes).slice();
+    const opened = sealer.open(bytes);
+    const isOwn = opened.buffer !== bytes.buffer && opened.length === opened.buffer.byteLength;
+    return isOwn ? opened : opened.slice();
   } catch (failure) {
     if (failure instanceof SealError) {
       return null;

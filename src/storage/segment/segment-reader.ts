@@ -273,7 +273,7 @@ export class SegmentReader {
         `JetStream: skipping ${gathered.damagedBytes} damaged bytes in ${segment.path}`,
       );
     }
-    const whole = concatBytes(gathered.parts);
+    const whole = gathered.joined();
     if (isTaken) {
       buffers.give(buffer);
     }
@@ -295,7 +295,9 @@ export class SegmentReader {
 /** Concatenates the valid records of a damaged or sealed block. */
 class Gathered implements RecordVisitor {
   readonly #reader: SegmentReader;
-  readonly parts: Uint8Array[] = [];
+  readonly #parts: Uint8Array[] = [];
+  /** The last opened frame. It has a buffer of its own. */
+  #frame: Uint8Array | null = null;
   damagedBytes = 0;
 
   constructor(reader: SegmentReader) {
@@ -304,7 +306,12 @@ class Gathered implements RecordVisitor {
 
   record(bytes: Uint8Array, view: DataView, at: number): void {
     const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, offset) => {
-      this.parts.push(inner.subarray(offset, offset + innerView.getUint32(offset, true)));
+      if (inner === bytes) {
+        this.#parts.push(inner.subarray(offset, offset + innerView.getUint32(offset, true)));
+      } else if (offset === 0) {
+        this.#parts.push(inner);
+        this.#frame = inner;
+      }
     });
     if (!isOpen) {
       this.damagedBytes += view.getUint32(at, true);
@@ -313,5 +320,11 @@ class Gathered implements RecordVisitor {
 
   damaged(_bytes: Uint8Array, _view: DataView, from: number, to: number): void {
     this.damagedBytes += to - from;
+  }
+
+  /** Returns the records in a buffer of their own. */
+  joined(): Uint8Array<ArrayBuffer> {
+    const frame = this.#parts.length === 1 ? this.#frame?.buffer : null;
+    return frame instanceof ArrayBuffer ? new Uint8Array(frame) : concatBytes(this.#parts);
   }
 }
