@@ -74,7 +74,7 @@ async function consumerView(
 }
 
 /** Returns the messages that the consumer can deliver now, up to `batch`. */
-export function pull(
+export async function pull(
   session: ApiSession,
   stream: string,
   consumer: string,
@@ -82,16 +82,19 @@ export function pull(
 ): Promise<Msg[]> {
   const { connection } = session;
   const subject = `$JS.API.CONSUMER.MSG.NEXT.${stream}.${consumer}`;
+  // A stalled server may reply to an earlier attempt, so every inbox stays subscribed.
+  using inboxes = new DisposableStack();
+  const messages: Msg[] = [];
   const attempt = async (): Promise<Msg[] | null> => {
-    const messages: Msg[] = [];
     const { promise: ended, resolve } = Promise.withResolvers<number>();
     const inbox = connection.subscribe(createInbox(), {
       callback: (_, message) => {
-        if (!message.reply || messages.push(message) === batch) {
+        if (!message.reply || messages.push(message) >= batch) {
           resolve(message.headers?.code ?? 0);
         }
       },
     });
+    inboxes.defer(() => inbox.unsubscribe());
     const reply = inbox.getSubject();
     connection.publish(subject, JSON.stringify({ batch, no_wait: true }), { reply });
     let status = await within(subject, ended, silenceMillis).catch(() => null);
@@ -100,10 +103,9 @@ export function pull(
       const { num_waiting } = await session.require(`CONSUMER.INFO.${stream}.${consumer}`);
       status = await within(subject, ended, silenceMillis).catch(() => (num_waiting > 0 ? 0 : 503));
     }
-    inbox.unsubscribe();
     return status === 503 && messages.length === 0 ? null : messages;
   };
-  return waitUntil(subject, attempt, 40_000);
+  return await waitUntil(subject, attempt, 40_000);
 }
 
 /** Leaves out what depends on the server's version: its own metadata, and settings that are reported although they are unset. */

@@ -112,6 +112,13 @@ export class History {
     // The backup of a cluster lacks some consumers, or their unacknowledged messages.
     const backups = this.#isClustered ? {} : await backupsOf(oracle);
     const view = await deploymentView(oracle, {});
+    for (const [key, messages] of Object.entries(view)) {
+      // The cluster may elect a replica that its own catch-up has damaged.
+      const counted = key.endsWith(" messages") && view[key.replace(/messages$/, "state")][0];
+      if (this.#isClustered && counted > messages.length) {
+        throw new Error(`nats-server can read only ${messages.length} of ${counted} ${key}`);
+      }
+    }
     const restored = this.#isClustered ? {} : asRestored(view);
     return { settings, backups, view: { ...view, ...restored }, exempt: [] };
   }
