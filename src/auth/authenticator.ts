@@ -95,7 +95,7 @@ export class Authenticator {
     return this.#deps.jwtUsers?.hasExpired(account) ?? false;
   }
 
-  /** Returns a promise only if it must wait for bcrypt, an account resolver or an auth callout. `signal` cancels that work. */
+  /** Returns a promise only if it must wait for bcrypt, ML-DSA, an account resolver or an auth callout. `signal` cancels that work. */
   authenticate(
     given: ConnectOptions,
     transport: TransportInfo,

@@ -3,7 +3,7 @@
 
 import { accepted } from "../base/result.ts";
 import { goQuote } from "../formats/go-quote.ts";
-import { signatureError } from "../formats/nkey.ts";
+import { loginSignatureError } from "../formats/nonce-signature.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { type ConnectOptions, connectDefaults } from "../protocol/connect-options.ts";
 import { type AuthResult, refusal } from "./auth-result.ts";
@@ -12,7 +12,7 @@ import { type Claim, claimOf, displayUser } from "./claim.ts";
 import { type Identity, isConnectionTypeAllowed, type Proof } from "./identity.ts";
 import { isSameText, type Password } from "./password.ts";
 import type { Realm } from "./realm.ts";
-import type { TransportInfo } from "./transport-info.ts";
+import { nonceSignerOf, type TransportInfo } from "./transport-info.ts";
 import { type ConfiguredUser, globalAccount } from "./user-list.ts";
 
 type Login = AuthResult | Promise<AuthResult>;
@@ -28,7 +28,7 @@ export class ConfiguredLogin {
     this.#warn = warn;
   }
 
-  /** Returns a promise only if a bcrypt hash must be checked. */
+  /** Returns a promise only if a bcrypt hash or an ML-DSA signature must be checked. */
   authenticate(request: ConnectOptions, transport: TransportInfo, signal?: AbortSignal): Login {
     const { hasCredentials, openAccount, users, mappedUsers, allowsAnonymousGlobal } = this.realm;
     if (!hasCredentials) {
@@ -123,7 +123,7 @@ export class ConfiguredLogin {
   }
 
   /** Null if no nkey is involved. */
-  #byKey(request: ConnectOptions, transport: TransportInfo): AuthResult | null {
+  #byKey(request: ConnectOptions, transport: TransportInfo): Login | null {
     const { users, noAuthUser } = this.realm;
     const isDefault = hasNoCredentials(request) && request.nkey === "";
     const key = isDefault ? noAuthUser : request.nkey;
@@ -140,8 +140,16 @@ export class ConfiguredLogin {
     if (key === noAuthUser) {
       return accepted(identityOf(user, "nkey", "default"));
     }
-    const error = signatureError(this.#crypto, key, transport.nonce, request.signature);
-    return error === null ? accepted(identityOf(user, "nkey", "secret")) : refusal(request, error);
+    const signed = { key, signature: request.signature };
+    const outcome = loginSignatureError(
+      this.#crypto,
+      nonceSignerOf(transport),
+      signed,
+      transport.nonce,
+    );
+    const decide = (error: string | null): AuthResult =>
+      error === null ? accepted(identityOf(user, "nkey", "secret")) : refusal(request, error);
+    return outcome instanceof Promise ? outcome.then(decide) : decide(outcome);
   }
 
   #userOfCertificate({ certificate }: TransportInfo): ConfiguredUser | null {

@@ -1,6 +1,7 @@
 // Describes a connection apart from its credentials. Every kind of session supplies the same fields for authentication.
 
 import type { ConnectionType } from "../config/options/user-options.ts";
+import type { NonceSigner } from "../formats/nonce-signature.ts";
 import type { PeerCertificate, TlsSession } from "../ports/tls-session.ts";
 
 export interface TransportInfo {
@@ -26,4 +27,8 @@ export function isMqtt(type: ConnectionType): boolean {
 
 export function isLeafnode(type: ConnectionType): boolean {
   return type === "LEAFNODE" || type === "LEAFNODE_WS";
+}
+
+export function nonceSignerOf({ connectionType }: TransportInfo): NonceSigner {
+  return isLeafnode(connectionType) ? "leaf" : "client";
 }

@@ -1,6 +1,6 @@
 // Verifies that a client connected through a trusted proxy, which proves this by signing the server's nonce (ADR-55).
 
-import { signatureError } from "../formats/nkey.ts";
+import { signatureError } from "../formats/nonce-signature.ts";
 import type { Crypto } from "../ports/crypto.ts";
 
 /** The rejection reason, for the debug log, when a user that requires a trusted proxy connects without one. */

@@ -8,7 +8,7 @@ import { dialServer } from "../client/dial-server.ts";
 import { parseLinkUrl } from "../config/options/link-url.ts";
 import { hostAndPort } from "../formats/address.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
-import { signNonce } from "../formats/nkey.ts";
+import { signNonce } from "../formats/nonce-signature.ts";
 import type { Host } from "../ports/host.ts";
 
 export const loginUsage = `    -s, --server URL         nats://user:password@host:port (default: $NATS_URL, or nats://127.0.0.1:4222)
@@ -125,7 +125,8 @@ export async function logIn(host: Host, flags: ReadonlyMap<string, string>): Pro
   const user = url.user || setting("user", "NATS_USER");
   const pass = url.password || setting("password", "NATS_PASSWORD");
   const login = pass === "" ? { auth_token: user } : { user, pass };
-  const signed = credentials === null ? {} : signedLogin(host, credentials, await client.nonce());
+  const signed =
+    credentials === null ? {} : await signedLogin(host, credentials, await client.nonce());
   const fields = { ...(user === "" ? {} : login), ...signed, name: "midge", lang: "midge" };
   const joined = await client.join(fields, inbox);
   if (!joined.ok) {
@@ -137,9 +138,9 @@ export async function logIn(host: Host, flags: ReadonlyMap<string, string>): Pro
 }
 
 /** `text` is a credentials file, or an nkey seed. */
-function signedLogin({ crypto }: Host, text: string, nonce: string): JsonObject {
+async function signedLogin({ crypto }: Host, text: string, nonce: string): Promise<JsonObject> {
   const values = decoratedValues(text);
-  const signed = signNonce(values.at(-1) ?? text.trim(), nonce, crypto);
+  const signed = await signNonce(values.at(-1) ?? text.trim(), nonce, "client", crypto);
   if (signed === null) {
     throw new Error("the credentials file contains no nkey seed");
   }

@@ -1,8 +1,5 @@
 // Encodes and decodes nkeys: ed25519 and x25519 keys as text whose first letter gives the role. The text is base32 over a prefix
-// byte, the key and a checksum. Signature operations are delegated to the Crypto port.
-
-import { utf8Bytes } from "../base/bytes.ts";
-import type { Crypto } from "../ports/crypto.ts";
+// byte, the key and a checksum.
 
 export type NkeyRole = "account" | "cluster" | "curve" | "operator" | "server" | "user";
 
@@ -20,7 +17,7 @@ const keyLength = 32;
 const checksumLength = 2;
 
 /** The first five bits determine the first letter: A, C, X, O, N, U. */
-const prefixes: Readonly<Record<NkeyRole, number>> = {
+export const rolePrefixes: Readonly<Record<NkeyRole, number>> = {
   account: 0,
   cluster: 2 << 3,
   curve: 23 << 3,
@@ -29,7 +26,7 @@ const prefixes: Readonly<Record<NkeyRole, number>> = {
   user: 20 << 3,
 };
 
-const roles = Object.keys(prefixes) as readonly NkeyRole[];
+const roles = Object.keys(rolePrefixes) as readonly NkeyRole[];
 
 /** Encodes as the letter S. */
 const seedPrefix = 18 << 3;
@@ -40,12 +37,12 @@ const digits: ReadonlyMap<string, number> = new Map(
 );
 
 export function encodePublicNkey(role: NkeyRole, key: Uint8Array): string {
-  return encode(Uint8Array.of(prefixes[role], ...key));
+  return encodeNkeyPayload(Uint8Array.of(rolePrefixes[role], ...key));
 }
 
 /** Returns null if the text is not a public nkey. */
 export function decodePublicNkey(text: string): PublicNkey | null {
-  const raw = decode(text);
+  const raw = decodeNkeyPayload(text);
   const role = raw === null ? null : roleOf(raw[0] ?? -1);
   return raw === null || role === null || raw.length !== 1 + keyLength
     ? null
@@ -56,20 +53,20 @@ export function isPublicNkey(text: string, role: NkeyRole): boolean {
   return decodePublicNkey(text)?.role === role;
 }
 
-/** Recognizes the public keys, key IDs and seeds of ML-DSA and X-Wing by their prefix, so that they can be rejected clearly. */
+/** Recognizes the public keys, key IDs and seeds of ML-DSA and X-Wing by their prefix, so that they can be rejected clearly where they are unsupported. */
 export function isPostQuantumNkey(text: string): boolean {
   return /^S?[ACNOUX]PQ[235W][A-Z2-7]{50}/.test(text);
 }
 
 /** The seed's own prefix takes five bits, and its role's prefix the next eight. */
 export function encodeNkeySeed(role: NkeyRole, seed: Uint8Array): string {
-  const prefix = prefixes[role];
-  return encode(Uint8Array.of(seedPrefix | (prefix >> 5), (prefix & 31) << 3, ...seed));
+  const prefix = rolePrefixes[role];
+  return encodeNkeyPayload(Uint8Array.of(seedPrefix | (prefix >> 5), (prefix & 31) << 3, ...seed));
 }
 
 /** Returns null if the text is not a seed. */
 export function decodeNkeySeed(text: string): NkeySeed | null {
-  const raw = decode(text);
+  const raw = decodeNkeyPayload(text);
   const [first = 0, second = 0] = raw ?? [];
   const role = roleOf(((first & 7) << 5) | (second >> 3));
   return raw === null ||
@@ -80,57 +77,17 @@ export function decodeNkeySeed(text: string): NkeySeed | null {
     : { role, seed: raw.subarray(2) };
 }
 
-/** Verifies a signature over the nonce. Returns the reason for failure, or null if it is valid. */
-export function signatureError(
-  crypto: Crypto,
-  publicKey: string,
-  nonce: string,
-  signature: string,
-): string | null {
-  if (signature === "") {
-    return "Signature missing";
-  }
-  // The client received INFO before any nkeys were configured. A signature over an empty nonce could be replayed, so it proves
-  // nothing.
-  if (nonce === "") {
-    return "Nonce missing";
-  }
-  const bytes = bytesOfBase64(signature);
-  if (bytes === null) {
-    return "Signature not valid base64";
-  }
-  const decoded = decodePublicNkey(publicKey);
-  if (decoded === null || decoded.role === "curve") {
-    return "User nkey not valid";
-  }
-  const isVerified =
-    bytes.length === 64 && crypto.verifyEd25519(decoded.key, utf8Bytes(nonce), bytes);
-  return isVerified ? null : "Signature not verified";
-}
-
-/** Accepts unpadded base64url or standard base64. */
-function bytesOfBase64(text: string): Uint8Array | null {
-  for (const variant of ["base64url", "base64"] as const) {
-    try {
-      return Uint8Array.fromBase64(text, { alphabet: variant });
-    } catch {
-      // Try the other alphabet.
-    }
-  }
-  return null;
-}
-
 function roleOf(prefix: number): NkeyRole | null {
-  return roles.find((role) => prefixes[role] === prefix) ?? null;
+  return roles.find((role) => rolePrefixes[role] === prefix) ?? null;
 }
 
-function encode(payload: Uint8Array): string {
+export function encodeNkeyPayload(payload: Uint8Array): string {
   const checksum = crc16(payload);
   return base32(Uint8Array.of(...payload, checksum & 255, checksum >> 8));
 }
 
 /** Returns the prefix and key without the checksum, or null if the encoding or checksum is invalid. */
-function decode(text: string): Uint8Array | null {
+export function decodeNkeyPayload(text: string): Uint8Array | null {
   const raw = bytesOfBase32(text);
   if (raw === null || raw.length < 2 + checksumLength) {
     return null;
@@ -184,21 +141,4 @@ function bytesOfBase32(text: string): Uint8Array | null {
   }
   // Leftover bits only pad the last character. Like nats-server, the decoder ignores their value.
   return bits < 5 ? Uint8Array.from(bytes) : null;
-}
-
-/** Signs a server's nonce with an encoded seed. Returns the public nkey and the signature, or null if the seed is malformed. */
-export function signNonce(
-  seed: string,
-  nonce: string,
-  crypto: Crypto,
-): { readonly key: string; readonly signature: string } | null {
-  const decoded = decodeNkeySeed(seed);
-  if (decoded === null) {
-    return null;
-  }
-  const signature = crypto.signEd25519(decoded.seed, utf8Bytes(nonce));
-  return {
-    key: encodePublicNkey(decoded.role, crypto.ed25519PublicKey(decoded.seed)),
-    signature: signature.toBase64({ alphabet: "base64url", omitPadding: true }),
-  };
 }

@@ -10,7 +10,8 @@ import {
   verify,
 } from "node:crypto";
 import { availableParallelism } from "node:os";
-import type { Crypto } from "../ports/crypto.ts";
+import type { Crypto, MlDsa } from "../ports/crypto.ts";
+import { bunMlDsa } from "./bun-ml-dsa.ts";
 
 /** The bytes that precede the raw 32-byte key in the DER encoding of an Ed25519 key (RFC 8410). */
 const privateKeyPrefix: Buffer = Buffer.from("302e020100300506032b657004220420", "hex");
@@ -34,6 +35,7 @@ type VerifyPassword = (password: Uint8Array, hash: string) => Promise<boolean>;
 const onThread: VerifyPassword = (password, hash) => Bun.password.verify(password, hash, "bcrypt");
 
 export class BunCrypto implements Crypto {
+  readonly mlDsa: MlDsa = bunMlDsa;
   readonly #verifyPassword: VerifyPassword;
   #checks = 0;
   readonly #waiting: (() => void)[] = [];

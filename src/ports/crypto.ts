@@ -1,4 +1,4 @@
-// Defines the interfaces for cryptography: password hashes, Ed25519, digests, NaCl boxes, and ciphers for encryption at rest.
+// Defines the interfaces for cryptography: password hashes, Ed25519, ML-DSA, digests, NaCl boxes, and ciphers for encryption at rest.
 
 export interface Crypto {
   /**
@@ -9,9 +9,38 @@ export interface Crypto {
   verifyEd25519(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean;
   signEd25519(seed: Uint8Array, message: Uint8Array): Uint8Array;
   ed25519PublicKey(seed: Uint8Array): Uint8Array;
+  readonly mlDsa: MlDsa;
   sha256(bytes: Uint8Array): Uint8Array;
   /** Compares in a time that does not depend on the contents. Returns false if the lengths differ. */
   equalInConstantTime(a: Uint8Array, b: Uint8Array): boolean;
+}
+
+export type MlDsaAlgorithm = "ML-DSA-44" | "ML-DSA-65" | "ML-DSA-87";
+
+export interface MlDsaKey {
+  readonly algorithm: MlDsaAlgorithm;
+  readonly key: Uint8Array;
+}
+
+/** ML-DSA (FIPS 204). Seeds are 32 bytes. A malformed key or signature fails verification. */
+export interface MlDsa {
+  publicKey(algorithm: MlDsaAlgorithm, seed: Uint8Array): Uint8Array;
+  /** The SHA-2 hash that matches the algorithm's strength: SHA-256, SHA-384 or SHA-512. */
+  digest(algorithm: MlDsaAlgorithm, bytes: Uint8Array): Uint8Array;
+  /** Verifies a signature that has the empty context. */
+  verify(key: MlDsaKey, message: Uint8Array, signature: Uint8Array): boolean;
+  verifyInContext(
+    key: MlDsaKey,
+    context: string,
+    message: Uint8Array,
+    signature: Uint8Array,
+  ): Promise<boolean>;
+  signInContext(
+    algorithm: MlDsaAlgorithm,
+    seed: Uint8Array,
+    context: string,
+    message: Uint8Array,
+  ): Promise<Uint8Array>;
 }
 
 /** NaCl boxes (X25519, XSalsa20-Poly1305). Keys are 32 bytes and nonces 24 bytes. */

@@ -2,7 +2,7 @@
 // the nonce, and the JWT's time and address restrictions must hold. Accounts are looked up through TrustedAccounts.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
-import { signatureError } from "../../formats/nkey.ts";
+import { signatureError } from "../../formats/nonce-signature.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";

@@ -5,6 +5,7 @@ import type { AuthRefusal } from "../../auth/auth-result.ts";
 import type { LoginRequirements } from "../../auth/authenticator.ts";
 import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
 import { defaultOptions, type Options } from "../../config/options/options.ts";
+import { isPostQuantumNkey } from "../../formats/nkey.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Fabric, PendingOp } from "../../wasm/fabric.ts";
 import type { Admissions } from "../admission/admissions.ts";
@@ -46,13 +47,20 @@ export interface BrokerLimits extends LimitOptions {
   readonly maxTracedMessageLength: number;
 }
 
-/** The default limit for CONNECT where it may carry a JWT or a token for an auth callout. */
+/** The default limit for CONNECT where it may carry a JWT, an ML-DSA key or a token for an auth callout. */
 const maxConnectLineWithJwt = 64 * 1024;
+
+function hasPostQuantumUsers({ authorization, accounts }: Options): boolean {
+  return [authorization, ...accounts].some(({ users }) =>
+    users.some(({ nkey }) => isPostQuantumNkey(nkey ?? "")),
+  );
+}
 
 function maxConnectLineOf(options: Options): number {
   const { maxConnectLine, maxControlLine, operatorMode, authorization } = options;
   const takesJwts = operatorMode !== null || authorization.callout !== null;
-  const isRaised = takesJwts && maxControlLine >= defaultOptions.maxControlLine;
+  const isRaised =
+    (takesJwts || hasPostQuantumUsers(options)) && maxControlLine >= defaultOptions.maxControlLine;
   return maxConnectLine || Math.max(maxControlLine, isRaised ? maxConnectLineWithJwt : 0);
 }
 

@@ -1,5 +1,6 @@
 // Converts a value in the configuration tree to the type that its key requires, or throws WrongType.
 
+import { isSigningNkey } from "../../formats/ml-dsa-nkey.ts";
 import { isPostQuantumNkey, isPublicNkey } from "../../formats/nkey.ts";
 import { isPort, portForm } from "../options/listen-options.ts";
 import { parseDuration } from "../syntax/quantity.ts";
@@ -35,19 +36,22 @@ const publicKeyForms: Readonly<Record<PublicKeyRole, string>> = {
   user: "a user public key (U...)",
 };
 
-/** Returns the text of a key or seed, unless its algorithm is not implemented. */
+/** Returns the text of a key, for a setting that supports only Ed25519 and X25519. */
 export function nkeyTextOf(node: ConfigNode): string {
   const text = stringOf(node);
   if (isPostQuantumNkey(text)) {
-    throw new WrongType(node, "post-quantum nkeys (ML-DSA, X-Wing) are not supported");
+    throw new WrongType(
+      node,
+      "post-quantum nkeys (ML-DSA, X-Wing) are not supported in this setting",
+    );
   }
   return text;
 }
 
 /** The error message omits an invalid value, because it may be the secret seed. */
 export function publicKeyOf(node: ConfigNode, role: PublicKeyRole): string {
-  const text = nkeyTextOf(node);
-  if (!isPublicNkey(text, role)) {
+  const text = role === "user" ? stringOf(node) : nkeyTextOf(node);
+  if (!(role === "user" ? isSigningNkey(text, role) : isPublicNkey(text, role))) {
     throw new WrongType(node, wrongKind(node, publicKeyForms[role]));
   }
   return text;

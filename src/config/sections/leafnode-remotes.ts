@@ -1,6 +1,7 @@
 // Decodes the remotes of the leafnodes block: each hub's URLs, the local account, credentials and connection settings.
 
 import { parseOrigin } from "../../formats/http-origin.ts";
+import { decodeMlDsaSeed } from "../../formats/ml-dsa-nkey.ts";
 import { decodeNkeySeed } from "../../formats/nkey.ts";
 import {
   defaultLeafnodePort,
@@ -25,7 +26,7 @@ import {
 } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { booleanOf, entriesOf, itemsOf, nkeyTextOf, stringOf, stringOrNull } from "./expect.ts";
+import { booleanOf, entriesOf, itemsOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeUrls } from "./links.ts";
 import { decodeSubjects } from "./permissions.ts";
 import { decodeLinkTls } from "./tls.ts";
@@ -49,8 +50,8 @@ const credentials: RemoteKey = (reading, node, diagnostics) => {
   }
 };
 const seed: RemoteKey = (reading, node, diagnostics) => {
-  const text = nkeyTextOf(node);
-  if (decodeNkeySeed(text)?.role !== "user") {
+  const text = stringOf(node);
+  if ((decodeNkeySeed(text) ?? decodeMlDsaSeed(text))?.role !== "user") {
     diagnostics.wrongKind(node, "a user seed (SU...)");
   } else if (reading.credentialsFile !== null) {
     diagnostics.error(node, twoLogins);

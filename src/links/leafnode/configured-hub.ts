@@ -11,7 +11,7 @@ import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import type { CompressionOptions, LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
 import { hostAndPort } from "../../formats/address.ts";
-import { signNonce } from "../../formats/nkey.ts";
+import { type SignedNonce, signNonce } from "../../formats/nonce-signature.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { Network, Socket, SocketHandlers } from "../../ports/network.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
@@ -66,6 +66,9 @@ type HubCredentials = Pick<
   LinkConnect,
   "user" | "password" | "token" | "nkey" | "jwt" | "signature"
 >;
+
+/** A promise only with an ML-DSA seed. */
+type HubLogin = Result<HubCredentials, string> | Promise<Result<HubCredentials, string>>;
 
 export class ConfiguredHub implements Disposable {
   #remote: LeafnodeRemote;
@@ -241,9 +244,24 @@ export class ConfiguredHub implements Disposable {
     }
   }
 
-  #introduce(hub: LinkInfo, account: Account, to: LinkUrl): LinkConnect | null {
-    const { sessions, hasJetStream } = this.#deps;
+  #introduce(
+    hub: LinkInfo,
+    account: Account,
+    to: LinkUrl,
+  ): ReturnType<DialledContext["introduce"]> {
     const found = hubCredentials(this.#remote, to, hub.nonce, this.#deps);
+    return found instanceof Promise
+      ? found.then((late) => this.#connectWith(late, hub, account, to))
+      : this.#connectWith(found, hub, account, to);
+  }
+
+  #connectWith(
+    found: Awaited<HubLogin>,
+    hub: LinkInfo,
+    account: Account,
+    to: LinkUrl,
+  ): LinkConnect | null {
+    const { sessions, hasJetStream } = this.#deps;
     if (!found.ok) {
       sessions.log.error(`Leafnode to ${hostAndPort(to)}: ${found.refusal}`);
       return null;
@@ -326,7 +344,7 @@ function hubCredentials(
   to: LinkUrl,
   nonce: string,
   deps: CredentialDeps,
-): Result<HubCredentials, string> {
+): HubLogin {
   const login = loginOf(remote, to);
   if (remote.credentialsFile !== null) {
     return byFile(remote.credentialsFile, nonce, deps, login);
@@ -334,10 +352,22 @@ function hubCredentials(
   if (remote.nkey === null) {
     return accepted(login);
   }
-  const signed = signNonce(remote.nkey, nonce, deps.crypto);
+  const signed = signNonce(remote.nkey, nonce, "leaf", deps.crypto);
   return signed === null
     ? refused("Remote nkey has malformed seed")
-    : accepted({ ...login, nkey: signed.key, signature: signed.signature });
+    : onceSigned(signed, ({ key, signature }) => ({ ...login, nkey: key, signature }));
+}
+
+function onceSigned(
+  signed: SignedNonce | Promise<SignedNonce>,
+  credentialsOf: (signed: SignedNonce) => HubCredentials,
+): HubLogin {
+  return signed instanceof Promise
+    ? signed.then(
+        (late) => accepted(credentialsOf(late)),
+        () => refused("Signing the nonce failed"),
+      )
+    : accepted(credentialsOf(signed));
 }
 
 /** URLs advertised by the hub have no credentials, so they use those of a configured URL. */
@@ -353,7 +383,7 @@ function byFile(
   nonce: string,
   { crypto, readText }: CredentialDeps,
   login: HubCredentials,
-): Result<HubCredentials, string> {
+): HubLogin {
   let text: string;
   try {
     text = readText(path);
@@ -364,8 +394,8 @@ function byFile(
   if (jwt === undefined || seed === undefined) {
     return refused("Credentials file malformed");
   }
-  const signed = signNonce(seed, nonce, crypto);
+  const signed = signNonce(seed, nonce, "leaf", crypto);
   return signed === null
     ? refused("Credentials file has malformed seed")
-    : accepted({ ...login, jwt, signature: signed.signature });
+    : onceSigned(signed, ({ signature }) => ({ ...login, jwt, signature }));
 }

@@ -40,7 +40,7 @@ export interface DialledContext {
   /** The host name that was dialled. */
   readonly host: string;
   /** Builds the CONNECT. Logs the reason and returns null if the credentials cannot be read. */
-  introduce(hub: LinkInfo): LinkConnect | null;
+  introduce(hub: LinkInfo): LinkConnect | null | Promise<LinkConnect | null>;
   /** Called for every INFO, including the first. */
   onHubInfo(hub: LinkInfo): void;
   /** The extension state as of the latest INFO. */
@@ -70,6 +70,8 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   #extendedGroup = "";
   #isSecured: boolean;
   #hasReadInfo = false;
+  /** CONNECT has not been sent yet, because its ML-DSA signature is being computed. */
+  #isSigning = false;
   #hidesCallout = false;
   #handshake: Disposable | null = null;
   #pauseMillis = 0;
@@ -126,7 +128,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     }
     this.#onInfo(info);
     this.remoteAccount = info.remoteAccount === "" ? this.remoteAccount : info.remoteAccount;
-    if (!this.isRegistered && info.connectInfo) {
+    if (!this.isRegistered && !this.#isSigning && info.connectInfo) {
       this.#join(info);
     } else if (this.isRegistered) {
       this.endIfOutdated();
@@ -198,6 +200,20 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.hasRemoteStreams = info.jetstream;
     this.#onInfo(info);
     const connect = this.#context.introduce(info);
+    if (!(connect instanceof Promise)) {
+      this.#sendConnect(connect, info);
+      return;
+    }
+    this.#isSigning = true;
+    void connect.then((late) => {
+      this.#isSigning = false;
+      if (!this.connection.isClosed) {
+        this.#sendConnect(late, info);
+      }
+    });
+  }
+
+  #sendConnect(connect: LinkConnect | null, info: LinkInfo): void {
     if (connect === null) {
       this.connection.closeFor(closedReason.writeError);
       return;

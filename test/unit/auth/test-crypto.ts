@@ -8,7 +8,8 @@ import {
   sign,
   verify,
 } from "node:crypto";
-import type { Crypto } from "../../../src/ports/crypto.ts";
+import { bunMlDsa } from "../../../src/host/bun-ml-dsa.ts";
+import type { Crypto, MlDsa } from "../../../src/ports/crypto.ts";
 
 const privatePrefix = Buffer.from("302e020100300506032b657004220420", "hex");
 const publicPrefix = Buffer.from("302a300506032b6570032100", "hex");
@@ -22,6 +23,7 @@ function privateKey(seed: Uint8Array): KeyObject {
 }
 
 export class TestCrypto implements Crypto {
+  readonly mlDsa: MlDsa = bunMlDsa;
   bcryptChecks = 0;
   plainChecks = 0;
 

@@ -8,7 +8,8 @@ import { Broker } from "../../../src/broker/broker.ts";
 import type { ConnectionOrigin } from "../../../src/broker/connection/connection-origin.ts";
 import { brokerLimitsOf } from "../../../src/broker/session/session-deps.ts";
 import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
-import type { Crypto } from "../../../src/ports/crypto.ts";
+import { bunMlDsa } from "../../../src/host/bun-ml-dsa.ts";
+import type { Crypto, MlDsa } from "../../../src/ports/crypto.ts";
 import type { Log } from "../../../src/ports/log.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import type { Random } from "../../../src/ports/random.ts";
@@ -84,6 +85,7 @@ export const slowHash: string = `$2a$04$${"a".repeat(53)}`;
 
 /** A fake Crypto that completes password hash comparisons when the test says so. */
 class PlayedCrypto implements Crypto {
+  readonly mlDsa: MlDsa = bunMlDsa;
   readonly #waiting: (() => void)[] = [];
 
   verifyBcrypt(password: Uint8Array, hash: string): Promise<boolean> {

@@ -8,8 +8,8 @@ import {
   encodePublicNkey,
   isPublicNkey,
   type NkeyRole,
-  signatureError,
 } from "../../../src/formats/nkey.ts";
+import { signatureError } from "../../../src/formats/nonce-signature.ts";
 import { TestCrypto } from "../auth/test-crypto.ts";
 
 const crypto = new TestCrypto();

@@ -29,10 +29,8 @@ describe("keys of unsupported features", () => {
 
   const postQuantum = (prefix: string): string => `${prefix}PQ2${"A".repeat(56)}`;
   test.each([
-    `authorization { users: [{ nkey: ${postQuantum("U")} }] }`,
     `authorization { auth_callout { issuer: ${postQuantum("A")}, auth_users: [a] } }`,
     `proxies { trusted: [{ key: ${postQuantum("U")} }] }`,
-    `leafnodes { remotes: [{ url: "nats://hub", nkey: ${postQuantum("SU")} }] }`,
   ])("a post-quantum key is named as the problem in %s", (text) => {
     expect(errorOf(text)).toContain("post-quantum nkeys (ML-DSA, X-Wing) are not supported");
   });

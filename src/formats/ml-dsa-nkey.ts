@@ -1,0 +1,118 @@
+// Encodes and decodes post-quantum nkeys. Their text starts with the role, "PQ" and a digit for the ML-DSA parameter set. A public
+// key has thousands of characters, so JWTs refer to it by its ID, which is a hash. The ID of an Ed25519 key is the key itself.
+
+import type { MlDsa, MlDsaAlgorithm, MlDsaKey } from "../ports/crypto.ts";
+import {
+  decodeNkeyPayload,
+  encodeNkeyPayload,
+  isPublicNkey,
+  type NkeyRole,
+  rolePrefixes,
+} from "./nkey.ts";
+
+type SigningRole = Exclude<NkeyRole, "curve">;
+
+export interface MlDsaNkey extends MlDsaKey {
+  readonly role: SigningRole;
+}
+
+export interface MlDsaSeed {
+  readonly role: SigningRole;
+  readonly algorithm: MlDsaAlgorithm;
+  readonly seed: Uint8Array;
+}
+
+type Form = "key" | "id" | "seed";
+
+/** `digit` is the base32 value of the character after "PQ". The other fields are lengths in bytes. */
+const parameters = {
+  "ML-DSA-44": { digit: 26, key: 1312, id: 32, seed: 32 },
+  "ML-DSA-65": { digit: 27, key: 1952, id: 48, seed: 32 },
+  "ML-DSA-87": { digit: 29, key: 2592, id: 64, seed: 32 },
+} as const;
+
+export const mlDsaAlgorithms: readonly MlDsaAlgorithm[] = ["ML-DSA-44", "ML-DSA-65", "ML-DSA-87"];
+const roles: readonly SigningRole[] = ["account", "cluster", "operator", "server", "user"];
+/** The length of an ML-DSA-87 public key. */
+const longestText = 4156;
+const [letterP, letterQ, letterS] = [15, 16, 18];
+
+/** The five-bit letters, padded to whole bytes. In an ID, the first padding bit is set. */
+function headerOf(form: Form, role: SigningRole, algorithm: MlDsaAlgorithm): readonly number[] {
+  const letters = [rolePrefixes[role] >> 3, letterP, letterQ, parameters[algorithm].digit];
+  const value = letters.reduce((sum, letter) => sum * 32 + letter, form === "seed" ? letterS : 0);
+  const padded = form === "seed" ? value * 128 : value * 16 + (form === "id" ? 8 : 0);
+  return (form === "seed" ? [24, 16, 8, 0] : [16, 8, 0]).map((shift) => (padded >>> shift) & 255);
+}
+
+function encode(
+  form: Form,
+  role: SigningRole,
+  algorithm: MlDsaAlgorithm,
+  bytes: Uint8Array,
+): string {
+  return encodeNkeyPayload(Uint8Array.of(...headerOf(form, role, algorithm), ...bytes));
+}
+
+/** Accepts only the canonical encoding, so that a key has exactly one text. */
+function decode(form: Form, text: string): MlDsaNkey | null {
+  const isCandidate = text.length <= longestText && text.startsWith("PQ", form === "seed" ? 2 : 1);
+  const raw = isCandidate ? decodeNkeyPayload(text) : null;
+  if (raw === null || encodeNkeyPayload(raw) !== text) {
+    return null;
+  }
+  for (const algorithm of mlDsaAlgorithms) {
+    for (const role of roles) {
+      const header = headerOf(form, role, algorithm);
+      const isWhole = raw.length === header.length + parameters[algorithm][form];
+      if (isWhole && header.every((byte, at) => raw[at] === byte)) {
+        return { role, algorithm, key: raw.subarray(header.length) };
+      }
+    }
+  }
+  return null;
+}
+
+export function encodeMlDsaNkey({ role, algorithm, key }: MlDsaNkey): string {
+  return encode("key", role, algorithm, key);
+}
+
+/** Returns null if the text is not a full ML-DSA public key. An ID is not a key. */
+export function decodeMlDsaNkey(text: string): MlDsaNkey | null {
+  return decode("key", text);
+}
+
+export function encodeMlDsaSeed({ role, algorithm, seed }: MlDsaSeed): string {
+  return encode("seed", role, algorithm, seed);
+}
+
+export function decodeMlDsaSeed(text: string): MlDsaSeed | null {
+  const decoded = decode("seed", text);
+  return decoded && { role: decoded.role, algorithm: decoded.algorithm, seed: decoded.key };
+}
+
+/** Returns null if the text is not the ID of an ML-DSA key. */
+export function decodeMlDsaId(text: string): Omit<MlDsaNkey, "key"> | null {
+  return decode("id", text);
+}
+
+/** Whether the text is a full public key, Ed25519 or ML-DSA. */
+export function isSigningNkey(text: string, role: SigningRole): boolean {
+  return isPublicNkey(text, role) || decodeMlDsaNkey(text)?.role === role;
+}
+
+/** Whether the text is the ID of an Ed25519 or ML-DSA key. */
+export function isNkeyId(text: string, role: SigningRole): boolean {
+  return isPublicNkey(text, role) || decodeMlDsaId(text)?.role === role;
+}
+
+/** Returns the ID of an ML-DSA public key. Any other text is returned unchanged. */
+export function nkeyIdOf(text: string, mlDsa: MlDsa): string {
+  const decoded = decodeMlDsaNkey(text);
+  if (decoded === null) {
+    return text;
+  }
+  const { role, algorithm, key } = decoded;
+  const hashed = Uint8Array.of(...headerOf("key", role, algorithm), ...key);
+  return encode("id", role, algorithm, mlDsa.digest(algorithm, hashed));
+}

@@ -1,0 +1,59 @@
+// Derives ML-DSA nkeys from fixed seeds, and signs nonces and JWTs with them.
+
+import { createPrivateKey, sign } from "node:crypto";
+import {
+  encodeMlDsaNkey,
+  encodeMlDsaSeed,
+  type MlDsaSeed,
+  nkeyIdOf,
+} from "../../src/formats/ml-dsa-nkey.ts";
+import { bunMlDsa } from "../../src/host/bun-ml-dsa.ts";
+import type { MlDsaAlgorithm } from "../../src/ports/crypto.ts";
+
+function encoded(bytes: Uint8Array | string): string {
+  return Buffer.from(bytes).toString("base64url");
+}
+
+export class MlDsaKeys {
+  readonly key: string;
+  readonly id: string;
+  readonly seed: string;
+  readonly #algorithm: MlDsaAlgorithm;
+  readonly #secret: Uint8Array;
+  readonly #public: Uint8Array;
+
+  /** The seed is `byte`, repeated. */
+  constructor(role: MlDsaSeed["role"], byte: number, algorithm: MlDsaAlgorithm = "ML-DSA-44") {
+    this.#algorithm = algorithm;
+    this.#secret = new Uint8Array(32).fill(byte);
+    this.#public = bunMlDsa.publicKey(algorithm, this.#secret);
+    this.key = encodeMlDsaNkey({ role, algorithm, key: this.#public });
+    this.id = nkeyIdOf(this.key, bunMlDsa);
+    this.seed = encodeMlDsaSeed({ role, algorithm, seed: this.#secret });
+  }
+
+  async signNonce(nonce: string, context = "NATS client auth nonce v1"): Promise<string> {
+    const message = Buffer.from(nonce);
+    return encoded(await bunMlDsa.signInContext(this.#algorithm, this.#secret, context, message));
+  }
+
+  /** `more` adds or replaces top-level claims. */
+  signJwt(
+    type: string,
+    sub: string,
+    nats: object,
+    more: object = {},
+    alg: string = this.#algorithm,
+  ): string {
+    const claims = { iat: 1000, iss: this.id, sub, nats: { type, version: 2, ...nats }, ...more };
+    const text = `${encoded(JSON.stringify({ typ: "JWT", alg }))}.${encoded(JSON.stringify(claims))}`;
+    const jwk = {
+      kty: "AKP",
+      alg: this.#algorithm,
+      pub: encoded(this.#public),
+      priv: encoded(this.#secret),
+    };
+    const key = createPrivateKey({ key: jwk, format: "jwk" });
+    return `${text}.${encoded(sign(null, Buffer.from(text), key))}`;
+  }
+}
