@@ -14,7 +14,7 @@ import { type AuthResult, failed, refusal, violationOf } from "./auth-result.ts"
 import { type ConfiguredCallout, withCalloutSubjectsDenied } from "./callout/configured-callout.ts";
 import { ConfiguredLogin } from "./configured-login.ts";
 import { hasSecret, type Identity } from "./identity.ts";
-import { decodeJwtOf } from "./jwt/jwt.ts";
+import { previewJwt } from "./jwt/jwt.ts";
 import type { JwtAuthResult, JwtUsers } from "./jwt/jwt-users.ts";
 import { KnownUsers, realmOf } from "./realm.ts";
 import { isMqtt, type TransportInfo } from "./transport-info.ts";
@@ -162,7 +162,7 @@ export class Authenticator {
       const { kind, name } = known.claim;
       return kind === "nkey" ? { nkey: name } : { user: name, password: this.#passwordOf(name) };
     }
-    const isJwt = isMqtt(connectionType) && decodeJwtOf("user", password, this.#crypto).ok;
+    const isJwt = isMqtt(connectionType) && previewJwt("user", password, this.#crypto).ok;
     return isJwt ? { jwt: password } : {};
   }
 

@@ -3,6 +3,7 @@
 
 import { accepted } from "../base/result.ts";
 import { goQuote } from "../formats/go-quote.ts";
+import { algorithmOfNkey, isAlgorithmAllowed } from "../formats/ml-dsa-nkey.ts";
 import { loginSignatureError } from "../formats/nonce-signature.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { type ConnectOptions, connectDefaults } from "../protocol/connect-options.ts";
@@ -139,6 +140,9 @@ export class ConfiguredLogin {
     }
     if (key === noAuthUser) {
       return accepted(identityOf(user, "nkey", "default"));
+    }
+    if (!isAlgorithmAllowed(this.realm.allowedAlgorithms, algorithmOfNkey(key))) {
+      return refusal(request, "nkey algorithm not allowed");
     }
     const signed = { key, signature: request.signature };
     const outcome = loginSignatureError(

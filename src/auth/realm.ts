@@ -35,6 +35,7 @@ export interface Realm {
   readonly single: { readonly user: string; readonly password: Password } | null;
   /** Whether the single user, or the token, must come through a trusted proxy. */
   readonly needsProxy: boolean;
+  readonly allowedAlgorithms: Options["allowedAlgorithms"];
 }
 
 const defaultSystemAccount = "$SYS";
@@ -49,8 +50,9 @@ export function realmOf(
   const users = leafnodeUsers ?? known.of(options);
   const isMapped = users.hasNames && mapsCertificates(options, type);
   const mappedUsers = isMapped ? users.allowedBy(type) : null;
+  const { allowedAlgorithms } = options;
   if (leafnodeUsers !== null) {
-    return { ...usersOnly, users, mappedUsers };
+    return { ...usersOnly, users, mappedUsers, allowedAlgorithms };
   }
   const view = withListenerOverrides(options, type);
   const { user, password, token, needsProxy = false } = view.authorization;
@@ -66,10 +68,11 @@ export function realmOf(
     token: token ? new Password(token, crypto) : null,
     single: user ? { user, password: new Password(password ?? "", crypto) } : null,
     needsProxy,
+    allowedAlgorithms,
   };
 }
 
-const usersOnly: Omit<Realm, "users" | "mappedUsers"> = {
+const usersOnly: Omit<Realm, "users" | "mappedUsers" | "allowedAlgorithms"> = {
   hasCredentials: true,
   openAccount: globalAccount,
   isDelegated: false,

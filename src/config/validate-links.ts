@@ -1,7 +1,7 @@
 // Validates the cluster, gateway and leaf node options, whether they came from a file, flags or the embedding API.
 
 import { goQuote, goQuoteAll } from "../formats/go-quote.ts";
-import { isPublicNkey } from "../formats/nkey.ts";
+import { isNkeyId } from "../formats/ml-dsa-nkey.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import type { LeafnodeOptions } from "./options/leafnode-options.ts";
 import type { Options } from "./options/options.ts";
@@ -98,11 +98,11 @@ function publicKeysError({ authorization, remotes }: LeafnodeOptions): string | 
   if (authorization !== null && authorization.users.length > 0) {
     return "operator mode does not allow specifying users in leafnode config";
   }
-  if (remotes.some(({ account }) => !isPublicNkey(account ?? "", "account"))) {
+  if (remotes.some(({ account }) => !isNkeyId(account ?? "", "account"))) {
     return "operator mode requires the public key of an account (A...) as `account` of each leafnode remote";
   }
   const own = authorization?.user?.account ?? null;
-  return own === null || isPublicNkey(own, "account")
+  return own === null || isNkeyId(own, "account")
     ? null
     : "operator mode and non account nkeys are incompatible";
 }
@@ -113,7 +113,7 @@ export function defaultDomainsError(options: Options): string | null {
   const system = options.systemAccount ?? "$SYS";
   for (const [name, domain] of Object.entries(domains)) {
     const account = accounts.find((one) => one.name === name);
-    if (operatorMode !== null && !isPublicNkey(name, "account")) {
+    if (operatorMode !== null && !isNkeyId(name, "account")) {
       return `default_js_domain contains account name ${goQuote(name)}, which is not a valid public account nkey`;
     }
     if (operatorMode === null && account === undefined && name !== "$G") {

@@ -3,7 +3,7 @@
 import type { Gradual } from "../base/gradual.ts";
 import { goQuote } from "../formats/go-quote.ts";
 import { parseOrigin } from "../formats/http-origin.ts";
-import { isPostQuantumNkey, isPublicNkey } from "../formats/nkey.ts";
+import { isAlgorithmAllowed, isNkeyId, isSigningNkey } from "../formats/ml-dsa-nkey.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { ConfigError } from "./config-error.ts";
 import type { ClientListenerOptions } from "./options/listen-options.ts";
@@ -64,6 +64,7 @@ const rules: readonly Rule[] = [
   ["authorization accounts", usersError],
   ["operator trusted_keys resolver accounts authorization", operatorModeError],
   ["authorization accounts", calloutError],
+  ["allowed_algorithms authorization proxies", algorithmsError],
   [
     "no_auth_user authorization accounts",
     (options) => noAuthUserError(options, options.noAuthUser),
@@ -105,6 +106,17 @@ export function validateOptions(options: Options): void {
   for (const { error } of errorsIn(options)) {
     throw new ConfigError(error);
   }
+}
+
+function algorithmsError({
+  allowedAlgorithms,
+  authorization,
+  trustedProxies,
+}: Options): string | null {
+  const needsEd25519 = authorization.callout !== null || trustedProxies.length > 0;
+  return needsEd25519 && !isAlgorithmAllowed(allowedAlgorithms, "ed25519-nkey")
+    ? "allowed_algorithms must include ed25519-nkey for auth_callout and proxies, which do not support ML-DSA"
+    : null;
 }
 
 function lameDuckError(options: Options): string | null {
@@ -187,11 +199,8 @@ function operatorModeError(options: Options): string | null {
     return null;
   }
   const { operators, trustedKeys, resolver, preload, pinnedAccounts } = operatorMode;
-  const wrongKey = trustedKeys.find((key) => !isPublicNkey(key, "operator"));
-  const wrongPin = pinnedAccounts?.find((key) => !isPublicNkey(key, "account"));
-  if (isPostQuantumNkey(wrongKey ?? wrongPin ?? "")) {
-    return "post-quantum nkeys (ML-DSA) are not supported in trusted_keys or resolver_pinned_accounts";
-  }
+  const wrongKey = trustedKeys.find((key) => !isSigningNkey(key, "operator"));
+  const wrongPin = pinnedAccounts?.find((key) => !isNkeyId(key, "account"));
   if (wrongKey !== undefined) {
     return `trust key ${goQuote(wrongKey)} required to be a valid public operator nkey`;
   }

@@ -116,3 +116,19 @@ export function nkeyIdOf(text: string, mlDsa: MlDsa): string {
   const hashed = Uint8Array.of(...headerOf("key", role, algorithm), ...key);
   return encode("id", role, algorithm, mlDsa.digest(algorithm, hashed));
 }
+
+/** The JWT algorithm name for a key or an ID. */
+export function algorithmOfNkey(text: string): string {
+  return (decodeMlDsaNkey(text) ?? decodeMlDsaId(text))?.algorithm ?? "ed25519-nkey";
+}
+
+/** An empty `allowed_algorithms` allows all. */
+export function isAlgorithmAllowed(allowed: readonly string[], algorithm: string): boolean {
+  return allowed.length === 0 || allowed.includes(algorithm);
+}
+
+/** Maps the IDs of the ML-DSA public keys among `texts` to those keys. */
+export function keysById(texts: readonly string[], mlDsa: MlDsa): ReadonlyMap<string, string> {
+  const pairs = texts.map((text) => [nkeyIdOf(text, mlDsa), text] as const);
+  return new Map(pairs.filter(([id, text]) => id !== text));
+}

@@ -2,10 +2,10 @@
 // synced to disk before its push is acknowledged.
 
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
-import { decodeJwt, issueTimeOf } from "../auth/jwt/jwt.ts";
+import { issueTimeOf, previewJwt } from "../auth/jwt/jwt.ts";
 import { utf8Bytes } from "../base/bytes.ts";
 import type { ResolverOptions } from "../config/options/operator-mode-options.ts";
-import { isPublicNkey } from "../formats/nkey.ts";
+import { isNkeyId } from "../formats/ml-dsa-nkey.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
@@ -112,7 +112,7 @@ export class JwtDirectory implements AccountResolver {
     return (isMissing ? [] : this.#disk.list(directory))
       .filter((file) => file.endsWith(suffix))
       .map((file) => file.slice(0, -suffix.length))
-      .filter((name) => isPublicNkey(name, "account"));
+      .filter((name) => isNkeyId(name, "account"));
   }
 
   fetch(publicKey: string): string | null {
@@ -121,7 +121,7 @@ export class JwtDirectory implements AccountResolver {
       return early;
     }
     const path = this.#pathOf(publicKey);
-    return isPublicNkey(publicKey, "account") && this.#disk.exists(path)
+    return isNkeyId(publicKey, "account") && this.#disk.exists(path)
       ? this.#disk.readText(path).trim()
       : null;
   }
@@ -146,7 +146,7 @@ export class JwtDirectory implements AccountResolver {
 
   /** Whether the account was deleted and this JWT is not newer than the deletion. Throws DiskError. */
   isDeleted(publicKey: string, jwt: string): boolean {
-    if (!isPublicNkey(publicKey, "account") || this.fetch(publicKey) !== null) {
+    if (!isNkeyId(publicKey, "account") || this.fetch(publicKey) !== null) {
       return false;
     }
     const path = this.#pathOf(publicKey);
@@ -163,7 +163,7 @@ export class JwtDirectory implements AccountResolver {
    */
   #issueTimeIn(path: string): number {
     const text = this.#disk.exists(path) ? this.#disk.readText(path).trim() : "";
-    const jwt = decodeJwt(text, this.#crypto);
+    const jwt = previewJwt(null, text, this.#crypto);
     return jwt.ok ? jwt.value.issuedAt : -1;
   }
 

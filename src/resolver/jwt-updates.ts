@@ -1,10 +1,10 @@
 // Validates and applies account JWT updates and deletions received through the system account, and produces the responses.
 
-import { decodeJwt, decodeJwtOf, issueTimeOf, type Jwt } from "../auth/jwt/jwt.ts";
+import { decodeJwt, decodeJwtOf, issueTimeOf, type Jwt, previewJwt } from "../auth/jwt/jwt.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOf } from "../base/server-error.ts";
 import { Fields } from "../formats/json-fields.ts";
-import { isPublicNkey } from "../formats/nkey.ts";
+import { isNkeyId, nkeyIdOf } from "../formats/ml-dsa-nkey.ts";
 import type { Host } from "../ports/host.ts";
 import type { ClaimsResponse, ClaimsStore } from "../system/claims-requests.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";
@@ -15,6 +15,8 @@ export interface PushTarget {
   /** Null if the resolver does not store JWTs. */
   readonly directory: JwtDirectory | null;
   trusts(issuer: string): boolean;
+  /** The ML-DSA public key of an operator or of its signing key. */
+  keyOf(issuer: string): string | undefined;
   /** Whether the account is in use. */
   isKnown(publicKey: string): boolean;
   errorOf(publicKey: string, text: string): string | null;
@@ -42,6 +44,7 @@ export class JwtUpdates implements ClaimsStore {
 
   #last: Promise<unknown> = Promise.resolve();
   #merges = 0;
+  readonly #keyOf = (issuer: string): string | undefined => this.#target.keyOf(issuer);
 
   constructor(target: PushTarget, host: Pick<Host, "crypto" | "log">) {
     this.#target = target;
@@ -167,7 +170,7 @@ export class JwtUpdates implements ClaimsStore {
 
   /** Whether the stored JWT was issued later. It counts even if expired, but not if its issuer is no longer trusted. */
   #keepsLater(account: string, issuedAt: number): boolean {
-    const kept = decodeJwtOf("account", this.lookup(account) ?? "", this.#host.crypto);
+    const kept = decodeJwtOf("account", this.lookup(account) ?? "", this.#host.crypto, this.#keyOf);
     return kept.ok && kept.value.issuedAt > issuedAt && this.#target.trusts(kept.value.issuer);
   }
 
@@ -187,7 +190,7 @@ export class JwtUpdates implements ClaimsStore {
 
   async #update(account: string | null, text: string): Promise<ClaimsResponse> {
     const target = this.#target;
-    const jwt = decodeJwtOf("account", text, this.#host.crypto);
+    const jwt = previewJwt("account", text, this.#host.crypto);
     if (!jwt.ok) {
       return this.#answer("n/a", jwt.refusal);
     }
@@ -263,20 +266,20 @@ export class JwtUpdates implements ClaimsStore {
     if (directory?.mayDelete !== true) {
       return refused("delete must be enabled in server config");
     }
-    const jwt = decodeJwt(request, this.#host.crypto);
+    const jwt = decodeJwt(request, this.#host.crypto, this.#keyOf);
     if (!jwt.ok) {
       return jwt;
     }
     const { subject, issuer, issuedAt, nats } = jwt.value;
     const fields = new Fields(nats);
     const names = fields.strings("accounts");
-    if (subject !== issuer) {
+    if (nkeyIdOf(subject, this.#host.crypto.mlDsa) !== issuer) {
       return refused("not self signed");
     }
     if (!this.#target.trusts(issuer)) {
       return refused("not trusted");
     }
-    if (fields.problem !== null || !names.every((name) => isPublicNkey(name, "account"))) {
+    if (fields.problem !== null || !names.every((name) => isNkeyId(name, "account"))) {
       return refused("malformed request");
     }
     return names.includes(systemAccount)

@@ -6,7 +6,7 @@ import type { AccountChanges, AccountRegistry } from "../accounts/account-regist
 import { type AccountClaims, readAccountClaims } from "../auth/jwt/account-claims.ts";
 import { definitionAt } from "../auth/jwt/account-definition.ts";
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
-import { decodeJwtOf, issueTimeOf, timeError } from "../auth/jwt/jwt.ts";
+import { decodeJwtOf, isMlDsa, issueTimeOf, previewJwt, timeError } from "../auth/jwt/jwt.ts";
 import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/jwt-users.ts";
 import { Trust, type TrustContext } from "../auth/jwt/trust.ts";
 import { readUserClaims } from "../auth/jwt/user-claims.ts";
@@ -20,7 +20,7 @@ import { AccountHashes } from "../config/account-hashes.ts";
 import type { OperatorModeOptions } from "../config/options/operator-mode-options.ts";
 import { type ExportOptions, emptyAccount, type Options } from "../config/options/options.ts";
 import { goQuote } from "../formats/go-quote.ts";
-import { isPublicNkey } from "../formats/nkey.ts";
+import { isAlgorithmAllowed, isNkeyId } from "../formats/ml-dsa-nkey.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { Host } from "../ports/host.ts";
 import type { TlsSettings } from "../ports/tls.ts";
@@ -81,20 +81,24 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   readonly #expiries: Expiries;
   #options: OperatorModeOptions;
   readonly #defaultDomains: Options["defaultJetStreamDomains"];
+  readonly #algorithms: Options["allowedAlgorithms"];
+  /** The loaded accounts that have ML-DSA activations, which are verified again whenever their exporter changes. */
+  readonly #mlDsaImporters: Map<string, KnownAccount> = new Map();
   #target: AccountTarget | null = null;
   #lastNumber = 0;
 
   private constructor(
     host: Host,
     options: OperatorModeOptions,
-    defaultDomains: Options["defaultJetStreamDomains"],
+    { defaultJetStreamDomains, allowedAlgorithms }: Options,
     trust: Trust,
     system: string,
     resolverTls: () => TlsSettings | null,
   ) {
     this.#host = host;
     this.#options = options;
-    this.#defaultDomains = defaultDomains;
+    this.#defaultDomains = defaultJetStreamDomains;
+    this.#algorithms = allowedAlgorithms;
     this.#trust = trust;
     this.systemAccount = system;
     const url = trust.accountServerUrl;
@@ -103,7 +107,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       tls: resolverTls,
       isGood: (publicKey, text) => this.errorOf(publicKey, text) === null,
       ask: (publicKey, timeoutMillis) =>
-        isPublicNkey(publicKey, "account")
+        isNkeyId(publicKey, "account")
           ? (this.#target?.ask(publicKey, timeoutMillis) ?? null)
           : null,
     });
@@ -121,13 +125,12 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     if (operatorMode === null) {
       return null;
     }
-    const believed = operatorTrustOf(operatorMode, options.systemAccount, host);
+    const believed = operatorTrustOf(operatorMode, options, host);
     if (!believed.ok) {
       return believed;
     }
     const { trust, systemAccount } = believed.value;
-    const domains = options.defaultJetStreamDomains;
-    const mode = new OperatorMode(host, operatorMode, domains, trust, systemAccount, resolverTls);
+    const mode = new OperatorMode(host, operatorMode, options, trust, systemAccount, resolverTls);
     const error = mode.#openSystemAccount();
     return error === null ? accepted(mode) : refused(`error resolving system account: ${error}`);
   }
@@ -193,6 +196,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       : this.#load(publicKey);
   }
 
+  allows(algorithm: string): boolean {
+    return isAlgorithmAllowed(this.#algorithms, algorithm);
+  }
+
   loaded(publicKey: string): TrustedAccount | null {
     return this.#known.get(publicKey) ?? null;
   }
@@ -223,7 +230,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   async loadAll(names: Iterable<string>): Promise<void> {
     const { timers } = this.#host;
     for (const name of names) {
-      if (isPublicNkey(name, "account") && !this.#known.has(name)) {
+      if (isNkeyId(name, "account") && !this.#known.has(name)) {
         await new Promise<void>((resolve) => timers.endOfTurn(resolve));
         const loaded = await this.#load(name);
         if (!loaded.ok) {
@@ -237,7 +244,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
    * Validates the operator JWTs of a reload and returns a function that applies them. On failure, returns a configuration error.
    */
   prepareTrust({ operators }: OperatorModeOptions): Result<() => void, string> {
-    const renewed = this.#trust.renewed(operators, trustContextOf(this.#host));
+    const renewed = this.#trust.renewed(operators, trustContextOf(this.#host, this.#algorithms));
     if (!renewed.ok) {
       return renewed;
     }
@@ -289,6 +296,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
 
   trusts(issuer: string): boolean {
     return this.#trust.trusts(issuer) && this.expiryError(issuer) === null;
+  }
+
+  keyOf(issuer: string): string | undefined {
+    return this.#trust.keyOf(issuer);
   }
 
   isKnown(publicKey: string): boolean {
@@ -371,7 +382,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
 
   #read(publicKey: string, text: string): Result<AccountClaims, string> {
     const { crypto } = this.#host;
-    const jwt = decodeJwtOf("account", text, crypto);
+    const jwt = decodeJwtOf("account", text, crypto, (issuer) => this.keyOf(issuer));
     if (!jwt.ok) {
       return jwt;
     }
@@ -382,7 +393,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       return refused("Account JWT not signed by trusted operator");
     }
     const error = timeError(jwt.value, this.#nowSeconds);
-    return error === null ? readAccountClaims(jwt.value, crypto) : refused(error);
+    const claims = error === null ? readAccountClaims(jwt.value, crypto) : refused(error);
+    const activations = claims.ok ? claims.value.imports.flatMap(({ token }) => token ?? []) : [];
+    const barred = [jwt.value, ...activations].find(({ algorithm }) => !this.allows(algorithm));
+    return barred === undefined ? claims : refused(`algorithm ${barred.algorithm} is not allowed`);
   }
 
   async #install(claims: AccountClaims, text: string): Promise<Lookup> {
@@ -395,6 +409,11 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
         this.#keep(former.claims, former.text);
       }
       return applied;
+    }
+    for (const importer of this.#mlDsaImporters.values()) {
+      if (importer.claims.imports.some(({ option }) => option.account === claims.subject)) {
+        await this.#apply(importer);
+      }
     }
     const exporters = new Set(claims.imports.map(({ option }) => option.account));
     for (const name of exporters) {
@@ -414,6 +433,11 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     const known = { claims, text, number, isStrict: this.#trust.isStrict(claims.issuer) };
     this.#known.set(claims.subject, known);
     this.#names.set(number, claims.subject);
+    if (claims.imports.some(({ token }) => isMlDsa(token?.algorithm ?? ""))) {
+      this.#mlDsaImporters.set(claims.subject, known);
+    } else {
+      this.#mlDsaImporters.delete(claims.subject);
+    }
     if (claims.unknown.length > 0) {
       const without = claims.unknown.join(", ");
       this.#host.log.warn(
@@ -425,6 +449,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
 
   #forget({ claims, number }: KnownAccount): void {
     this.#known.delete(claims.subject);
+    this.#mlDsaImporters.delete(claims.subject);
     this.#names.delete(number);
     this.#expiries.set(number, 0);
   }
@@ -455,7 +480,15 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   #definitionOf({ claims, isStrict }: KnownAccount): ReturnType<typeof definitionAt> {
-    const { options, until } = definitionAt(claims, isStrict, this.#nowSeconds);
+    const { options, until } = definitionAt(
+      claims,
+      isStrict,
+      this.#nowSeconds,
+      (exporter, text) => {
+        const keys = this.#known.get(exporter)?.claims.publicKeys;
+        return decodeJwtOf("activation", text, this.#host.crypto, (id) => keys?.get(id)).ok;
+      },
+    );
     const hashes = new AccountHashes(this.#host.crypto);
     const defined = { options: hashes.inAccount(options), until };
     for (const error of hashes.errors) {
@@ -534,17 +567,25 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 }
 
-function trustContextOf({ crypto, clock }: Pick<Host, "crypto" | "clock">): TrustContext {
-  return { crypto, nowSeconds: Math.floor(clock.wallMillis() / 1000), serverVersion };
+function trustContextOf(
+  { crypto, clock }: Pick<Host, "crypto" | "clock">,
+  allowedAlgorithms: readonly string[],
+): TrustContext {
+  return {
+    crypto,
+    nowSeconds: Math.floor(clock.wallMillis() / 1000),
+    serverVersion,
+    allowedAlgorithms,
+  };
 }
 
 /** Determines the trusted operators and the system account. On failure, returns a configuration error. */
 function operatorTrustOf(
   mode: OperatorModeOptions,
-  configuredSystem: string | null,
+  { systemAccount: configuredSystem, allowedAlgorithms }: Options,
   host: Pick<Host, "crypto" | "clock">,
 ): Result<OperatorTrust, string> {
-  const trust = Trust.open(mode, trustContextOf(host));
+  const trust = Trust.open(mode, trustContextOf(host, allowedAlgorithms));
   if (!trust.ok) {
     return trust;
   }
@@ -568,7 +609,7 @@ function operatorTrustOf(
  * sign the nonce. Returns a configuration error, or null if the JWT is usable.
  */
 function sentinelError(text: string, crypto: Crypto): string | null {
-  const jwt = decodeJwtOf("user", text, crypto);
+  const jwt = previewJwt("user", text, crypto);
   const claims = jwt.ok ? readUserClaims(jwt.value) : jwt;
   if (!jwt.ok || !claims.ok) {
     return "default sentinel JWT not valid";

@@ -19,7 +19,7 @@ import { LogThrottle } from "../broker/log-throttle.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import { authTimeoutMillis } from "../config/options/auth-timeout.ts";
 import type { Options } from "../config/options/options.ts";
-import { isPublicNkey } from "../formats/nkey.ts";
+import { isNkeyId } from "../formats/ml-dsa-nkey.ts";
 import type { Host } from "../ports/host.ts";
 import { serverVersion } from "../protocol/version.ts";
 import { withDefaultDomains } from "../resolver/default-domains.ts";
@@ -165,7 +165,7 @@ export class AccountSource implements Service {
     const operators = this.#operators;
     const now = this.#host.clock.monotonicMillis();
     const isMissing = now < (this.#missing.get(publicKey) ?? 0);
-    const mayExist = isPublicNkey(publicKey, "account") && operators?.isPinned(publicKey) === true;
+    const mayExist = isNkeyId(publicKey, "account") && operators?.isPinned(publicKey) === true;
     const found = mayExist && !isMissing ? operators.fetch(publicKey) : null;
     const miss = (): void => {
       if (this.#missing.size >= maxMissingAccounts) {

@@ -4,7 +4,7 @@
 import type { Authenticator } from "../auth/authenticator.ts";
 import type { Identity } from "../auth/identity.ts";
 import { readAccountClaims } from "../auth/jwt/account-claims.ts";
-import { decodeJwtOf } from "../auth/jwt/jwt.ts";
+import { previewJwt } from "../auth/jwt/jwt.ts";
 import { readUserClaims } from "../auth/jwt/user-claims.ts";
 import type { MeshOptions } from "../config/options/link-options.ts";
 import { isExposed, type ListenOptions } from "../config/options/listen-options.ts";
@@ -134,13 +134,13 @@ function accessBySentinel(
   { defaultSentinel, preload }: OperatorModeOptions,
   crypto: Crypto,
 ): string | null {
-  const jwt = decodeJwtOf("user", defaultSentinel ?? "", crypto);
+  const jwt = previewJwt("user", defaultSentinel ?? "", crypto);
   const user = jwt.ok ? readUserClaims(jwt.value) : jwt;
   if (!user.ok) {
     return null;
   }
   const { account, grants } = user.value;
-  const accountJwt = decodeJwtOf("account", preload[account] ?? "", crypto);
+  const accountJwt = previewJwt("account", preload[account] ?? "", crypto);
   const claims = accountJwt.ok ? readAccountClaims(accountJwt.value, crypto) : accountJwt;
   const isPowerless = [grants.publish, grants.subscribe].every(({ deny }) => deny.includes(">"));
   return isPowerless || (claims.ok && claims.value.authorization !== null)

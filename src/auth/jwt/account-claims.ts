@@ -11,7 +11,8 @@ import type {
   MessageTraceOptions,
 } from "../../config/options/options.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
-import { isPublicNkey } from "../../formats/nkey.ts";
+import { isNkeyId, isSigningNkey, keysById, nkeyIdOf } from "../../formats/ml-dsa-nkey.ts";
+import { isPostQuantumNkey, isPublicNkey } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidLiteral } from "../../subjects/subject.ts";
@@ -19,7 +20,7 @@ import { withoutPlaceholders } from "../../subjects/transform.ts";
 import { ClaimDiagnostics, nameSet, readRevocations } from "./claim-reader.ts";
 import { type ClaimedExport, readExport } from "./export-claims.ts";
 import { type ClaimedImport, readImport } from "./import-claims.ts";
-import type { Jwt } from "./jwt.ts";
+import { isMlDsa, type Jwt } from "./jwt.ts";
 import { permissionsOf, readGrants, readPermissions, type UserGrants } from "./user-grants.ts";
 
 /** The auth callout settings of an account. */
@@ -35,9 +36,13 @@ export interface ExternalAuthorization {
 export interface AccountClaims extends Pick<Jwt, "issuer" | "id" | "name" | "tags" | "issuedAt"> {
   /** The account's public key (A...). */
   readonly subject: string;
+  /** The ID of the account's own key. It differs from the subject after that key was replaced by an ML-DSA key. */
+  readonly identityKey: string;
+  /** The account's ML-DSA public keys, including signing keys, by ID. */
+  readonly publicKeys: ReadonlyMap<string, string>;
   /** Unix time in seconds; 0 means never. */
   readonly expires: number;
-  /** Maps each signing key to its user permission template, or to null if the key is not scoped. */
+  /** Maps the ID of each signing key to its user permission template, or to null if the key is not scoped. */
   readonly signingKeys: ReadonlyMap<string, UserGrants | null>;
   /** Maps a user's public key, or `*`, to a time. JWTs issued at or before that time are revoked. */
   readonly revocations: ReadonlyMap<string, number>;
@@ -53,7 +58,7 @@ export interface AccountClaims extends Pick<Jwt, "issuer" | "id" | "name" | "tag
 
 const accountFields = nameSet(
   `imports exports limits signing_keys revocations default_permissions mappings authorization trace cluster_traffic
-  description info_url tags type version issuer_account`,
+  description info_url tags type version issuer_account public_key`,
 );
 const limitFields = nameSet(
   `subs data payload imports exports wildcards disallow_bearer conn leaf mem_storage disk_storage streams consumer
@@ -82,21 +87,35 @@ function accountClaimsIn(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string
   const { nats, subject } = jwt;
   const fields = new Fields(nats);
   const limits = fields.object("limits") ?? {};
-  const exports = diagnostics.objects(fields, "exports").map((one) => readExport(one, diagnostics));
+  const exports = diagnostics
+    .objects(fields, "exports")
+    .map((one) => readExport(one, diagnostics))
+    .map((one) => ({
+      ...one,
+      revocations: Object.fromEntries(revocationsById(Object.entries(one.revocations), crypto)),
+    }));
   const imports = diagnostics
     .objects(fields, "imports")
     .map((one) => readImport(one, { importer: subject, crypto, diagnostics }));
   const limited = readLimits(limits, { exports, imports }, diagnostics);
+  const signingKeys = readSigningKeys(fields.array("signing_keys"), jwt, diagnostics);
   const claims: AccountClaims = {
     subject,
+    identityKey: nkeyIdOf(jwt.subjectKey, crypto.mlDsa),
+    publicKeys: keysById([jwt.subjectKey, ...signingKeys.keys()], crypto.mlDsa),
     issuer: jwt.issuer,
     id: jwt.id,
     name: jwt.name,
     tags: jwt.tags,
     issuedAt: jwt.issuedAt,
     expires: jwt.expires,
-    signingKeys: readSigningKeys(fields.array("signing_keys"), diagnostics),
-    revocations: readRevocations(fields.object("revocations"), diagnostics),
+    signingKeys: new Map(
+      [...signingKeys].map(([key, scope]) => [nkeyIdOf(key, crypto.mlDsa), scope]),
+    ),
+    revocations: revocationsById(
+      readRevocations(fields.object("revocations"), diagnostics),
+      crypto,
+    ),
     refusesBearers: limited.refusesBearers,
     authorization: readAuthorization(fields.object("authorization"), diagnostics),
     exports,
@@ -113,7 +132,7 @@ function accountClaimsIn(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string
     },
     unknown: [],
   };
-  if (!isPublicNkey(subject, "account")) {
+  if (!isNkeyId(subject, "account")) {
     diagnostics.error("subject is not an account public key");
   }
   checkOverlaps(exports, imports, diagnostics);
@@ -121,6 +140,19 @@ function accountClaimsIn(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string
   return diagnostics.errors.length > 0
     ? refused(diagnostics.errors.join("; "))
     : accepted({ ...claims, unknown: [...diagnostics.unknown] });
+}
+
+/** A revocation may name a full ML-DSA key. If it also names the key's ID, the later time applies. */
+function revocationsById(
+  revocations: Iterable<readonly [string, number]>,
+  { mlDsa }: Crypto,
+): ReadonlyMap<string, number> {
+  const byId = new Map<string, number>();
+  for (const [key, time] of revocations) {
+    const id = nkeyIdOf(key, mlDsa);
+    byId.set(id, Math.max(time, byId.get(id) ?? time));
+  }
+  return byId;
 }
 
 function readLimits(
@@ -160,15 +192,14 @@ function readLimits(
 /** Each entry is a plain key or a scoped signing key with a permission template. */
 function readSigningKeys(
   entries: readonly unknown[],
+  jwt: Jwt,
   diagnostics: ClaimDiagnostics,
 ): AccountClaims["signingKeys"] {
   const keys = new Map<string, UserGrants | null>();
   for (const entry of entries) {
     const scope = typeof entry === "object" && entry !== null ? new Fields({ ...entry }) : null;
     const key = typeof entry === "string" ? entry : (scope?.string("key", "") ?? "");
-    if (!isPublicNkey(key, "account")) {
-      diagnostics.error(`${JSON.stringify(key.slice(0, 64))} is not a valid account signing key`);
-    }
+    diagnostics.error(signingKeyError(key, keys.has(key), jwt));
     if (scope !== null && scope.string("kind", "") !== "user_scope") {
       diagnostics.error("unknown signing key scope");
     }
@@ -179,6 +210,19 @@ function readSigningKeys(
     }
   }
   return keys;
+}
+
+function signingKeyError(key: string, isRepeated: boolean, jwt: Jwt): string | null {
+  if (!isSigningNkey(key, "account")) {
+    return `${JSON.stringify(key.slice(0, 64))} is not a valid account signing key`;
+  }
+  if (!isPostQuantumNkey(key)) {
+    return null;
+  }
+  if (!isMlDsa(jwt.algorithm)) {
+    return "an Ed25519 issuer cannot sign an account with post-quantum signing keys";
+  }
+  return isRepeated || key === jwt.subjectKey ? "a post-quantum key is listed twice" : null;
 }
 
 function readAuthorization(
@@ -193,11 +237,14 @@ function readAuthorization(
   if (accounts.length > 0 && users.length === 0) {
     diagnostics.error("External authorization cannot have accounts without users specified");
   }
+  if ([xkey, ...users].some(isPostQuantumNkey)) {
+    diagnostics.error("post-quantum nkeys (ML-DSA, X-Wing) are not supported in an auth callout");
+  }
   if (!users.every((user) => isPublicNkey(user, "user"))) {
     diagnostics.error("an AuthUser is not a valid user public key");
   }
   const isAny = accounts.length === 1 && accounts[0] === "*";
-  if (!isAny && !accounts.every((account) => isPublicNkey(account, "account"))) {
+  if (!isAny && !accounts.every((account) => isNkeyId(account, "account"))) {
     diagnostics.error("AllowedAccounts can only be a list of accounts or *");
   }
   if (xkey !== "" && !isPublicNkey(xkey, "curve")) {

@@ -6,6 +6,7 @@ import type { AccountOptions, ExportOptions, ImportOptions } from "../../config/
 import type { AccountClaims } from "./account-claims.ts";
 import type { ClaimedExport } from "./export-claims.ts";
 import type { ClaimedImport } from "./import-claims.ts";
+import { isMlDsa } from "./jwt.ts";
 
 export interface TimedDefinition {
   readonly options: AccountOptions;
@@ -13,16 +14,22 @@ export interface TimedDefinition {
   readonly until: number;
 }
 
-/** With `isStrict`, only the account's signing keys may sign activations, not its identity key. */
+/**
+ * With `isStrict`, only the account's signing keys may sign activations, not its identity key. An ML-DSA activation counts only if
+ * `isSignedBy` verifies it with the exporter's keys.
+ */
 export function definitionAt(
   claims: AccountClaims,
   isStrict: boolean,
   nowSeconds: number,
+  isSignedBy: (exporter: string, activation: string) => boolean = () => false,
 ): TimedDefinition {
-  const { subject, exports, imports, fixed } = claims;
-  const signers = [subject, ...claims.signingKeys.keys()].filter(
-    (key) => !isStrict || key !== subject,
+  const { subject, identityKey, exports, imports, fixed } = claims;
+  const signers = [identityKey, ...claims.signingKeys.keys()].filter(
+    (key) => !isStrict || key !== identityKey,
   );
+  const isVerified = ({ option, token }: ClaimedImport): boolean =>
+    token === null || !isMlDsa(token.algorithm) || isSignedBy(option.account, token.text);
   const changes = imports
     .flatMap(({ expires, notBefore }) => [expires, notBefore])
     .filter((seconds) => seconds > nowSeconds);
@@ -34,7 +41,7 @@ export function definitionAt(
       token: { name: claims.name, issuer: claims.issuer, tags: claims.tags },
       users: [],
       exports: exports.map((one) => exportFrom(one, signers)),
-      imports: imports.map((one) => importAt(one, nowSeconds)),
+      imports: imports.map((one) => (isVerified(one) ? importAt(one, nowSeconds) : one.option)),
     },
     until: changes.length === 0 ? 0 : minOf(changes),
   };

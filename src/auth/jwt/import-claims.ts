@@ -6,11 +6,13 @@ import type { Crypto } from "../../ports/crypto.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { type ClaimDiagnostics, nameSet } from "./claim-reader.ts";
 import { kindIn } from "./export-claims.ts";
-import { decodeJwtOf, type Jwt } from "./jwt.ts";
+import { type Jwt, previewJwt } from "./jwt.ts";
 
 export interface ClaimedImport {
   readonly option: ImportOptions;
   readonly activation: ActivationOptions | null;
+  /** The activation JWT. An ML-DSA signature has not been verified yet, because that takes the exporter's key. */
+  readonly token: { readonly text: string; readonly algorithm: string } | null;
   /** The expiry of the activation, as Unix time in seconds; 0 means never. */
   readonly expires: number;
   readonly notBefore: number;
@@ -51,6 +53,7 @@ export function readImport(object: JsonObject, context: ImportContext): ClaimedI
     option,
     activation:
       jwt === null ? null : { signer: jwt.issuer, importer: jwt.subject, issuedAt: jwt.issuedAt },
+    token: jwt && { text, algorithm: jwt.algorithm },
     expires: jwt?.expires ?? 0,
     notBefore: jwt?.notBefore ?? 0,
   };
@@ -75,7 +78,7 @@ function importError(option: ImportOptions, isNamedTwice: boolean): string | nul
 function activationIn(text: string, option: ImportOptions, context: ImportContext): Jwt | null {
   const { importer, crypto, diagnostics } = context;
   const quoted = JSON.stringify(option.subject);
-  const decoded = decodeJwtOf("activation", text, crypto);
+  const decoded = previewJwt("activation", text, crypto);
   if (!decoded.ok) {
     diagnostics.error(`import ${quoted} contains an invalid activation token`);
     return null;

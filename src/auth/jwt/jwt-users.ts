@@ -2,7 +2,8 @@
 // the nonce, and the JWT's time and address restrictions must hold. Accounts are looked up through TrustedAccounts.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
-import { signatureError } from "../../formats/nonce-signature.ts";
+import { algorithmOfNkey } from "../../formats/ml-dsa-nkey.ts";
+import { loginSignatureError, signatureError } from "../../formats/nonce-signature.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
@@ -11,9 +12,9 @@ import type { CalloutResponse, CalloutService } from "../callout/callout-service
 import { withCalloutSubjectsDenied } from "../callout/configured-callout.ts";
 import { type Claim, claimOf } from "../claim.ts";
 import type { Identity, Proof } from "../identity.ts";
-import type { TransportInfo } from "../transport-info.ts";
+import { nonceSignerOf, type TransportInfo } from "../transport-info.ts";
 import type { AccountClaims, ExternalAuthorization } from "./account-claims.ts";
-import { decodeJwtOf, type Jwt, timeError } from "./jwt.ts";
+import { decodeJwtOf, isMlDsa, type Jwt, previewJwt, timeError } from "./jwt.ts";
 import { calloutProof, identityOfJwt } from "./jwt-identity.ts";
 import { expandTemplate } from "./permission-template.ts";
 import { readUserClaims, type UserClaims } from "./user-claims.ts";
@@ -36,6 +37,8 @@ export interface TrustedAccounts {
   loaded(publicKey: string): TrustedAccount | null;
   /** Returns an error if the operator that owns this key has expired, which blocks new logins to its accounts. Otherwise null. */
   expiryError(issuer: string): string | null;
+  /** Whether `allowed_algorithms` permits this algorithm. */
+  allows(algorithm: string): boolean;
 }
 
 export interface JwtRefusal {
@@ -104,16 +107,42 @@ export class JwtUsers {
     if (!user.ok) {
       return denied(`User JWT not valid: ${user.refusal}`);
     }
-    const { subject, grants } = user.value;
+    const { crypto, accounts } = this.#deps;
+    const { subjectKey: key } = user.value;
+    const { signature } = request;
+    const algorithm = algorithmOfNkey(key);
+    const proceed = (nonceError: () => string | null): JwtAuthResult | Promise<JwtAuthResult> =>
+      this.#validateUser({ request, client, user: user.value, nonceError }, proofs, signal);
+    if (!accounts.allows(algorithm)) {
+      return proceed(() => `User nkey algorithm ${algorithm} not allowed`);
+    }
+    if (!isMlDsa(algorithm)) {
+      return proceed(() => signatureError(crypto, key, client.nonce, signature));
+    }
+    // This check is asynchronous. It comes first, so that the account cannot change between its validation and the result.
+    const error = loginSignatureError(
+      crypto,
+      nonceSignerOf(client),
+      { key, signature },
+      client.nonce,
+    );
+    return error instanceof Promise
+      ? error.then((late) => proceed(() => late))
+      : proceed(() => error);
+  }
+
+  #validateUser(
+    { request, client, user, nonceError }: UserLogin,
+    proofs: { readonly own: Proof; readonly ofCallout: Proof },
+    signal?: AbortSignal,
+  ): JwtAuthResult | Promise<JwtAuthResult> {
+    const { subject, grants } = user;
     const prove = (validated: JwtAuthResult, isBearer: boolean): JwtAuthResult => {
       if (!validated.ok) {
         // A new login gets the generic error. Only established connections get the error that says the user was revoked.
         return denied(validated.refusal.detail);
       }
-      const { crypto } = this.#deps;
-      const error = isBearer
-        ? null
-        : signatureError(crypto, subject, client.nonce, request.signature);
+      const error = isBearer ? null : nonceError();
       return error === null ? validated : denied(error);
     };
     const claim = claimOf(request);
@@ -122,11 +151,18 @@ export class JwtUsers {
       if (!found.ok) {
         return denied(`Account JWT lookup error: ${found.refusal}`);
       }
-      const template = found.value.claims.signingKeys.get(user.value.issuer);
+      const { publicKeys } = found.value.claims;
+      const verified = isMlDsa(user.algorithm)
+        ? decodeJwtOf("user", request.jwt, this.#deps.crypto, (id) => publicKeys.get(id))
+        : null;
+      if (verified?.ok === false) {
+        return denied(`User JWT not valid: ${verified.refusal}`);
+      }
+      const template = found.value.claims.signingKeys.get(user.issuer);
       return prove(
         this.#validateInAccount(
           found.value,
-          user.value,
+          user,
           { claim: loggedClaim, proof: proofs.own },
           client,
         ),
@@ -143,13 +179,13 @@ export class JwtUsers {
         : this.#callService(found.value, service, {
             request,
             client,
-            user: user.value,
+            user,
             proof: proofs.ofCallout,
           }).then((late) =>
-            late.ok ? late : refused({ ...late.refusal, calloutAccount: user.value.account }),
+            late.ok ? late : refused({ ...late.refusal, calloutAccount: user.account }),
           );
     };
-    const account = this.#deps.accounts.find(user.value.account, signal);
+    const account = this.#deps.accounts.find(user.account, signal);
     return account instanceof Promise
       ? account.then((found) => decide(this.#forNewLogins(found)))
       : decide(this.#forNewLogins(account));
@@ -231,12 +267,13 @@ export class JwtUsers {
     return error === null ? readUserClaims(jwt.value) : refused(error);
   }
 
+  /** An ML-DSA signature is verified later, when the account's keys are known. */
   #decode(text: string): Result<Jwt, string> {
     const recent = this.#recent.find(text);
     if (recent !== null) {
       return accepted(recent);
     }
-    const jwt = decodeJwtOf("user", text, this.#deps.crypto);
+    const jwt = previewJwt("user", text, this.#deps.crypto);
     if (jwt.ok) {
       this.#recent.keep(text, jwt.value);
     }
@@ -255,6 +292,9 @@ export class JwtUsers {
     client: TransportInfo,
     isByCallout = false,
   ): JwtAuthResult {
+    if (!this.#deps.accounts.allows(user.algorithm)) {
+      return denied(`User JWT algorithm ${user.algorithm} not allowed`);
+    }
     const granting = grantedTo(user, claims, isStrict);
     if (!granting.ok) {
       return denied(granting.refusal);
@@ -299,6 +339,11 @@ export class JwtUsers {
   }
 }
 
+interface UserLogin extends Omit<CalloutLogin, "proof"> {
+  /** Returns the reason why the signature over the nonce is not accepted, or null. */
+  readonly nonceError: () => string | null;
+}
+
 interface CalloutLogin {
   readonly request: ConnectOptions;
   readonly client: TransportInfo;
@@ -333,7 +378,7 @@ function grantedTo(
   isStrict: boolean,
 ): Result<UserGrants, string> {
   const template = account.signingKeys.get(user.issuer);
-  const isKnown = user.issuer === account.subject ? !isStrict : template !== undefined;
+  const isKnown = user.issuer === account.identityKey ? !isStrict : template !== undefined;
   if (!isKnown) {
     return refused("User JWT issuer is not known");
   }

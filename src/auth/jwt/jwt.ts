@@ -10,7 +10,13 @@ import {
   type JsonObject,
   parseJsonObject,
 } from "../../formats/json-fields.ts";
-import { decodePublicNkey, type NkeyRole } from "../../formats/nkey.ts";
+import {
+  decodeMlDsaId,
+  decodeMlDsaNkey,
+  mlDsaAlgorithms,
+  nkeyIdOf,
+} from "../../formats/ml-dsa-nkey.ts";
+import { decodePublicNkey, isPostQuantumNkey, type NkeyRole } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 
 export type JwtKind =
@@ -27,8 +33,12 @@ export interface Jwt {
   readonly kind: JwtKind;
   /** 1 or 2. Version 1 stores some fields in other places. */
   readonly version: number;
+  /** The name in the header; in lower case for Ed25519. */
+  readonly algorithm: string;
   readonly id: string;
   readonly subject: string;
+  /** The subject's full public key: `public_key` if that is a post-quantum key, otherwise the subject itself. */
+  readonly subjectKey: string;
   readonly issuer: string;
   /** The account on whose behalf a signing key signed the JWT. */
   readonly issuerAccount: string;
@@ -62,12 +72,42 @@ const signers: Readonly<Record<JwtKind, readonly NkeyRole[] | null>> = {
   generic: null,
 };
 
-/** On failure, returns an error message that quotes nothing from the JWT except field names. */
-export function decodeJwt(text: string, crypto: Crypto): Result<Jwt, string> {
-  return guardedRead(() => verifiedJwt(text, crypto));
+/** Finds the ML-DSA public key that has this ID. */
+export type IssuerKeys = (id: string) => string | undefined;
+
+/** With "later", the caller verifies an ML-DSA signature in a second step. With null, ML-DSA is rejected. */
+type KeySource = IssuerKeys | "later" | null;
+
+/**
+ * An ML-DSA JWT names its issuer by ID, so the key must come from `keys`. On failure, returns an error message that quotes nothing
+ * from the JWT except field names.
+ */
+export function decodeJwt(
+  text: string,
+  crypto: Crypto,
+  keys: IssuerKeys | null = null,
+): Result<Jwt, string> {
+  return guardedRead(() => verifiedJwt(text, crypto, keys));
 }
 
-function verifiedJwt(text: string, crypto: Crypto): Result<Jwt, string> {
+/**
+ * Like `decodeJwtOf`, but does not verify an ML-DSA signature. The result serves to find the issuer's key or to compare issue
+ * times, and must not grant anything. A `kind` of null accepts any kind.
+ */
+export function previewJwt(
+  kind: JwtKind | null,
+  text: string,
+  crypto: Crypto,
+): Result<Jwt, string> {
+  const jwt = guardedRead(() => verifiedJwt(text, crypto, "later"));
+  return kind === null ? jwt : ofKind(kind, jwt);
+}
+
+export function isMlDsa(algorithm: string): boolean {
+  return mlDsaAlgorithms.some((name) => name === algorithm);
+}
+
+function verifiedJwt(text: string, crypto: Crypto, keys: KeySource): Result<Jwt, string> {
   if (text.length > maxJwtBytes) {
     return refused(`token size ${text.length} exceeds maximum of ${maxJwtBytes} bytes`);
   }
@@ -81,40 +121,120 @@ function verifiedJwt(text: string, crypto: Crypto): Result<Jwt, string> {
     return algorithm;
   }
   const claims = objectIn(body);
-  if (!claims.ok) {
-    return claims;
-  }
-  const jwt = readClaims(claims.value, algorithm.value === formerAlgorithm ? 1 : newestVersion);
+  const jwt = claims.ok ? readClaims(claims.value, algorithm.value) : claims;
   if (!jwt.ok) {
     return jwt;
   }
-  const { issuer, version, kind } = jwt.value;
+  const { version, kind } = jwt.value;
+  const message = utf8Bytes(version === 1 ? body : `${head}.${body}`);
+  const role = isMlDsa(algorithm.value)
+    ? mlDsaSigner(jwt.value, { message, signed }, crypto, keys)
+    : ed25519Signer(jwt.value, { message, signed }, crypto);
+  if (!role.ok) {
+    return role;
+  }
+  const error =
+    signers[kind]?.includes(role.value) === false
+      ? `the issuer is not allowed to sign this ${kind} JWT`
+      : subjectKeyError(jwt.value, crypto);
+  return error === null ? jwt : refused(error);
+}
+
+interface SignedBytes {
+  readonly message: Uint8Array;
+  /** The signature in base64url. */
+  readonly signed: string;
+}
+
+/** Returns the issuer's role if the signature is valid. */
+function ed25519Signer(
+  { issuer, version }: Jwt,
+  { message, signed }: SignedBytes,
+  crypto: Crypto,
+): Result<NkeyRole, string> {
   const key = decodePublicNkey(issuer);
   const signature = bytesIn(signed);
-  const message = utf8Bytes(version === 1 ? body : `${head}.${body}`);
   const isSigned =
     key !== null &&
     key.role !== "curve" &&
     signature?.length === signatureBytes &&
     crypto.verifyEd25519(key.key, message, signature);
-  if (!isSigned) {
-    return refused(`claim failed V${version} signature verification`);
+  return isSigned ? accepted(key.role) : refused(`claim failed V${version} signature verification`);
+}
+
+/** The header, the issuer's ID and the key must all name the same algorithm. An operator's own JWT contains its key. */
+function mlDsaSigner(
+  jwt: Jwt,
+  { message, signed }: SignedBytes,
+  { mlDsa }: Crypto,
+  keys: KeySource,
+): Result<NkeyRole, string> {
+  const { issuer, algorithm } = jwt;
+  const id = decodeMlDsaId(issuer);
+  if (id === null || id.algorithm !== algorithm) {
+    return refused("the algorithm does not match the issuer");
   }
-  const roles = signers[kind];
-  return roles === null || roles.includes(key.role)
-    ? jwt
-    : refused(`the issuer is not allowed to sign this ${kind} JWT`);
+  if (jwt.version !== newestVersion) {
+    return refused(`an ML-DSA JWT must have version ${newestVersion}`);
+  }
+  if (keys === "later") {
+    return accepted(id.role);
+  }
+  const isOwn = jwt.kind === "operator" && issuer === jwt.subject;
+  if (keys === null && !isOwn) {
+    return refused("post-quantum JWTs (ML-DSA) are not supported for this purpose");
+  }
+  const text = (isOwn ? jwt.subjectKey : keys?.(issuer)) ?? "";
+  const key = decodeMlDsaNkey(text);
+  if (key === null || nkeyIdOf(text, mlDsa) !== issuer) {
+    return refused("the issuer is not known");
+  }
+  const signature = bytesIn(signed);
+  const isSigned =
+    signature !== null && encoded(signature) === signed && mlDsa.verify(key, message, signature);
+  return isSigned ? accepted(key.role) : refused("claim failed V2 signature verification");
+}
+
+/**
+ * Checks `public_key` against the subject. Only an account can replace its key and keep its subject. Ed25519 cannot vouch for an
+ * ML-DSA identity, which would then be only as strong as Ed25519.
+ */
+function subjectKeyError(
+  { kind, algorithm, subject, subjectKey }: Jwt,
+  { mlDsa }: Crypto,
+): string | null {
+  const hasIdentity = kind === "operator" || kind === "account" || kind === "user";
+  if (!hasIdentity || !(isPostQuantumNkey(subject) || isPostQuantumNkey(subjectKey))) {
+    return null;
+  }
+  if (!isMlDsa(algorithm)) {
+    return `an Ed25519 issuer cannot sign a post-quantum ${kind}`;
+  }
+  if (decodeMlDsaNkey(subjectKey)?.role !== kind) {
+    return `public_key is not a post-quantum ${kind} key`;
+  }
+  return kind === "account" || nkeyIdOf(subjectKey, mlDsa) === subject
+    ? null
+    : "public_key does not match the subject";
 }
 
 /** Like `decodeJwt`, but accepts only one kind. */
-export function decodeJwtOf(kind: JwtKind, text: string, crypto: Crypto): Result<Jwt, string> {
-  const jwt = decodeJwt(text, crypto);
+export function decodeJwtOf(
+  kind: JwtKind,
+  text: string,
+  crypto: Crypto,
+  keys: IssuerKeys | null = null,
+): Result<Jwt, string> {
+  return ofKind(kind, decodeJwt(text, crypto, keys));
+}
+
+function ofKind(kind: JwtKind, jwt: Result<Jwt, string>): Result<Jwt, string> {
   return jwt.ok && jwt.value.kind !== kind ? refused(`not ${kind} claim`) : jwt;
 }
 
-/** Returns the issue time of an account JWT in seconds, or -1 if the text is not a valid account JWT. */
+/** Returns the issue time of an account JWT in seconds, or -1 if the text is not an account JWT. */
 export function issueTimeOf(text: string, crypto: Crypto): number {
-  const jwt = decodeJwtOf("account", text, crypto);
+  const jwt = previewJwt("account", text, crypto);
   return jwt.ok ? jwt.value.issuedAt : -1;
 }
 
@@ -128,20 +248,23 @@ export function timeError(jwt: Jwt, nowSeconds: number): string | null {
 
 function algorithmOf(header: JsonObject): Result<string, string> {
   const fields = new Fields(header);
-  const algorithm = fields.string("alg", "").toLowerCase();
+  const name = fields.string("alg", "");
+  const algorithm = name.toLowerCase();
   if (fields.string("typ", "").toUpperCase() !== "JWT") {
     return refused("not supported type");
   }
-  if (algorithm.startsWith("ml-dsa-")) {
-    return refused("post-quantum JWTs (ML-DSA) are not supported");
+  if (isMlDsa(name)) {
+    const isExtended = "crit" in header || (header["b64"] ?? true) !== true;
+    return isExtended ? refused("header extensions are not supported") : accepted(name);
   }
   return algorithm === formerAlgorithm || algorithm === `${formerAlgorithm}-nkey`
     ? accepted(algorithm)
     : refused("unexpected algorithm");
 }
 
-/** Generic JWTs have no version field, so they take the version implied by the header. */
-function readClaims(object: JsonObject, headerVersion: number): Result<Jwt, string> {
+/** Generic Ed25519 JWTs may have no version field, so they take the version implied by the header. */
+function readClaims(object: JsonObject, algorithm: string): Result<Jwt, string> {
+  const headerVersion = algorithm === formerAlgorithm ? 1 : newestVersion;
   const fields = new Fields(object);
   const nats = fields.object("nats") ?? {};
   const inner = new Fields(nats);
@@ -150,11 +273,15 @@ function readClaims(object: JsonObject, headerVersion: number): Result<Jwt, stri
   const version = formerKind === "" ? inner.integer("version", 0) : 1;
   const kind = kindOf(formerKind || inner.string("type", ""));
   const moved = version === 1 ? fields : inner;
+  const subject = fields.string("sub", "");
+  const key = new Fields(nats).string("public_key", "");
   const jwt: Jwt = {
     kind,
-    version: kind === "generic" ? headerVersion : version,
+    algorithm,
+    version: kind === "generic" && !isMlDsa(algorithm) ? headerVersion : version,
     id: fields.string("jti", ""),
-    subject: fields.string("sub", ""),
+    subject,
+    subjectKey: isPostQuantumNkey(key) ? key : subject,
     issuer: fields.string("iss", ""),
     issuerAccount: moved.string("issuer_account", ""),
     audience: fields.string("aud", ""),

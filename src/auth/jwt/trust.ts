@@ -5,7 +5,15 @@ import { bigNanosPerSecond } from "../../base/time-units.ts";
 import type { OperatorModeOptions } from "../../config/options/operator-mode-options.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { Fields } from "../../formats/json-fields.ts";
-import { isPublicNkey } from "../../formats/nkey.ts";
+import {
+  algorithmOfNkey,
+  isAlgorithmAllowed,
+  isNkeyId,
+  isSigningNkey,
+  keysById,
+  nkeyIdOf,
+} from "../../formats/ml-dsa-nkey.ts";
+import { isPostQuantumNkey } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { decodeJwtOf, type Jwt, timeError } from "./jwt.ts";
 
@@ -14,7 +22,10 @@ interface OperatorClaims {
   readonly subject: string;
   /** Unix time in seconds; 0 means never. */
   readonly expires: number;
+  /** The IDs of the signing keys. */
   readonly signingKeys: readonly string[];
+  /** The operator's full public key, followed by those of its signing keys. */
+  readonly publicKeys: readonly string[];
   /** Only signing keys may sign, for the operator and for its accounts. */
   readonly isStrict: boolean;
   readonly systemAccount: string;
@@ -26,6 +37,8 @@ export interface TrustContext {
   readonly crypto: Crypto;
   readonly nowSeconds: number;
   readonly serverVersion: string;
+  /** If it is absent or empty, all algorithms are allowed. */
+  readonly allowedAlgorithms?: readonly string[];
 }
 
 const versionForm = /^(\d{1,9})\.(\d{1,9})\.(\d{1,9})$/;
@@ -35,11 +48,26 @@ export class Trust {
   readonly #keys: ReadonlySet<string>;
   readonly #strictKeys: ReadonlySet<string>;
   readonly #operators: readonly OperatorClaims[];
+  readonly #publicKeys: ReadonlyMap<string, string>;
 
-  private constructor(operators: readonly OperatorClaims[], keys: readonly string[]) {
+  private constructor(
+    operators: readonly OperatorClaims[],
+    keys: readonly string[],
+    { crypto, allowedAlgorithms = [] }: TrustContext,
+  ) {
     this.#operators = operators;
     this.#plainKeys = keys;
-    this.#keys = new Set([...keys, ...operators.flatMap(signersOf)]);
+    const ids = [
+      ...keys.map((key) => nkeyIdOf(key, crypto.mlDsa)),
+      ...operators.flatMap(signersOf),
+    ];
+    this.#keys = new Set(
+      ids.filter((id) => isAlgorithmAllowed(allowedAlgorithms, algorithmOfNkey(id))),
+    );
+    this.#publicKeys = keysById(
+      [...keys, ...operators.flatMap(({ publicKeys }) => publicKeys)],
+      crypto.mlDsa,
+    );
     const strict = operators.filter(({ isStrict }) => isStrict);
     this.#strictKeys = new Set(strict.flatMap(signersOf));
   }
@@ -57,7 +85,7 @@ export class Trust {
     if (operators.length > 0 && options.trustedKeys.length > 0) {
       return refused("conflicting options for 'TrustedKeys' and 'TrustedOperators'");
     }
-    return accepted(new Trust(operators, options.trustedKeys));
+    return accepted(new Trust(operators, options.trustedKeys, context));
   }
 
   /**
@@ -79,7 +107,7 @@ export class Trust {
       }
       operators.push(read.value);
     }
-    return accepted(new Trust(operators, this.#plainKeys));
+    return accepted(new Trust(operators, this.#plainKeys, context));
   }
 
   /** Returns an error if all operators have expired or, with `issuer`, all operators that sign with that key. Otherwise null. */
@@ -103,6 +131,11 @@ export class Trust {
   /** Whether this key may sign accounts. Operator expiry is not considered. */
   trusts(issuer: string): boolean {
     return this.#keys.has(issuer);
+  }
+
+  /** The ML-DSA public key with this ID. Having one does not imply trust. */
+  keyOf(issuer: string): string | undefined {
+    return this.#publicKeys.get(issuer);
   }
 
   /** Whether the users of accounts signed with this key must be signed by a signing key. */
@@ -147,11 +180,13 @@ function readOperator(text: string, context: TrustContext): Result<OperatorClaim
   }
   const jwt: Jwt = decoded.value;
   const fields = new Fields(jwt.nats);
+  const signingKeys = fields.strings("signing_keys");
   const claims: OperatorClaims = {
     text,
     subject: jwt.subject,
     expires: jwt.expires,
-    signingKeys: fields.strings("signing_keys"),
+    signingKeys: signingKeys.map((key) => nkeyIdOf(key, context.crypto.mlDsa)),
+    publicKeys: [jwt.subjectKey, ...signingKeys],
     isStrict: fields.boolean("strict_signing_key_usage", false),
     systemAccount: fields.string("system_account", ""),
     accountServerUrl: fields.string("account_server_url", ""),
@@ -160,17 +195,23 @@ function readOperator(text: string, context: TrustContext): Result<OperatorClaim
   const error =
     fields.problem ??
     timeError(jwt, context.nowSeconds) ??
+    (isAlgorithmAllowed(context.allowedAlgorithms ?? [], jwt.algorithm)
+      ? null
+      : `algorithm ${jwt.algorithm} is not allowed`) ??
     keysError(claims) ??
     versionError(claims, context.serverVersion);
   return error === null ? accepted(claims) : refused(error);
 }
 
-function keysError({ subject, signingKeys, systemAccount }: OperatorClaims): string | null {
-  const wrong = [subject, ...signingKeys].find((key) => !isPublicNkey(key, "operator"));
+function keysError({ subject, publicKeys, systemAccount }: OperatorClaims): string | null {
+  const wrong = publicKeys.find((key) => !isSigningNkey(key, "operator"));
   if (wrong !== undefined) {
     return `${JSON.stringify(wrong.slice(0, 64))} is not an operator public key`;
   }
-  return systemAccount === "" || isPublicNkey(systemAccount, "account")
+  if (!isPostQuantumNkey(subject) && publicKeys.some(isPostQuantumNkey)) {
+    return "an Ed25519 operator cannot have post-quantum signing keys";
+  }
+  return systemAccount === "" || isNkeyId(systemAccount, "account")
     ? null
     : "the system account is not an account public key";
 }

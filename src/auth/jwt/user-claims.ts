@@ -4,14 +4,17 @@
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { parseAddressRange } from "../../formats/address-range.ts";
-import { isPublicNkey } from "../../formats/nkey.ts";
+import { isNkeyId } from "../../formats/ml-dsa-nkey.ts";
 import { ClaimDiagnostics, nameSet } from "./claim-reader.ts";
 import type { Jwt } from "./jwt.ts";
 import { grantFields, readGrants, type UserGrants } from "./user-grants.ts";
 
 export interface UserClaims
-  extends Pick<Jwt, "name" | "audience" | "tags" | "issuedAt" | "expires"> {
-  /** The user's public key (U...). */
+  extends Pick<
+    Jwt,
+    "algorithm" | "subjectKey" | "name" | "audience" | "tags" | "issuedAt" | "expires"
+  > {
+  /** The user's public key (U...), or its ID with ML-DSA. */
   readonly subject: string;
   /** The account, or one of its signing keys. */
   readonly issuer: string;
@@ -21,7 +24,9 @@ export interface UserClaims
   readonly unknown: readonly string[];
 }
 
-const fields: ReadonlySet<string> = grantFields.union(nameSet("type version tags issuer_account"));
+const fields: ReadonlySet<string> = grantFields.union(
+  nameSet("type version tags issuer_account public_key"),
+);
 const noLimit = -1;
 
 export function readUserClaims(jwt: Jwt): Result<UserClaims, string> {
@@ -38,10 +43,10 @@ function userClaimsIn(jwt: Jwt): Result<UserClaims, string> {
   if (malformed !== undefined) {
     diagnostics.error(`src entry ${JSON.stringify(malformed.slice(0, 64))} is not a CIDR range`);
   }
-  if (!isPublicNkey(subject, "user")) {
+  if (!isNkeyId(subject, "user")) {
     diagnostics.error("subject is not a user public key");
   }
-  if (issuerAccount !== "" && !isPublicNkey(issuerAccount, "account")) {
+  if (issuerAccount !== "" && !isNkeyId(issuerAccount, "account")) {
     diagnostics.error("account_id is not an account public key");
   }
   if (diagnostics.errors.length > 0) {
@@ -50,6 +55,8 @@ function userClaimsIn(jwt: Jwt): Result<UserClaims, string> {
   const unknown = Object.keys(nats).filter((name) => !fields.has(name.toLowerCase()));
   return accepted({
     subject,
+    subjectKey: jwt.subjectKey,
+    algorithm: jwt.algorithm,
     issuer,
     account: issuerAccount || issuer,
     name: jwt.name,

@@ -291,6 +291,7 @@ function fixedOptions(options: Options): readonly (readonly [string, unknown])[]
     ["LogMaxFiles", options.log.maxFiles],
     ["WriteTimeout", options.writeTimeout],
     ["MaxClosedClients", options.maxClosedClients],
+    ["AllowedAlgorithms", options.allowedAlgorithms],
     ["JsAccDefaultDomain", options.defaultJetStreamDomains],
   ];
 }

@@ -271,6 +271,8 @@ export interface Options {
   readonly maxClosedClients: number;
   readonly proxyProtocol: boolean;
   /** The public keys of trusted proxies. */
+  /** The signature algorithms that keys and JWTs may use, by their JWT names. If it is empty, all are allowed. */
+  readonly allowedAlgorithms: readonly string[];
   readonly trustedProxies: readonly string[];
   readonly connectErrorReports: number;
   readonly reconnectErrorReports: number;
@@ -413,6 +415,7 @@ export const defaultOptions: Options = {
   disableSublistCache: false,
   maxClosedClients: 10_000,
   proxyProtocol: false,
+  allowedAlgorithms: [],
   trustedProxies: [],
   connectErrorReports: 3600,
   reconnectErrorReports: 1,

@@ -3,6 +3,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { goQuote } from "../../formats/go-quote.ts";
+import { mlDsaAlgorithms } from "../../formats/ml-dsa-nkey.ts";
 import { parseSyslogAddress, syslogForm } from "../../formats/syslog-address.ts";
 import type { LogOptions } from "../options/options.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
@@ -151,21 +152,16 @@ function readFeatureFlags(draft: Draft, node: ConfigNode, diagnostics: Diagnosti
   draft.featureFlags = { ...draft.featureFlags, ...Object.fromEntries(flags) };
 }
 
-const postQuantumAlgorithms: readonly string[] = ["ML-DSA-44", "ML-DSA-65", "ML-DSA-87"];
-
-/** Ed25519 is the only algorithm that is implemented, so the list must allow it. */
-function readAlgorithms(_: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  const names = stringsOf(node);
-  const classical = names.filter((name) => /^ed25519(?:-nkey)?$/i.test(name));
-  const unknown = names.find((name) => ![...classical, ...postQuantumAlgorithms].includes(name));
+/** `ed25519`, the name in JWTs of version 1, implies `ed25519-nkey`. Only those two names ignore case. */
+function readAlgorithms(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
+  const names = stringsOf(node).map((name) => (/^ed25519/i.test(name) ? name.toLowerCase() : name));
+  const known = ["ed25519", "ed25519-nkey", ...mlDsaAlgorithms];
+  const unknown = names.find((name) => !known.includes(name));
   if (unknown !== undefined) {
     diagnostics.error(node, `unsupported algorithm ${goQuote(unknown)} in allowed_algorithms`);
-  } else if (classical.length === 0) {
-    diagnostics.error(
-      node,
-      "allowed_algorithms must include ed25519-nkey: ML-DSA is not supported",
-    );
-  } else if (classical.length < names.length || classical.every((name) => name.includes("-"))) {
-    diagnostics.noEffect(node, "Ed25519 is accepted in JWTs of both versions, and ML-DSA never");
+  } else if (names.length === 0) {
+    diagnostics.error(node, "allowed_algorithms must not be empty");
   }
+  const allowed = names.includes("ed25519") ? [...names, "ed25519-nkey"] : names;
+  draft.allowedAlgorithms = known.filter((name) => allowed.includes(name));
 }

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { signToken, TestOperator } from "../../support/tokens.ts";
 import { connect, pub, say, talk } from "../../unit/config/key-effects/probe.ts";
-import { errorOf, load } from "../../unit/config/loading.ts";
+import { configured, errorOf, load, messageOf } from "../../unit/config/loading.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
@@ -196,10 +196,13 @@ test("a reload of feature_flags changes the acknowledgement subjects of new cons
   expect(await conversation(servers)).toContain("$JS.ACK._.");
 });
 
-test("allowed_algorithms must allow Ed25519, and reports entries that change nothing", () => {
+test("allowed_algorithms must allow Ed25519 for an auth callout, and knows only signature algorithms", () => {
   expect(load("allowed_algorithms: [ed25519]").notes).toEqual([]);
-  expect(load("allowed_algorithms: [ed25519-nkey, ML-DSA-65]").notes).toHaveLength(1);
-  expect(errorOf("allowed_algorithms: [ML-DSA-65]")).toContain("must include ed25519-nkey");
+  expect(load("allowed_algorithms: [ML-DSA-65]").notes).toEqual([]);
+  const callout = `authorization { user: a, password: b, auth_callout { issuer: ${new TestOperator().system.id}, auth_users: [a] } }`;
+  expect(messageOf(() => configured(`allowed_algorithms: [ML-DSA-65]\n${callout}`))).toContain(
+    "must include ed25519-nkey",
+  );
   expect(errorOf("allowed_algorithms: [rsa]")).toContain('unsupported algorithm "rsa"');
 });
 

@@ -43,6 +43,7 @@ describe("JWTs received from other servers", () => {
       systemAccount: operator.system.id,
       directory: kept,
       trusts: (issuer) => issuer === operator.keys.getPublicKey(),
+      keyOf: () => undefined,
       isKnown: () => true,
       errorOf: (_, text) => (text.startsWith("eyJ") ? null : "no token"),
       exchange: async (_, text, keep) => {

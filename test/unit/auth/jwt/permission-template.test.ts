@@ -8,6 +8,8 @@ import { readGrants } from "../../../../src/auth/jwt/user-grants.ts";
 const empty = readGrants({}, -1, new ClaimDiagnostics());
 const many = Array.from({ length: 65 }, (_, index) => `n:${index}`);
 const user: UserClaims = {
+  algorithm: "ed25519-nkey",
+  subjectKey: "U1",
   subject: "U1",
   issuer: "A2",
   account: "A1",
@@ -21,6 +23,8 @@ const user: UserClaims = {
 };
 const account: AccountClaims = {
   subject: "A1",
+  identityKey: "A1",
+  publicKeys: new Map(),
   issuer: "O1",
   id: "",
   name: "shop",

@@ -78,7 +78,7 @@ export const pointers: readonly Pointer[] = [
     tls,
     "monitoring endpoints are served over TLS with the current certificate",
   ],
-  ["allowed_algorithms", "simulation/cluster/access", "allowed_algorithms must allow Ed25519"],
+  ["allowed_algorithms", "acceptance/post-quantum", "allowed_algorithms excludes"],
   ["default_sentinel", "contract/admission/admission", "must prove a secret: default_sentinel"],
   [
     "resolver_tls",
