@@ -216,7 +216,7 @@ try {
   });
   await check("it refuses what is not built", () => {
     const config = join(directory, "unsupported.conf");
-    writeFileSync(config, "max_connect_line: 65536\n");
+    writeFileSync(config, "ocsp: true\n");
     const { code, err } = run("-a", "127.0.0.1", "-p", "-1", "-c", config);
     demand(code === 1 && err.includes("not supported yet"), `exit code ${code}: ${err}`);
   });
