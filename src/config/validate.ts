@@ -3,7 +3,12 @@
 import type { Gradual } from "../base/gradual.ts";
 import { goQuote } from "../formats/go-quote.ts";
 import { parseOrigin } from "../formats/http-origin.ts";
-import { isAlgorithmAllowed, isNkeyId, isSigningNkey } from "../formats/ml-dsa-nkey.ts";
+import {
+  algorithmOfNkey,
+  isAlgorithmAllowed,
+  isNkeyId,
+  isSigningNkey,
+} from "../formats/ml-dsa-nkey.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { ConfigError } from "./config-error.ts";
 import type { ClientListenerOptions } from "./options/listen-options.ts";
@@ -113,10 +118,13 @@ function algorithmsError({
   authorization,
   trustedProxies,
 }: Options): string | null {
-  const needsEd25519 = authorization.callout !== null || trustedProxies.length > 0;
-  return needsEd25519 && !isAlgorithmAllowed(allowedAlgorithms, "ed25519-nkey")
-    ? "allowed_algorithms must include ed25519-nkey for auth_callout and proxies, which do not support ML-DSA"
-    : null;
+  const keys = [authorization.callout?.issuer ?? [], trustedProxies].flat();
+  const missing = keys
+    .map(algorithmOfNkey)
+    .find((name) => !isAlgorithmAllowed(allowedAlgorithms, name));
+  return missing === undefined
+    ? null
+    : `allowed_algorithms must include ${missing}, which the auth_callout issuer or a trusted proxy uses`;
 }
 
 function lameDuckError(options: Options): string | null {

@@ -1,6 +1,6 @@
 // Implements ML-DSA with Bun's built-in cryptography. Only Web Crypto, which is asynchronous, supports context strings.
 
-import { createHash, createPrivateKey, createPublicKey, subtle, verify } from "node:crypto";
+import { createHash, createPrivateKey, createPublicKey, sign, subtle, verify } from "node:crypto";
 import type { MlDsa, MlDsaAlgorithm } from "../ports/crypto.ts";
 
 /** The last byte of each algorithm's object identifier, in hexadecimal (RFC 9881), and the hash of the same strength. */
@@ -36,6 +36,11 @@ export const bunMlDsa: MlDsa = {
 
   digest(algorithm, bytes) {
     return new Uint8Array(createHash(parameters[algorithm].hash).update(bytes).digest());
+  },
+
+  sign(algorithm, seed, message) {
+    const key = { key: privateDer(algorithm, seed), format: "der", type: "pkcs8" } as const;
+    return new Uint8Array(sign(null, message, createPrivateKey(key)));
   },
 
   verify({ algorithm, key }, message, signature) {

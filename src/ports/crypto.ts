@@ -27,7 +27,8 @@ export interface MlDsa {
   publicKey(algorithm: MlDsaAlgorithm, seed: Uint8Array): Uint8Array;
   /** The SHA-2 hash that matches the algorithm's strength: SHA-256, SHA-384 or SHA-512. */
   digest(algorithm: MlDsaAlgorithm, bytes: Uint8Array): Uint8Array;
-  /** Verifies a signature that has the empty context. */
+  /** `sign` and `verify` use the empty context. */
+  sign(algorithm: MlDsaAlgorithm, seed: Uint8Array, message: Uint8Array): Uint8Array;
   verify(key: MlDsaKey, message: Uint8Array, signature: Uint8Array): boolean;
   verifyInContext(
     key: MlDsaKey,

@@ -87,7 +87,16 @@ export class AccountSource implements Service {
     };
     const transport = (): CalloutTransport | null =>
       this.#modules && calloutTransport(this.#modules);
-    const callout = new CalloutService({ crypto, boxes, random, clock, identity, transport });
+    const { allowedAlgorithms } = options;
+    const callout = new CalloutService({
+      crypto,
+      boxes,
+      random,
+      clock,
+      identity,
+      transport,
+      allowedAlgorithms,
+    });
     this.#warn = warn;
     this.#callout = callout;
     const accounts = this.#operators;
@@ -115,6 +124,7 @@ export class AccountSource implements Service {
     const { callout } = options.authorization;
     const deps: ConfiguredCalloutDeps = {
       service: this.#callout,
+      mlDsa: crypto.mlDsa,
       nowMillis: () => clock.wallMillis(),
       defaultPermissionsOf: (name) => this.#modules?.accounts.find(name)?.defaultPermissions,
       warn: this.#warn,

@@ -1,6 +1,5 @@
 // Derives ML-DSA nkeys from fixed seeds, and signs nonces and JWTs with them.
 
-import { createPrivateKey, sign } from "node:crypto";
 import {
   encodeMlDsaNkey,
   encodeMlDsaSeed,
@@ -20,14 +19,13 @@ export class MlDsaKeys {
   readonly seed: string;
   readonly #algorithm: MlDsaAlgorithm;
   readonly #secret: Uint8Array;
-  readonly #public: Uint8Array;
 
   /** The seed is `byte`, repeated. */
   constructor(role: MlDsaSeed["role"], byte: number, algorithm: MlDsaAlgorithm = "ML-DSA-44") {
     this.#algorithm = algorithm;
     this.#secret = new Uint8Array(32).fill(byte);
-    this.#public = bunMlDsa.publicKey(algorithm, this.#secret);
-    this.key = encodeMlDsaNkey({ role, algorithm, key: this.#public });
+    const key = bunMlDsa.publicKey(algorithm, this.#secret);
+    this.key = encodeMlDsaNkey({ role, algorithm, key });
     this.id = nkeyIdOf(this.key, bunMlDsa);
     this.seed = encodeMlDsaSeed({ role, algorithm, seed: this.#secret });
   }
@@ -47,13 +45,6 @@ export class MlDsaKeys {
   ): string {
     const claims = { iat: 1000, iss: this.id, sub, nats: { type, version: 2, ...nats }, ...more };
     const text = `${encoded(JSON.stringify({ typ: "JWT", alg }))}.${encoded(JSON.stringify(claims))}`;
-    const jwk = {
-      kty: "AKP",
-      alg: this.#algorithm,
-      pub: encoded(this.#public),
-      priv: encoded(this.#secret),
-    };
-    const key = createPrivateKey({ key: jwk, format: "jwk" });
-    return `${text}.${encoded(sign(null, Buffer.from(text), key))}`;
+    return `${text}.${encoded(bunMlDsa.sign(this.#algorithm, this.#secret, Buffer.from(text)))}`;
   }
 }

@@ -7,14 +7,29 @@ import { accepted, type Result, refused } from "../../base/result.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { Fields } from "../../formats/json-fields.ts";
+import {
+  algorithmOfNkey,
+  encodeMlDsaNkey,
+  isAlgorithmAllowed,
+  mlDsaAlgorithms,
+  nkeyIdOf,
+} from "../../formats/ml-dsa-nkey.ts";
 import { encodePublicNkey } from "../../formats/nkey.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Boxes, Crypto } from "../../ports/crypto.ts";
+import type { Boxes, Crypto, MlDsaAlgorithm } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
 import type { PeerCertificate } from "../../ports/tls-session.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { headerBlock } from "../../protocol/headers.ts";
-import { decodeJwtOf, type Jwt, jwtPrefix, signClaims, timeError } from "../jwt/jwt.ts";
+import {
+  decodeJwtOf,
+  isMlDsa,
+  type Jwt,
+  jwtPrefix,
+  previewJwt,
+  signClaims,
+  timeError,
+} from "../jwt/jwt.ts";
 import { readUserClaims, type UserClaims } from "../jwt/user-claims.ts";
 import type { ServerIdentity } from "../server-identity.ts";
 import { isLeafnode, isMqtt, type TransportInfo } from "../transport-info.ts";
@@ -44,8 +59,12 @@ export interface CalloutTransport {
 export interface CalloutRequest {
   /** The account in which the service subscribes. */
   readonly account: string;
-  /** The `sub` claim of the request: the key that signs for the account. */
+  /** The `sub` claim of the request: the ID of the key that signs for the account. */
   readonly issuer: string;
+  /** Whether the service expects requests that are signed with ML-DSA. */
+  readonly isPostQuantum?: boolean;
+  /** Resolves to an account's ML-DSA public keys by ID. Without it, only Ed25519 responses are accepted. */
+  readonly publicKeysOf?: (account: string) => Promise<ReadonlyMap<string, string> | undefined>;
   /** The service's curve key. With "", the request is sent in plaintext. */
   readonly xkey: string;
   readonly request: ConnectOptions;
@@ -71,7 +90,16 @@ export interface CalloutDeps {
   readonly random: Random;
   readonly clock: Pick<Clock, "wallMillis">;
   readonly identity: ServerIdentity;
+  /** If it is absent or empty, all algorithms are allowed. */
+  readonly allowedAlgorithms?: readonly string[];
   readonly transport: () => CalloutTransport | null;
+}
+
+/** The server key that signs a request. */
+interface RequestSigner extends ServerIdentity {
+  /** Both are absent with Ed25519. */
+  readonly algorithm?: MlDsaAlgorithm;
+  readonly publicKey?: string;
 }
 
 const audience = "nats-authorization-request";
@@ -80,6 +108,7 @@ const noHeaders: Uint8Array = new Uint8Array(0);
 export class CalloutService {
   readonly #deps: CalloutDeps;
   readonly #box: CurveBox;
+  readonly #mlDsaSigners: Map<MlDsaAlgorithm, RequestSigner> = new Map();
 
   constructor(deps: CalloutDeps) {
     this.#deps = deps;
@@ -95,7 +124,8 @@ export class CalloutService {
     }
     // A new user key for each request prevents responses from being replayed.
     const userKey = encodePublicNkey("user", crypto.ed25519PublicKey(random.bytes(32)));
-    const plain = utf8Bytes(this.#requestJwt(callout, userKey, transport));
+    const signer = this.#signerFor(callout);
+    const plain = utf8Bytes(this.#requestJwt(callout, userKey, signer, transport));
     const isSealed = callout.xkey !== "";
     const body = isSealed ? this.#box.seal(plain, callout.xkey) : plain;
     if (body === null) {
@@ -108,25 +138,72 @@ export class CalloutService {
       ? refused(
           `Authorization callout response not received in time on account "${callout.account}"`,
         )
-      : this.#read(reply, callout, userKey);
+      : await this.#read(reply, callout, userKey, signer.id);
   }
 
-  #requestJwt(callout: CalloutRequest, userKey: string, transport: CalloutTransport): string {
-    const { identity, crypto } = this.#deps;
+  #allows(algorithm: string): boolean {
+    return isAlgorithmAllowed(this.#deps.allowedAlgorithms ?? [], algorithm);
+  }
+
+  /** An ML-DSA key is created on first use, with the issuer's parameter set if that is allowed. */
+  #signerFor({ issuer, isPostQuantum = false }: CalloutRequest): RequestSigner {
+    const { crypto, random, identity } = this.#deps;
+    const allowed = mlDsaAlgorithms.filter((name) => this.#allows(name));
+    const algorithm = allowed.find((name) => name === algorithmOfNkey(issuer)) ?? allowed[0];
+    if (algorithm === undefined || (!isPostQuantum && this.#allows("ed25519-nkey"))) {
+      return identity;
+    }
+    return this.#mlDsaSigners.getOrInsertComputed(algorithm, () => {
+      const seed = random.bytes(32);
+      const key = crypto.mlDsa.publicKey(algorithm, seed);
+      const publicKey = encodeMlDsaNkey({ role: "server", algorithm, key });
+      return { id: nkeyIdOf(publicKey, crypto.mlDsa), seed, algorithm, publicKey };
+    });
+  }
+
+  /** Verifies a JWT from the service. An ML-DSA JWT must be signed with a key of the account that it names. */
+  async #decode(
+    kind: "authorization_response" | "user",
+    text: string,
+    { publicKeysOf }: CalloutRequest,
+  ): Promise<Result<Jwt, string>> {
+    const { crypto } = this.#deps;
+    const jwt = previewJwt(kind, text, crypto);
+    if (!jwt.ok) {
+      return jwt;
+    }
+    const { algorithm, issuer, issuerAccount } = jwt.value;
+    if (!this.#allows(algorithm)) {
+      return refused(`algorithm ${algorithm} is not allowed`);
+    }
+    if (!isMlDsa(algorithm)) {
+      return jwt;
+    }
+    const keys = await publicKeysOf?.(issuerAccount || issuer);
+    return decodeJwtOf(kind, text, crypto, (id) => keys?.get(id));
+  }
+
+  #requestJwt(
+    callout: CalloutRequest,
+    userKey: string,
+    signer: RequestSigner,
+    transport: CalloutTransport,
+  ): string {
     const { client, request, xkey } = callout;
     const { server, timeoutMillis } = transport;
     const nowSeconds = this.#nowSeconds;
-    return signClaims(crypto, identity.seed, {
+    const claims = {
       aud: audience,
       exp: nowSeconds + Math.ceil(timeoutMillis / 1000),
       iat: nowSeconds,
-      iss: identity.id,
+      iss: signer.id,
       sub: callout.issuer,
       nats: {
         server_id: {
           name: server.name,
           host: server.host,
-          id: identity.id,
+          id: signer.id,
+          public_key: signer.publicKey,
           version: server.version,
           cluster: omitEmpty(server.cluster),
           tags: omitEmpty(server.tags),
@@ -150,14 +227,17 @@ export class CalloutService {
         type: "authorization_request",
         version: 2,
       },
-    });
+    };
+    return signClaims(this.#deps.crypto, signer.seed, claims, signer.algorithm);
   }
 
-  #read(
+  async #read(
     reply: Uint8Array,
-    { account, xkey }: CalloutRequest,
+    callout: CalloutRequest,
     userKey: string,
-  ): Result<CalloutResponse, string> {
+    serverId: string,
+  ): Promise<Result<CalloutResponse, string>> {
+    const { account, xkey } = callout;
     if (reply.length === 0) {
       return refused(`Auth callout violation: "no reason supplied" on account "${account}"`);
     }
@@ -166,13 +246,12 @@ export class CalloutService {
     if (plain === null) {
       return refused(`Error decrypting auth callout response on account "${account}"`);
     }
-    const { crypto, identity } = this.#deps;
-    const response = decodeJwtOf("authorization_response", utf8Text(plain), crypto);
+    const response = await this.#decode("authorization_response", utf8Text(plain), callout);
     if (!response.ok) {
       return refused(`Auth callout response not valid: ${response.refusal}`);
     }
     const jwt = response.value;
-    const error = responseError(jwt, userKey, identity.id) ?? timeError(jwt, this.#nowSeconds);
+    const error = responseError(jwt, userKey, serverId) ?? timeError(jwt, this.#nowSeconds);
     if (error !== null) {
       return refused(`Auth callout violation: ${error}`);
     }
@@ -184,14 +263,13 @@ export class CalloutService {
     if (typeof text !== "string" || text === "") {
       return refused("Authorization response had validation errors: Error or Jwt is required");
     }
-    const user = this.#readUser(text, userKey);
+    const user = this.#readUser(await this.#decode("user", text, callout), userKey);
     return user.ok
       ? accepted({ token: jwt, isSealed, user: user.value })
       : refused(`Error validating user JWT: ${user.refusal}`);
   }
 
-  #readUser(text: string, userKey: string): Result<UserClaims, string> {
-    const jwt = decodeJwtOf("user", text, this.#deps.crypto);
+  #readUser(jwt: Result<Jwt, string>, userKey: string): Result<UserClaims, string> {
     if (!jwt.ok) {
       return jwt;
     }

@@ -5,6 +5,9 @@ import { withDenied } from "../../accounts/permissions.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { AuthCalloutOptions, PermissionOptions } from "../../config/options/user-options.ts";
+import { nkeyIdOf } from "../../formats/ml-dsa-nkey.ts";
+import { isPostQuantumNkey } from "../../formats/nkey.ts";
+import type { MlDsa } from "../../ports/crypto.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { calloutSubject, calloutSubjects } from "../../subjects/reserved.ts";
 import { type Claim, claimOf, claimText, displayUser } from "../claim.ts";
@@ -16,6 +19,7 @@ import type { CalloutService } from "./callout-service.ts";
 
 export interface ConfiguredCalloutDeps {
   readonly service: CalloutService;
+  readonly mlDsa: MlDsa;
   readonly nowMillis: () => number;
   /** Undefined when there is no such account. */
   defaultPermissionsOf(account: string): PermissionOptions | null | undefined;
@@ -104,11 +108,14 @@ export class ConfiguredCallout {
     proof: Proof,
     maxWaitMillis: number | undefined,
   ): Promise<Result<Identity, string>> {
-    const { account, issuer, xkey } = this.#options;
+    const { account, issuer: key, xkey, users } = this.#options;
+    const issuer = nkeyIdOf(key, this.#deps.mlDsa);
     const claimed = claimOf(request);
     const reply = await this.#deps.service.ask({
       account,
       issuer,
+      isPostQuantum: isPostQuantumNkey(key) || users.every(isPostQuantumNkey),
+      publicKeysOf: () => Promise.resolve(new Map([[issuer, key]])),
       xkey: xkey ?? "",
       request,
       client,
@@ -120,8 +127,9 @@ export class ConfiguredCallout {
     if (!reply.ok) {
       return reply;
     }
-    const { user } = reply.value;
-    if (user.issuer !== issuer || user.account !== issuer) {
+    const { user, token } = reply.value;
+    const isWrongSigner = isPostQuantumNkey(key) && token.issuer !== issuer;
+    if (isWrongSigner || user.issuer !== issuer || user.account !== issuer) {
       return refused(`wrong issuer for auth callout response on account "${account}"`);
     }
     const defaultPermissions = this.#deps.defaultPermissionsOf(user.audience);

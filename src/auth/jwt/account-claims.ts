@@ -237,10 +237,10 @@ function readAuthorization(
   if (accounts.length > 0 && users.length === 0) {
     diagnostics.error("External authorization cannot have accounts without users specified");
   }
-  if ([xkey, ...users].some(isPostQuantumNkey)) {
-    diagnostics.error("post-quantum nkeys (ML-DSA, X-Wing) are not supported in an auth callout");
+  if (isPostQuantumNkey(xkey)) {
+    diagnostics.error("post-quantum xkeys (X-Wing) are not supported");
   }
-  if (!users.every((user) => isPublicNkey(user, "user"))) {
+  if (!users.every((user) => isNkeyId(user, "user"))) {
     diagnostics.error("an AuthUser is not a valid user public key");
   }
   const isAny = accounts.length === 1 && accounts[0] === "*";

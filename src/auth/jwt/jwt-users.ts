@@ -3,6 +3,7 @@
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { algorithmOfNkey } from "../../formats/ml-dsa-nkey.ts";
+import { isPostQuantumNkey } from "../../formats/nkey.ts";
 import { loginSignatureError, signatureError } from "../../formats/nonce-signature.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Crypto } from "../../ports/crypto.ts";
@@ -213,6 +214,11 @@ export class JwtUsers {
     const reply = await this.#deps.callout.ask({
       account: claims.subject,
       issuer: claims.subject,
+      isPostQuantum: service.users.every(isPostQuantumNkey),
+      publicKeysOf: async (account) => {
+        const found = await this.#deps.accounts.find(account);
+        return found.ok ? found.value.claims.publicKeys : undefined;
+      },
       xkey: service.xkey,
       request,
       client,
@@ -357,11 +363,16 @@ interface CalloutLogin {
  */
 function answerError(
   { token: jwt, isSealed, user }: CalloutResponse,
-  { claims }: TrustedAccount,
+  { claims, isStrict }: TrustedAccount,
   { accounts }: ExternalAuthorization,
 ): string | null {
   const signer = jwt.issuerAccount || jwt.issuer;
-  if (!isSealed && signer !== claims.subject && !claims.signingKeys.has(signer)) {
+  // If ML-DSA is involved, the key itself must be the account's own or an unscoped signing key, even in an encrypted response.
+  const isPostQuantum = claims.publicKeys.size > 0 || isMlDsa(jwt.algorithm);
+  const isOwnKey =
+    jwt.issuer === claims.identityKey ? !isStrict : claims.signingKeys.get(jwt.issuer) === null;
+  const isKnown = signer === claims.subject || claims.signingKeys.has(signer);
+  if (isPostQuantum ? !(isOwnKey && isKnown) : !(isSealed || isKnown)) {
     return "auth callout signing key is unknown";
   }
   const isAllowed =

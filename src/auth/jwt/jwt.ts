@@ -17,7 +17,7 @@ import {
   nkeyIdOf,
 } from "../../formats/ml-dsa-nkey.ts";
 import { decodePublicNkey, isPostQuantumNkey, type NkeyRole } from "../../formats/nkey.ts";
-import type { Crypto } from "../../ports/crypto.ts";
+import type { Crypto, MlDsaAlgorithm } from "../../ports/crypto.ts";
 
 export type JwtKind =
   | "operator"
@@ -332,17 +332,21 @@ function bytesIn(part: string): Uint8Array | null {
   }
 }
 
-/** Encodes claims as a JWT and signs it with an nkey seed. */
+/** Encodes claims as a JWT and signs it with an nkey seed, which is an Ed25519 seed unless `mlDsa` is given. */
 export function signClaims(
   crypto: Crypto,
   seed: Uint8Array,
   claims: Readonly<Record<string, unknown>>,
+  mlDsa: MlDsaAlgorithm | null = null,
 ): string {
   // The JWT ID is a hash of all other claims.
   const jti = crypto.sha256(utf8Bytes(JSON.stringify(claims))).toHex();
-  const header = encoded(utf8Bytes('{"typ":"JWT","alg":"ed25519-nkey"}'));
+  const header = encoded(utf8Bytes(JSON.stringify({ typ: "JWT", alg: mlDsa ?? "ed25519-nkey" })));
   const text = `${header}.${encoded(utf8Bytes(JSON.stringify({ ...claims, jti })))}`;
-  return `${text}.${encoded(crypto.signEd25519(seed, utf8Bytes(text)))}`;
+  const bytes = utf8Bytes(text);
+  const signature =
+    mlDsa === null ? crypto.signEd25519(seed, bytes) : crypto.mlDsa.sign(mlDsa, seed, bytes);
+  return `${text}.${encoded(signature)}`;
 }
 
 function encoded(bytes: Uint8Array): string {

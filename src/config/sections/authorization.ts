@@ -41,7 +41,7 @@ const highTimeoutSeconds = 60;
 const globalAccount = "$G";
 
 const calloutKeys: BlockKeys<AuthCalloutOptions> = {
-  issuer: field("issuer", (node) => publicKeyOf(node, "account")),
+  issuer: field("issuer", (node) => publicKeyOf(node, "account", true)),
   ...aliases(
     "account acc",
     field("account", (node) => stringOf(node) || globalAccount),

@@ -49,9 +49,13 @@ export function nkeyTextOf(node: ConfigNode): string {
 }
 
 /** The error message omits an invalid value, because it may be the secret seed. */
-export function publicKeyOf(node: ConfigNode, role: PublicKeyRole): string {
-  const text = role === "user" ? stringOf(node) : nkeyTextOf(node);
-  if (!(role === "user" ? isSigningNkey(text, role) : isPublicNkey(text, role))) {
+export function publicKeyOf(
+  node: ConfigNode,
+  role: PublicKeyRole,
+  allowsMlDsa: boolean = role === "user",
+): string {
+  const text = allowsMlDsa ? stringOf(node) : nkeyTextOf(node);
+  if (!(role !== "curve" && allowsMlDsa ? isSigningNkey(text, role) : isPublicNkey(text, role))) {
     throw new WrongType(node, wrongKind(node, publicKeyForms[role]));
   }
   return text;

@@ -196,7 +196,7 @@ test("a reload of feature_flags changes the acknowledgement subjects of new cons
   expect(await conversation(servers)).toContain("$JS.ACK._.");
 });
 
-test("allowed_algorithms must allow Ed25519 for an auth callout, and knows only signature algorithms", () => {
+test("allowed_algorithms must allow an auth callout's issuer, and knows only signature algorithms", () => {
   expect(load("allowed_algorithms: [ed25519]").notes).toEqual([]);
   expect(load("allowed_algorithms: [ML-DSA-65]").notes).toEqual([]);
   const callout = `authorization { user: a, password: b, auth_callout { issuer: ${new TestOperator().system.id}, auth_users: [a] } }`;

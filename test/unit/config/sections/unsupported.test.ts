@@ -29,7 +29,7 @@ describe("keys of unsupported features", () => {
 
   const postQuantum = (prefix: string): string => `${prefix}PQ2${"A".repeat(56)}`;
   test.each([
-    `authorization { auth_callout { issuer: ${postQuantum("A")}, auth_users: [a] } }`,
+    `authorization { auth_callout { xkey: ${postQuantum("X")}, auth_users: [a] } }`,
     `proxies { trusted: [{ key: ${postQuantum("U")} }] }`,
   ])("a post-quantum key is named as the problem in %s", (text) => {
     expect(errorOf(text)).toContain("post-quantum nkeys (ML-DSA, X-Wing) are not supported");
