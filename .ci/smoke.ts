@@ -218,7 +218,7 @@ try {
     const config = join(directory, "unsupported.conf");
     writeFileSync(config, "ocsp: true\n");
     const { code, err } = run("-a", "127.0.0.1", "-p", "-1", "-c", config);
-    demand(code === 1 && err.includes("not supported yet"), `exit code ${code}: ${err}`);
+    demand(code === 1 && err.includes("is not supported"), `exit code ${code}: ${err}`);
   });
   await check("it serves until it is stopped", serve);
   await check("what was acknowledged is there after a kill", store);
