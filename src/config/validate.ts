@@ -5,9 +5,11 @@ import { goQuote } from "../formats/go-quote.ts";
 import { parseOrigin } from "../formats/http-origin.ts";
 import {
   algorithmOfNkey,
+  decodeXWingNkey,
   isAlgorithmAllowed,
   isNkeyId,
   isSigningNkey,
+  mlDsaAlgorithms,
 } from "../formats/ml-dsa-nkey.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { ConfigError } from "./config-error.ts";
@@ -118,6 +120,10 @@ function algorithmsError({
   authorization,
   trustedProxies,
 }: Options): string | null {
+  const allowsMlDsa = mlDsaAlgorithms.some((name) => isAlgorithmAllowed(allowedAlgorithms, name));
+  if (!allowsMlDsa && decodeXWingNkey(authorization.callout?.xkey ?? "") !== null) {
+    return "allowed_algorithms must include an ML-DSA algorithm, because the auth_callout xkey is an X-Wing key";
+  }
   const keys = [authorization.callout?.issuer ?? [], trustedProxies].flat();
   const missing = keys
     .map(algorithmOfNkey)

@@ -117,6 +117,44 @@ export function nkeyIdOf(text: string, mlDsa: MlDsa): string {
   return encode("id", role, algorithm, mlDsa.digest(algorithm, hashed));
 }
 
+/** A post-quantum xkey: an X-Wing key to encrypt to, and an ML-DSA-44 key that authenticates the sender. */
+export interface XWingNkey {
+  /** The header and both keys. */
+  readonly whole: Uint8Array;
+  readonly kemKey: Uint8Array;
+  readonly signingKey: Uint8Array;
+}
+
+/** Encodes as "XPQW". */
+const xWingHeader: readonly number[] = [0xbb, 0xe1, 0x60];
+const xWingTextLength = 4053;
+
+function splitXWing(whole: Uint8Array): XWingNkey {
+  const end = whole.length - parameters["ML-DSA-44"].key;
+  const kemKey = whole.subarray(xWingHeader.length, end);
+  return { whole, kemKey, signingKey: whole.subarray(end) };
+}
+
+export function encodeXWingNkey(
+  kemKey: Uint8Array,
+  signingKey: Uint8Array,
+): { readonly text: string; readonly key: XWingNkey } {
+  const whole = Uint8Array.of(...xWingHeader, ...kemKey, ...signingKey);
+  return { text: encodeNkeyPayload(whole), key: splitXWing(whole) };
+}
+
+/** Returns null if the text is not the canonical encoding of a full X-Wing public key. */
+export function decodeXWingNkey(text: string): XWingNkey | null {
+  const raw = text.length === xWingTextLength ? decodeNkeyPayload(text) : null;
+  const isXWing = raw !== null && xWingHeader.every((byte, at) => raw[at] === byte);
+  return isXWing && encodeNkeyPayload(raw) === text ? splitXWing(raw) : null;
+}
+
+/** Whether the text is a full public xkey, X25519 or X-Wing. */
+export function isXkey(text: string): boolean {
+  return isPublicNkey(text, "curve") || decodeXWingNkey(text) !== null;
+}
+
 /** The JWT algorithm name for a key or an ID. */
 export function algorithmOfNkey(text: string): string {
   return (decodeMlDsaNkey(text) ?? decodeMlDsaId(text))?.algorithm ?? "ed25519-nkey";

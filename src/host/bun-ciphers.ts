@@ -3,7 +3,8 @@
 
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import nacl from "tweetnacl";
-import type { Boxes, CipherName, Ciphers } from "../ports/crypto.ts";
+import type { Boxes, CipherName, Ciphers, XWing } from "../ports/crypto.ts";
+import { bunXWing } from "./bun-x-wing.ts";
 import { tagBytes, WasmChaCha } from "./wasm-chacha.ts";
 import { cipherModule } from "./wasm-modules.ts";
 
@@ -86,6 +87,8 @@ function openAes(key: Uint8Array, nonce: Uint8Array, sealed: Uint8Array): Uint8A
 
 /** Implements NaCl boxes with a library, because Bun has the X25519 key exchange but not the XSalsa20 cipher. */
 export class BunBoxes implements Boxes {
+  readonly xWing: XWing = bunXWing;
+
   x25519PublicKey(secret: Uint8Array): Uint8Array {
     return nacl.scalarMult.base(secret);
   }

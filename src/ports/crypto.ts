@@ -1,4 +1,4 @@
-// Defines the interfaces for cryptography: password hashes, Ed25519, ML-DSA, digests, NaCl boxes, and ciphers for encryption at rest.
+// Defines the interfaces for cryptography: password hashes, Ed25519, ML-DSA, digests, NaCl boxes, X-Wing, and ciphers for encryption at rest.
 
 export interface Crypto {
   /**
@@ -44,8 +44,34 @@ export interface MlDsa {
   ): Promise<Uint8Array>;
 }
 
+/** The keys for a single message. `seal` must be called at most once, because the nonce is fixed. */
+export interface HpkeContext {
+  /** Returns 32 bytes that only the two parties know. */
+  exportSecret(label: Uint8Array): Uint8Array;
+  seal(associated: Uint8Array, bytes: Uint8Array): Uint8Array;
+  open(associated: Uint8Array, sealed: Uint8Array): Uint8Array | null;
+}
+
+/** HPKE with X-Wing (ML-KEM-768 and X25519). A secret is 96 random bytes. A malformed key or encapsulation results in null. */
+export interface XWing {
+  publicKey(secret: Uint8Array): Uint8Array;
+  /** `ephemeralSecret` is 32 random bytes. */
+  sender(
+    recipient: Uint8Array,
+    info: Uint8Array,
+    ephemeralSecret: Uint8Array,
+  ): Promise<{ readonly encapsulated: Uint8Array; readonly context: HpkeContext } | null>;
+  recipient(
+    secret: Uint8Array,
+    info: Uint8Array,
+    encapsulated: Uint8Array,
+  ): Promise<HpkeContext | null>;
+}
+
 /** NaCl boxes (X25519, XSalsa20-Poly1305). Keys are 32 bytes and nonces 24 bytes. */
 export interface Boxes {
+  /** The post-quantum alternative. */
+  readonly xWing: XWing;
   x25519PublicKey(secret: Uint8Array): Uint8Array;
   /** A nonce must never be reused with the same pair of keys. */
   sealBox(

@@ -7,12 +7,14 @@ import { createAccount, createUser } from "@nats-io/nkeys";
 import {
   connect as connectClient,
   jwtAuthenticator,
+  type Msg,
   type NatsConnection,
 } from "@nats-io/transport-node";
 import { decodeJwtOf } from "../../src/auth/jwt/jwt.ts";
+import { utf8Bytes, utf8Text } from "../../src/base/bytes.ts";
 import { BunCrypto } from "../../src/host/bun-crypto.ts";
 import { startLeafnodePair, untilLinked } from "../support/leafnode-pair.ts";
-import { MlDsaKeys } from "../support/ml-dsa-keys.ts";
+import { MlDsaKeys, xWingBoxOf } from "../support/ml-dsa-keys.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { signToken } from "../support/tokens.ts";
 
@@ -220,35 +222,44 @@ test("allowed_algorithms excludes keys and JWTs of other algorithms", async () =
   expect(await login(configured, { nkey: excluded.key }, excluded)).toBe(rejected);
 });
 
+const serviceBox = xWingBoxOf(2);
+/** The second case encrypts requests and responses. */
+const xkeys: readonly (readonly [string, { xkey?: string }])[] = [
+  ["in plaintext", {}],
+  ["with X-Wing", { xkey: serviceBox.publicKey }],
+];
+
 /** Approves every correctly signed ML-DSA request. The client's name selects the part of the response that is forged. */
-async function serveCallouts(service: NatsConnection, more: object): Promise<void> {
+async function serveCallouts(service: NatsConnection, more: object, xkey?: string): Promise<void> {
   const forger = new MlDsaKeys("account", 9, "ML-DSA-87");
-  service.subscribe("$SYS.REQ.USER.AUTH", {
-    callback: (_, message) => {
-      const text = message.string();
-      const { nats } = JSON.parse(Buffer.from(text.split(".")[1] ?? "", "base64url").toString());
-      const request = decodeJwtOf(
-        "authorization_request",
-        text,
-        new BunCrypto(),
-        () => nats.server_id.public_key,
-      );
-      const keysOf = (part: string): MlDsaKeys =>
-        nats.connect_opts.name === part ? forger : account;
-      const jwt = keysOf("user").signJwt("user", nats.user_nkey, unlimited, {
-        iss: account.id,
-        ...more,
-      });
-      const claims = { iss: account.id, aud: nats.server_id.id };
-      const response = keysOf("response").signJwt(
-        "authorization_response",
-        nats.user_nkey,
-        { jwt },
-        claims,
-      );
-      message.respond(request.ok && request.value.algorithm === "ML-DSA-87" ? response : "");
-    },
-  });
+  const approve = async (message: Msg): Promise<void> => {
+    const serverKey = message.headers?.get("Nats-Server-Xkey") ?? "";
+    const plain = xkey ? await serviceBox.open(message.data, serverKey) : message.data;
+    const text = utf8Text(plain ?? new Uint8Array(0));
+    const { nats } = JSON.parse(Buffer.from(text.split(".")[1] ?? "", "base64url").toString());
+    const request = decodeJwtOf(
+      "authorization_request",
+      text,
+      new BunCrypto(),
+      () => nats.server_id.public_key,
+    );
+    const keysOf = (part: string): MlDsaKeys =>
+      nats.connect_opts.name === part ? forger : account;
+    const jwt = keysOf("user").signJwt("user", nats.user_nkey, unlimited, {
+      iss: account.id,
+      ...more,
+    });
+    const claims = { iss: account.id, aud: nats.server_id.id };
+    const response = keysOf("response").signJwt(
+      "authorization_response",
+      nats.user_nkey,
+      { jwt },
+      claims,
+    );
+    const reply = xkey ? await serviceBox.seal(utf8Bytes(response), nats.server_id.xkey) : response;
+    message.respond((request.ok && request.value.algorithm === "ML-DSA-87" && reply) || "");
+  };
+  service.subscribe("$SYS.REQ.USER.AUTH", { callback: (_, message) => void approve(message) });
   await service.flush();
 }
 
@@ -258,31 +269,37 @@ async function expectCallouts(server: ServerProcess, fields: object): Promise<vo
   expect(await login(server, { ...fields, name: "response" }, user)).toBe(rejected);
 }
 
-test("a configured auth callout exchanges ML-DSA JWTs with its issuer", async () => {
-  const config = `authorization { timeout: 60, users: [{ user: service, password: secret }, { nkey: ${new MlDsaKeys("user", 7).key} }]
-    auth_callout { issuer: ${account.key}, auth_users: [service] } }`;
-  await using server = await ServerProcess.start({ config });
-  const service = await connectClient({
-    servers: server.url,
-    reconnect: false,
-    user: "service",
-    pass: "secret",
-  });
-  await serveCallouts(service, { aud: "$G" });
-  await expectCallouts(server, {});
-  await service.close();
-});
+test.each(xkeys)(
+  "a configured auth callout exchanges ML-DSA JWTs with its issuer %s",
+  async (_, { xkey }) => {
+    const config = `authorization { timeout: 60, users: [{ user: service, password: secret }, { nkey: ${new MlDsaKeys("user", 7).key} }]
+    auth_callout { issuer: ${account.key}, auth_users: [service], ${xkey ? `xkey: ${xkey}` : ""} } }`;
+    await using server = await ServerProcess.start({ config });
+    const service = await connectClient({
+      servers: server.url,
+      reconnect: false,
+      user: "service",
+      pass: "secret",
+    });
+    await serveCallouts(service, { aud: "$G" }, xkey);
+    await expectCallouts(server, {});
+    await service.close();
+  },
+);
 
-test("an account with a post-quantum auth user exchanges ML-DSA JWTs with it", async () => {
-  const { id, key } = new MlDsaKeys("user", 7);
-  await using server = await startWith({
-    [account.id]: accountJwt(account, { authorization: { auth_users: [id] } }),
-  });
-  const authenticator = jwtAuthenticator(
-    userJwt(account, { public_key: key, bearer_token: true }, { sub: id }),
-  );
-  const service = await connectClient({ servers: server.url, reconnect: false, authenticator });
-  await serveCallouts(service, {});
-  await expectCallouts(server, { jwt: userJwt(account) });
-  await service.close();
-});
+test.each(xkeys)(
+  "an account with a post-quantum auth user exchanges ML-DSA JWTs with it %s",
+  async (_, { xkey }) => {
+    const { id, key } = new MlDsaKeys("user", 7);
+    await using server = await startWith({
+      [account.id]: accountJwt(account, { authorization: { auth_users: [id], xkey } }),
+    });
+    const authenticator = jwtAuthenticator(
+      userJwt(account, { public_key: key, bearer_token: true }, { sub: id }),
+    );
+    const service = await connectClient({ servers: server.url, reconnect: false, authenticator });
+    await serveCallouts(service, {}, xkey);
+    await expectCallouts(server, { jwt: userJwt(account) });
+    await service.close();
+  },
+);

@@ -1,12 +1,15 @@
 // Derives ML-DSA nkeys from fixed seeds, and signs nonces and JWTs with them.
 
+import { XWingBox } from "../../src/auth/callout/x-wing-box.ts";
 import {
   encodeMlDsaNkey,
   encodeMlDsaSeed,
   type MlDsaSeed,
   nkeyIdOf,
 } from "../../src/formats/ml-dsa-nkey.ts";
+import { BunCrypto } from "../../src/host/bun-crypto.ts";
 import { bunMlDsa } from "../../src/host/bun-ml-dsa.ts";
+import { bunXWing } from "../../src/host/bun-x-wing.ts";
 import type { MlDsaAlgorithm } from "../../src/ports/crypto.ts";
 
 function encoded(bytes: Uint8Array | string): string {
@@ -47,4 +50,9 @@ export class MlDsaKeys {
     const text = `${encoded(JSON.stringify({ typ: "JWT", alg }))}.${encoded(JSON.stringify(claims))}`;
     return `${text}.${encoded(bunMlDsa.sign(this.#algorithm, this.#secret, Buffer.from(text)))}`;
   }
+}
+
+/** An X-Wing xkey whose secrets consist of the byte `fill`. */
+export function xWingBoxOf(fill: number, crypto: BunCrypto = new BunCrypto()): XWingBox {
+  return new XWingBox(crypto, bunXWing, { bytes: (count) => new Uint8Array(count).fill(fill) });
 }

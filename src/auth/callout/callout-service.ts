@@ -14,7 +14,7 @@ import {
   mlDsaAlgorithms,
   nkeyIdOf,
 } from "../../formats/ml-dsa-nkey.ts";
-import { encodePublicNkey } from "../../formats/nkey.ts";
+import { encodePublicNkey, isPostQuantumNkey } from "../../formats/nkey.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Boxes, Crypto, MlDsaAlgorithm } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
@@ -34,6 +34,7 @@ import { readUserClaims, type UserClaims } from "../jwt/user-claims.ts";
 import type { ServerIdentity } from "../server-identity.ts";
 import { isLeafnode, isMqtt, type TransportInfo } from "../transport-info.ts";
 import { CurveBox } from "./curve-box.ts";
+import { XWingBox } from "./x-wing-box.ts";
 
 /** The server details included in a callout request. */
 export interface CalloutServer {
@@ -65,7 +66,7 @@ export interface CalloutRequest {
   readonly isPostQuantum?: boolean;
   /** Resolves to an account's ML-DSA public keys by ID. Without it, only Ed25519 responses are accepted. */
   readonly publicKeysOf?: (account: string) => Promise<ReadonlyMap<string, string> | undefined>;
-  /** The service's curve key. With "", the request is sent in plaintext. */
+  /** The service's X25519 or X-Wing key. With "", the request is sent in plaintext. */
   readonly xkey: string;
   readonly request: ConnectOptions;
   readonly client: TransportInfo;
@@ -109,6 +110,7 @@ export class CalloutService {
   readonly #deps: CalloutDeps;
   readonly #box: CurveBox;
   readonly #mlDsaSigners: Map<MlDsaAlgorithm, RequestSigner> = new Map();
+  #xWingBox: XWingBox | null = null;
 
   constructor(deps: CalloutDeps) {
     this.#deps = deps;
@@ -125,13 +127,17 @@ export class CalloutService {
     // A new user key for each request prevents responses from being replayed.
     const userKey = encodePublicNkey("user", crypto.ed25519PublicKey(random.bytes(32)));
     const signer = this.#signerFor(callout);
+    if (isPostQuantumNkey(callout.xkey) && signer.algorithm === undefined) {
+      return refused("An X-Wing xkey requires an ML-DSA algorithm in allowed_algorithms");
+    }
+    const box = this.#boxFor(callout.xkey);
     const plain = utf8Bytes(this.#requestJwt(callout, userKey, signer, transport));
     const isSealed = callout.xkey !== "";
-    const body = isSealed ? this.#box.seal(plain, callout.xkey) : plain;
+    const body = isSealed ? await box.seal(plain, callout.xkey) : plain;
     if (body === null) {
       return refused("Error encrypting auth request: the xkey of the service is not valid");
     }
-    const headers = isSealed ? headerBlock([["Nats-Server-Xkey", this.#box.publicKey]]) : noHeaders;
+    const headers = isSealed ? headerBlock([["Nats-Server-Xkey", box.publicKey]]) : noHeaders;
     const waitMillis = Math.min(transport.timeoutMillis, callout.maxWaitMillis ?? Infinity);
     const reply = await transport.request(callout.account, body, headers, waitMillis);
     return reply === null
@@ -141,16 +147,27 @@ export class CalloutService {
       : await this.#read(reply, callout, userKey, signer.id);
   }
 
+  /** Returns the server's xkey of the same kind as the service's. The X-Wing key is created on first use. */
+  #boxFor(xkey: string): CurveBox | XWingBox {
+    if (!isPostQuantumNkey(xkey)) {
+      return this.#box;
+    }
+    const { crypto, boxes, random } = this.#deps;
+    this.#xWingBox ??= new XWingBox(crypto, boxes.xWing, random);
+    return this.#xWingBox;
+  }
+
   #allows(algorithm: string): boolean {
     return isAlgorithmAllowed(this.#deps.allowedAlgorithms ?? [], algorithm);
   }
 
   /** An ML-DSA key is created on first use, with the issuer's parameter set if that is allowed. */
-  #signerFor({ issuer, isPostQuantum = false }: CalloutRequest): RequestSigner {
+  #signerFor({ issuer, xkey, isPostQuantum = false }: CalloutRequest): RequestSigner {
     const { crypto, random, identity } = this.#deps;
     const allowed = mlDsaAlgorithms.filter((name) => this.#allows(name));
     const algorithm = allowed.find((name) => name === algorithmOfNkey(issuer)) ?? allowed[0];
-    if (algorithm === undefined || (!isPostQuantum && this.#allows("ed25519-nkey"))) {
+    const needsMlDsa = isPostQuantum || isPostQuantumNkey(xkey) || !this.#allows("ed25519-nkey");
+    if (algorithm === undefined || !needsMlDsa) {
       return identity;
     }
     return this.#mlDsaSigners.getOrInsertComputed(algorithm, () => {
@@ -207,7 +224,7 @@ export class CalloutService {
           version: server.version,
           cluster: omitEmpty(server.cluster),
           tags: omitEmpty(server.tags),
-          xkey: xkey === "" ? undefined : this.#box.publicKey,
+          xkey: xkey === "" ? undefined : this.#boxFor(xkey).publicKey,
         },
         user_nkey: userKey,
         client_info: {
@@ -242,7 +259,7 @@ export class CalloutService {
       return refused(`Auth callout violation: "no reason supplied" on account "${account}"`);
     }
     const isSealed = xkey !== "" && !utf8Text(reply.subarray(0, 3)).startsWith(jwtPrefix);
-    const plain = isSealed ? this.#box.open(reply, xkey) : reply;
+    const plain = isSealed ? await this.#boxFor(xkey).open(reply, xkey) : reply;
     if (plain === null) {
       return refused(`Error decrypting auth callout response on account "${account}"`);
     }

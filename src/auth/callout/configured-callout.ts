@@ -128,7 +128,7 @@ export class ConfiguredCallout {
       return reply;
     }
     const { user, token } = reply.value;
-    const isWrongSigner = isPostQuantumNkey(key) && token.issuer !== issuer;
+    const isWrongSigner = [key, xkey ?? ""].some(isPostQuantumNkey) && token.issuer !== issuer;
     if (isWrongSigner || user.issuer !== issuer || user.account !== issuer) {
       return refused(`wrong issuer for auth callout response on account "${account}"`);
     }

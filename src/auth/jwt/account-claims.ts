@@ -11,8 +11,8 @@ import type {
   MessageTraceOptions,
 } from "../../config/options/options.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
-import { isNkeyId, isSigningNkey, keysById, nkeyIdOf } from "../../formats/ml-dsa-nkey.ts";
-import { isPostQuantumNkey, isPublicNkey } from "../../formats/nkey.ts";
+import { isNkeyId, isSigningNkey, isXkey, keysById, nkeyIdOf } from "../../formats/ml-dsa-nkey.ts";
+import { isPostQuantumNkey } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidLiteral } from "../../subjects/subject.ts";
@@ -237,8 +237,8 @@ function readAuthorization(
   if (accounts.length > 0 && users.length === 0) {
     diagnostics.error("External authorization cannot have accounts without users specified");
   }
-  if (isPostQuantumNkey(xkey)) {
-    diagnostics.error("post-quantum xkeys (X-Wing) are not supported");
+  if (isPostQuantumNkey(xkey) && users.length > 0 && !users.some(isPostQuantumNkey)) {
+    diagnostics.error("an X-Wing xkey requires at least one post-quantum auth user");
   }
   if (!users.every((user) => isNkeyId(user, "user"))) {
     diagnostics.error("an AuthUser is not a valid user public key");
@@ -247,7 +247,7 @@ function readAuthorization(
   if (!isAny && !accounts.every((account) => isNkeyId(account, "account"))) {
     diagnostics.error("AllowedAccounts can only be a list of accounts or *");
   }
-  if (xkey !== "" && !isPublicNkey(xkey, "curve")) {
+  if (xkey !== "" && !isXkey(xkey)) {
     diagnostics.error("XKey is not a valid public xkey");
   }
   return users.length === 0 ? null : { users, accounts, xkey };

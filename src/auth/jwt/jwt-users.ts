@@ -364,11 +364,12 @@ interface CalloutLogin {
 function answerError(
   { token: jwt, isSealed, user }: CalloutResponse,
   { claims, isStrict }: TrustedAccount,
-  { accounts }: ExternalAuthorization,
+  { accounts, xkey }: ExternalAuthorization,
 ): string | null {
   const signer = jwt.issuerAccount || jwt.issuer;
   // If ML-DSA is involved, the key itself must be the account's own or an unscoped signing key, even in an encrypted response.
-  const isPostQuantum = claims.publicKeys.size > 0 || isMlDsa(jwt.algorithm);
+  const isPostQuantum =
+    claims.publicKeys.size > 0 || isMlDsa(jwt.algorithm) || isPostQuantumNkey(xkey);
   const isOwnKey =
     jwt.issuer === claims.identityKey ? !isStrict : claims.signingKeys.get(jwt.issuer) === null;
   const isKnown = signer === claims.subject || claims.signingKeys.has(signer);

@@ -49,7 +49,7 @@ const calloutKeys: BlockKeys<AuthCalloutOptions> = {
   ...aliases("auth_users users", field("users", textsOf)),
   ...aliases(
     "xkey key",
-    field("xkey", (node) => publicKeyOf(node, "curve")),
+    field("xkey", (node) => publicKeyOf(node, "curve", true)),
   ),
   allowed_accounts: field("accounts", textsOf),
 };

@@ -1,7 +1,7 @@
 // Converts a value in the configuration tree to the type that its key requires, or throws WrongType.
 
-import { isSigningNkey } from "../../formats/ml-dsa-nkey.ts";
-import { isPostQuantumNkey, isPublicNkey } from "../../formats/nkey.ts";
+import { isSigningNkey, isXkey } from "../../formats/ml-dsa-nkey.ts";
+import { isPostQuantumNkey } from "../../formats/nkey.ts";
 import { isPort, portForm } from "../options/listen-options.ts";
 import { parseDuration } from "../syntax/quantity.ts";
 import { type ConfigEntries, type ConfigNode, takeText } from "../syntax/tree.ts";
@@ -55,7 +55,8 @@ export function publicKeyOf(
   allowsMlDsa: boolean = role === "user",
 ): string {
   const text = allowsMlDsa ? stringOf(node) : nkeyTextOf(node);
-  if (!(role !== "curve" && allowsMlDsa ? isSigningNkey(text, role) : isPublicNkey(text, role))) {
+  const isAnyKind = role === "curve" ? isXkey(text) : isSigningNkey(text, role);
+  if (!isAnyKind) {
     throw new WrongType(node, wrongKind(node, publicKeyForms[role]));
   }
   return text;

@@ -1,5 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { errorOf } from "../loading.ts";
+import { createAccount } from "@nats-io/nkeys";
+import { validateOptions } from "../../../../src/config/validate.ts";
+import { xWingBoxOf } from "../../../support/ml-dsa-keys.ts";
+import { errorOf, optionsOf } from "../loading.ts";
 
 describe("keys of unsupported features", () => {
   const off: readonly string[] = [
@@ -28,12 +31,12 @@ describe("keys of unsupported features", () => {
   });
 
   const postQuantum = (prefix: string): string => `${prefix}PQ2${"A".repeat(56)}`;
-  test.each([
-    `authorization { auth_callout { xkey: ${postQuantum("X")}, auth_users: [a] } }`,
-    `proxies { trusted: [{ key: ${postQuantum("U")} }] }`,
-  ])("a post-quantum key is named as the problem in %s", (text) => {
-    expect(errorOf(text)).toContain("post-quantum nkeys (ML-DSA, X-Wing) are not supported");
-  });
+  test.each([`proxies { trusted: [{ key: ${postQuantum("U")} }] }`])(
+    "a post-quantum key is named as the problem in %s",
+    (text) => {
+      expect(errorOf(text)).toContain("post-quantum nkeys (ML-DSA, X-Wing) are not supported");
+    },
+  );
 
   test("misspelled keys are distinguished from known ones", () => {
     expect(errorOf("mqtt { lisen: 1883 }")).toBe('t.conf:1:7: unknown field "lisen"');
@@ -51,4 +54,15 @@ describe("Object.prototype names as keys", () => {
       });
     }
   }
+});
+
+test("an X-Wing xkey needs ML-DSA and must be a full key", () => {
+  const config = (key: string): string =>
+    `authorization { users: [{ user: a, password: b }], auth_callout { issuer: ${createAccount().getPublicKey()}, auth_users: [a], xkey: ${key} } }`;
+  const { publicKey } = xWingBoxOf(2);
+  expect(errorOf(config(publicKey))).toBe("");
+  expect(errorOf(config(publicKey.slice(0, 60)))).toContain("a public xkey");
+  expect(() =>
+    validateOptions(optionsOf(`${config(publicKey)}\nallowed_algorithms: [ed25519]`)),
+  ).toThrow("must include an ML-DSA algorithm");
 });
