@@ -81,7 +81,7 @@ export class Authenticator {
   }
 
   /** The value for `TransportInfo.proxy`. */
-  proxyOf(signature: string, nonce: string): string | null {
+  proxyOf(signature: string, nonce: string): string | null | Promise<string | null> {
     return this.#proxies.signerOf(signature, nonce);
   }
 

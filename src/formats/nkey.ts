@@ -53,7 +53,7 @@ export function isPublicNkey(text: string, role: NkeyRole): boolean {
   return decodePublicNkey(text)?.role === role;
 }
 
-/** Recognizes the public keys, key IDs and seeds of ML-DSA and X-Wing by their prefix, so that they can be rejected clearly where they are unsupported. */
+/** Recognizes the public keys, key IDs and seeds of ML-DSA and X-Wing by their prefix. It does not validate them. */
 export function isPostQuantumNkey(text: string): boolean {
   return /^S?[ACNOUX]PQ[235W][A-Z2-7]{50}/.test(text);
 }

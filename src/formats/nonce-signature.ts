@@ -7,7 +7,7 @@ import type { Crypto } from "../ports/crypto.ts";
 import { decodeMlDsaNkey, decodeMlDsaSeed, encodeMlDsaNkey } from "./ml-dsa-nkey.ts";
 import { decodeNkeySeed, decodePublicNkey, encodePublicNkey } from "./nkey.ts";
 
-export type NonceSigner = "client" | "leaf";
+export type NonceSigner = "client" | "leaf" | "proxy";
 
 export interface SignedNonce {
   /** The public nkey. */

@@ -9,6 +9,7 @@ import type {
   OperatorModeOptions,
   ResolverOptions,
 } from "../config/options/operator-mode-options.ts";
+import { nkeyIdOf } from "../formats/ml-dsa-nkey.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Host } from "../ports/host.ts";
 import type { HttpClient } from "../ports/http-client.ts";
@@ -66,10 +67,13 @@ export class Resolvers {
     if (resolver.kind === "url") {
       return new UrlResolver(this.#host.httpClient, resolver.url, this.#deps.tls);
     }
+    const byId = Object.entries(preload).map(
+      ([key, text]) => [nkeyIdOf(key, crypto.mlDsa), text] as const,
+    );
     if (directory === null || resolver.kind === "memory") {
-      return new MemoryResolver(preload);
+      return new MemoryResolver(Object.fromEntries(byId));
     }
-    for (const [name, text] of Object.entries(preload)) {
+    for (const [name, text] of byId) {
       const there = directory.fetch(name);
       const isWanted =
         there === null

@@ -26,6 +26,7 @@ async function login(
   fields: object,
   keys: MlDsaKeys,
   context?: string,
+  field = "sig",
 ): Promise<string> {
   const socket = connect(port, "127.0.0.1");
   try {
@@ -36,7 +37,9 @@ async function login(
       const { nonce } = JSON.parse(line.slice(5));
       if (socket.bytesWritten === 0) {
         const sig = await keys.signNonce(nonce, context);
-        socket.write(`CONNECT ${JSON.stringify({ verbose: false, ...fields, sig })}\r\nPING\r\n`);
+        socket.write(
+          `CONNECT ${JSON.stringify({ verbose: false, ...fields, [field]: sig })}\r\nPING\r\n`,
+        );
       }
     }
     return "";
@@ -61,6 +64,22 @@ test("an nkey user logs in only with its own signature for a client connection",
     expect(await login(server, fields, one, "")).toBe(rejected);
     expect(await login(server, { nkey: one.id }, one)).toBe(rejected);
   }
+});
+
+test("a proxy is trusted only with a listed key and a signature for a proxy", async () => {
+  const [first, second] = [new MlDsaKeys("user", 1), new MlDsaKeys("user", 2, "ML-DSA-87")];
+  const keys = [first.key, createUser().getPublicKey(), second.key].map((key) => `{ key: ${key} }`);
+  await using server = await ServerProcess.start({
+    config: `proxies { trusted: [${keys}] }
+      authorization { timeout: 60, users: [{ user: ann, password: secret, proxy_required: true }] }`,
+  });
+  const through = (proxy: MlDsaKeys, kind = "proxy", pass = "secret"): Promise<string> =>
+    login(server, { user: "ann", pass }, proxy, `NATS ${kind} auth nonce v1`, "proxy_sig");
+  expect(await through(first)).toBe("PONG");
+  expect(await through(second)).toBe("PONG");
+  expect(await through(second, "proxy", "wrong")).toBe(rejected);
+  expect(await through(first, "client")).toBe(rejected);
+  expect(await through(new MlDsaKeys("user", 3))).toBe(rejected);
 });
 
 test("a leaf node logs in with an ML-DSA seed", async () => {
@@ -217,9 +236,16 @@ test("allowed_algorithms excludes keys and JWTs of other algorithms", async () =
   expect(await login(server, { jwt: ofOther }, excluded)).toBe(rejected);
 
   const config = `allowed_algorithms: [ML-DSA-44], authorization { timeout: 60, users: [{ nkey: ${user.key} }, { nkey: ${excluded.key} }] }`;
-  await using configured = await ServerProcess.start({ config });
+  await using configured = await ServerProcess.start({ config, monitoring: true });
+  const varz = await fetch(`http://127.0.0.1:${configured.monitoringPort}/varz`);
+  expect(await varz.json()).toMatchObject({ allowed_algorithms: ["ML-DSA-44"] });
   expect(await login(configured, { nkey: user.key }, user)).toBe("PONG");
   expect(await login(configured, { nkey: excluded.key }, excluded)).toBe(rejected);
+});
+
+test("resolver_preload may name an account by its full key", async () => {
+  await using server = await startWith({ [account.key]: accountJwt(account) });
+  expect(await login(server, { jwt: userJwt(account) }, user)).toBe("PONG");
 });
 
 const serviceBox = xWingBoxOf(2);

@@ -153,8 +153,14 @@ export class Admission {
     const immediate = this.#progress.run({
       run: (signal) => {
         const authenticator = this.#deps.authenticator();
-        this.#proxy = authenticator.proxyOf(request.proxySignature, this.nonce);
-        return authenticator.authenticate(request, this.#transport, signal);
+        const through = (key: string | null): AuthResult | Promise<AuthResult> => {
+          // A check that a reload replaced must not overwrite the proxy that the new check found.
+          signal.throwIfAborted();
+          this.#proxy = key;
+          return authenticator.authenticate(request, this.#transport, signal);
+        };
+        const proxy = authenticator.proxyOf(request.proxySignature, this.nonce);
+        return proxy instanceof Promise ? proxy.then(through) : through(proxy);
       },
       onResult: (late) => {
         act(late);

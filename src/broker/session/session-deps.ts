@@ -50,9 +50,12 @@ export interface BrokerLimits extends LimitOptions {
 /** The default limit for CONNECT where it may carry a JWT, an ML-DSA key or a token for an auth callout. */
 const maxConnectLineWithJwt = 64 * 1024;
 
-function hasPostQuantumUsers({ authorization, accounts }: Options): boolean {
-  return [authorization, ...accounts].some(({ users }) =>
-    users.some(({ nkey }) => isPostQuantumNkey(nkey ?? "")),
+function hasPostQuantumKeys({ authorization, accounts, trustedProxies }: Options): boolean {
+  return (
+    trustedProxies.some(isPostQuantumNkey) ||
+    [authorization, ...accounts].some(({ users }) =>
+      users.some(({ nkey }) => isPostQuantumNkey(nkey ?? "")),
+    )
   );
 }
 
@@ -60,7 +63,7 @@ function maxConnectLineOf(options: Options): number {
   const { maxConnectLine, maxControlLine, operatorMode, authorization } = options;
   const takesJwts = operatorMode !== null || authorization.callout !== null;
   const isRaised =
-    (takesJwts || hasPostQuantumUsers(options)) && maxControlLine >= defaultOptions.maxControlLine;
+    (takesJwts || hasPostQuantumKeys(options)) && maxControlLine >= defaultOptions.maxControlLine;
   return maxConnectLine || Math.max(maxControlLine, isRaised ? maxConnectLineWithJwt : 0);
 }
 

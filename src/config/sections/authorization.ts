@@ -41,7 +41,7 @@ const highTimeoutSeconds = 60;
 const globalAccount = "$G";
 
 const calloutKeys: BlockKeys<AuthCalloutOptions> = {
-  issuer: field("issuer", (node) => publicKeyOf(node, "account", true)),
+  issuer: field("issuer", (node) => publicKeyOf(node, "account")),
   ...aliases(
     "account acc",
     field("account", (node) => stringOf(node) || globalAccount),
@@ -49,7 +49,7 @@ const calloutKeys: BlockKeys<AuthCalloutOptions> = {
   ...aliases("auth_users users", field("users", textsOf)),
   ...aliases(
     "xkey key",
-    field("xkey", (node) => publicKeyOf(node, "curve", true)),
+    field("xkey", (node) => publicKeyOf(node, "curve")),
   ),
   allowed_accounts: field("accounts", textsOf),
 };

@@ -1,7 +1,6 @@
 // Converts a value in the configuration tree to the type that its key requires, or throws WrongType.
 
 import { isSigningNkey, isXkey } from "../../formats/ml-dsa-nkey.ts";
-import { isPostQuantumNkey } from "../../formats/nkey.ts";
 import { isPort, portForm } from "../options/listen-options.ts";
 import { parseDuration } from "../syntax/quantity.ts";
 import { type ConfigEntries, type ConfigNode, takeText } from "../syntax/tree.ts";
@@ -36,27 +35,10 @@ const publicKeyForms: Readonly<Record<PublicKeyRole, string>> = {
   user: "a user public key (U...)",
 };
 
-/** Returns the text of a key, for a setting that supports only Ed25519 and X25519. */
-export function nkeyTextOf(node: ConfigNode): string {
-  const text = stringOf(node);
-  if (isPostQuantumNkey(text)) {
-    throw new WrongType(
-      node,
-      "post-quantum nkeys (ML-DSA, X-Wing) are not supported in this setting",
-    );
-  }
-  return text;
-}
-
 /** The error message omits an invalid value, because it may be the secret seed. */
-export function publicKeyOf(
-  node: ConfigNode,
-  role: PublicKeyRole,
-  allowsMlDsa: boolean = role === "user",
-): string {
-  const text = allowsMlDsa ? stringOf(node) : nkeyTextOf(node);
-  const isAnyKind = role === "curve" ? isXkey(text) : isSigningNkey(text, role);
-  if (!isAnyKind) {
+export function publicKeyOf(node: ConfigNode, role: PublicKeyRole): string {
+  const text = stringOf(node);
+  if (!(role === "curve" ? isXkey(text) : isSigningNkey(text, role))) {
     throw new WrongType(node, wrongKind(node, publicKeyForms[role]));
   }
   return text;

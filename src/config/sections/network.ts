@@ -1,6 +1,7 @@
 // Decodes the top-level keys for the client listener, its TLS and trusted proxies, the monitoring port, and the PID and ports
 // files.
 
+import { decodeMlDsaNkey } from "../../formats/ml-dsa-nkey.ts";
 import { decodePublicNkey } from "../../formats/nkey.ts";
 import { clientPort } from "../flags.ts";
 import { defaultOptions, type HttpLogin } from "../options/options.ts";
@@ -15,15 +16,7 @@ import {
 } from "./block-keys.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
-import {
-  booleanOf,
-  entriesOf,
-  itemsOf,
-  nkeyTextOf,
-  portOf,
-  stringOf,
-  stringOrNull,
-} from "./expect.ts";
+import { booleanOf, entriesOf, itemsOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeTls, refuseOcsp } from "./tls.ts";
 import { wrongKind } from "./wrong-value.ts";
@@ -46,8 +39,8 @@ interface Proxy {
 }
 
 const proxyKeys: BlockKeys<Proxy> = aliases<BlockKey<Proxy>>("key public_key", (reading, node) => {
-  const key = nkeyTextOf(node);
-  const role = decodePublicNkey(key)?.role;
+  const key = stringOf(node);
+  const role = (decodePublicNkey(key) ?? decodeMlDsaNkey(key))?.role;
   if (role === undefined || role === "curve") {
     throw new WrongType(node, wrongKind(node, "a public nkey (U...)"));
   }

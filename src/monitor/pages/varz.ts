@@ -55,6 +55,7 @@ function limits(view: ServerView): object {
     auth_timeout: authTimeoutMillis(options) / millisPerSecond,
     max_control_line: options.maxControlLine,
     max_connect_line: omitEmpty(options.maxConnectLine),
+    allowed_algorithms: omitEmpty(options.allowedAlgorithms),
     max_payload: options.maxPayload,
     max_pending: options.maxPending,
     cluster: clusterJson(view),

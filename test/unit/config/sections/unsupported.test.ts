@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { createAccount } from "@nats-io/nkeys";
 import { validateOptions } from "../../../../src/config/validate.ts";
-import { xWingBoxOf } from "../../../support/ml-dsa-keys.ts";
+import { MlDsaKeys, xWingBoxOf } from "../../../support/ml-dsa-keys.ts";
 import { errorOf, optionsOf } from "../loading.ts";
 
 describe("keys of unsupported features", () => {
@@ -30,14 +30,6 @@ describe("keys of unsupported features", () => {
     expect(errorOf(text)).toBe(`t.conf:${what} is not supported yet`);
   });
 
-  const postQuantum = (prefix: string): string => `${prefix}PQ2${"A".repeat(56)}`;
-  test.each([`proxies { trusted: [{ key: ${postQuantum("U")} }] }`])(
-    "a post-quantum key is named as the problem in %s",
-    (text) => {
-      expect(errorOf(text)).toContain("post-quantum nkeys (ML-DSA, X-Wing) are not supported");
-    },
-  );
-
   test("misspelled keys are distinguished from known ones", () => {
     expect(errorOf("mqtt { lisen: 1883 }")).toBe('t.conf:1:7: unknown field "lisen"');
   });
@@ -65,4 +57,12 @@ test("an X-Wing xkey needs ML-DSA and must be a full key", () => {
   expect(() =>
     validateOptions(optionsOf(`${config(publicKey)}\nallowed_algorithms: [ed25519]`)),
   ).toThrow("must include an ML-DSA algorithm");
+});
+
+test("a trusted proxy and an account's nkey take a full ML-DSA key, but not its ID", () => {
+  const [proxy, account] = [new MlDsaKeys("user", 1), new MlDsaKeys("account", 1)];
+  expect(errorOf(`proxies { trusted: [{ key: ${proxy.key} }] }`)).toBe("");
+  expect(errorOf(`proxies { trusted: [{ key: ${proxy.id} }] }`)).toContain("a public nkey");
+  expect(errorOf(`accounts { A { nkey: ${account.key} } }`)).toBe("");
+  expect(errorOf(`accounts { A { nkey: ${account.id} } }`)).toContain("an account public key");
 });
