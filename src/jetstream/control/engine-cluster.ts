@@ -1,5 +1,6 @@
 // Assembles the JetStream parts of a clustered server: the meta group, the local replicas, the stream catalog and request dispatch.
 
+import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { ApiOperation, Execute } from "../api/request-dispatch.ts";
 import type { AccountAssets } from "../assets/account-assets.ts";
 import type { AccountDeps, AssetFailure } from "../assets/account-deps.ts";
@@ -102,7 +103,8 @@ export class EngineCluster {
     this.status = new ClusterView(shared);
     this.assignments = new AssignmentReads(meta, this.#replicas, storage);
     const replicas = (): Iterable<LocalReplica> => this.#replicas.replicated();
-    const transfer = this.#transfer.beginBalancing.bind(this.#transfer);
+    const transfer = (replica: LocalReplica, to: ReplicaId): boolean =>
+      this.#transfer.beginBalancing(replica, to, this.#replicas.handover);
     this.#balancer = this.#timedServices.use(new LeaderBalancer({ ...shared, replicas, transfer }));
     const usage = this.#makeUsage(shared);
     this.#administration = this.#makeAdministration(shared, placement, usage);
@@ -237,6 +239,8 @@ export class EngineCluster {
     const { timers } = this.#deps.storage;
     this.#onReady = onReady;
     this.dispatch.start();
+    this.#replicas.handover.start();
+    this.#timedServices.defer(() => this.#replicas.handover.drop(null));
     this.#service.start();
     this.#timedServices.use(timers.every(maintenanceMillis, () => this.#maintain()));
     const isAlone = this.#deps.others()?.length === 0 && !this.#service.meta.isOfOthers;

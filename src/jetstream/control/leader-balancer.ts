@@ -233,7 +233,7 @@ export class LeaderBalancer implements Disposable {
     meter.operations = operations;
     meter.appliedBefore = meter.applied;
     meter.applied = applied;
-    // A publisher that asks for no acknowledgement would not learn that its message arrived between two leaders.
+    // A handover tells publishes apart by their reply subjects, and a publisher without one would not notice a loss.
     const unconfirmed = local.stream?.ingest.unconfirmedPublishes ?? 0;
     if (unconfirmed !== meter.unconfirmedPublishes) {
       meter.unconfirmedPublishes = unconfirmed;

@@ -12,6 +12,7 @@ interface Reply {
   readonly cluster?: { readonly leader?: string; readonly replicas?: readonly { name: string }[] };
   readonly state?: { readonly messages: number };
   readonly moves?: readonly { account: string; stream: string; from: string; to: string }[];
+  readonly seq?: number;
   readonly moving?: boolean;
 }
 
@@ -138,10 +139,45 @@ test("busy streams that share a leader are separated, and keep what they acknowl
     expect(counts(await leadersOf(cluster, busy))).toEqual([1, 1, 1]);
     for (const [at, name] of busy.entries()) {
       expect((await infoOf(cluster, name)).state?.messages).toBe(acknowledged[at]);
-      expect(acknowledged[at]).toBeGreaterThanOrEqual(448);
+      expect(acknowledged[at]).toBe(450);
     }
   });
 }, 120_000);
+
+test.each(seeds(4))(
+  "pipelined publishers on every server get no error from a transfer, and keep their order: seed %d",
+  async (seed) => {
+    const cluster = new StreamCluster(seed);
+    await cluster.play(async () => {
+      const names = await create(cluster, "R", 3);
+      await restart(cluster, 2);
+      const leaders = await leadersOf(cluster, names);
+      const shared = names.filter(
+        (_, at) => leaders.filter((one) => one === leaders[at]).length > 1,
+      );
+      const elected = elections(cluster);
+      const replies = new Map<string, Promise<Received | null>[]>();
+      for (let left = 20, rounds = 0; left > 0 && rounds < 2000; rounds++) {
+        for (const [name, at] of shared.flatMap((one) => [0, 1, 2].map((n) => [one, n] as const))) {
+          const sent = replies.get(`${name} ${at}`) ?? [];
+          replies.set(`${name} ${at}`, sent);
+          sent.push(cluster.client(at).request(name, "x"));
+        }
+        await cluster.pause(20);
+        left -= elected.length > 0 ? 1 : 0;
+      }
+      expect(elected).toHaveLength(1);
+      await Promise.all([...replies.values()].flat());
+      for (const [key, sent] of replies) {
+        const sequences = (await Promise.all(sent)).map((one) => (one && done(one)?.seq) ?? 0);
+        expect(sequences.filter((seq, at) => seq <= (sequences[at - 1] ?? 0))).toEqual([]);
+        const { state } = await infoOf(cluster, key.split(" ")[0] ?? "");
+        expect(state?.messages).toBe(3 * sent.length);
+      }
+    });
+  },
+  120_000,
+);
 
 test("a stream whose publishers ask for no acknowledgement is not moved, and misses nothing", async () => {
   const cluster = new StreamCluster(3);

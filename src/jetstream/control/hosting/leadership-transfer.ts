@@ -5,6 +5,7 @@ import type { Timers } from "../../../ports/timers.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
+import type { PublishHandover } from "./publish-handover.ts";
 
 /** The time allowed for publishes that other servers forwarded before they learned that this server is no longer interested. */
 const drainMillis = 60;
@@ -27,35 +28,53 @@ export class LeadershipTransfer {
   }
 
   /** Prefers `to`. Returns false if no other member can lead. */
-  begin({ replicated, local: { stream } }: LocalReplica, to?: ReplicaId): boolean {
+  begin(replica: LocalReplica, to?: ReplicaId): boolean {
+    const {
+      replicated,
+      local: { stream },
+    } = replica;
     const { group } = replicated;
     const transferee = to !== undefined && group?.canTransferLeadership(to) ? to : undefined;
     if (group === null || stream === null || !group.canTransferLeadership(transferee)) {
       return false;
     }
     stream.ingest.listenHere(stream.accountClient);
-    this.#timers.after(drainMillis, () => group.transferLeadership(transferee));
+    this.#transfer(replica, transferee, () => undefined);
+    return true;
+  }
+
+  #transfer({ replicated }: LocalReplica, to: ReplicaId | undefined, onFailed: () => void): void {
+    const { group, stream } = replicated;
+    this.#timers.after(drainMillis, () => group?.transferLeadership(to));
     this.#timers.after(transferMillis, () => {
       if (replicated.isLeading) {
+        onFailed();
         // No member took over, so the subjects are advertised again.
         stream.ingest.listenTo(stream.accountClient, []);
         stream.ingest.listenTo(stream.accountClient, stream.config.subjects);
       }
     });
-    return true;
   }
 
-  /** Like `begin`, but waiting pull requests end as if they had expired, because no worker expects this transfer. */
-  beginBalancing(replica: LocalReplica, to: ReplicaId): boolean {
-    const consumers = replica.local.consumerSet;
-    const hasBegun = this.begin(replica, to);
-    if (hasBegun) {
+  /**
+   * Like `begin`, for a transfer that no client expects. The transferee takes over the publishes first, and waiting pull requests
+   * end as if they had expired.
+   */
+  beginBalancing(replica: LocalReplica, to: ReplicaId, handover: PublishHandover): boolean {
+    const { group } = replica.replicated;
+    if (group === null || !group.canTransferLeadership(to)) {
+      return false;
+    }
+    const { term } = group;
+    handover.begin(replica, to, () => {
+      const consumers = replica.local.consumerSet;
+      this.#transfer(replica, to, () => handover.cancel(to, term));
       consumers.isBeingBalanced = true;
       this.#timers.after(transferMillis, () => {
         consumers.isBeingBalanced = false;
       });
-    }
-    return hasBegun;
+    });
+    return true;
   }
 
   /** Like `begin`, but at most once per `keepMillis`, for a caller that asks repeatedly while this server is a poor leader. */

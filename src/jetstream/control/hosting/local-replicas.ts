@@ -14,6 +14,7 @@ import type { MetaStream } from "../../meta-group/meta-entry.ts";
 import type { ReplicaHost } from "../../meta-group/placed-replicas.ts";
 import type { OnDone } from "../../store/stores.ts";
 import { type DecodedStream, descriptionOf } from "../cluster-streams.ts";
+import { PublishHandover } from "./publish-handover.ts";
 import { createStandalone, filesOf, openReplicated, replicasDirectory } from "./replica-opening.ts";
 import {
   isClosed,
@@ -32,6 +33,7 @@ const campaignDelayMillis = 40;
 
 export class LocalReplicas implements ReplicaHost {
   readonly unassigned: UnassignedStreams;
+  readonly handover: PublishHandover;
   readonly #deps: LocalReplicasDeps;
   readonly #registry: ReplicaRegistry;
 
@@ -39,6 +41,7 @@ export class LocalReplicas implements ReplicaHost {
     this.#deps = deps;
     this.#registry = new ReplicaRegistry(deps);
     this.unassigned = new UnassignedStreams(this.#registry);
+    this.handover = new PublishHandover(this.#registry, (id) => this.withGroup(id));
   }
 
   // --- lookups
@@ -289,6 +292,7 @@ export class LocalReplicas implements ReplicaHost {
   /** The account is about to be removed from this server. The other replicas continue without it. */
   haltAll(account: AccountAssets): void {
     this.#registry.dropHolds(account.name);
+    this.handover.drop(account.name);
     for (const replica of this.#registry.all.values()) {
       if (replica.account === account && "replicated" in replica.state) {
         this.#halt(replica, replica.state);

@@ -26,7 +26,7 @@ import type { ClusterBasis } from "../cluster-deps.ts";
 import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
 
 export interface LocalReplicasDeps
-  extends Pick<ClusterBasis, "storage" | "directory" | "sealer" | "account"> {
+  extends Pick<ClusterBasis, "storage" | "directory" | "sealer" | "account" | "systemClient"> {
   readonly accountDeps: AccountDeps;
   readonly service: () => ClusterService;
   readonly markers: ReplicaMarkers;
@@ -63,6 +63,9 @@ type ReplicaState =
   /** With a `group` it resumes when its account is enabled again; otherwise after a restart. */
   | { kind: "halted"; group: string | null }
   | { kind: "opening" | "promoting" | "erasing" };
+
+/** Called once when a hold ends. Returns the messages that may be stored. */
+type HeldSelection = (held: readonly KeptMessage[]) => readonly KeptMessage[];
 
 export interface Replica {
   id: ReplicaId;
@@ -157,10 +160,19 @@ export class ReplicaRegistry {
 
   /** Stops the stream, and holds its publishes until `endHold`. */
   stopAndHold(id: ReplicaId, stream: Stream | null): void {
-    if (stream !== null && !this.#held.has(id)) {
-      this.#held.set(id, new HeldPublishes(stream));
+    if (stream !== null) {
+      this.hold(id, stream);
     }
     stream?.stop();
+  }
+
+  /** Returns false if the replica already has a hold. */
+  hold(id: ReplicaId, stream: Stream, select?: HeldSelection): boolean {
+    const isNew = !this.#held.has(id);
+    if (isNew) {
+      this.#held.set(id, new HeldPublishes(stream, select));
+    }
+    return isNew;
   }
 
   /** Passes the held publishes to the stream, which must have been started in this same step. Null drops them. */
@@ -209,19 +221,21 @@ export class ReplicaRegistry {
 }
 
 /**
- * Holds the publishes that arrive while a stream is reopened to scale it from or to one replica. The stream's subjects keep their
- * subscription interest, so publishers get a late acknowledgement instead of "no responders".
+ * Holds the publishes that arrive while a stream is reopened to scale it from or to one replica, or while this server takes over its
+ * leadership. The stream's subjects keep their subscription interest, so publishers get a late acknowledgement instead of "no responders".
  */
 export class HeldPublishes implements Subscriber {
   readonly account: string;
   readonly #settings: StreamSettings;
   readonly #subscriptions: DisposableStack = new DisposableStack();
   readonly #messages: KeptMessage[] = [];
+  readonly #select: HeldSelection | undefined;
   #bytes = 0;
   #ticks = 0;
 
-  /** Takes over the subjects of a stream that is about to stop. */
-  constructor({ account, accountClient, config, settings }: Stream) {
+  /** Takes over the subjects of a stream that is about to stop or to start. */
+  constructor({ account, accountClient, config, settings }: Stream, select?: HeldSelection) {
+    this.#select = select;
     this.account = account;
     this.#settings = settings;
     for (const subject of config.subjects) {
@@ -247,7 +261,7 @@ export class HeldPublishes implements Subscriber {
   /** Ends the hold, and returns the messages in the order of their arrival. */
   take(): readonly KeptMessage[] {
     this.#subscriptions.dispose();
-    return this.#messages;
+    return this.#select?.(this.#messages) ?? this.#messages;
   }
 }
 
