@@ -42,7 +42,11 @@ import {
 } from "./delivery/ingest";
 import { leaveLinks, nameAccount } from "./delivery/links";
 import { setRemoteAccountName } from "./delivery/renamed-accounts";
-import { clearStaging, stage as stageBytes } from "./delivery/staging";
+import {
+  clearStaging,
+  stage as stageBytes,
+  stageLendable as stageLendableBytes,
+} from "./delivery/staging";
 import { arenaBytesInUse, arenaBytes as arenaHighWater } from "./memory/arena";
 import {
   coolBlock as coolOneBlock,
@@ -486,6 +490,10 @@ export function clearRows(): void {
 
 export function stage(length: u32): usize {
   return stageBytes(length);
+}
+
+export function stageLendable(length: u32): usize {
+  return stageLendableBytes(length);
 }
 
 /** Frees the staged data, unless rows may still point to it. */

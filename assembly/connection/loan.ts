@@ -1,5 +1,5 @@
-// Lets outboxes share a large message without copying it. The message stays in the buffer where it was assembled, each outbox
-// borrows a reference, and the last holder frees the buffer.
+// Lets outboxes share a large message without copying it. The message stays in the buffer where it was assembled or staged, each
+// outbox borrows a reference, and the last holder frees the buffer.
 
 import { alloc, free } from "../memory/arena";
 
@@ -43,21 +43,30 @@ export function borrow(start: usize, length: usize): usize {
     return 0;
   }
   if (openLoan == 0) {
-    if (sharedBytes + offeredBytes > MAX_SHARED_BYTES) {
-      return 0;
-    }
-    openLoan = alloc(offsetof<Loan>());
-    if (openLoan == 0) {
-      return 0;
-    }
-    const loan = changetype<Loan>(openLoan);
-    loan.holders = 1;
-    loan.piece = <u32>offered;
-    loan.pieceBytes = <u32>offeredBytes;
-    sharedBytes += offeredBytes;
+    openLoan = beginLoan(offered, offeredBytes);
   }
-  changetype<Loan>(openLoan).holders++;
-  return openLoan;
+  return addHolder(openLoan);
+}
+
+/** Returns a loan of an arena allocation, whose owner is the only holder, or 0 if the limit on loans is reached. */
+export function beginLoan(piece: usize, bytes: usize): usize {
+  const record: usize = sharedBytes + bytes > MAX_SHARED_BYTES ? 0 : alloc(offsetof<Loan>());
+  if (record != 0) {
+    const loan = changetype<Loan>(record);
+    loan.holders = 1;
+    loan.piece = <u32>piece;
+    loan.pieceBytes = <u32>bytes;
+    sharedBytes += bytes;
+  }
+  return record;
+}
+
+/** Counts another holder unless `record` is 0, and returns `record`. */
+export function addHolder(record: usize): usize {
+  if (record != 0) {
+    changetype<Loan>(record).holders++;
+  }
+  return record;
 }
 
 export function endLoan(record: usize): void {

@@ -26,7 +26,7 @@ class BorrowedBlock extends Block {
 }
 
 /** Below this size, copying is cheaper than a separate socket write. */
-const BORROWED_LEAST: usize = LARGE_BLOCK;
+export const MIN_BORROWED_BYTES: usize = LARGE_BLOCK;
 
 /** Fits a few messages of several hundred bytes. */
 const SMALL_BLOCK: usize = 2048;
@@ -167,10 +167,11 @@ function link(slot: Slot, record: usize): void {
 
 /** Appends a large range without copying it. Returns false, having done nothing, if it is too small or cannot be borrowed. */
 export function appendBorrowed(slot: Slot, source: usize, length: usize): bool {
-  if (length < BORROWED_LEAST) {
-    return false;
-  }
-  const loan = borrow(source, length);
+  return length >= MIN_BORROWED_BYTES && appendLoan(slot, source, length, borrow(source, length));
+}
+
+/** Appends a range of a loan, and takes over one of its holders. Returns false if `loan` is 0 or memory is exhausted. */
+export function appendLoan(slot: Slot, source: usize, length: usize, loan: usize): bool {
   if (loan == 0) {
     return false;
   }

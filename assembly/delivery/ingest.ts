@@ -2,7 +2,7 @@
 // parsing after an interruption.
 
 import { endLoan, offer, withdraw } from "../connection/loan";
-import { FLAG_BROKEN, FLAG_HELD, Slot } from "../connection/slot";
+import { FLAG_BROKEN, FLAG_CONNECTED, FLAG_HELD, Slot } from "../connection/slot";
 import { alloc, free, roomFor } from "../memory/arena";
 import { windowBase } from "../memory/layout";
 import {
@@ -22,7 +22,7 @@ import { parseOps } from "../protocol/parse-client";
 import { parseLinkOps } from "../protocol/parse-link";
 import { CR } from "../protocol/scan";
 import { rowCount } from "./handoff";
-import { KIND_CLIENT } from "./hops";
+import { KIND_CLIENT, KIND_ROUTE } from "./hops";
 
 /** Initial size of the buffer for an incomplete op. It then grows to four times what the client has actually sent. */
 const FIRST_BODY: usize = 65536;
@@ -45,7 +45,10 @@ function outOfMemory(slot: Slot): i32 {
 
 // Buffers bytes in a new allocation until more arrive. It does not free the slot's previous buffer.
 function keep(slot: Slot, start: usize, length: usize, need: usize): bool {
-  const wanted = need == 0 ? length : min(need, max(FIRST_BODY, length << 2));
+  // An authenticated route is trusted to send what it declares, which saves the copies of a growing buffer.
+  const isTrusted = slot.kind == KIND_ROUTE && (slot.flags & FLAG_CONNECTED) != 0;
+  const allowed = isTrusted ? need : max(FIRST_BODY, length << 2);
+  const wanted = need == 0 ? length : min(need, allowed);
   const capacity = roomFor(max(wanted, length));
   const kept = alloc(capacity);
   if (kept == 0) {

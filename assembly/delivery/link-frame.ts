@@ -5,13 +5,20 @@
 //   leaf, hub        LMSG subject [...] size
 //   with headers     HMSG [account] subject [...] header size
 
-import { append, hasRoom, noteAppended } from "../connection/outbox";
+import {
+  append,
+  appendLoan,
+  hasRoom,
+  MIN_BORROWED_BYTES,
+  noteAppended,
+} from "../connection/outbox";
 import { FLAG_HEADERS, LINK_NAMES_ACCOUNT, LINK_TAKES_ORIGIN, Slot } from "../connection/slot";
 import { copyBytes, writeDecimal } from "../memory/copy";
 import { QueueName, queueBytes } from "../subject/queue-name";
 import { WRAP_BYTES, wrapFor } from "./gateway-wrap";
 import { KIND_GATEWAY, KIND_ROUTE } from "./hops";
 import { message } from "./message";
+import { borrowStaged } from "./staging";
 
 const SPACE: u8 = 32;
 // Parts of a line as little-endian words, and the first letters of the verbs.
@@ -120,6 +127,18 @@ function put(slot: Slot, start: usize, length: usize): void {
   }
 }
 
+function putPayload(slot: Slot, start: usize, length: usize): void {
+  if (
+    length >= MIN_BORROWED_BYTES &&
+    isWhole &&
+    appendLoan(slot, start, length, borrowStaged(start))
+  ) {
+    written += length;
+  } else {
+    put(slot, start, length);
+  }
+}
+
 function putWord(slot: Slot, start: usize, length: usize): void {
   put(slot, start, length);
   put(slot, space, 1);
@@ -163,7 +182,7 @@ export function endFrame(slot: Slot, origin: QueueName | null): bool {
   const size = message.payloadLength - cut;
   put(slot, number, writeDecimal(number, size));
   put(slot, lineEnd, 2);
-  put(slot, message.payload + cut, <usize>size + 2);
+  putPayload(slot, message.payload + cut, <usize>size + 2);
   noteAppended(slot, isWhole ? written : 0);
   return isWhole;
 }

@@ -80,6 +80,7 @@ export interface FabricExports {
   plainRows(row: number, longest: number, max: number): number;
   clearRows(): void;
   stage(length: number): number;
+  stageLendable(length: number): number;
   unstage(): void;
   arenaBytes(): number;
   arenaInUse(): number;

@@ -38,9 +38,7 @@ export class Stage {
 
   /** Allocates `length` bytes. Callers bound their sizes, so running out of space is a bug. */
   allocate(length: number): number {
-    const start = unsigned(this.#exports.stage(length));
-    assert(start !== 0, "out of memory while staging a message");
-    return start;
+    return allocated(this.#exports.stage(length));
   }
 
   /** Stages byte text, one character per byte. */
@@ -53,10 +51,13 @@ export class Stage {
     return { start, length };
   }
 
-  /** Stages the header block, the body with any further parts, and a CRLF contiguously. */
+  /** Stages the header block, the body with any further parts, and a CRLF contiguously. Links send a large payload with parts from here. */
   payload(headers: Uint8Array, body: Uint8Array, parts: readonly Uint8Array[] = noParts): number {
     const length = headers.length + body.length + lengthOf(parts);
-    const start = this.allocate(length + 2);
+    const start =
+      parts.length === 0
+        ? this.allocate(length + 2)
+        : allocated(this.#exports.stageLendable(length + 2));
     this.#bytes.set(headers, start);
     let offset = this.put(start + headers.length, body);
     for (const part of parts) {
@@ -134,6 +135,11 @@ export class Stage {
   clear(): void {
     this.#exports.unstage();
   }
+}
+
+function allocated(address: number): number {
+  assert(address !== 0, "out of memory while staging a message");
+  return unsigned(address);
 }
 
 function isReplyAdjacent({

@@ -2,11 +2,11 @@
 // reads slowly or others disconnect, and all memory must be released.
 
 import { expect, test } from "bun:test";
-import type { Fabric } from "../../../src/wasm/fabric.ts";
+import { type Fabric, linkKind, noSlot } from "../../../src/wasm/fabric.ts";
 import { WasmFabric } from "../../../src/wasm/wasm-fabric.ts";
 import { Dice } from "../../fuzz/delivery-dice.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
-import { type Client, Stage } from "./fabric-stage.ts";
+import { bytes, type Client, Stage } from "./fabric-stage.ts";
 
 const chunkLength = 90_000;
 
@@ -88,7 +88,70 @@ function run(here: Stage, dice: Dice): void {
   publisher.close();
 }
 
+function routeTo(here: Stage, subject: string): Client {
+  const { account, fabric } = here;
+  const link = here.client({ echo: false, noResponders: false });
+  fabric.links.open(link.slot, {
+    kind: linkKind.route,
+    cluster: "",
+    namesAccount: false,
+    takesOrigin: true,
+  });
+  fabric.links.subscribe({ link: link.slot, account, subject, queue: "", weight: 1, cluster: "" });
+  return link;
+}
+
+/** Publishes the body in parts, as a replication frame is. Returns what a route should receive. */
+function publishParts(here: Stage, body: string): string {
+  const bodyParts = [bytes(body.slice(0, 7)), bytes(body.slice(7))];
+  const empty = { reply: "", headers: bytes(""), body: bytes("") };
+  here.fabric.publish({ account: here.account, origin: noSlot, subject: "a", ...empty, bodyParts });
+  return `RMSG a ${body.length}\r\n${body}\r\n`;
+}
+
 describeFabrics("large messages", (implementation) => {
+  test("in parts are not copied into a link's outbox, and count as pending", () => {
+    const here = new Stage(implementation.create(1));
+    const link = routeTo(here, "a");
+    const frame = publishParts(here, "x".repeat(1_000_000));
+    expect(here.fabric.pendingBytes(link.slot)).toBe(frame.length);
+    if (here.fabric instanceof WasmFabric) {
+      expect(here.fabric.memoryStatistics().outboxBytes).toBeLessThan(10_000);
+    }
+    expect(link.received() === frame).toBe(true);
+  });
+
+  test("in parts arrive intact at slow links and internal subscribers, and leak no memory", () => {
+    const here = new Stage(implementation.create(1));
+    here.fabric.subscribeInternal(here.account, "a", "", 9);
+    const inUse: number[] = [];
+    for (let seed = 1; seed <= 10; seed++) {
+      const dice = new Dice(seed);
+      const [slow, leaver] = [routeTo(here, "a"), routeTo(here, "a")];
+      const bodies = [0, 1, 2, 3, 4, 5].map((number) => messageOf(dice, number).body);
+      let [expected, seen] = ["", ""];
+      for (const body of bodies) {
+        expected += publishParts(here, body);
+        seen += slow.take(dice.below(200_000));
+        if (dice.below(2) === 0) {
+          here.routeRows();
+        }
+      }
+      leaver.close();
+      here.routeRows();
+      expect(seen + slow.received() === expected).toBe(true);
+      expect(
+        Bun.deepEquals(
+          here.rows.splice(0).map(({ body }) => body),
+          bodies,
+        ),
+      ).toBe(true);
+      slow.close();
+      inUse.push(bytesInUse(here.fabric));
+    }
+    expect(new Set(inUse).size).toBe(1);
+  });
+
   test("arrive intact at each of several receivers, and leak no memory", () => {
     const here = new Stage(implementation.create(1));
     const inUse: number[] = [];
