@@ -38,8 +38,6 @@ export class FairReading {
   readonly #steadyTurns: LoopTurns;
   readonly #socket: ReadSocket;
   readonly #waiting: Uint8Array[] = [];
-  /** The buffer of the first queued chunk, once part of it has been delivered. Nothing else refers to it, so it can be freed. */
-  #split: ArrayBufferLike | null = null;
   readonly #step: () => boolean;
   #pieceBytes = firstPieceBytes;
   /** Chunks shorter than this are delivered whole. */
@@ -115,7 +113,6 @@ export class FairReading {
   /** Discards the queued data. */
   drop(): void {
     this.#waiting.length = 0;
-    this.#split = null;
     if (this.#onEmpty !== null) {
       this.#queue();
     }
@@ -149,17 +146,11 @@ export class FairReading {
 
   #deliver(chunk: Uint8Array): void {
     const isLast = chunk.length <= this.#pieceBytes;
-    const isWhole = isLast && this.#split === null;
-    // Copy rather than take a view: the receiver frees the memory of each piece, which requires the piece to own its buffer.
-    const piece = isWhole ? chunk : chunk.slice(0, this.#pieceBytes);
+    // The receiver may keep a piece, so it is also the receiver that frees the chunk, after all of its pieces.
+    const piece = isLast ? chunk : chunk.subarray(0, this.#pieceBytes);
     if (isLast) {
       this.#waiting.shift();
-      if (this.#split instanceof ArrayBuffer) {
-        this.#split.transfer(0);
-      }
-      this.#split = null;
     } else {
-      this.#split ??= chunk.buffer;
       this.#waiting[0] = chunk.subarray(this.#pieceBytes);
     }
     this.#pieceBytes = this.#digest(piece, this.#pieceBytes, maxPieceBytes);

@@ -6,15 +6,28 @@ import { maxChunkBytes } from "../../wasm/ingress.ts";
 /** Smaller chunks are cheaper to leave to the garbage collector. */
 const minReleasedBytes = 16 * 1024;
 
-/** Frees a chunk that the fabric has copied. The chunk may be empty afterwards. */
+/** For a buffer that was delivered in pieces, the bytes that have been freed so far. */
+const freedBytes: WeakMap<ArrayBuffer, number> = new WeakMap();
+
+/**
+ * Frees a chunk that the fabric has copied. The chunk may be empty afterwards. Chunks that are pieces of one buffer are freed
+ * together, when this has been called once for each of them.
+ */
 export function freeChunk(chunk: Uint8Array): void {
   // Check the length first, because reading `buffer` of a small chunk allocates one. The fabric ingests an oversized chunk in
   // parts and may still refer to the rest.
-  if (chunk.length < minReleasedBytes || chunk.length > maxChunkBytes) {
+  const isSmall = chunk.length < minReleasedBytes && chunk.byteOffset === 0;
+  if (isSmall || chunk.length > maxChunkBytes) {
     return;
   }
   const { buffer } = chunk;
-  if (buffer instanceof ArrayBuffer && buffer.byteLength === chunk.length) {
+  if (!(buffer instanceof ArrayBuffer)) {
+    return;
+  }
+  const freed = (freedBytes.get(buffer) ?? 0) + chunk.length;
+  if (freed === buffer.byteLength) {
     buffer.transfer(0);
+  } else {
+    freedBytes.set(buffer, freed);
   }
 }

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
+import { freeChunk } from "../../../src/broker/connection/chunk-memory.ts";
 import { FairReading } from "../../../src/host/fair-reading.ts";
 import { LoopTurns } from "../../../src/host/loop-turns.ts";
 
@@ -128,17 +129,17 @@ describe("sockets with a lot of input", () => {
     expect(slow.inOrder).toBe(true);
   });
 
-  test("release the memory of each piece, and then that of the whole chunk", () => {
+  test("deliver pieces without copying, and the memory is released after the last one", () => {
     const loop = new Loop();
     const taken: number[] = [];
+    const buffers = new Set<ArrayBufferLike>();
     const reading = new FairReading(
       {
         data: (chunk): void => {
           loop.now += 1;
           taken.push(chunk.length);
-          // The chunk is a copy, so it has its own buffer.
-          expect(chunk.buffer.byteLength).toBe(chunk.length);
-          (chunk.buffer as ArrayBuffer).transfer(0);
+          buffers.add(chunk.buffer);
+          freeChunk(chunk);
         },
         pauseReading: (): void => undefined,
         resumeReading: (): void => undefined,
@@ -154,6 +155,7 @@ describe("sockets with a lot of input", () => {
       expect(chunk.length).toBe(0);
     }
     expect(taken.length).toBeGreaterThan(3);
+    expect(buffers.size).toBe(3);
     expect(taken.reduce((sum, length) => sum + length)).toBe(900_000);
   });
 

@@ -7,3 +7,17 @@ test("a chunk is freed only if the fabric can have copied all of it", () => {
   chunks.forEach(freeChunk);
   expect(chunks.map(({ length }) => length)).toEqual([0, maxChunkBytes + 1]);
 });
+
+test("the pieces of a chunk stay readable until all of them have been freed, in any order", () => {
+  const chunk = new Uint8Array(100_000);
+  const pieces = [
+    chunk.subarray(99_000),
+    chunk.subarray(0, 50_000),
+    chunk.subarray(50_000, 99_000),
+  ];
+  const lengths = pieces.map((piece) => {
+    freeChunk(piece);
+    return chunk.length;
+  });
+  expect(lengths).toEqual([100_000, 100_000, 0]);
+});
