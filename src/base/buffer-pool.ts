@@ -6,6 +6,8 @@ const minPooledBytes = 16 * 1024;
 const maxPooledBytes = 2 * 1024 * 1024;
 /** The limit on the free buffers in a pool. It covers what one compaction of a busy log returns. */
 const maxKeptBytes = 12 * 1024 * 1024;
+/** The space before each pooled array, for `withPrefix`. */
+const maxPrefixBytes = 64;
 
 export class BufferPool {
   /** The free buffers by length. */
@@ -22,22 +24,49 @@ export class BufferPool {
   /** Returns a copy of bytes[start, end). Its buffer may be longer. */
   copy(bytes: Uint8Array, start: number, end: number): Uint8Array {
     const length = end - start;
-    if (length < minPooledBytes || length > maxPooledBytes) {
+    if (!isPooled(length)) {
       return bytes.slice(start, end);
     }
-    // Lengths are rounded up to a quarter of a power of two, so that buffers are interchangeable.
-    const step = 1 << (29 - Math.clz32(length));
-    const rounded = Math.ceil(length / step) * step;
-    const free = this.#free.get(rounded)?.pop();
-    this.#keptBytes -= free === undefined ? 0 : rounded;
-    this.#used.add(rounded);
-    const copy = new Uint8Array(free ?? new ArrayBuffer(rounded), 0, length);
-    this.#lent.add(copy.buffer);
+    const copy = this.take(length).subarray(0, length);
     copy.set(bytes.subarray(start, end));
     return copy;
   }
 
-  /** Takes back a result of `copy`, which becomes empty, so that it can never show another's bytes. Other arrays are ignored. */
+  /** Returns an array of at least `length` bytes, which may hold old data. */
+  take(length: number): Uint8Array {
+    if (!isPooled(length)) {
+      return new Uint8Array(length);
+    }
+    // Lengths are rounded up to a quarter of a power of two, so that buffers are interchangeable.
+    const needed = maxPrefixBytes + length;
+    const step = 1 << (29 - Math.clz32(needed));
+    const rounded = Math.ceil(needed / step) * step;
+    const free = this.#free.get(rounded)?.pop();
+    this.#keptBytes -= free === undefined ? 0 : rounded;
+    this.#used.add(rounded);
+    const buffer = free ?? new ArrayBuffer(rounded);
+    this.#lent.add(buffer);
+    return new Uint8Array(buffer, maxPrefixBytes);
+  }
+
+  /**
+   * Returns a view of `prefix` followed by `bytes`, without copying `bytes`. It is valid until the next call. Returns null unless
+   * `bytes` is the beginning of a pooled array and the prefix is short.
+   */
+  withPrefix(prefix: Uint8Array, bytes: Uint8Array): Uint8Array | null {
+    const start = maxPrefixBytes - prefix.length;
+    if (start < 0 || bytes.byteOffset !== maxPrefixBytes || !this.#lent.has(bytes.buffer)) {
+      return null;
+    }
+    const joined = new Uint8Array(bytes.buffer, start, prefix.length + bytes.length);
+    joined.set(prefix);
+    return joined;
+  }
+
+  /**
+   * Takes back a result of `copy` or `take`, which becomes empty, so that it can never show another's bytes. Other arrays are
+   * ignored.
+   */
   give(bytes: Uint8Array): void {
     // Check the length first, because reading `buffer` of a small array allocates one.
     if (bytes.length < minPooledBytes || !this.#lent.delete(bytes.buffer)) {
@@ -67,6 +96,10 @@ export class BufferPool {
     }
     this.#used.clear();
   }
+}
+
+function isPooled(length: number): boolean {
+  return length >= minPooledBytes && length <= maxPooledBytes;
 }
 
 /** The pool for Raft entries. All servers in a process share it. */

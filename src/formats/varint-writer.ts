@@ -55,6 +55,19 @@ export class VarintWriter {
     return pool?.copy(this.#bytes, 0, this.#length) ?? this.#bytes.slice(0, this.#length);
   }
 
+  /** Whether the output is in this array, which `moveTo` was given. A writer leaves an array that is too short. */
+  isIn(buffer: Uint8Array): boolean {
+    return this.#bytes === buffer;
+  }
+
+  /** Continues in `buffer`, to which the output so far is copied. Returns the former buffer. */
+  moveTo(buffer: Uint8Array): Uint8Array {
+    const former = this.#bytes;
+    buffer.set(former.subarray(0, this.#length));
+    this.#bytes = buffer;
+    return former;
+  }
+
   byte(value: number): void {
     this.#reserve(1);
     this.#bytes[this.#length] = value;
@@ -174,9 +187,7 @@ export class VarintWriter {
   #reserve(length: number): void {
     const wanted = this.#length + length;
     if (wanted > this.#bytes.length) {
-      const grown = new Uint8Array(Math.max(firstCapacity, this.#bytes.length * 2, wanted));
-      grown.set(this.#bytes.subarray(0, this.#length));
-      this.#bytes = grown;
+      this.moveTo(new Uint8Array(Math.max(firstCapacity, this.#bytes.length * 2, wanted)));
     }
   }
 }

@@ -49,6 +49,7 @@ export class BunHost implements Host {
   readonly openJwkSet: OpenJwkSet = openJwkSet;
   readonly compression: Compression = new BunCompression();
   readonly memory: BunMemory = new BunMemory();
+  readonly xxh64 = (bytes: Uint8Array): bigint => Bun.hash.xxHash64(bytes);
   readonly process: BunProcess;
   readonly log: ConsoleLog;
 

@@ -43,6 +43,8 @@ export interface Host {
   readonly fabricModule: WebAssembly.Module;
   /** The checksum module, compiled. */
   readonly checksumModule: WebAssembly.Module;
+  /** The runtime's XXH64 with seed 0. It gives the values of the checksum module, and can read any memory. */
+  readonly xxh64: (bytes: Uint8Array) => bigint;
   /** The address space in bytes that a fabric reserves, which is the most memory it can ever use. */
   readonly fabricBytes: number;
 }

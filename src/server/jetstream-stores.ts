@@ -18,7 +18,7 @@ import { HighwayHash } from "../wasm/highway-hash.ts";
 
 export type StorageHost = Pick<
   Host,
-  "disk" | "clock" | "timers" | "random" | "log" | "checksumModule" | "ciphers" | "memory"
+  "disk" | "clock" | "timers" | "random" | "log" | "checksumModule" | "xxh64" | "ciphers" | "memory"
 >;
 
 export interface StoresDeps {
@@ -35,8 +35,8 @@ export function openClusterStorage(host: Host): LogDeps {
 }
 
 function portsOf(host: StorageHost): Omit<StorageOptions, "syncIntervalMillis" | "wake"> {
-  const { disk, clock, timers, random, log, checksumModule, memory } = host;
-  return { disk, clock, timers, random, log, checksumModule, copyBytes: memory.copy };
+  const { disk, clock, timers, random, log, checksumModule, xxh64, memory } = host;
+  return { disk, clock, timers, random, log, checksumModule, xxh64, copyBytes: memory.copy };
 }
 
 /**

@@ -53,6 +53,7 @@ export interface StorageOptions
   readonly log: Log;
   /** The fastest byte copy that the runtime offers. */
   readonly copyBytes?: CopyBytes;
+  readonly xxh64?: Host["xxh64"];
   /** 0 is `sync_interval: always`, where durable means synced. Otherwise durable means written, and data is synced at this interval. */
   readonly syncIntervalMillis: number;
   /** The maximum number of concurrent syncs; 0 selects the default. */
@@ -85,7 +86,7 @@ export function makeStorage(options: StorageOptions): LogDeps {
     timers,
     random,
     log,
-    checksum: new RecordChecksum(checksum),
+    checksum: new RecordChecksum(checksum, options.xxh64),
     copyBytes: options.copyBytes ?? copyBytes,
     directories: new Directories(disk, gate),
     files,

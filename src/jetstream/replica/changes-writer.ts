@@ -1,5 +1,6 @@
 // Collects a stream's frequent changes in one log entry of kind `changes` (entry-layout.ts). Each change is encoded when it is
-// proposed, and these bytes are what the journal, the followers and the leader's own store receive.
+// proposed, and these bytes are what the journal, the followers and the leader's own store receive. A long run is encoded directly
+// in the pooled buffer that the log will keep; other entries are copied out of a buffer that is reused.
 
 import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
@@ -10,6 +11,14 @@ import { changeKind, entryKind, entryVersion, runFlag } from "./entry-layout.ts"
 
 /** A larger buffer is released after its entry is taken. */
 const maxKeptBytes = 1024 * 1024;
+/** An entry of this size takes no further change. */
+const maxChangesBytes = 256 * 1024;
+/** The content of a long run. Copying a shorter one costs less than the additional log entries would. */
+const minLongRunBytes = 64 * 1024;
+/** An upper bound on the encoding of a message or another change, apart from its subject and content. */
+const maxOverheadBytes = 48;
+/** The space after a long run for the removals that it causes. */
+const spareBytes = 1024;
 
 export type FrequentChange = MessageDraft | RemoveEntry | PurgeEntry;
 
@@ -27,6 +36,21 @@ export function isFrequent(entry: StreamEntry): entry is FrequentChange {
   }
 }
 
+function isLongRun(change: FrequentChange): boolean {
+  return change.kind === "append" && change.contentBytes >= minLongRunBytes;
+}
+
+/** The most bytes that a change adds to an entry. It omits a ledger's consumer name; if that does not fit, the entry is copied. */
+function estimatedBytes(change: FrequentChange | Uint8Array): number {
+  if (change instanceof Uint8Array) {
+    return maxOverheadBytes + change.length;
+  }
+  if (change.kind === "append") {
+    return maxOverheadBytes * change.total + change.contentBytes;
+  }
+  return maxOverheadBytes + (change.kind === "purge" ? change.filter.length : 0);
+}
+
 export class ChangesWriter {
   /** Whether the entry has a change of a consumer. */
   hasConsumers = false;
@@ -34,6 +58,8 @@ export class ChangesWriter {
   /** The sequence and time of a message that directly follows the last one written. */
   #nextSequence = 0;
   #nextMicros = 0;
+  /** Set if the entry has a long run: the buffer that the log will keep, and the writer's usual one. */
+  #long: { readonly pooled: Uint8Array; readonly usual: Uint8Array } | null = null;
 
   constructor(copy?: CopyBytes) {
     this.#writer = new VarintWriter(copy);
@@ -49,9 +75,27 @@ export class ChangesWriter {
     return this.#writer.bytes;
   }
 
+  /** Whether the entry should be taken before this change or ledger is added. An entry ends early rather than move a long run. */
+  isFullFor(change: FrequentChange | Uint8Array): boolean {
+    const { length } = this.#writer;
+    if (length < minLongRunBytes) {
+      return false;
+    }
+    if (length >= maxChangesBytes) {
+      return true;
+    }
+    return this.#long === null
+      ? !(change instanceof Uint8Array) && isLongRun(change)
+      : length + estimatedBytes(change) > this.#long.pooled.length;
+  }
+
   add(change: FrequentChange): void {
     const writer = this.#writer;
     if (change.kind === "append") {
+      if (this.#long === null && isLongRun(change)) {
+        const pooled = entryBuffers.take(writer.length + estimatedBytes(change) + spareBytes);
+        this.#long = { pooled, usual: writer.moveTo(pooled) };
+      }
       for (const group = change.groups(); group.next(); ) {
         this.#addGroup(change, group);
       }
@@ -75,13 +119,26 @@ export class ChangesWriter {
 
   /** Returns the entry and starts an empty one. */
   take(): Uint8Array {
-    const entry = this.#writer.copy(entryBuffers);
+    const writer = this.#writer;
+    const pooled = this.#long?.pooled;
+    // A run with long subjects can be far shorter than its estimate, and must not keep a nearly empty buffer in the log.
+    const isInPlace =
+      pooled !== undefined && writer.isIn(pooled) && 2 * writer.length >= pooled.length;
+    const entry = isInPlace ? writer.bytes : writer.copy(entryBuffers);
     entry[2] = this.hasConsumers ? 1 : 0;
     this.clear();
+    if (pooled !== undefined && !isInPlace) {
+      entryBuffers.give(pooled);
+    }
     return entry;
   }
 
   clear(): void {
+    if (this.#long !== null) {
+      this.#writer.clear();
+      this.#writer.moveTo(this.#long.usual);
+      this.#long = null;
+    }
     this.#writer.trim(maxKeptBytes);
     this.hasConsumers = false;
     this.#nextSequence = 0;

@@ -16,9 +16,6 @@ import { readEntry } from "./entry-reader.ts";
 import { EntryWriter } from "./entry-writer.ts";
 import { ProposedView } from "./proposed-view.ts";
 
-/** A `changes` entry of this size takes no further change. */
-const maxChangesBytes = 256 * 1024;
-
 export interface ReplicatedLog {
   /** Returns the entry's index, which is above that of the previous one. Nothing is committed before this returns. */
   append(entry: Uint8Array): number;
@@ -227,7 +224,7 @@ export class LogCommitter implements Committer {
   }
 
   #addChange(change: FrequentChange): void {
-    this.#beforeChange();
+    this.#beforeChange(change);
     this.#changes.add(change);
     this.#view.addChange(change);
     this.proposed = ++this.#last;
@@ -240,14 +237,14 @@ export class LogCommitter implements Committer {
     if (!this.#log.takesChanges) {
       return false;
     }
-    this.#beforeChange();
+    this.#beforeChange(ledger);
     this.#changes.addLedger(consumer, ledger);
     this.#last++;
     return true;
   }
 
-  #beforeChange(): void {
-    if (this.#changes.length >= maxChangesBytes) {
+  #beforeChange(change: FrequentChange | Uint8Array): void {
+    if (this.#changes.isFullFor(change)) {
       this.appendChanges();
     }
     if (this.#changes.length === 0) {

@@ -10,6 +10,7 @@
 //    entry:  position of its group's summary, index, term, term of the previous entry, kind, payload
 
 import { assert } from "../../base/assert.ts";
+import { entryBuffers } from "../../base/buffer-pool.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { Entry, SnapshotPoint } from "../../raft/entry.ts";
@@ -180,7 +181,10 @@ export class BatchWriter {
     this.#record(batchKind.entry, content);
     this.#view.setUint32(start, this.#length - start + bytes.length, true);
     const at = this.#length - checksumBytes;
-    const sum = this.#checksum.ofParts([this.#bytes.subarray(start, at), bytes]);
+    const prefix = this.#bytes.subarray(start, at);
+    const joined = entryBuffers.withPrefix(prefix, bytes);
+    const sum =
+      joined === null ? this.#checksum.ofParts([prefix, bytes]) : this.#checksum.ofLong(joined);
     this.#view.setBigUint64(at, sum ^ this.#salt, true);
     this.#borrowed.push({ at, bytes });
     this.#borrowedBytes += bytes.length;

@@ -1,6 +1,7 @@
 // Computes and verifies the checksums of file headers and of runs of records. Records that fit into the checksum module's window
 // are processed in one call; a longer record is processed separately.
 
+import type { Host } from "../../ports/host.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Checksum } from "../../wasm/checksum.ts";
 import type { Sealer } from "../crypto/sealing.ts";
@@ -14,10 +15,13 @@ export interface HeaderFormat {
 }
 
 export class RecordChecksum {
+  /** Like `of`, but does not copy bytes that are outside the checksum module's memory, if the host has its own XXH64. */
+  readonly ofLong: Host["xxh64"];
   readonly #checksum: Checksum;
 
-  constructor(checksum: Checksum) {
+  constructor(checksum: Checksum, xxh64?: Host["xxh64"]) {
     this.#checksum = checksum;
+    this.ofLong = xxh64 ?? ((bytes): bigint => checksum.of(bytes));
   }
 
   of(bytes: Uint8Array): bigint {

@@ -167,6 +167,7 @@ export class SimulatedHost implements Host {
   readonly fabricModule: WebAssembly.Module = fabricModule();
   readonly checksumModule: WebAssembly.Module = checksumModule();
   /** Kept small so that many servers fit in one process. */
+  readonly xxh64 = (bytes: Uint8Array): bigint => Bun.hash.xxHash64(bytes);
   readonly fabricBytes: number = 2 ** 28;
 
   constructor(deps: SimulatedHostDeps) {

@@ -1,4 +1,4 @@
-// Tests the disk work that large messages cause in a cluster, its order relative to the replies, and their durability.
+// Tests the copies and the disk work that large messages cause in a cluster, its order relative to the replies, and their durability.
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
 import { utf8Text } from "../../../src/base/bytes.ts";
@@ -12,7 +12,11 @@ import { createBucket, success } from "./watcher.ts";
 const bodyBytes = 300_000;
 const body = "x".repeat(bodyBytes);
 
-afterEach(() => mock.restore());
+afterEach(() => {
+  mock.restore();
+  Reflect.deleteProperty(Uint8Array.prototype, "set");
+  Reflect.deleteProperty(Uint8Array.prototype, "slice");
+});
 
 /** Lists a server's large writes to its journal, store and sockets, and its publish acknowledgements. Each is listed when it first occurs. */
 function stepsOf(cluster: StreamCluster, at: number): Set<string> {
@@ -42,6 +46,91 @@ function stepsOf(cluster: StreamCluster, at: number): Set<string> {
   });
   return steps;
 }
+
+/**
+ * Counts the bytes of the server's long copies by source file. It watches the array methods, which the simulated copy port uses
+ * too, so that a copy which bypasses the port is also counted. Copies inside the fabric are the subject of its contract tests.
+ */
+function watchCopies(): Map<string, number> {
+  const copied = new Map<string, number>();
+  const count = (length: number): void => {
+    if (length >= 4096) {
+      const callers = new Error("a copy").stack?.match(/[\w./-]+\.ts/g) ?? [];
+      const caller = callers.find((path) => !/(\.test|simulated-host|\/bytes)\.ts$/.test(path));
+      const file = caller?.match(/\/src\/(.*)/)?.[1];
+      if (file !== undefined && !file.includes("test/")) {
+        copied.set(file, (copied.get(file) ?? 0) + length);
+      }
+    }
+  };
+  const { set, slice } = Uint8Array.prototype;
+  // Own properties hide the methods that all typed arrays inherit.
+  Object.assign(Uint8Array.prototype, {
+    set(this: Uint8Array, from: ArrayLike<number>, offset?: number): void {
+      count(from.length);
+      set.call(this, from, offset);
+    },
+    slice(this: Uint8Array, start?: number, end?: number): Uint8Array {
+      const copy = slice.call(this, start, end);
+      count(copy.length);
+      return copy;
+    },
+  });
+  return copied;
+}
+
+test("a replicated large publish is copied once per hop", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: 3 });
+    await cluster.ask(leader, "k.a", body, success);
+    await cluster.pause(200);
+    const copied = watchCopies();
+    const count = 10;
+    for (let sent = 0; sent < count; sent++) {
+      await cluster.ask(leader, "k.a", body, success);
+    }
+    await cluster.pause(200);
+    const copies = [...copied].map(([file, bytes]) => [
+      file,
+      Math.round((10 * bytes) / count / bodyBytes) / 10,
+    ]);
+    expect(Object.fromEntries(copies.filter(([, times]) => times !== 0))).toEqual({
+      // Into each server's fabric.
+      "wasm/ingress.ts": 3,
+      // Into the leader's log, and into each follower's.
+      "formats/varint-writer.ts": 1,
+      "base/buffer-pool.ts": 2,
+      // Into the buffer that each follower's outbox borrows.
+      "wasm/staged-text.ts": 2,
+      // Into each replica's block.
+      "storage/log/record.ts": 3,
+    });
+  });
+});
+
+test("long and short runs of one turn are stored intact and in order", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: 3, max_msgs: 9 });
+    const sizes = [
+      10, 70_000, 10, 20_000, 40_000, 40_000, 66_000, 900, 140_000, 66_000, 10, 20_000,
+    ];
+    const bodies = sizes.map((size, index) => index.toString(16).repeat(size));
+    const client = cluster.client(leader);
+    const done = Promise.withResolvers<void>();
+    client.subscribe("done", () => done.resolve());
+    for (const [index, text] of bodies.entries()) {
+      client.publish("k.a", text, index === bodies.length - 1 ? "done" : "other");
+    }
+    await done.promise;
+    for (let seq = bodies.length - 8; seq <= bodies.length; seq++) {
+      const stored = await cluster.ask(leader, "$JS.API.STREAM.MSG.GET.S", { seq }, success);
+      expect(atob(JSON.parse(stored).message.data) === bodies[seq - 1]).toBeTrue();
+    }
+    expect((await untilReplicasAgree(cluster, "S")).length).toBe(9);
+  });
+});
 
 test("a busy leader replies to a large publish before it writes its store", async () => {
   const cluster = new StreamCluster(1);

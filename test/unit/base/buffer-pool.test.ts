@@ -33,3 +33,16 @@ test("the pool stays within its limit, and is emptied after an interval without 
   pool.releaseIdle();
   expect(pool.keptBytes).toBe(0);
 });
+
+test("a prefix is joined only to the beginning of a pooled array, which does not change", () => {
+  const pool = new BufferPool();
+  const copy = pool.copy(source, 0, 50_000);
+  const prefix = Uint8Array.of(9, 8, 7);
+  expect(pool.withPrefix(prefix, copy)).toEqual(
+    Uint8Array.from([...prefix, ...source.subarray(0, 50_000)]),
+  );
+  expect(pool.withPrefix(prefix, copy.subarray(10))).toBeNull();
+  expect(pool.withPrefix(prefix, source.subarray(copy.byteOffset))).toBeNull();
+  expect(pool.withPrefix(new Uint8Array(1000), copy)).toBeNull();
+  expect(copy).toEqual(source.subarray(0, 50_000));
+});

@@ -42,6 +42,16 @@ for (const path of [
       }
     });
 
+    test("matches Bun's, which seals long journal entries, at every alignment and remainder", () => {
+      const bytes = Uint8Array.from({ length: 20_000 }, (_, index) => index * 31 + (index >> 9));
+      for (let start = 0; start < 8; start++) {
+        for (let length = 16_384; length < 16_384 + 64; length++) {
+          const range = bytes.subarray(start, start + length);
+          expect(checksum.of(range)).toBe(Bun.hash.xxHash64(range));
+        }
+      }
+    });
+
     test("changes with every single bit", () => {
       const bytes = Uint8Array.from({ length: 100 }, (_, index) => index);
       const sums = new Set([checksum.of(bytes)]);

@@ -266,10 +266,14 @@ export class MessageDraft {
     return this.sequence + this.total - 1;
   }
 
+  /** The size of the subjects, headers and bodies of all messages. */
+  get contentBytes(): number {
+    return this.subjectBytes.length + this.sizeOf(0) + this.#furtherBytes;
+  }
+
   /** The size of all messages, as limits count it. */
   cost(kind: CostKind): number {
-    const bytes = this.subjectBytes.length + this.sizeOf(0) + this.#furtherBytes;
-    return runCost(kind, this.headerLength > 0, this.total, bytes);
+    return runCost(kind, this.headerLength > 0, this.total, this.contentBytes);
   }
 
   /** The size of the first message, as limits count it. */
