@@ -98,9 +98,19 @@ test("a subject with a literal wildcard replaces only its own message", () => {
 
 test("a large turn is split into several entries", () => {
   const rig = new HeldRig();
-  rig.askTogether(puts(8).map((put) => ({ ...put, body: "x".repeat(100_000) })));
+  for (const put of puts(16)) {
+    rig.askTogether([{ ...put, body: "x".repeat(40_000) }]);
+  }
   rig.commit();
   expect(rig.entries).toHaveLength(3);
+  expect(rig.sequences).toHaveLength(16);
+});
+
+test("a long run that does not fit in the entry's buffer begins a new entry", () => {
+  const rig = new HeldRig();
+  rig.askTogether(puts(8).map((put) => ({ ...put, body: "x".repeat(100_000) })));
+  rig.commit();
+  expect(rig.entries).toHaveLength(8);
   expect(rig.sequences).toHaveLength(8);
 });
 
