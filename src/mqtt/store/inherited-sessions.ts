@@ -4,6 +4,7 @@
 import { byteTextOf } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { minOf } from "../../base/lists.ts";
+import { plural } from "../../base/plural.ts";
 import { parseGoTime } from "../../formats/go-time.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -188,7 +189,7 @@ export class InheritedSessions {
     }
     await this.#renew("done");
     this.#deps.notice(
-      `imported ${this.#sessions} sessions of nats-server with ${this.#messages} queued messages; its streams ${sessionStream}, ${messageStream}, ${unreleasedStream} and $MQTT_out are no longer used and may be deleted`,
+      `imported ${plural(this.#sessions, "session")} of nats-server with ${plural(this.#messages, "queued message")}; its streams ${sessionStream}, ${messageStream}, ${unreleasedStream} and $MQTT_out are no longer used and may be deleted`,
     );
   }
 
