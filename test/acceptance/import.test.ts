@@ -17,7 +17,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ApiSession } from "../support/nats-stores/api-session.ts";
-import { Deployment } from "../support/nats-stores/deployment.ts";
+import { Deployment, type Layout } from "../support/nats-stores/deployment.ts";
 import {
   type KeptStore,
   keptStores,
@@ -40,10 +40,10 @@ interface Unpacked extends AsyncDisposable {
   readonly store: string;
 }
 
-function unpacked(name: string): Unpacked {
+function unpacked(name: string, layout: Layout = keptStores[name] ?? { servers: 1 }): Unpacked {
   const root = temporaryDirectory();
   const kept = readKeptStore(name);
-  const deployment = new Deployment(root.path, keptStores[name] ?? { servers: 1 });
+  const deployment = new Deployment(root.path, layout);
   unpack(kept, root.path);
   const dispose = async (): Promise<void> => {
     await deployment[Symbol.asyncDispose]();
@@ -88,6 +88,55 @@ test("a store of 2.9 keeps its deletions and last sequences, even if an index is
   const grown = await runProgram(["import", "--check", old.store], old.root, limitMillis);
   expect(grown.stdout).toContain("LOG': 3 messages");
   expect(grown.stdout).toContain("1.idx is missing or out of date");
+});
+
+// Each stream of these stores had six messages at a clean restart. The cluster was killed right after one more request to each.
+test("a purge that is only in a Raft log is applied, or reported if it keeps some messages", async () => {
+  await using old = unpacked("2.10-replica-killed");
+  const { stdout } = await runProgram(["import", "--check", old.store], old.root, limitMillis);
+  expect(stdout).toContain("PSUBJ': 3 messages");
+  expect(stdout.match(/\w+': 1 purge is only in its Raft log/g)).toEqual([
+    "PKEEP': 1 purge is only in its Raft log",
+  ]);
+});
+
+test("deletions that are only in a Raft log are applied, although the index is current", async () => {
+  await using old = unpacked("2.15-cluster-killed");
+  const { stdout } = await runProgram(["import", old.store], old.root, limitMillis);
+  expect(stdout).toContain("DELFIRST': 5 messages, 210 B, sequences 2 to 6");
+  expect(stdout).toContain("DELMID': 5 messages");
+  expect(stdout).toContain("0 errors");
+});
+
+test("a cluster's import stops if an acknowledged message is only in the Raft logs", async () => {
+  await using old = unpacked("2.15-cluster-killed", { servers: 3 });
+  const { deployment } = old;
+  // The third server had not written the last message of PUB. This puts the others in the same state.
+  const blocksOf = (index: number): string =>
+    join(deployment.storeOf(index), "jetstream/A/streams/PUB/msgs");
+  for (const index of [0, 1]) {
+    cpSync(blocksOf(2), blocksOf(index), { recursive: true });
+  }
+  const servers = await Promise.all([0, 1, 2].map((index) => deployment.startOne(index)));
+  for (const server of servers) {
+    await waitUntil(
+      "the plan",
+      () => /need a decision|this server provides/.test(server.log()),
+      limitMillis,
+    );
+    expect(server.log()).toContain("PUB': messages after sequence 6 may have been acknowledged");
+    expect(server.log()).toContain("need a decision");
+  }
+});
+
+// The consumer had acknowledged 2 and 4 when its filter was widened to match 1 and 3. nats-server removes those at its next start.
+test("the check names the messages that a replicated work queue will lose", async () => {
+  await using old = unpacked("2.15-replica-skipped-jobs");
+  const { stdout } = await runProgram(["import", "--check", old.store], old.root, limitMillis);
+  expect(stdout).toContain(
+    "EDIT': its consumers have acknowledged or skipped 2 messages that this replica still has (1, 3)",
+  );
+  expect(stdout).toContain("0 errors, 1 warning\n");
 });
 
 test("an import that is killed starts over, and a changed original stops a later start", async () => {

@@ -7,6 +7,7 @@ import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import type { BlockRecord } from "./message-block.ts";
 
 /** The most messages of one stream that are kept although its consumers have passed them. */
 const maxPassedMessages = 1_000_000;
@@ -44,28 +45,21 @@ export function* keepingPassedMessages<T extends ConsumerWithState>(
   consumers: readonly T[],
   store: MessageStore,
 ): Gradual<readonly T[]> {
-  const readers = consumers.map(({ config, state }) => ({
-    filter: new SubjectFilter(filtersOf(config)),
-    needs: neededBy(config, state),
-    redelivered: new Map(state?.redelivered),
-  }));
-  const last = consumers.reduce((max, { state }) => Math.max(max, state?.deliveredStream ?? 0), 0);
+  const { lastSequence, consumerOf } = passedMessagesOf(consumers);
+  const redelivered = consumers.map(({ state }) => new Map(state?.redelivered));
   const view = new MessageView();
   let [passed, matches] = [0, 0];
   for (let at = 1; passed < maxPassedMessages && store.next(SubjectFilter.all, at, view); at++) {
     at = view.sequence;
-    if (at > last) {
+    if (at > lastSequence) {
       break;
     }
-    const { bytes, subjectStart, subjectLength } = view;
-    const own = readers.filter(({ filter }) =>
-      filter.matchesAt(bytes, subjectStart, subjectLength),
-    );
-    if (own[0] !== undefined && !own.some(({ needs }) => needs(at))) {
-      own[0].redelivered.set(at, 1);
+    const index = consumerOf(view);
+    if (index >= 0) {
+      redelivered[index]?.set(at, 1);
       passed++;
     }
-    matches += readers.length;
+    matches += consumers.length;
     if (matches >= matchesPerStep) {
       matches = 0;
       yield;
@@ -73,8 +67,42 @@ export function* keepingPassedMessages<T extends ConsumerWithState>(
   }
   return consumers.map((one, index) => ({
     ...one,
-    state: one.state && { ...one.state, redelivered: readers[index]?.redelivered },
+    state: one.state && { ...one.state, redelivered: redelivered[index] },
   }));
+}
+
+export interface PassedMessages {
+  /** No later message has been passed. */
+  readonly lastSequence: number;
+  /** Returns the index of the first consumer that matches the message, or -1 if none matches or one still needs it. */
+  consumerOf(
+    message: Pick<BlockRecord, "sequence" | "bytes" | "subjectStart" | "subjectLength">,
+  ): number;
+}
+
+/** Recognizes the messages of a work queue that its consumers have acknowledged or skipped. */
+export function passedMessagesOf(consumers: readonly ConsumerWithState[]): PassedMessages {
+  const readers = consumers.map(({ config, state }, index) => ({
+    index,
+    filter: new SubjectFilter(filtersOf(config)),
+    needs: neededBy(config, state),
+  }));
+  const lastSequence = consumers.reduce(
+    (max, { state }) => Math.max(max, state?.deliveredStream ?? 0),
+    0,
+  );
+  return {
+    lastSequence,
+    consumerOf: ({ sequence, bytes, subjectStart, subjectLength }) => {
+      if (sequence > lastSequence) {
+        return -1;
+      }
+      const own = readers.filter(({ filter }) =>
+        filter.matchesAt(bytes, subjectStart, subjectLength),
+      );
+      return own.some(({ needs }) => needs(sequence)) ? -1 : (own[0]?.index ?? -1);
+    },
+  };
 }
 
 function neededBy(

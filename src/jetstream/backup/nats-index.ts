@@ -32,6 +32,8 @@ export interface IndexedBlock {
 }
 
 export interface NatsIndex {
+  /** That of `index.db`; 0 for the index of a single block. */
+  readonly version: number;
   readonly messages: number;
   readonly bytes: number;
   readonly lastSequence: number;
@@ -63,7 +65,7 @@ export function* decodeIndex(
     yield;
   }
   const [lastBlock, lastHash] = [reader.number(), reader.take(hashBytes).slice()];
-  return { messages, bytes, lastSequence, lastTimeNanos, blocks, lastBlock, lastHash };
+  return { version, messages, bytes, lastSequence, lastTimeNanos, blocks, lastBlock, lastHash };
 }
 
 /** Decodes `<block>.idx` as the index of a stream that has only this block. */
@@ -84,7 +86,16 @@ export function decodeBlockIndex(reader: FieldReader, block: number): NatsIndex 
   }
   const deleted = version === 2 && deletions > 0 ? readSet(reader) : (): SequenceSet => listed;
   const blocks = new Map([[block, { firstSequence, lastSequence, bytes, deleted }]]);
-  return { messages, bytes, lastSequence, lastTimeNanos, blocks, lastBlock: block, lastHash };
+  return {
+    version: 0,
+    messages,
+    bytes,
+    lastSequence,
+    lastTimeNanos,
+    blocks,
+    lastBlock: block,
+    lastHash,
+  };
 }
 
 /**

@@ -167,9 +167,28 @@ function objectionTo(
   if (assignment?.peers.includes(peer) === false && !isRenamed(server)) {
     return [false, `its servers have no files, and an outdated replica on ${serverName} is chosen`];
   }
+  if (mayLackCommitted(held, candidates, assignment)) {
+    return [
+      false,
+      `messages after sequence ${held.lastSequence} may have been acknowledged, but are only in its Raft logs (to include them, start the nats-server cluster, stop it cleanly while it is idle, and import again)`,
+    ];
+  }
   return candidates.every((one) => isSame(one.held, held))
     ? null
     : [isUndisputed(held, candidates), `its replicas differ, and that of ${serverName} is chosen`];
+}
+
+/** Whether a quorum may have logged a message that the chosen replica lacks. A replica without files may have had it too. */
+function mayLackCommitted(
+  chosen: HeldStream,
+  candidates: readonly Replica<HeldStream>[],
+  assignment: Assigned | undefined,
+): boolean {
+  const replicas = Math.max(assignment?.peers.length ?? 0, candidates.length);
+  const without = candidates.filter(
+    ({ held }) => held.lastSequence + held.unstoredMessages <= chosen.lastSequence,
+  );
+  return without.length < candidates.length && 2 * without.length < replicas;
 }
 
 /**

@@ -40,6 +40,8 @@ export interface HeldStream extends Content {
   readonly description: Uint8Array;
   readonly lastSequence: number;
   readonly messages: number;
+  /** The number of later messages that are only in its Raft log. */
+  readonly unstoredMessages: number;
   /** Some of its messages could not be read. */
   readonly isDamaged: boolean;
   readonly consumers: readonly HeldConsumer[];
@@ -92,7 +94,7 @@ const assignedFields = {
   peers: list(text<string>()),
 };
 
-interface StoredStream extends Omit<HeldStream, keyof Content | "consumers"> {
+interface StoredStream extends Omit<HeldStream, keyof Content | "consumers" | "unstoredMessages"> {
   readonly consumers: readonly Omit<HeldConsumer, "logTerm">[];
 }
 
@@ -103,6 +105,8 @@ interface StoredInventory extends Pick<Inventory, "peers"> {
   readonly contents: readonly Content[];
   /** The term of the assignments, and then those of all consumers in order. Release 1.0.0 did not write them. */
   readonly terms: readonly number[];
+  /** One for each stream. Earlier releases did not write them. */
+  readonly unstored: readonly number[];
 }
 
 const storedCodec = record<StoredInventory>({
@@ -147,6 +151,7 @@ const storedCodec = record<StoredInventory>({
     }),
   ),
   terms: appendedList(number),
+  unstored: appendedList(number),
 });
 
 export const inventoryCodec: Codec<Inventory> = {
@@ -155,10 +160,11 @@ export const inventoryCodec: Codec<Inventory> = {
       consumers.map((one) => one.logTerm),
     );
     const terms = [value.assignments?.term ?? 0].concat(ofConsumers);
-    storedCodec.write(writer, { ...value, contents: value.streams, terms });
+    const unstored = value.streams.map((one) => one.unstoredMessages);
+    storedCodec.write(writer, { ...value, contents: value.streams, terms, unstored });
   },
   read: (reader) => {
-    const { peers, assignments, streams, contents, terms } = storedCodec.read(reader);
+    const { peers, assignments, streams, contents, terms, unstored } = storedCodec.read(reader);
     let termAt = 1;
     const unknown = { bytes: 0, checkpoints: [] };
     return {
@@ -167,6 +173,7 @@ export const inventoryCodec: Codec<Inventory> = {
       streams: streams.map((one, at) => ({
         ...one,
         ...(contents[at] ?? unknown),
+        unstoredMessages: unstored[at] ?? 0,
         consumers: one.consumers.map((held) => ({ ...held, logTerm: terms[termAt++] ?? 0 })),
       })),
     };

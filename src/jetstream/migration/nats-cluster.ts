@@ -3,11 +3,9 @@
 
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
-import { plural } from "../../base/plural.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
-import { decodeS2 } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
 import type { BlockRecord } from "../backup/message-block.ts";
 import { decodeSnapshotRemovals } from "../backup/nats-index.ts";
@@ -18,7 +16,7 @@ import { fieldsOf, type Report, UnreadableFileError } from "./import-problem.ts"
 import type { Assigned, AssignedStream, Assignments } from "./inventory.ts";
 import { consumerConfigOf, createdAt, jsonIn, objectIn, streamConfigOf } from "./nats-assets.ts";
 import { NatsFiles, namesIn } from "./nats-files.ts";
-import { asUnreadable, NatsMessages } from "./nats-messages.ts";
+import { asUnreadable, decompressed, NatsMessages } from "./nats-messages.ts";
 import {
   attempt,
   groupsDirectory,
@@ -29,9 +27,9 @@ import {
   reportOn,
   streamLabel,
 } from "./nats-store.ts";
+import { StreamReplay } from "./stream-replay.ts";
 
 const metaGroup = "_meta_";
-const maxDecompressedBytes = 512 * 1024 * 1024;
 
 /** The first byte of a log entry. */
 const operation = {
@@ -39,12 +37,8 @@ const operation = {
   assignConsumer: 1,
   removeStream: 2,
   removeConsumer: 3,
-  message: 4,
   assignCompressedConsumer: 9,
   updateStream: 11,
-  compressedMessage: 14,
-  batchMessage: 16,
-  batchCommit: 17,
 } as const;
 
 /** An assignment as nats-server's JSON, with those of its consumers by name. */
@@ -239,27 +233,20 @@ export class NatsCluster {
     }
   }
 
-  /** Reports messages that are in the stream's Raft log but not in its blocks. The stream's messages must have been read. */
-  checkLog(stream: NatsStream, report: Report): void {
-    const { messages } = stream;
+  /** Reads a stream's Raft log. The result is empty if the stream has none. */
+  logOf(stream: NatsStream, report: Report): StreamReplay {
     const group = textAt(this.#replicated(stream)?.json, "group", "name");
-    let later = 0;
-    const count = (_: LogPosition, type: number, data: Uint8Array): void => {
-      later += type === entryType.normal && messageTime(data) > messages.lastTimeNanos ? 1 : 0;
+    const replay = new StreamReplay();
+    const apply = (_: LogPosition, type: number, data: Uint8Array): void => {
+      if (type === entryType.normal) {
+        replay.applyEntry(data);
+      }
     };
     const reportLog: Report = (severity, text) => report(severity, `its Raft log: ${text}`);
     if (group !== "") {
-      attempt(reportLog, "warning", () => readLog(this.#filesOf(group), group, 0, count));
+      attempt(reportLog, "warning", () => readLog(this.#filesOf(group), group, 0, apply));
     }
-    if (later > 0) {
-      // After a clean shutdown, the leader's blocks have every acknowledged message.
-      const remedy =
-        "to include them, start the nats-server cluster, and stop it cleanly while it is idle";
-      report(
-        messages.index === null ? "error" : "warning",
-        `${plural(later, "message is", "messages are")} only in its Raft log: ${remedy}`,
-      );
-    }
+    return replay;
   }
 }
 
@@ -282,24 +269,6 @@ function lastWriteNanos(store: NatsStore, directory: string): bigint {
     nanos = log.lastTimeNanos;
   });
   return nanos;
-}
-
-/** Returns 0 for an entry that is not a message. */
-function messageTime(entry: Uint8Array): bigint {
-  let reader = fieldsOf(entry, "an entry");
-  let code = reader.byte();
-  if (code === operation.batchMessage || code === operation.batchCommit) {
-    reader.skip(reader.fixed(2));
-    reader.number();
-    code = reader.byte();
-  }
-  if (code === operation.compressedMessage) {
-    reader = fieldsOf(decompressed(reader.rest()), "an entry");
-  } else if (code !== operation.message) {
-    return 0n;
-  }
-  reader.skip(8);
-  return reader.int64();
 }
 
 function assignedStream(
@@ -362,10 +331,6 @@ function textAt(json: JsonValue | undefined, ...path: readonly string[]): string
 
 function listOf(json: JsonValue | undefined): readonly JsonValue[] {
   return Array.isArray(json) ? json : [];
-}
-
-function decompressed(block: Uint8Array): Uint8Array {
-  return asUnreadable(() => decodeS2(block, maxDecompressedBytes));
 }
 
 function decompressedStream(bytes: Uint8Array): Uint8Array {

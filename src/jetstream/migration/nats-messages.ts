@@ -7,7 +7,7 @@ import { atOnce } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
-import { S2Error } from "../../formats/s2-block.ts";
+import { decodeS2, S2Error } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
 import {
   type BlockRecord,
@@ -38,6 +38,7 @@ const compressedMagic: Uint8Array = Uint8Array.of(0x63, 0x6d, 0x70, 1);
 const s2Identifier: Uint8Array = Uint8Array.of(0xff, 6, 0, 0);
 /** A block that decompresses to more is reported as damaged. */
 const maxBlockBytes = 256 * 1024 * 1024;
+const maxDecompressedBytes = 512 * 1024 * 1024;
 /** Leaves room for later messages below 2^53. */
 const maxSequence = 2 ** 53 - 2 ** 40;
 const maxTimeNanos: bigint = BigInt(Number.MAX_SAFE_INTEGER) * 1000n;
@@ -309,6 +310,11 @@ export function asUnreadable<T>(decompress: () => T): T {
   } catch (failure) {
     throw failure instanceof S2Error ? new UnreadableFileError(failure.message) : failure;
   }
+}
+
+/** Decodes the S2 block of a Raft entry or snapshot. Throws UnreadableFileError. */
+export function decompressed(block: Uint8Array): Uint8Array {
+  return asUnreadable(() => decodeS2(block, maxDecompressedBytes));
 }
 
 function isInRange(sequence: number, timeNanos: bigint): boolean {

@@ -6,7 +6,10 @@ import { ServerError } from "../../base/server-error.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import type { BlockRecord } from "../backup/message-block.ts";
 import {
+  type ConsumerWithState,
   keepingPassedMessages,
+  type PassedMessages,
+  passedMessagesOf,
   startsAtLastMessage,
   stateStartingAt,
 } from "../backup/nats-consumers.ts";
@@ -26,6 +29,7 @@ import {
   reportOn,
   streamLabel,
 } from "./nats-store.ts";
+import type { StreamReplay } from "./stream-replay.ts";
 import { forEachConcurrently, StreamWriter, type StreamWriterDeps } from "./stream-writer.ts";
 
 /** Streams are copied concurrently, because a small one spends most of its time waiting for syncs. */
@@ -36,6 +40,9 @@ const extraRecordBytes = 24;
 const recordFrameBytes = 30;
 /** The file system's blocks for the directories and small files of a stream or consumer. */
 const assetBytes = 24 * 1024;
+const maxNamedSequences = 10;
+/** nats-server 2.12 introduced this version of `index.db`, and began to acknowledge a replicated message before it is in a block. */
+const earlyAckIndexVersion = 3;
 
 export interface StoreReadingDeps {
   readonly store: NatsStore;
@@ -147,20 +154,26 @@ async function readStream(
   stream: NatsStream,
   report: Report,
 ): Promise<
-  Pick<HeldStream, "messages" | "checkpoints" | "consumers"> & { readonly summary: StreamSummary }
+  Pick<HeldStream, "messages" | "unstoredMessages" | "checkpoints" | "consumers"> & {
+    readonly summary: StreamSummary;
+  }
 > {
   const { account, name, description, messages, sourcePositions } = stream;
   const target = deps.target();
   // In a cluster, the server whose replica is chosen restores the replica count.
   const unreplicated = { ...description, config: { ...description.config, replicas: 1 } };
   const writer = target && (await StreamWriter.create(target, account, unreplicated));
-  const tally = new Tally(stream);
+  const replayed = replayedConsumers(deps, stream, report);
+  const tally = new Tally(stream, removesPassed(deps, stream) ? passedMessagesOf(replayed) : null);
   const removed = deps.cluster?.removedFrom(stream);
+  const log = deps.cluster?.logOf(stream, report);
   let omitted = 0;
   const visit = (record: BlockRecord): void => {
     if (removed?.has(record.sequence)) {
       omitted++;
       writer?.omit(record);
+    } else if (log?.retains(record) === false) {
+      tally.removedByLog++;
     } else if (tally.accepts(record)) {
       writer?.add(record);
     }
@@ -176,14 +189,14 @@ async function readStream(
     if (sourcePositions !== null) {
       await writer?.writeSourcePositions(sourcePositions);
     }
-    consumers = await consumersOf(deps, stream, writer, report);
+    consumers = await consumersOf(deps, stream, replayed, writer);
     await writer?.writeConsumers(consumers);
   } finally {
     await writer?.close();
   }
   await writer?.verify();
   tally.check(report);
-  deps.cluster?.checkLog(stream, report);
+  const unstoredMessages = log === undefined ? 0 : checkLog(log, stream, report);
   if (tally.messages > 0 && isJoining(deps)) {
     deps.cluster?.checkAssigned(stream, report);
   }
@@ -200,33 +213,76 @@ async function readStream(
   };
   // Replicas take their snapshots at different times, so they are compared with the omitted messages.
   const checkpoints = writer?.digest.checkpoints(lastSequence) ?? [];
-  return { summary, consumers, checkpoints, messages: tally.messages + omitted };
+  return { summary, consumers, checkpoints, unstoredMessages, messages: tally.messages + omitted };
+}
+
+/** Reports what the import cannot take from a Raft log, and returns the number of messages there that may be stored nowhere. */
+function checkLog(log: StreamReplay, { messages }: NatsStream, report: Report): number {
+  const remedy = "start the nats-server cluster, and stop it cleanly while it is idle";
+  const unstored = log.messagesAfter(messages.lastTimeNanos);
+  if (unstored > 0) {
+    // A current index suggests a clean shutdown, after which the leader's blocks have every acknowledged message. The plan checks that.
+    report(
+      messages.index === null ? "error" : "warning",
+      `${plural(unstored, "message is", "messages are")} only in its Raft log: to include them, ${remedy}`,
+    );
+  }
+  const { unappliedPurges } = log;
+  if (unappliedPurges > 0) {
+    report(
+      "warning",
+      `${plural(unappliedPurges, "purge is", "purges are")} only in its Raft log, so purged messages reappear: to remove them, ${remedy}`,
+    );
+  }
+  // The log of an earlier version also has the messages that the stream rejected.
+  return messages.index !== null && messages.index.version < earlyAckIndexVersion ? 0 : unstored;
 }
 
 function isJoining({ cluster, isStandalone }: StoreReadingDeps): boolean {
   return cluster !== null && !isStandalone;
 }
 
+type ReplayedConsumer = NatsConsumer &
+  ConsumerWithState &
+  Pick<HeldConsumer, "logTerm" | "logIndex">;
+
+function replayedConsumers(
+  { cluster }: StoreReadingDeps,
+  stream: NatsStream,
+  report: Report,
+): readonly ReplayedConsumer[] {
+  return stream.consumers.map((consumer) => {
+    const { description } = consumer;
+    const replayed = cluster?.replayed(stream, consumer, report);
+    const { state } = replayed ?? consumer;
+    const [logTerm, logIndex] = [replayed?.term ?? 0, replayed?.index ?? 0];
+    return { description, config: description.config, state, logTerm, logIndex };
+  });
+}
+
+/**
+ * A nats-server cluster removes the messages that the consumers of a replicated work queue have passed, when it elects leaders or
+ * within a few minutes. An unreplicated work queue keeps them.
+ */
+function removesPassed(deps: StoreReadingDeps, { description: { config } }: NatsStream): boolean {
+  return config.retention === "workqueue" && config.replicas > 1 && isJoining(deps);
+}
+
 /** The stream's messages must have been read. */
 async function consumersOf(
   deps: StoreReadingDeps,
   stream: NatsStream,
+  replayed: readonly ReplayedConsumer[],
   writer: StreamWriter | null,
-  report: Report,
 ): Promise<readonly HeldConsumer[]> {
-  const stored = stream.consumers.map((consumer) => {
-    const { description } = consumer;
-    const { config } = description;
-    const replayed = deps.cluster?.replayed(stream, consumer, report);
-    const { state } = replayed ?? consumer;
-    // nats-server chooses the last message again at each start.
-    const start = startsAtLastMessage(config)
-      ? stateStartingAt(stream.messages.lastSequence)
-      : null;
-    const [logTerm, logIndex] = [replayed?.term ?? 0, replayed?.index ?? 0];
-    return { description, config, state: state ?? start, logTerm, logIndex };
-  });
-  if (writer === null || stream.description.config.retention !== "workqueue") {
+  // nats-server chooses the last message again at each start.
+  const stored = replayed.map((one) =>
+    one.state === null && startsAtLastMessage(one.config)
+      ? { ...one, state: stateStartingAt(stream.messages.lastSequence) }
+      : one,
+  );
+  const isQueue = stream.description.config.retention === "workqueue";
+  if (writer === null || !isQueue || removesPassed(deps, stream)) {
     return stored.map((one) => encodeConsumer(deps, one));
   }
   const keeping = keepingPassedMessages(stored, writer.store);
@@ -234,30 +290,12 @@ async function consumersOf(
   for (; step.done !== true; step = keeping.next()) {
     await deps.nextTurn();
   }
-  // A nats-server cluster removes such messages from a replicated stream, when it elects leaders or within a few minutes.
-  const removes = isJoining(deps) && stream.description.config.replicas > 1;
-  const passed = redeliveredIn(step.value) - redeliveredIn(stored);
-  if (removes && passed > 0) {
-    report(
-      "warning",
-      `its consumers have acknowledged or skipped ${plural(passed, "message")} that this replica still has, which the cluster will remove, as nats-server would`,
-    );
-  }
-  return (removes ? stored : step.value).map((one) => encodeConsumer(deps, one));
-}
-
-function redeliveredIn(consumers: readonly Pick<NatsConsumer, "state">[]): number {
-  return consumers.reduce((sum, { state }) => sum + (state?.redelivered.size ?? 0), 0);
+  return step.value.map((one) => encodeConsumer(deps, one));
 }
 
 function encodeConsumer(
   { wallMillis }: StoreReadingDeps,
-  {
-    description,
-    state,
-    logTerm,
-    logIndex,
-  }: NatsConsumer & Pick<HeldConsumer, "logTerm" | "logIndex">,
+  { description, state, logTerm, logIndex }: ReplayedConsumer,
 ): HeldConsumer {
   return {
     name: description.name,
@@ -276,11 +314,18 @@ class Tally {
   messages = 0;
   bytes = 0;
   firstSequence = 0;
+  /** The stored messages that the Raft log removes. A current index still counts them. */
+  removedByLog = 0;
   readonly #stream: NatsStream;
+  /** Null unless the cluster will remove such messages. */
+  readonly #passed: PassedMessages | null;
+  #passedCount = 0;
+  readonly #firstPassed: number[] = [];
   #unstorable = 0;
   #endsInBatch = false;
 
-  constructor(stream: NatsStream) {
+  constructor(stream: NatsStream, passed: PassedMessages | null) {
+    this.#passed = passed;
     this.#stream = stream;
   }
 
@@ -296,6 +341,12 @@ class Tally {
     this.messages++;
     this.bytes += recordFrameBytes + record.bodyStart + record.bodyLength - subjectStart;
     this.firstSequence ||= sequence;
+    if (this.#passed !== null && this.#passed.consumerOf(record) >= 0) {
+      this.#passedCount++;
+      if (this.#firstPassed.length < maxNamedSequences) {
+        this.#firstPassed.push(sequence);
+      }
+    }
     if (this.#stream.hasOpenBatches) {
       const headers = record.bytes.subarray(headerStart, headerStart + headerLength);
       this.#endsInBatch =
@@ -309,11 +360,12 @@ class Tally {
     const { index, indexProblem, missingBlocks } = this.#stream.messages;
     const { maxAgeNanos, allowMessageTtl, retention } = this.#stream.description.config;
     const remedy = "start nats-server once and stop it cleanly";
-    if (index !== null && index.messages !== this.messages) {
-      const severity = index.messages > this.messages ? "error" : "warning";
+    const stored = this.messages + this.removedByLog;
+    if (index !== null && index.messages !== stored) {
+      const severity = index.messages > stored ? "error" : "warning";
       report(
         severity,
-        `its index counts ${plural(index.messages, "message")}, but its blocks hold ${this.messages}`,
+        `its index counts ${plural(index.messages, "message")}, but its blocks hold ${stored}`,
       );
     }
     if (
@@ -333,6 +385,13 @@ class Tally {
       report(
         "error",
         `${plural(this.#unstorable, "message has", "messages have")} no subject, or headers above ${maxHeaderBytes} bytes`,
+      );
+    }
+    if (this.#passedCount > 0) {
+      const more = this.#passedCount > maxNamedSequences ? ", ..." : "";
+      report(
+        "warning",
+        `its consumers have acknowledged or skipped ${plural(this.#passedCount, "message")} that this replica still has (${this.#firstPassed.join(", ")}${more}), which the cluster will remove, as nats-server would`,
       );
     }
     if (this.#endsInBatch) {

@@ -58,6 +58,7 @@ function server(
     messages: 10,
     bytes: 100,
     checkpoints: [],
+    unstoredMessages: 0,
     isDamaged: false,
     consumers: [],
   };
@@ -130,6 +131,18 @@ test.each<[string, Partial<HeldStream>[], string, string]>([
     peer,
     problems: expect.stringContaining(`${severity}: its replicas differ`),
   });
+});
+
+const logged = { unstoredMessages: 1 };
+
+test.each<[string, (Partial<HeldStream> | null)[], boolean]>([
+  ["a quorum has logged it", [logged, logged, {}], true],
+  ["one replica has logged it and another has no files", [logged, null, {}], true],
+  ["only one replica has logged it", [logged, {}, {}], false],
+  ["one replica has stored it", [logged, logged, { lastSequence: 11, messages: 11 }], false],
+])("whether a message in a Raft log needs a decision if %s", (_, replicas, isNeeded) => {
+  const { problems } = chosen(...replicas.map((held, at) => server(peers[at] ?? "", held)));
+  expect(problems.startsWith("error: messages after sequence 10 may have been")).toBe(isNeeded);
 });
 
 test("a stream that the meta group never listed is a conflict if it has messages", () => {

@@ -26,14 +26,15 @@ test("an inventory of release 1.0.0 is read, without sizes and checkpoints", () 
   expect(decode(inventoryCodec, Uint8Array.fromHex("0101016100010141015301070a090000"))).toEqual({
     peers: ["a"],
     assignments: null,
-    streams: [{ ...held, bytes: 0, checkpoints: [] }],
+    streams: [{ ...held, bytes: 0, checkpoints: [], unstoredMessages: 0 }],
   });
 });
 
-test("an inventory keeps each stream's size and checkpoints, and the Raft terms", () => {
+test("an inventory keeps each stream's size, checkpoints and unstored messages, and the Raft terms", () => {
   const streams = [1, 2].map((bytes) => ({
     ...held,
     bytes,
+    unstoredMessages: 20 + bytes,
     consumers: [{ ...consumer, logTerm: 10 + bytes }],
     checkpoints: [{ sequence: 10, messages: 9, sum: 2 ** 32 - bytes }],
   }));
