@@ -15,6 +15,7 @@ import type { Identity } from "../../auth/identity.ts";
 import type { TransportInfo } from "../../auth/transport-info.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { AccountLimits } from "../../config/options/options.ts";
+import { setsLimit } from "../../config/options/rate-limit-options.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
@@ -276,11 +277,22 @@ export class Admission {
     }
   }
 
-  /** Leaf nodes are not limited, because one link carries the traffic of many clients, and possibly replication. */
+  /**
+   * Leaf nodes are not limited, because one link carries the traffic of many clients, and possibly replication. A user with a limit
+   * of its own therefore needs explicit permission to connect as one.
+   */
   #applyRates(account: Account): void {
     const { connection, countsAgainst } = this.session;
-    if (countsAgainst === "maxConnections" && !connection.isClosed) {
-      this.#deps.rates.apply(connection, account, this.#identity);
+    const identity = this.#identity;
+    if (connection.isClosed) {
+      return;
+    }
+    if (countsAgainst === "maxConnections") {
+      this.#deps.rates.apply(connection, account, identity);
+    } else if (identity?.allowedConnectionTypes.length === 0 && setsLimit(identity.limits?.rates)) {
+      const reason = `${claimText(identity.claim)} has a rate limit, which does not apply to leaf nodes: remove the limit, or list ${this.session.connectionType} in allowed_connection_types`;
+      this.#log("error", `authentication error - ${reason}`);
+      this.#refuse(violation.authorization, null);
     }
   }
 

@@ -4,6 +4,7 @@
 import type { Account } from "../../accounts/account.ts";
 import type { Identity } from "../../auth/identity.ts";
 import {
+  isLimiting,
   type RateLimit,
   type RateScope,
   rateScopes,
@@ -67,7 +68,7 @@ export class RateLimiter implements Disposable {
     const budgets: RateBudget[] = [];
     for (const scope of rateScopes) {
       const limit = this.#limitOf(scope, account, identity);
-      if (limit !== undefined && limit.messagesPerSecond + limit.bytesPerSecond > 0) {
+      if (limit !== undefined && isLimiting(limit)) {
         const budget =
           scope === "connection"
             ? (former.find((one) => one.scope === scope) ?? new RateBudget(this.#deps, scope))

@@ -23,6 +23,15 @@ export interface ServerRateLimits {
   readonly accounts: Readonly<Record<string, RateLimits>>;
 }
 
+export function isLimiting({ messagesPerSecond, bytesPerSecond }: RateLimit): boolean {
+  return messagesPerSecond + bytesPerSecond > 0;
+}
+
+/** False if the block is absent or only removes limits. */
+export function setsLimit(block: RateLimits | undefined): boolean {
+  return Object.values(block ?? {}).some(isLimiting);
+}
+
 export const unlimitedRate: RateLimit = {
   messagesPerSecond: 0,
   messageBurst: 0,

@@ -7,6 +7,7 @@ import { anyTail, anyToken, tokensOf } from "../../subjects/tokens.ts";
 import { isExposed } from "../options/listen-options.ts";
 import { claimPlaceholder, type OidcRule } from "../options/oidc-options.ts";
 import type { AccountOptions, Options } from "../options/options.ts";
+import { setsLimit } from "../options/rate-limit-options.ts";
 import type { PermissionOptions, SubjectLists, UserOptions } from "../options/user-options.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { type ConfigDiagnostic, diagnosticAt } from "./diagnostic.ts";
@@ -30,7 +31,8 @@ const looks: readonly (readonly [
   ],
   ["accounts authorization leafnodes oidc operator system_account", ofAccounts],
   ["authorization accounts", ofUsers],
-  ["oidc accounts authorization leafnodes", ofOidc],
+  ["oidc accounts authorization", ofOidc],
+  ["rate_limit accounts leafnodes operator", ofRateLimits],
   ["jetstream store_dir max_payload", ofSizes],
   ["jetstream", ofDomain],
 ];
@@ -158,8 +160,8 @@ function* ofOidc(options: Options, entries: ConfigEntries): Iterable<ConfigWarni
 
 /** Finds the ways in which a rule grants more, or less, than it appears to. */
 function* ruleMistakes(rule: OidcRule, options: Options): Iterable<string> {
-  const { permissions, rateLimits, allowedConnectionTypes: types } = rule;
-  const { accounts, authorization, leafnodes } = options;
+  const { permissions } = rule;
+  const { accounts, authorization } = options;
   for (const reason of ineffectivePermissions(permissions)) {
     yield `has an ineffective permission: ${reason}`;
   }
@@ -171,11 +173,23 @@ function* ruleMistakes(rule: OidcRule, options: Options): Iterable<string> {
   if (literal !== undefined) {
     yield `inherits the default permission ${goQuote(literal)}, which is matched literally: claims are replaced only in a rule's own permissions`;
   }
-  const isLimited = Object.values(rateLimits ?? {}).some(
-    ({ messagesPerSecond, bytesPerSecond }) => messagesPerSecond + bytesPerSecond > 0,
-  );
-  if (isLimited && leafnodes?.listen && leafnodes.authorization === null && types.length === 0) {
-    yield "has a rate limit that does not apply if the token logs in as a leaf node: set allowed_connection_types";
+}
+
+/** A user with a limit of its own is not mentioned, because admission rejects it as a leaf node. */
+function* ofRateLimits(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
+  const { rateLimits, accounts, leafnodes, operatorMode } = options;
+  const blocks = [
+    rateLimits?.defaults,
+    ...Object.values(rateLimits?.accounts ?? {}),
+    ...accounts.map((account) => account.rateLimits),
+  ];
+  if (leafnodes?.listen && leafnodes.authorization === null && blocks.some(setsLimit)) {
+    const remedy =
+      operatorMode === null
+        ? "give the leafnodes block users of its own"
+        : "set the leaf node limit to 0 in the JWTs of limited accounts";
+    const reason = `rate limits do not apply to leaf nodes, and a client's credentials may be accepted on the leaf node port: ${remedy}`;
+    yield [nodeOf(entries, "leafnodes leaf"), reason];
   }
 }
 

@@ -361,9 +361,13 @@ describe.each([...allKinds])("$name", (kind) => {
       expect(seen).toEqual(["data.a 90000", "data.b 90000"]);
     }
 
+    const limitedUser = withUser(
+      `rate_limit { ${slow} }${isLeafnode ? ", allowed_connection_types: [LEAFNODE, LEAFNODE_WS]" : ""}`,
+    );
+
     test.each([
       ["connection", `${withUser()}\nrate_limit { ${slow} }`],
-      ["user", withUser(`rate_limit { ${slow} }`)],
+      ["user", limitedUser],
       ["account", withUser("", `rate_limit { ${slow} }`)],
     ])("the limit of the %s delays messages, and a reload removes it", async (_scope, config) => {
       await using to = await AdmissionServer.start(config);
@@ -373,7 +377,7 @@ describe.each([...allKinds])("$name", (kind) => {
     test.if(kind.listener !== null)("a limit holds over TLS", async () => {
       const tls = { [kind.listener ?? "client"]: "" };
       await using to = await AdmissionServer.start({
-        config: withUser(`rate_limit { ${slow} }`),
+        config: limitedUser,
         tls,
       });
       await expectLimited(to, await connected(kind.connect(to, userA)), withUser());

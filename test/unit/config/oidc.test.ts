@@ -55,7 +55,6 @@ test.each([
   ["rule 2 is never used", oidc("rules: [{}, { match: { a: b } }]")],
   ["is matched literally", rule('permissions: { publish: { deny: "a.{{sub}}>" } }')],
   ["claims are replaced only in a rule's own", `${rule("")}\n${defaultDenial}`],
-  ["logs in as a leaf node", `${rule(limited)}\n${leafPort}`],
 ])("config check warns about a rule: %s", (warning, config) => {
   expect(findings(config, "warning")).toContain(warning);
 });
@@ -79,4 +78,13 @@ test("a reload notices changed rules, and changed default permissions that a rul
   expect(textsAfter(rule("match: { a: b }"))).toEqual(["Reloaded: oidc"]);
   const defaults = "authorization { default_permissions { publish: a } }";
   expect(textsAfter(`${oidc("")}\n${defaults}`)).toEqual(["Reloaded: oidc"]);
+});
+
+test("config check warns that leaf nodes escape an inherited rate limit", () => {
+  const warning = "rate limits do not apply to leaf nodes";
+  const ownUsers = leafPort.replace("}", ", authorization { user: leaf, password: s3cret } }");
+  expect(findings(`${limited}\n${leafPort}`, "warning")).toContain(warning);
+  expect(findings(`accounts { A { ${limited} } }\n${leafPort}`, "warning")).toContain(warning);
+  expect(findings(`${limited}\n${ownUsers}`, "warning")).not.toContain(warning);
+  expect(findings(`${rule(limited)}\n${leafPort}`, "warning")).not.toContain(warning);
 });
