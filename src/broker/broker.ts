@@ -405,6 +405,7 @@ export class Broker {
       slowConsumers: this.slowConsumers,
       lingering: this.#lingering,
       closingSlots: this.#closingSlots,
+      waitingTotal: { bytes: 0 },
       wheel: this.#wheel,
       rejections: this.rejections,
       publishing: this.#publishing,

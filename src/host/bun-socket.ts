@@ -186,7 +186,7 @@ export class BunSocket implements Socket {
     this.#hasPeerEnded = true;
     // Closing later also lets the replies to the peer's last requests go out at the end of this turn.
     loopTurns.work.add(() => {
-      if (!this.#closed) {
+      if (!this.#closed && (this.#reading?.isBehind || this.#handlers.peerEnded?.() !== true)) {
         this.#socket.end();
       }
     });

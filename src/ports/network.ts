@@ -9,6 +9,8 @@ export interface SocketHandlers {
   data(chunk: Uint8Array): void;
   /** The socket can take bytes again after a short write. */
   drain(): void;
+  /** The peer has sent FIN. Returning true keeps the socket writable until the receiver ends it. Not every transport calls this. */
+  peerEnded?(): boolean;
   /** Called exactly once, whichever side ended the connection. `error` is set if the connection failed. */
   close(error?: Error): void;
 }

@@ -26,7 +26,8 @@ export class Admissions implements Disposable {
     this.#expiries = new Expiries({
       clock,
       timers,
-      onDue: (cid) => this.#open.get(cid)?.session.connection.sendViolation(violation.userExpired),
+      onDue: (cid) =>
+        this.#open.get(cid)?.session.connection.sendViolationKeepingInput(violation.userExpired),
     });
     this.#deps = {
       ...deps,

@@ -40,7 +40,10 @@ export interface ConnectionSession {
   onDue(nowMillis: number): void;
   /** For a protocol without -ERR and PING: returns the last packet to send before closing, if there is one. */
   closingPacket?(reason: ClosedReason): Uint8Array | null;
-  /** Called if the socket has closed, but the connection stays until a rate limit has admitted the rest of its input. */
+  /**
+   * Called if the peer is disconnected, but the connection stays until a rate limit has admitted the rest of its input. It is called
+   * again after each part of that input, which may contain subscriptions.
+   */
   onPeerClosed?(): void;
   /** Called after the connection and its slot are closed. */
   onClosed(reason: ClosedReason): void;

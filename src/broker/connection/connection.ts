@@ -9,7 +9,12 @@ import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { TlsSession } from "../../ports/tls-session.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
-import { causeOfViolation, errorLine, type Violation } from "../../protocol/violation.ts";
+import {
+  type ClosingViolation,
+  causeOfViolation,
+  errorLine,
+  type Violation,
+} from "../../protocol/violation.ts";
 import { type Fabric, noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import type { Throttle } from "../rate/throttle.ts";
 import type { Router } from "../router.ts";
@@ -39,6 +44,7 @@ import type {
   Waiter,
   WriteLimits,
 } from "./slow-consumer.ts";
+import { WaitingInput, type WaitingTotal } from "./waiting-input.ts";
 
 /** A chunk no longer than a PING postpones the next keepalive PING but does not count as activity. A PONG does neither. */
 const pingLength = 6;
@@ -68,6 +74,7 @@ export interface ConnectionDeps {
   /** Shares the time of a turn among publishers whose messages cause much work. */
   readonly publishing: TurnWork;
   readonly rejections: RecentRejections;
+  readonly waitingTotal: WaitingTotal;
   connectionOf(slot: SlotIndex): Connection | undefined;
   /**
    * Called while the slot is still open, so that its counters can be read. Returns a callback to run after the slot is closed.
@@ -122,10 +129,12 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #isPaused = false;
   #isClosed = false;
   #isSocketClosed = false;
-  /** Set if the socket has closed while a rate limit holds back some of its input. */
+  /** Set if no more input is accepted, while a rate limit holds back some of the earlier input. */
   #reasonAfterInput: ClosedReason | null = null;
+  /** The socket has been given its final bytes, although the connection stays for the rest of its input. */
+  #isOutputEnded = false;
   #mustSendViolation = false;
-  #waiting: Uint8Array[] | null = null;
+  #waiting: WaitingInput | null = null;
   #finalWrites: FinalWrites | null = null;
   #trace: ProtocolTrace | null = null;
   /** Set until the PROXY and TLS phases are complete. */
@@ -201,6 +210,11 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     return this.#isHeld;
   }
 
+  /** The connection only remains until a rate limit has admitted the rest of its input. */
+  get isFinishingInput(): boolean {
+    return this.#reasonAfterInput !== null;
+  }
+
   get lastActivityWallMillis(): number {
     return this.startWallMillis + (this.lastActiveMillis - this.startMillis);
   }
@@ -217,7 +231,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   // --- socket events
 
   data(chunk: Uint8Array): void {
-    if (this.#isClosed) {
+    if (this.#isClosed || this.#isOutputEnded) {
       return;
     }
     const now = this.#deps.clock.monotonicMillis();
@@ -234,8 +248,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
         this.#closeAfter(error);
       }
     } else if (this.#isHeld) {
-      this.#waiting ??= [];
-      this.#waiting.push(chunk);
+      this.#waitingInput.add(chunk);
+      this.#pauseUnlessReadingAhead();
     } else {
       this.#receive(chunk, now);
     }
@@ -248,6 +262,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.flush();
       this.#deps.slowConsumers.releaseReady();
     }
+  }
+
+  peerEnded(): boolean {
+    return this.#closesAfterInput(closedReason.clientClosed);
   }
 
   /** Only the socket calls this. All other callers use `closeFor`. */
@@ -269,21 +287,39 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.#deps.log.error(`${this.label} - read error: ${error.message}`);
     }
     const reason = error === undefined ? closedReason.clientClosed : closedReason.readError;
-    if (this.#isHeld && this.throttle !== null) {
-      this.#reasonAfterInput = reason;
-      this.#session?.onPeerClosed?.();
-    } else {
+    if (!this.#closesAfterInput(reason)) {
       this.closeFor(reason);
     }
   }
 
+  /** If a rate limit may be holding back input, postpones the close until that is processed, and returns true. */
+  #closesAfterInput(reason: ClosedReason): boolean {
+    const mustWait = this.#isHeld && this.throttle !== null;
+    if (mustWait) {
+      this.#reasonAfterInput ??= reason;
+      this.#session?.onPeerClosed?.();
+    }
+    return mustWait;
+  }
+
   // --- bytes in
+
+  get #waitingInput(): WaitingInput {
+    this.#waiting ??= new WaitingInput(this.#deps.waitingTotal);
+    return this.#waiting;
+  }
+
+  /** A socket whose output has ended is read to its end, so that the peer receives the final bytes instead of a reset. */
+  #pauseUnlessReadingAhead(): void {
+    const readsAhead = this.throttle?.isWaiting === true && this.#waitingInput.hasSpace;
+    this.#setPaused(!readsAhead && !this.#isOutputEnded);
+  }
 
   /** Stops processing input until resumeInput(), because an operation awaits a decision or a receiver is full. */
   hold(): void {
     this.#decoder.hold(this.slot);
     this.#isHeld = true;
-    this.#setPaused(true);
+    this.#pauseUnlessReadingAhead();
   }
 
   /** Resumes processing input after hold(). */
@@ -295,21 +331,21 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#isDeferred = false;
     this.#run(this.#decoder.resume(this.slot));
     while (!this.#isHeld && !this.#isClosed && this.#waiting !== null) {
-      const chunk = this.#waiting.shift();
-      if (this.#waiting.length === 0) {
+      const chunk = this.#waiting.take();
+      if (chunk === undefined) {
         this.#waiting = null;
-      }
-      if (chunk !== undefined) {
+      } else {
         this.#receive(chunk, this.#deps.clock.monotonicMillis());
       }
     }
-    if (this.#isHeld || this.#isClosed) {
+    if (this.#isClosed) {
       return;
     }
-    if (this.#reasonAfterInput === null) {
+    const reason = this.#reasonAfterInput;
+    if (reason === null && !this.#isHeld) {
       this.#setPaused(false);
-    } else {
-      this.closeFor(this.#reasonAfterInput);
+    } else if (reason !== null && !this.#closesAfterInput(reason)) {
+      this.closeFor(reason);
     }
   }
 
@@ -331,8 +367,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.#receive(chunk.subarray(at, at + maxLimitedChunkBytes), now);
     }
     if (at < chunk.length && !this.#isClosed) {
-      this.#waiting ??= [];
-      this.#waiting.unshift(chunk.subarray(at));
+      this.#waitingInput.putBack(chunk.subarray(at));
+      this.#pauseUnlessReadingAhead();
     }
   }
 
@@ -565,6 +601,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** Returns the number of bytes that the socket accepted, or -1 if it is closed. */
   #writeBlock(length: number): number {
+    if (this.#isOutputEnded) {
+      return length;
+    }
     const { fabric } = this.#deps;
     const bytes = fabric.outboxBytes(this.slot);
     const offset = fabric.outboxOffset(this.slot);
@@ -623,6 +662,25 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
+  /** Like `sendViolation`, but a throttled client's input that has already been read is still processed, at the limited rate. */
+  sendViolationKeepingInput(result: ClosingViolation): void {
+    const { reason } = result;
+    if (!this.#closesAfterInput(reason)) {
+      this.sendViolation(result);
+    } else if (!this.#isSocketClosed && !this.#isOutputEnded) {
+      const session = this.#session;
+      const last = session?.closingPacket ? session.closingPacket(reason) : errorLine(result);
+      if (last !== null) {
+        this.write(last);
+      }
+      const finalBytes = this.#takeFinalWrites();
+      this.#isOutputEnded = true;
+      this.#deps.slowConsumers.onUnblocked(this);
+      this.#setPaused(false);
+      this.#sendFinalWrites(new FinalWrites(finalBytes, reason));
+    }
+  }
+
   /** Counts a rejection that leaves the connection open, or that its closed reason does not identify. `account` is "" before a login. */
   noteRejection(
     cause: RejectionCause | null,
@@ -647,6 +705,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     const onSlotClosed = deps.onClosing(this, reason);
     this.#isClosed = true;
     this.#isHeld = false;
+    this.#waiting?.clear();
     this.#waiting = null;
     this.#handshake?.end();
     this.#handshake = null;
@@ -657,7 +716,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#session?.onClosed(reason);
     onSlotClosed();
     deps.flushList.want();
-    if (this.#isSocketClosed) {
+    if (this.#isSocketClosed || this.#isOutputEnded) {
       return;
     }
     if (withoutFinalWrites.has(reason)) {

@@ -54,6 +54,10 @@ export class Throttle {
     return this.#shares.length > 0;
   }
 
+  get isWaiting(): boolean {
+    return this.#queued !== null;
+  }
+
   get status(): ThrottleStatus {
     return {
       waitsFor: this.#queued?.budget.scope ?? null,

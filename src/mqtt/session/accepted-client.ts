@@ -23,7 +23,7 @@ import type { SessionStore } from "../store/session-store.ts";
 import type { StoredSession } from "../store/stored-session.ts";
 import { type ConnectTerms, noClientLimits, serverLimits } from "./connect-terms.ts";
 import type { AdmittedClient, ClientLimits, Device, FastPath } from "./device.ts";
-import type { ConnectedClient, MqttAccount } from "./mqtt-account.ts";
+import type { Backlog, ConnectedClient, MqttAccount } from "./mqtt-account.ts";
 import { storedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
 import { Receiver } from "./receiver.ts";
@@ -71,6 +71,14 @@ export class AcceptedClient implements Device, ConnectedClient {
 
   get isHeld(): boolean {
     return this.session.connection.isHeld;
+  }
+
+  get backlog(): Backlog {
+    const { isHeld, isFinishingInput, throttle } = this.session.connection;
+    if (isFinishingInput) {
+      return "final";
+    }
+    return isHeld && throttle?.isLimited === true ? "growing" : "none";
   }
 
   get publisher(): Publisher {

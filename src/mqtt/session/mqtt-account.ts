@@ -44,6 +44,9 @@ const statsMillis = 1000;
 /** A server of release 1.0.0 is assumed to follow the log for this long after its last notice. */
 const olderPeerMillis = 5 * tickMillis;
 
+/** The input that a rate limit holds back. It is "final" if the client is disconnected, so that no more can arrive. */
+export type Backlog = "none" | "growing" | "final";
+
 /** A connection that has sent CONNECT. */
 export interface ConnectedClient {
   readonly clientId: string;
@@ -56,6 +59,7 @@ export interface ConnectedClient {
   readonly usesLog: boolean;
   /** Its input is not being read. */
   readonly isHeld: boolean;
+  readonly backlog: Backlog;
   /** Called when the storage has been opened, or cannot be. */
   onOpened(isAvailable: boolean): void;
   onStoredChange(): void;
@@ -66,7 +70,17 @@ export interface ConnectedClient {
 
 /** A new connection waits no longer than this for the one that it replaces. */
 const maxTakeoverDelayMillis = 100;
+/** The same if the older connection is throttled and still connected. */
+const maxThrottledTakeoverMillis = 2000;
+/** The same if it has disconnected and left a backlog. Clients give up if CONNACK takes much longer. */
+const maxBacklogTakeoverMillis = 10_000;
+const takeoverDelays: Readonly<Record<Backlog, number>> = {
+  none: maxTakeoverDelayMillis,
+  growing: maxThrottledTakeoverMillis,
+  final: maxBacklogTakeoverMillis,
+};
 const pollMillis = 2;
+const backlogPollMillis = 20;
 /** The older connection has read what was waiting in its socket after this many turns without a pause. */
 const readingTurns = 2;
 
@@ -74,8 +88,10 @@ interface TakeoversDeps<Client> {
   readonly clock: Clock;
   readonly timers: Pick<StreamClient, "soon" | "after">;
   /** Returns the connection that has this client id now. */
-  holderOf(clientId: string): { readonly isHeld: boolean } | undefined;
+  holderOf(clientId: string): Pick<ConnectedClient, "isHeld" | "backlog"> | undefined;
   onTurn(client: Client): void;
+  /** A waiting connection must keep enough of its own deadline to attach its session. */
+  maxWaitMillis(): number;
 }
 
 export class MqttAccount implements Disposable {
@@ -141,6 +157,7 @@ export class MqttAccount implements Disposable {
       timers: this.#streams,
       holderOf: (clientId) => this.clients.get(clientId),
       onTurn: (client: ConnectedClient) => this.#register(client),
+      maxWaitMillis: () => 2 * apiTimeoutMillis(deps),
     });
     this.groups = this.#owned.use(
       new SharedGroups({
@@ -553,7 +570,7 @@ export class MqttAccount implements Disposable {
  */
 class Takeovers<Client extends { readonly clientId: string }> {
   readonly #deps: TakeoversDeps<Client>;
-  /** By client id: the waiting connections in order of arrival, each with its deadline. */
+  /** By client id: the waiting connections in order of arrival, each with its time of arrival. */
   readonly #waiting: Map<string, Map<Client, number>> = new Map();
 
   constructor(deps: TakeoversDeps<Client>) {
@@ -573,8 +590,8 @@ class Takeovers<Client extends { readonly clientId: string }> {
       onTurn(client);
       return;
     }
-    const deadline = clock.monotonicMillis() + maxTakeoverDelayMillis;
-    this.#waiting.set(clientId, (line ?? new Map<Client, number>()).set(client, deadline));
+    const now = clock.monotonicMillis();
+    this.#waiting.set(clientId, (line ?? new Map<Client, number>()).set(client, now));
     if (line === undefined) {
       timers.soon(() => this.#check(clientId, 0));
     }
@@ -585,13 +602,17 @@ class Takeovers<Client extends { readonly clientId: string }> {
   }
 
   #check(clientId: string, turns: number): void {
-    const { clock, timers, holderOf, onTurn } = this.#deps;
-    const [client, deadline = 0] = this.#waiting.get(clientId)?.entries().next().value ?? [];
+    const { clock, timers, holderOf, onTurn, maxWaitMillis } = this.#deps;
+    const [client, since = 0] = this.#waiting.get(clientId)?.entries().next().value ?? [];
     const holder = holderOf(clientId);
+    const backlog = holder?.backlog ?? "none";
+    const deadline = since + Math.min(takeoverDelays[backlog], maxWaitMillis());
     if (client === undefined) {
       this.#waiting.delete(clientId);
     } else if (holder?.isHeld && clock.monotonicMillis() < deadline) {
-      timers.after(pollMillis, () => this.#check(clientId, 0));
+      timers.after(backlog === "none" ? pollMillis : backlogPollMillis, () =>
+        this.#check(clientId, 0),
+      );
     } else if (holder !== undefined && turns < readingTurns) {
       timers.soon(() => this.#check(clientId, turns + 1));
     } else {

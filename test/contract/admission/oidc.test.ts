@@ -106,6 +106,36 @@ describe.each(allKinds.map((kind) => [kind.name, kind] as const))("%s", (_, kind
     expect(await peer.isOpen()).toBe(false);
   });
 
+  const isLeafnode = kind.type.startsWith("LEAFNODE");
+  /** One large message uses up the budget for a day. */
+  const limitedRule = "{ account: SHOP, rate_limit: { bytes: 1, byte_burst: 1 } }";
+
+  test.if(isLeafnode)("is not admitted by a rule with a rate limit", async () => {
+    await using to = await AdmissionServer.start(
+      configOf("{ account: SHOP, rate_limit: unlimited }"),
+    );
+    const peer = await connected(kind.connect(to, bearer()));
+    to.reload(configOf(limitedRule));
+    expect(await peer.isOpen()).toBe(false);
+    expect(await kind.connect(to, bearer())).toBeNull();
+  });
+
+  test.if(!isLeafnode)("keeps a throttled message when its token expires", async () => {
+    await using to = await AdmissionServer.start(configOf(limitedRule));
+    const seen = observe(to, "SHOP");
+    const peer = await connected(kind.connect(to, bearer({ exp: Date.now() / 1000 + 660 })));
+    await peer.publish("data.a", "x".repeat(90_000));
+    const second = peer.publish("data.b", "x".repeat(100)).catch(() => undefined);
+    const isThrottled = (): boolean => to.server.broker.rates.status().throttledConnections > 0;
+    await waitUntil("throttling", isThrottled, 15_000);
+    to.advance(720_000);
+    await second;
+    expect(seen).toEqual(["data.a"]);
+    to.reload(configOf("{ account: SHOP }"));
+    await waitUntil("the message", () => seen.length > 1, 15_000);
+    expect(seen).toEqual(["data.a", "data.b"]);
+  });
+
   test("is admitted only if its rule allows the connection type", async () => {
     const other = kind.type === "MQTT" ? "STANDARD" : "MQTT";
     await using to = await AdmissionServer.start(

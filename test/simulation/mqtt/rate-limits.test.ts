@@ -24,6 +24,33 @@ test.each([0, 1, 2])("MQTT publishes with QoS %d are slowed and keep their order
   expect(writer.take()).toHaveLength(qos === 0 ? 0 : numbers.length);
 });
 
+test.each([
+  ["has closed its socket", 100, true],
+  ["is still connected", 30, false],
+])("a takeover waits for the backlog of a connection that %s", async (_state, count, closes) => {
+  const world = await MqttWorld.start("one server", "", limit);
+  const reader = await world.connect("reader");
+  await world.say(reader, subscribePacket("a"));
+  const former = await world.connect("device");
+  const sent = numbers.slice(0, count).map((text) => publishPacket("a", text));
+  await world.say(former, ...sent);
+  if (closes) {
+    former.drop();
+  }
+  await world.say(await world.connect("device"), publishPacket("a", "next"));
+  expect(reader.take()).toEqual([...sent, publishPacket("a", "next")]);
+});
+
+test("a flood delays the takeover of its client id by two seconds at most", async () => {
+  const world = await MqttWorld.start("one server", "", limit);
+  const former = await world.connect("device");
+  await world.say(former, publishPacket("a", "x").repeat(1000));
+  const next = new Wire(world.outside, 0);
+  next.send(hello("device"));
+  await world.run(2200);
+  expect([former.take(), next.take()]).toEqual([["closed"], ["\x20\x02\x00\x00"]]);
+});
+
 test("wills count against the limit, so reconnecting does not publish more", async () => {
   const world = await MqttWorld.start(
     "one server",

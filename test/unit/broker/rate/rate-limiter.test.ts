@@ -1,9 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import { Authenticator } from "../../../../src/auth/authenticator.ts";
+import {
+  maxReadAheadBytes,
+  maxTotalReadAheadBytes,
+} from "../../../../src/broker/connection/waiting-input.ts";
 import { brokerLimitsOf } from "../../../../src/broker/session/session-deps.ts";
 import { loadOptionsFromText } from "../../../../src/config/load.ts";
 import type { Options } from "../../../../src/config/options/options.ts";
 import { closedReason } from "../../../../src/protocol/closed-reason.ts";
+import { violation } from "../../../../src/protocol/violation.ts";
 import type { Fabric } from "../../../../src/wasm/fabric.ts";
 import { fileName, memoryPorts } from "../../config/loading.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../broker-rig.ts";
@@ -12,6 +17,7 @@ const load = (text: string): Options =>
   loadOptionsFromText(text, fileName, memoryPorts({})).options;
 const publishes = (count: number, size = 0, subject = "a"): string =>
   `PUB ${subject} ${size}\r\n${"x".repeat(size)}\r\n`.repeat(count);
+const beyondReadAhead = publishes(maxReadAheadBytes / 64, 64);
 const accounts = (account: string, a = "", b = ""): string =>
   `accounts { A { users: [{ user: a\n${a} }, { user: b\n${b} }]\n${account} } }`;
 
@@ -67,7 +73,7 @@ describe.each(fabrics)("rate limits over %s", (_name, makeFabric) => {
   ])("a flood gets its rate: %s", (rates, size, wanted) => {
     const scene = open(`rate_limit { ${rates} }`);
     const subscriber = scene.client("SUB a 1\r\n");
-    const flood = scene.client(publishes(2 * wanted, size));
+    const flood = scene.client(publishes(2 * wanted, size) + beyondReadAhead);
     scene.after(10_000);
     expectAbout(received(subscriber), wanted, 0.03);
     expect(flood.socket.isPaused).toBeTrue();
@@ -248,6 +254,54 @@ describe.each(fabrics)("rate limits over %s", (_name, makeFabric) => {
       scene.client(publishes(20, 0, "b"));
       expect(scene.after(20_000)).toHaveLength(2);
       expect(received(subscriber)).toBe(2020);
+    });
+
+    test("is read ahead up to a limit, and again when its backlog has shrunk", () => {
+      const scene = open("rate_limit { messages: 100, message_burst: 1 }");
+      const flood = scene.client(publishes(2));
+      let count = 0;
+      for (; count < 1000 && !flood.socket.isPaused; count++) {
+        flood.sayOnly(publishes(1, 10_000));
+      }
+      expectAbout(count, maxReadAheadBytes / 10_000);
+      scene.after(100);
+      expect(flood.socket.isPaused).toBeFalse();
+    });
+
+    test("is not read ahead while the backlogs of all clients are at their limit", () => {
+      const scene = open("rate_limit { messages: 1 }");
+      const text = publishes(maxReadAheadBytes / 1000 + 20, 1000);
+      for (let count = 0; count < maxTotalReadAheadBytes / maxReadAheadBytes; count++) {
+        scene.client(text);
+      }
+      expect(scene.client(publishes(2)).socket.isPaused).toBeTrue();
+      scene.rig.broker.closeAll(closedReason.kicked);
+      expect(scene.client(publishes(2)).socket.isPaused).toBeFalse();
+    });
+
+    test("gets the replies to its backlog after it has sent FIN", () => {
+      const scene = open("rate_limit { messages: 10, message_burst: 1 }");
+      const client = scene.client(`${publishes(5)}PING\r\n`);
+      expect(client.socket.handlers?.peerEnded?.()).toBeTrue();
+      expect(scene.after(1000)).toEqual([]);
+      expect(client.hear()).toStartWith("PONG\r\n");
+    });
+
+    test("is disconnected when its login expires, and only its earlier input is published", () => {
+      const scene = open("rate_limit { messages: 100, message_burst: 1 }");
+      const subscriber = scene.client("SUB a 1\r\nSUB b q 2\r\n");
+      const client = scene.client(`${publishes(10)}SUB b q 1\r\n${publishes(90)}`);
+      const [, opened] = scene.rig.broker.connections.clients;
+      opened?.connection.sendViolationKeepingInput(violation.userExpired);
+      expect(client.hear()).toBe("-ERR 'User Authentication Expired'\r\n");
+      expect(client.socket.isShutDown).toBeTrue();
+      client.sayOnly(publishes(50));
+      scene.after(300);
+      const early = received(subscriber);
+      expectAbout(early, 31);
+      scene.client(publishes(20, 0, "b"));
+      expect(scene.after(2000)).toHaveLength(2);
+      expect(early + received(subscriber)).toBe(120);
     });
 
     test("is not stale while it is throttled, but is once its backlog has ended", () => {
