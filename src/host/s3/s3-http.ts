@@ -28,6 +28,7 @@ const closed: ObjectFailure = unreachable("the server is stopping");
 
 const maxWordLength = 64;
 const maxErrorBytes = 64 * 1024;
+const bodySliceBytes = 1024 * 1024;
 /** Codes that come with a 4xx status although a repeated request may succeed. */
 const transientCodes: ReadonlySet<string> = new Set([
   "BadDigest",
@@ -79,7 +80,8 @@ export class HttpRequests implements Disposable {
     const timer = setTimeout(() => controller.abort(), timeoutMillis);
     this.#running.add(controller);
     try {
-      const options = { method, headers, body, signal, redirect: "manual", decompress: false };
+      const content = contentOf(headers, body);
+      const options = { method, ...content, signal, redirect: "manual", decompress: false };
       const response = await fetch(url, { ...options, ...(tls && { tls }) } as RequestInit);
       return await (response.ok ? read(response) : serviceFailure(response));
     } catch (cause) {
@@ -99,6 +101,31 @@ export class HttpRequests implements Disposable {
       controller.abort();
     }
   }
+}
+
+/**
+ * `fetch` copies an array at once, which takes about a millisecond per MiB, so a large body becomes a stream that yields a slice per
+ * turn. S3 requires the length, and rejects chunked transfer encoding.
+ */
+function contentOf(
+  headers: Headers,
+  body: HttpRequest["body"],
+): { readonly headers: Headers; readonly body: HttpRequest["body"] | ReadableStream<Uint8Array> } {
+  if (!(body instanceof Uint8Array) || body.length <= bodySliceBytes) {
+    return { headers, body };
+  }
+  let at = 0;
+  const pull = async (stream: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+    await new Promise(setImmediate);
+    stream.enqueue(body.subarray(at, at + bodySliceBytes));
+    at += bodySliceBytes;
+    if (at >= body.length) {
+      stream.close();
+    }
+  };
+  const sized = new Headers(headers);
+  sized.set("content-length", `${body.length}`);
+  return { headers: sized, body: new ReadableStream({ pull }) };
 }
 
 /** Returns the whole body, or null if it is larger than `maxBytes`. */

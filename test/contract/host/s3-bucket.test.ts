@@ -1,7 +1,7 @@
 // Runs the object store contract against the S3 client, and tests how the client handles faults and credentials. Every endpoint is
 // a mock on loopback, and the client sees only the environment that a test gives it.
 
-import { afterAll, describe, expect, test } from "bun:test";
+import { afterAll, describe, expect, spyOn, test } from "bun:test";
 import { DiskError } from "../../../src/base/server-error.ts";
 import { defaultTieredStorageOptions } from "../../../src/config/options/tiered-storage-options.ts";
 import { S3Bucket } from "../../../src/host/s3/s3-bucket.ts";
@@ -83,6 +83,25 @@ describe("uploads", () => {
         true,
         !verifiesCrc,
       ]);
+    },
+  );
+
+  test.each([undefined, server])(
+    "a large body is sent in slices, and its length is stated (%#)",
+    async (tls) => {
+      using s3 = new MockS3(tls);
+      using client = new Client(s3, { authorityFile: "/ca.pem" });
+      client.files.set("/ca.pem", authority);
+      using fetching = spyOn(globalThis, "fetch");
+      const large = new Uint8Array(3_000_001).map((_, at) => at % 251);
+      expect(await client.bucket.put("a", large)).toBeNull();
+      expect(fetching.mock.calls[0]?.[1]?.body).toBeInstanceOf(ReadableStream);
+      expect(Buffer.from(large).equals(s3.objects.get("a") ?? bytes)).toBe(true);
+      const [{ headers } = { headers: new Headers() }] = s3.requests;
+      expect(headers.get("content-length")).toBe("3000001");
+      expect(headers.has("transfer-encoding")).toBe(false);
+      s3.intercept = () => s3Error(403, "AccessDenied");
+      expect(await client.bucket.put("b", large)).toMatchObject({ reason: "403 AccessDenied" });
     },
   );
 
