@@ -263,6 +263,11 @@ export class TierStage {
     this.#unsynced = [];
   }
 
+  /** The next crash repeats none of the changes so far, as on a stream without a Raft log. */
+  dropReplay(): void {
+    this.#unsynced = [];
+  }
+
   /** Deletes the objects that the store does not list, as the leader does after a sync. */
   async sweep(): Promise<void> {
     const listed = new Set(this.tier.objects.map(({ name }) => objectKey(this.archive, name)));

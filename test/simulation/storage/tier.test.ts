@@ -92,6 +92,13 @@ describe("local retention", () => {
     await expectWhole(stage);
   });
 
+  test("counts all bytes as pending until the first upload, also after a restart", async () => {
+    const stage = new TierStage(1);
+    stage.append(100);
+    await stage.restart();
+    expect(stage.tier.pendingBytes).toBe(stage.store.state.bytes);
+  });
+
   test("keeps the segments until the stream agrees", async () => {
     const stage = new TierStage(1);
     const requests: (() => void)[] = [];
@@ -177,6 +184,30 @@ describe("recovery", () => {
       stage.checkMetadata();
     }
   });
+
+  test.each([0, 1])(
+    "finds every message if the power fails just as a segment is deleted (%d earlier objects)",
+    async (objects) => {
+      for (let seed = 0; seed < 12; seed++) {
+        const stage = new TierStage(seed, { syncIntervalMillis: 120_000 });
+        stage.retain(1);
+        await addObjects(stage, objects);
+        stage.append(100);
+        await stage.sync();
+        await stage.time.run(1000);
+        const [oldest = ""] = stage.files(messagesDirectory, ".log");
+        // The segments become due while the commit of their object is not durable yet.
+        stage.disk.maxSyncMillis = 2000;
+        stage.upload();
+        await stage.time.until(() => !stage.disk.exists(oldest));
+        stage.disk.syncDirectoryNow(messagesDirectory);
+        stage.dropReplay();
+        stage.crash("power");
+        await expectWhole(stage);
+        expect(stage.log.lines).toEqual([]);
+      }
+    },
+  );
 
   test("keeps the catalog small while objects come and go", async () => {
     const stage = await remoteStage(1);

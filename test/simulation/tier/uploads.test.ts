@@ -222,6 +222,24 @@ test("an erasure during an outage is reported as pending, and is finished after 
   });
 });
 
+test("a power failure does not take back a message that an object holds", async () => {
+  for (let seed = 1; seed <= 4; seed++) {
+    const world = TierWorld.of(1, seed, { syncIntervalMillis: 120_000 });
+    const { cluster } = world;
+    await cluster.play(async () => {
+      await world.create();
+      await cluster.pause(5000);
+      // Slow syncs keep the manifest's own sync from covering these messages in time.
+      cluster.limitSyncs(20_000);
+      const uploading = duringUpload(world);
+      await world.publish(100);
+      await uploading;
+      await world.restartAll();
+      await world.expectMessages(numbers(1, 100));
+    });
+  }
+});
+
 test("local_age and max_upload_delay decide when a few messages are uploaded", async () => {
   const world = TierWorld.of(1, 1, tierOptions({ maxUploadDelayMillis: 30_000 }));
   await world.cluster.play(async () => {

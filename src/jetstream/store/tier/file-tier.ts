@@ -530,6 +530,9 @@ export class FileTier {
   /** Estimates the bytes of the messages below a sequence from the counts of the later segments, without reading any. */
   #costBelow(sequence: number): number {
     const { index, log } = this.#deps;
+    if (sequence <= index.state.firstSequence) {
+      return 0;
+    }
     const { segments } = log.list;
     let later = 0;
     for (const [at, segment] of segments.entries()) {
