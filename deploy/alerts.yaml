@@ -78,7 +78,7 @@ groups:
           description: Do not stop another server until they have caught up. Check their disk and network.
 
       - alert: MidgeTieredStorageStalled
-        expr: sum by (job, server_id, check) (midge_diagnostics{check=~"tier_unavailable|tier_limit|tier_lagging"}) > 0
+        expr: sum by (job, server_id, check) (midge_diagnostics{check=~"tier_unavailable|tier_limit|tier_lagging|tier_ignored"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -12,6 +12,7 @@ import { type ApiConsumer, type ApiContext, ApiCounts, type ApiStream } from "./
 import { ApiRouter } from "./api/api-router.ts";
 import { ApiWatch } from "./api/api-watch.ts";
 import type { ClusterStatus } from "./api/cluster-status.ts";
+import { tierObstacle } from "./api/server-support.ts";
 import { AccountAssets } from "./assets/account-assets.ts";
 import type { AccountDeps, AssetFailure, Tenant } from "./assets/account-deps.ts";
 import { recoverStream } from "./assets/account-recovery.ts";
@@ -449,6 +450,10 @@ export class Engine {
         this.account(account)?.stream(stream)?.access.config ??
         null,
       assignments: () => this.#cluster?.assignments ?? null,
+      tierObstacle: () =>
+        this.#cluster?.assignments.isCurrent === false
+          ? "this server has not caught up with the meta group"
+          : tierObstacle(this.context),
       newId: this.#newId,
       onFailed: (failure) => this.#onFailed(failure),
     };

@@ -8,7 +8,7 @@ import { orderKey } from "../consumer/config/key-order-config.ts";
 import { readModeOf, readsKey } from "../stream/config/read-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest } from "../stream/config/stream-config-json.ts";
-import { tierConfigOf, tierPrefix } from "../stream/config/tier-config.ts";
+import { ignoredTierReason, tierConfigOf, tierPrefix } from "../stream/config/tier-config.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiContext } from "./api-context.ts";
 
@@ -85,6 +85,15 @@ function bucketProblem({ tieredStorage, cluster, serverName }: ApiContext): stri
   return null;
 }
 
+/**
+ * Returns why the cluster cannot have tiered streams now, or null. An older meta leader accepts their settings without this check,
+ * and would place their replicas on servers that cannot read the objects.
+ */
+export function tierObstacle(context: ApiContext): string | null {
+  const older = context.cluster?.status.serversKnownBelow(tierLevel) ?? [];
+  return older.length > 0 ? unsupportedBy("tiered storage", older) : bucketProblem(context);
+}
+
 /** Rejects a request about the bucket before it can reach a server that does not know the request, and would never reply. */
 export function tierRefusalForOlderServers({ cluster }: ApiContext): ApiError | null {
   const older = cluster?.status.serversKnownBelow(tierLevel) ?? [];
@@ -110,8 +119,11 @@ export function configRefusalForOlderServers(
     const status = text.includes(key) ? context.cluster?.status : undefined;
     const older = status?.serversKnownBelow(level) ?? [];
     const request = older.length === 0 ? null : decode();
-    if (request?.ok && isUsedBy(request.value.config)) {
-      return apiErrors.streamInvalidConfig(unsupportedBy(name, older));
+    if (request?.ok) {
+      const { config } = request.value;
+      if (isUsedBy(config) || (key === tierPrefix && ignoredTierReason(config) !== null)) {
+        return apiErrors.streamInvalidConfig(unsupportedBy(name, older));
+      }
     }
   }
   return null;

@@ -7,7 +7,7 @@ import { exactInteger } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime } from "../../formats/go-time.ts";
 import { apiErrors } from "../api-error.ts";
-import { reportedMetadata } from "../asset-level.ts";
+import { reportedMetadata, withoutReplyKeys } from "../asset-level.ts";
 import type { SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import {
@@ -15,6 +15,7 @@ import {
   streamConfigJson,
   transformsJson,
 } from "../stream/config/stream-config-json.ts";
+import { ignoredTierReason, tierStatusPrefix } from "../stream/config/tier-config.ts";
 import { streamIdentity } from "../stream/source/source-header.ts";
 import type { SourceStatus } from "../stream/source/source-reader.ts";
 import { tierStatusMetadata } from "../stream/tier/tier-status.ts";
@@ -47,9 +48,11 @@ export function streamInfoJson(
   const { form } = wanted;
   const mirror = stream.mirrorStatus();
   const tier = form === "info" ? access.tiering?.status : undefined;
+  const ignored = form === "info" ? ignoredTierReason(config) : null;
   const metadata = {
-    ...reportedMetadata(config.metadata, context),
+    ...reportedMetadata(withoutReplyKeys(config.metadata ?? {}), context),
     ...(tier && tierStatusMetadata(tier)),
+    ...(ignored !== null && { [`${tierStatusPrefix}ignored`]: ignored }),
   };
   return {
     config: streamConfigJson(form === "list" ? config : { ...config, metadata }),

@@ -22,7 +22,14 @@ export interface AssetFailure extends StreamLocation {
 export interface AccountDeps
   extends Pick<
     StreamDeps,
-    "clock" | "timers" | "random" | "log" | "longWork" | "batchTotals" | "tieredStorage"
+    | "clock"
+    | "timers"
+    | "random"
+    | "log"
+    | "longWork"
+    | "batchTotals"
+    | "tieredStorage"
+    | "tierObstacle"
   > {
   readonly stores: Stores;
   readonly turns: TurnQueue;

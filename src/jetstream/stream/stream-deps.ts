@@ -126,6 +126,8 @@ export interface StreamDeps {
   readonly assignments?: () => Assignments | null;
   /** Null or omitted on a server without `tiered_storage`. */
   readonly tieredStorage?: TieredStorage | null;
+  /** Returns why no stream may begin to use the bucket now, or null. If omitted, there is never a reason. */
+  readonly tierObstacle?: () => string | null;
   readonly hashOf: HashOf;
   readonly batchTotals: BatchTotals;
 }

@@ -21,7 +21,7 @@ import {
   type OnCommitted,
 } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
-import { tierConfigOf } from "./config/tier-config.ts";
+import { ignoredTierReason, tierConfigOf } from "./config/tier-config.ts";
 import { Expiry } from "./expiry.ts";
 import { FilterGroups } from "./filter-groups.ts";
 import { GradualChanges } from "./gradual-changes.ts";
@@ -49,7 +49,7 @@ import type { StorageBudget, StreamDeps, StreamEvents, StreamSettings } from "./
 import type { Removed, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { StreamListener } from "./stream-listener.ts";
 import type { StreamView } from "./stream-view.ts";
-import { StreamTiering } from "./tier/stream-tiering.ts";
+import { StreamTiering, type TieringDeps } from "./tier/stream-tiering.ts";
 import { Visibility } from "./visibility.ts";
 
 export class Stream implements StreamCore {
@@ -72,7 +72,7 @@ export class Stream implements StreamCore {
   readonly batches: Batches;
   readonly origins: Origins;
   #tiering: StreamTiering | null = null;
-  readonly #tierDeps: Pick<StreamDeps, "tieredStorage" | "longWork">;
+  readonly #tierDeps: Pick<TieringDeps, "storage" | "obstacle" | "longWork">;
   /** Only `reconfigure` replaces them. */
   settings: StreamSettings;
   readonly #view: StoredView;
@@ -106,7 +106,7 @@ export class Stream implements StreamCore {
 
   /** Recovers the stored state. The stream accepts no messages until `start` is called. */
   constructor(deps: StreamDeps) {
-    const { config, store } = deps;
+    const { config, store, tieredStorage: storage = null, tierObstacle: obstacle } = deps;
     const timers = this.#guardedTimers(deps.timers);
     const longWork = { add: (step: Step): void => deps.longWork.add(this.guarded(step)) };
     this.account = deps.location.account;
@@ -125,7 +125,7 @@ export class Stream implements StreamCore {
     this.assignments = deps.assignments ?? ((): null => null);
     this.isReplicated = deps.makeCommitter !== undefined;
     this.#followed = config;
-    this.#tierDeps = { tieredStorage: deps.tieredStorage ?? null, longWork: deps.longWork };
+    this.#tierDeps = { storage, obstacle, longWork: deps.longWork };
     const clock = new MessageClock(deps.clock);
     const view = new StoredView(deps, clock);
     const visibility = new Visibility(store.state.lastSequence);
@@ -564,15 +564,19 @@ export class Stream implements StreamCore {
   #configureTiering(): void {
     const { tier } = this.store;
     const config = tierConfigOf(this.config);
+    const ignored = this.#isRunning ? ignoredTierReason(this.config) : null;
+    if (ignored !== null) {
+      this.log.warn(
+        `JetStream stream '${this.account} > ${this.name}': its midge.tier metadata has no effect: ${ignored}`,
+      );
+    }
     if (tier === undefined || (config === null && tier.archive === null && !this.#tiering)) {
       return;
     }
-    const { tieredStorage: storage = null, longWork } = this.#tierDeps;
     this.#tiering ??= new StreamTiering({
+      ...this.#tierDeps,
       stream: this,
       tier,
-      storage,
-      longWork,
       budget: this.budget.remote,
       room: () => this.budget.room(),
       onLocalBytes: () => this.#apply.reportUsage(),

@@ -31,6 +31,7 @@ export const checkNames = [
   "tier_limit",
   "tier_lagging",
   "tier_damaged",
+  "tier_ignored",
   "replica_down",
   "replica_lagging",
   "replica_damaged",

@@ -41,7 +41,7 @@ import {
   type StreamName,
   withoutQuorum,
 } from "./stream-checks.ts";
-import { checkDeletions, checkTier } from "./tier-checks.ts";
+import { checkDeletions, checkTier, checkTierSettings } from "./tier-checks.ts";
 
 /**
  * Under load, a healthy follower is always a few entries behind. It counts as lagging if it lacks this many entries, or an entry
@@ -193,6 +193,7 @@ export class LocalDiagnosis {
     if (stream.offlineReason !== "" || status?.leads(account, name) === false) {
       return;
     }
+    yield* checkTierSettings(named, config);
     const mirror = stream.mirrorStatus();
     yield* checkLeader(named, {
       rejectsWhenFull: config.discard === "new",

@@ -1,10 +1,12 @@
-// Checks tiered storage: failing requests to the bucket, limits on remote bytes, late uploads and damaged objects.
+// Checks tiered storage: ignored settings, failing requests to the bucket, limits on remote bytes, late uploads and damaged objects.
 
 import { plural } from "../../base/plural.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { DeletionStatus } from "../../jetstream/store/tier/archive-deletions.ts";
+import type { StreamConfig } from "../../jetstream/stream/config/stream-config.ts";
+import { ignoredTierReason } from "../../jetstream/stream/config/tier-config.ts";
 import type { TierStatus } from "../../jetstream/stream/tier/tier-status.ts";
 import type { Finding } from "./diagnostic.ts";
 import { about, type StreamName } from "./stream-checks.ts";
@@ -64,6 +66,20 @@ export function* checkTier(
       problem: `${plural(reads.damaged.length, "object is", "objects are")} missing or corrupt: ${named.join("; ")}`,
       advice:
         "restore the objects from a version or a copy of the bucket, or purge their messages from the stream",
+    };
+  }
+}
+
+export function* checkTierSettings(stream: StreamName, config: StreamConfig): Iterable<Finding> {
+  const reason = ignoredTierReason(config);
+  if (reason !== null) {
+    yield {
+      ...about(stream),
+      check: "tier_ignored",
+      severity: "warning",
+      problem: `its midge.tier metadata has no effect: ${reason}`,
+      advice:
+        "correct or remove these keys with a stream update; new messages stay on the local disk",
     };
   }
 }

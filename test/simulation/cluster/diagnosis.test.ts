@@ -174,6 +174,21 @@ const cases: readonly Case[] = [
     alert: tierStalled,
   },
   {
+    name: "invalid tier settings that an older release has stored",
+    ...tiered,
+    failing: (world) => {
+      const account = world.at(0).jetStream.engine?.account("A");
+      const local = account?.stream("S");
+      const metadata = { "midge.tier.local_bytes": "lots" };
+      if (account && local) {
+        account.host.reconfigure(local, { ...local.access.config, metadata }, () => undefined);
+      }
+      return world.say(1000);
+    },
+    finding: /^warning tier_ignored stream 'A > S': its midge.tier metadata .* positive size/,
+    alert: tierStalled,
+  },
+  {
     name: "a missing object",
     ...tiered,
     failing: (world) => {

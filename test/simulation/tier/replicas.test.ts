@@ -77,6 +77,10 @@ test.each(["kill", "wipe"] as const)(
         "it has caught up",
         () => world.replicas.get(2)?.store.state.messages === 207,
       );
+      // A wiped server is a new member, which cannot lead before its membership change is complete.
+      await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", (reply) =>
+        reply.body.includes('"desired"') ? null : succeeded(reply),
+      );
       await lead(cluster, 2, "S");
       world.bucket.isDown = false;
       await world.until("it is erased", () => world.objectsWith(bodyOf(160)).length === 0);

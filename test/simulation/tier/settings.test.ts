@@ -1,7 +1,9 @@
 // A stream is tiered only if its settings and all servers that may hold it allow that.
 
 import { expect, test } from "bun:test";
+import assert from "node:assert/strict";
 import type { Options } from "../../../src/config/options/options.ts";
+import type { Metadata } from "../../../src/jetstream/asset-level.ts";
 import { lead } from "../streams/stored-files.ts";
 import { StreamCluster } from "../streams/stream-cluster.ts";
 import { bodyOf, keepNothing, numbers, TierWorld, tierOptions } from "./tier-world.ts";
@@ -86,6 +88,93 @@ test("a server that joins later without the bucket gets no replica", async () =>
     await cluster.stop(3);
     cluster.start(3);
     await world.update(wider);
+  });
+});
+
+/** Replaces the configuration without validation, as a meta leader of an older release does. */
+async function storeUnchecked({ cluster }: TierWorld, metadata: Metadata): Promise<void> {
+  const account = cluster.server(0)?.jetStream.engine?.account("$G");
+  const local = account?.stream("S");
+  assert(account && local, "the stream does not exist");
+  await new Promise((done) =>
+    account.host.reconfigure(local, { ...local.access.config, metadata }, done),
+  );
+}
+
+test.each([
+  [{}, { "midge.tier.local_bytes": "lots" }, "must be a positive size"],
+  [{ retention: "workqueue" }, keepNothing, "requires limits retention"],
+])("stored settings that cannot apply are reported: %j %j", async (config, metadata, reason) => {
+  const world = TierWorld.of(1);
+  const { cluster, bucket } = world;
+  await cluster.play(async () => {
+    await world.create({ ...config, metadata: {} });
+    await storeUnchecked(world, metadata);
+    await world.publish(5);
+    await world.restartAll();
+    await cluster.pause(5000);
+    const info = JSON.parse(await world.api("STREAM.INFO.S"));
+    expect(info.config.metadata["midge.tier.status.ignored"]).toContain(reason);
+    expect(info.state.messages).toBe(5);
+    expect(cluster.complaintsOf(0).filter((line) => line.includes(reason))).toHaveLength(1);
+    expect(bucket.requests).toEqual([]);
+    expect(await world.refusal("STREAM.UPDATE.S", info.config)).toContain(reason);
+    await world.update({ metadata: {} });
+    expect(await world.api("STREAM.INFO.S")).not.toContain("midge.tier");
+  });
+});
+
+test("status keys that an older meta leader has stored have no effect", async () => {
+  const world = TierWorld.of(1);
+  await world.cluster.play(async () => {
+    await world.create();
+    await storeUnchecked(world, { ...keepNothing, "midge.tier.status.upload_error": "outdated" });
+    await world.publish(5);
+    await world.untilRemote(1);
+    expect(await world.api("STREAM.INFO.S")).not.toContain("outdated");
+  });
+});
+
+test.each([
+  ["no bucket", { tieredStorage: null }],
+  ["another prefix", tierOptions({ prefix: "other/" })],
+])("a stream that was accepted unchecked stays local while a server has %s", async (_, change) => {
+  const cluster = new StreamCluster(1, [0, 1], tierOptions());
+  const world = new TierWorld(cluster);
+  cluster.start(2, { jetStream: { ...cluster.options(2).jetStream, ...change } });
+  await cluster.play(async () => {
+    await cluster.pause(5000);
+    await world.create({ num_replicas: 3, metadata: {} });
+    await lead(cluster, 0, "S");
+    const request = JSON.stringify({ placement: { preferred: "two" } });
+    await cluster.administrator(0).request("$JS.API.META.LEADER.STEPDOWN", request);
+    await cluster.pause(2000);
+    // Like an older release, this meta leader does not compare the servers.
+    const status = cluster.server(1)?.jetStream.engine?.cluster ?? {};
+    Object.assign(status, { serversWithAnother: () => [] });
+    await world.update({ metadata: keepNothing });
+    await world.publish(10);
+    await cluster.pause(15_000);
+    expect(world.bucket.requests).toEqual([]);
+    expect(await world.api("STREAM.INFO.S")).toMatch(/upload_error":"[^"]*different on three/);
+    expect(cluster.complaintsOf(0).join()).toContain("different on three");
+    await cluster.stop(2);
+    cluster.start(2);
+    await world.untilRemote(3);
+    await world.expectMessages(numbers(1, 10));
+  });
+});
+
+test("invalid settings are not passed on to a meta leader that may be older", async () => {
+  const world = TierWorld.of(3);
+  await world.cluster.play(async () => {
+    await world.api("INFO");
+    const status = world.cluster.server(0)?.jetStream.engine?.cluster ?? {};
+    Object.assign(status, { serversKnownBelow: () => ["old"] });
+    const config = { ...stream, retention: "workqueue" };
+    expect(await world.refusal("STREAM.CREATE.S", config)).toContain(
+      "upgrade, start or remove old",
+    );
   });
 });
 

@@ -8,7 +8,7 @@ import { invalid } from "./stream-check.ts";
 import type { StreamConfig } from "./stream-config.ts";
 
 export const tierPrefix = "midge.tier.";
-/** Stream info adds keys with this prefix. They are never stored. */
+/** Stream info adds keys with this prefix. Only a meta leader of an older release stores them, if an update repeats them. */
 export const tierStatusPrefix = "midge.tier.status.";
 const bytesKey = "midge.tier.local_bytes";
 const ageKey = "midge.tier.local_age";
@@ -51,14 +51,22 @@ export function disablingRefusal(objects: number): ApiError | null {
 }
 
 export function tierRefusal(config: StreamConfig): ApiError | null {
+  const reason = ignoredTierReason(config);
+  return reason === null ? null : invalid(reason);
+}
+
+/** Returns why a stored configuration's settings have no effect, or null. Only a server that ignores the keys stores invalid ones. */
+export function ignoredTierReason(config: StreamConfig): string | null {
   const read = readTierConfig(config);
-  return typeof read === "string" ? invalid(read) : null;
+  return typeof read === "string" ? read : null;
 }
 
 /** Returns the settings, null if there are none, or the reason why they are invalid. */
 function readTierConfig(config: StreamConfig): TierConfig | string | null {
   const metadata = config.metadata ?? {};
-  const names = Object.keys(metadata).filter((name) => name.startsWith(tierPrefix));
+  const names = Object.keys(metadata).filter(
+    (name) => name.startsWith(tierPrefix) && !name.startsWith(tierStatusPrefix),
+  );
   if (names.length === 0) {
     return null;
   }

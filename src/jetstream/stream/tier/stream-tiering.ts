@@ -27,6 +27,8 @@ export interface TieringDeps {
   readonly tier: StoreTier;
   /** Null on a server without `tiered_storage`. It keeps what it has, and uploads nothing. */
   readonly storage: TieredStorage | null;
+  /** See `StreamDeps.tierObstacle`. */
+  readonly obstacle: (() => string | null) | undefined;
   readonly longWork: TurnWork;
   readonly budget: RemoteBudget | undefined;
   /** The bytes that the stream may still store within the storage limits and on the disk. */

@@ -28,6 +28,8 @@ const checkMillis = 100;
 const firstRetryMillis = 250;
 const maxRetryMillis = 10_000;
 const problemLogMillis = 60_000;
+/** A wait for the other servers is logged only after this time, because a short one is normal after a start. */
+const quietStartMillis = 10_000;
 /** The pause between two searches for wasteful objects: a minimum, and a share for each object. */
 const minSearchPauseMillis = 30_000;
 const searchPauseMillisPerObject = 10;
@@ -42,6 +44,8 @@ export interface UploaderDeps extends Pick<UploadDeps, "stream" | "storage" | "l
   readonly tier: StoreTier;
   /** Returns null after an update has disabled tiered storage. */
   readonly config: () => TierConfig | null;
+  /** See `StreamDeps.tierObstacle`. */
+  readonly obstacle: (() => string | null) | undefined;
   readonly counts: UploadCounts;
   readonly budget: RemoteBudget | undefined;
   /** Called when the epoch has begun, and after each attempt. */
@@ -162,10 +166,7 @@ export class Uploader implements Disposable {
     const term = this.#term;
     // The stream is still starting.
     await term.pause(0);
-    while (tier.archive === null && !stream.committer.takesTier) {
-      this.#startProblem = "a replica is down, or runs a release without tiered storage";
-      await term.pause(firstRetryMillis);
-    }
+    await this.#untilSupported();
     let next: UploadDeps["archive"];
     try {
       next = storage.nextArchive({ account: stream.account, stream: stream.name }, tier.archive);
@@ -211,6 +212,29 @@ export class Uploader implements Disposable {
       term.check();
     }
     return { stream, storage, longWork, term, archive, keeper };
+  }
+
+  /** Until its first epoch, the stream is an ordinary local one that every server can hold. */
+  async #untilSupported(): Promise<void> {
+    const { stream, tier, obstacle, config, onUnused } = this.#deps;
+    while (tier.archive === null) {
+      if (config() === null) {
+        onUnused();
+        this.#term.check();
+      }
+      this.#startProblem =
+        obstacle?.() ??
+        (stream.committer.takesTier
+          ? null
+          : "a replica is down, or runs a release without tiered storage");
+      if (this.#startProblem === null) {
+        return;
+      }
+      if (stream.clock.monotonicMillis() - this.#startMillis >= quietStartMillis) {
+        this.#report(this.#startProblem);
+      }
+      await this.#term.pause(firstRetryMillis);
+    }
   }
 
   /** Returns the milliseconds until the lane has more to do. */
