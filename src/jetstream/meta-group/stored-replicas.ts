@@ -1,7 +1,6 @@
 // Reconciles the stream directories found at startup with what the meta group knows. It restores damaged replica markers and stored
 // configurations, and disposes of replicas that no assignment refers to any more.
 
-import { failureOf } from "../../base/server-error.ts";
 import { peerOf } from "../../replication/replica-id.ts";
 import {
   type FoundStream,
@@ -126,7 +125,12 @@ export class StoredReplicas {
       return null;
     }
     const { description } = placed.stream;
-    if (failureOf(() => stores.describeStream(location, description, () => undefined)) !== null) {
+    let hasFailed = false;
+    stores.describeStream(location, description, (failure) => {
+      hasFailed = failure !== null;
+    });
+    // Only an unusable key is reported at once.
+    if (hasFailed) {
       return null;
     }
     storage.log.warn(

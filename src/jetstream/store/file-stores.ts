@@ -423,6 +423,7 @@ class FileStores implements Stores {
     });
   }
 
+  /** If the asset's key cannot be read or stored, `onDone` gets the reason before this returns. */
   #replace(
     directory: string,
     name: string,
@@ -430,9 +431,17 @@ class FileStores implements Stores {
     content: Uint8Array,
     onDone: OnReplaced,
   ): void {
-    const sealer = this.#sealerOf(directory, context);
-    const sealed = sealer === null ? content : sealer.seal(content);
-    this.#small.replace(`${directory}/${name}`, sealed, onDone);
+    const path = `${directory}/${name}`;
+    let sealed = content;
+    const failure = failureOf(() => {
+      sealed = this.#sealerOf(directory, context)?.seal(content) ?? content;
+    });
+    if (failure === null) {
+      this.#small.replace(path, sealed, onDone);
+    } else {
+      this.#options.log.error(`JetStream: cannot write ${path}: ${failure.message}`);
+      onDone(failure.message);
+    }
   }
 
   /** Reads the stream's files lazily, because reading those of many streams at once would cause a long pause. */
