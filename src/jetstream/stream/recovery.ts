@@ -1,18 +1,24 @@
-// Rebuilds a stream's duplicate window and schedules from its stored messages after a restart.
+// Rebuilds a stream's duplicate window and schedules from its stored messages after a restart, and finds the rollups that a crash
+// left unfinished.
 
 import type { Log } from "../../ports/log.ts";
 import { type MessageStore, messageTag } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { attemptRead } from "../store/unreadable.ts";
+import type { StreamConfig } from "./config/stream-config.ts";
 import { IdHash } from "./publish/id-hash.ts";
 import { NatsHeaders, natsHeader } from "./publish/nats-headers.ts";
 import type { RemovedId } from "./publish/removed-ids.ts";
+import { mayRollUp } from "./publish/rules/headers.ts";
 import type { ScheduleTable } from "./schedule/schedule-table.ts";
 import type { StoredView } from "./stored-view.ts";
+import type { PurgeEntry } from "./stream-entry.ts";
 
-/** After a crash, the IDs of removed messages are searched for among this many of the newest sequences, in this many bytes. */
+/** After a crash, removed IDs and unfinished rollups are searched for among this many of the newest sequences, in this many bytes. */
 const maxSearchedSequences = 65_536;
 const maxSearchedBytes = 32 * 1024 * 1024;
+/** Only the last write can be incomplete. Its messages are assumed to be at most this much older than the stream's last one. */
+const maxLastWriteMicros = 60_000_000;
 
 export function recoverInto(
   store: MessageStore,
@@ -33,6 +39,48 @@ export function recoverInto(
       return true;
     });
   }
+}
+
+/**
+ * Returns the purges that finish the rollups of an unreplicated stream. Tombstones are written after the messages of their batch, so a
+ * crash can keep a rollup without them. Sourced messages are skipped: they keep the header even if it was ignored.
+ */
+export function unfinishedRollups(store: MessageStore, config: StreamConfig): PurgeEntry[] {
+  const { state } = store;
+  const first = Math.max(
+    store.firstRemovedAfterCrash ?? Number.POSITIVE_INFINITY,
+    store.tier?.archive ? store.tier.firstLocalSequence : 0,
+    state.firstSequence + 1,
+    state.lastSequence - maxSearchedSequences + 1,
+  );
+  const purges: PurgeEntry[] = [];
+  const [message, headers] = [new MessageView(), new NatsHeaders()];
+  let bytesLeft = mayRollUp(config) ? maxSearchedBytes : 0;
+  for (let below = state.lastSequence; below >= first && bytesLeft > 0; below--) {
+    const isRead = attemptRead(() => store.read(below, message));
+    if (isRead === false) {
+      continue;
+    }
+    if (
+      isRead === "unavailable" ||
+      message.timeMicros < state.lastTimeMicros - maxLastWriteMicros
+    ) {
+      break;
+    }
+    bytesLeft -= message.headerLength + message.bodyLength;
+    headers.read(message.bytes, message.headerStart, message.headerLength);
+    const rollup = headers.has(natsHeader.streamSource)
+      ? ""
+      : headers.text(natsHeader.rollup).toLowerCase();
+    if (rollup === "all") {
+      purges.push({ kind: "purge", filter: "", below, isFew: false });
+      break;
+    }
+    if (rollup === "sub") {
+      purges.push({ kind: "purge", filter: message.subject, below, isFew: false });
+    }
+  }
+  return purges;
 }
 
 /** Returns false if a disk read failed. */

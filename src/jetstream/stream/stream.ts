@@ -36,7 +36,7 @@ import { Publishing } from "./publish/publishing.ts";
 import { purgeEntryOf } from "./purge-plan.ts";
 import { DirectGet } from "./read/direct-get.ts";
 import { type ReadGate, unreplicatedGate } from "./read/read-gate.ts";
-import { recoverInto } from "./recovery.ts";
+import { recoverInto, unfinishedRollups } from "./recovery.ts";
 import { Removal } from "./removal.ts";
 import { purgeRequested, removeRequested } from "./requested-removals.ts";
 import { Retention } from "./retention.ts";
@@ -103,6 +103,7 @@ export class Stream implements StreamCore {
   #isClosed = false;
   /** True while the gradual changes of a lost leadership are being cancelled. */
   #isAbandoning = false;
+  #hasFinishedRollups = false;
 
   /** Recovers the stored state. The stream accepts no messages until `start` is called. */
   constructor(deps: StreamDeps) {
@@ -280,6 +281,11 @@ export class Stream implements StreamCore {
     if (this.isReplicated) {
       // Entries that were applied as a follower are committed, although the store may not have written them yet.
       this.#onDurable();
+    } else if (!this.#hasFinishedRollups) {
+      this.#hasFinishedRollups = true;
+      for (const purge of unfinishedRollups(this.store, this.config)) {
+        this.propose(purge);
+      }
     }
     this.#limits.enforceAll();
     this.#subscribe();
