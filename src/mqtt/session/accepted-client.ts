@@ -312,6 +312,10 @@ export class AcceptedClient implements Device, ConnectedClient {
 
   // --- closing
 
+  onPeerClosed(): void {
+    this.#receiver?.subscriptions.leaveGroups();
+  }
+
   onClosed(): void {
     const { home } = this;
     home.remove(this);

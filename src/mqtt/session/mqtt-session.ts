@@ -467,6 +467,10 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     return connack(this.version, isForDisconnect ? reasonCode.serverUnavailable : code);
   }
 
+  onPeerClosed(): void {
+    this.#accepted?.onPeerClosed();
+  }
+
   onClosed(): void {
     this.#accepted?.onClosed();
     this.account.removeConnection();

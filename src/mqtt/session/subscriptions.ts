@@ -36,6 +36,7 @@ export class Subscriptions {
   /** The subscriptions that are not shared. Null as long as no message can match two of them. */
   #overlapping: PatternTrie<Active> | null = null;
   #hasWildcards = false;
+  #hasJoinedGroup = false;
   #lastSid = 0;
 
   constructor(device: Device, subscriber: Subscriber & GroupMember) {
@@ -51,6 +52,18 @@ export class Subscriptions {
     for (const { subscription } of this.#byFilter.values()) {
       this.#device.home.groups.remove(this.#member, subscription.queue);
     }
+  }
+
+  /** Stops taking a share of the groups' messages, because the client can no longer receive them. A stored session keeps its filters. */
+  leaveGroups(): void {
+    for (const active of this.#hasJoinedGroup ? this.#byFilter.values() : []) {
+      if (this.#isDirectMember(active.subscription)) {
+        this.#unsubscribe(active);
+        active.refs.length = 0;
+        this.#device.home.groups.remove(this.#member, active.subscription.queue);
+      }
+    }
+    this.#hasJoinedGroup = false;
   }
 
   /** Whether each row of a QoS 1 message stands for exactly one QoS 1 delivery. */
@@ -104,9 +117,14 @@ export class Subscriptions {
   }
 
   /** A member of a shared group is a direct member unless the session log queues the group's messages for it. */
+  #isDirectMember({ queue, options }: Subscription): boolean {
+    return queue !== "" && (this.#device.stored === null || qosIn(options) === 0);
+  }
+
   #join(subscription: Subscription): void {
-    const { home, stored } = this.#device;
-    if (subscription.queue !== "" && (stored === null || qosIn(subscription.options) === 0)) {
+    const { home } = this.#device;
+    if (this.#isDirectMember(subscription)) {
+      this.#hasJoinedGroup = true;
       home.groups.add(this.#member, subscription);
     } else {
       home.groups.remove(this.#member, subscription.queue);

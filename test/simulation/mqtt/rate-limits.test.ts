@@ -41,6 +41,20 @@ test.each([
   expect(reader.take()).toEqual([...sent, publishPacket("a", "next")]);
 });
 
+test("a throttled client that has closed takes no messages from its shared group", async () => {
+  const world = await MqttWorld.start("one server", "", limit);
+  const [member, former] = [await world.connect("member"), await world.connect("former")];
+  await world.say(member, subscribePacket("$share/g/b"));
+  await world.say(former, subscribePacket("$share/g/b"), publishPacket("a", "x").repeat(200));
+  former.drop();
+  const writer = await world.connect("writer");
+  writer.send(publishPacket("b", "x").repeat(20));
+  await world.run(2000);
+  expect(member.take()).toHaveLength(20);
+  await world.run(10_000);
+  expect(member.take()).toEqual([]);
+});
+
 test("a flood delays the takeover of its client id by two seconds at most", async () => {
   const world = await MqttWorld.start("one server", "", limit);
   const former = await world.connect("device");
