@@ -43,6 +43,34 @@ describe("listening", () => {
     listener.stop();
   });
 
+  test("a receiver can keep a half-closed socket writable until it ends it", async () => {
+    const ended = Promise.withResolvers<Socket>();
+    using listener = new BunNetwork().listen({ host: "127.0.0.1", port: 0 }, (opened) => ({
+      ...silent,
+      peerEnded: () => {
+        ended.resolve(opened);
+        return true;
+      },
+    }));
+    const received = Promise.withResolvers<string>();
+    await Bun.connect({
+      hostname: "127.0.0.1",
+      port: listener.port,
+      allowHalfOpen: true,
+      socket: {
+        open: (client) => client.shutdown(),
+        data: (client, chunk) => {
+          received.resolve(chunk.toString());
+          client.end();
+        },
+      },
+    });
+    const socket = await ended.promise;
+    expect(socket.write(Buffer.from("late"), 0, 4)).toBe(4);
+    socket.end();
+    expect(await received.promise).toBe("late");
+  });
+
   test("a half-closed peer still gets its response, and is then closed", async () => {
     const network = new BunNetwork();
     const closed = Promise.withResolvers<Error | undefined>();
