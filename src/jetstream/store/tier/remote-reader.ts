@@ -34,6 +34,8 @@ const missingPauseMillis = 1000;
 const recheckMillis = 30_000;
 const maxRechecks = 16;
 const logIntervalMillis = 10_000;
+/** The status shows an error for this long. A waiting reader renews it; without one, no download might ever clear it. */
+const errorLifetimeMillis = 120_000;
 
 /** Thrown for every cache miss, so it is created only once. */
 const downloading: UnreadableError = new UnreadableError("the message is being downloaded");
@@ -60,6 +62,7 @@ export class RemoteReader {
   #sealer: Sealer | null = null;
   #sealerArchive: Archive | null = null;
   #error: string | null = null;
+  #errorMillis = 0;
   #outageStartMillis = 0;
   #failedMillis = Number.NEGATIVE_INFINITY;
   #loggedMillis = Number.NEGATIVE_INFINITY;
@@ -83,7 +86,8 @@ export class RemoteReader {
   }
 
   get status(): RemoteReadStatus {
-    return { ...this.#counts, error: this.#error, damaged: this.#damage.objects };
+    const isRecent = this.#deps.clock.monotonicMillis() - this.#errorMillis < errorLifetimeMillis;
+    return { ...this.#counts, error: isRecent ? this.#error : null, damaged: this.#damage.objects };
   }
 
   /**
@@ -392,6 +396,7 @@ export class RemoteReader {
     const { clock, log } = this.#deps;
     const now = clock.monotonicMillis();
     this.#error = reason;
+    this.#errorMillis = now;
     if (now - this.#loggedMillis >= logIntervalMillis) {
       this.#loggedMillis = now;
       log.warn(`JetStream: ${this.#source.name}: cannot read from tiered storage: ${reason}`);

@@ -60,7 +60,7 @@ export interface RemoteReadStatus {
   readonly downloads: number;
   readonly downloadedBytes: number;
   readonly failedDownloads: number;
-  /** Why downloads fail, or null if the latest one succeeded. */
+  /** Why downloads fail, or null if the latest one succeeded or none has failed recently. */
   readonly error: string | null;
   readonly damaged: readonly DamagedObject[];
 }

@@ -126,6 +126,19 @@ describe("an outage", () => {
     expect(rig.reader.status.error).toBeNull();
   });
 
+  test("is reported while a reader waits, and no longer once the readers have given up", async () => {
+    const rig = rigWith(1, 100);
+    rig.bucket.isDown = true;
+    rig.tryRead(1);
+    await rig.time.run(60_000);
+    expect(rig.reader.status.error).toBe("503 SlowDown");
+    await rig.time.run(70_000);
+    expect(rig.reader.status.error).toBeNull();
+    void rig.read([1]);
+    await rig.time.run(300_000);
+    expect(rig.reader.status.error).toBe("503 SlowDown");
+  });
+
   test.each(seeds(6))("of random requests loses no message (seed %d)", async (seed) => {
     const rig = rigWith(3, 100, seed % 2 === 0 ? 1 : undefined);
     rig.random.bytes(seed);
