@@ -19,7 +19,7 @@ class Block {
   end: u32;
 }
 
-/** A block that points to borrowed bytes and has no storage of its own. */
+/** A block that points to borrowed bytes. It has no storage of its own, but the lender may give it space after them. */
 @unmanaged
 class BorrowedBlock extends Block {
   loan: u32;

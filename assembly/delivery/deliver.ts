@@ -33,7 +33,7 @@ import {
   strippedPrefixStart,
   writeVerb,
 } from "./message";
-import { stage } from "./staging";
+import { appendStaged, stage } from "./staging";
 
 /** A receiver with more pending bytes than this stalls its publishers. */
 let stallBytes: u32 = 8 * 1024 * 1024;
@@ -105,6 +105,7 @@ function writeFrame(
     append(slot, sidBytes(subscription), sidLength) &&
     append(slot, middle, middleLength) &&
     ((isShared && appendBorrowed(slot, payload, payloadLength + 2)) ||
+      appendStaged(slot, payload, payloadLength + 2) ||
       append(slot, payload, payloadLength + 2));
   noteAppended(slot, isWritten ? length : 0);
   return isWritten;

@@ -5,20 +5,14 @@
 //   leaf, hub        LMSG subject [...] size
 //   with headers     HMSG [account] subject [...] header size
 
-import {
-  append,
-  appendLoan,
-  hasRoom,
-  MIN_BORROWED_BYTES,
-  noteAppended,
-} from "../connection/outbox";
+import { append, hasRoom, noteAppended } from "../connection/outbox";
 import { FLAG_HEADERS, LINK_NAMES_ACCOUNT, LINK_TAKES_ORIGIN, Slot } from "../connection/slot";
 import { copyBytes, writeDecimal } from "../memory/copy";
 import { QueueName, queueBytes } from "../subject/queue-name";
 import { WRAP_BYTES, wrapFor } from "./gateway-wrap";
 import { KIND_GATEWAY, KIND_ROUTE } from "./hops";
 import { message } from "./message";
-import { borrowStaged } from "./staging";
+import { appendStaged } from "./staging";
 
 const SPACE: u8 = 32;
 // Parts of a line as little-endian words, and the first letters of the verbs.
@@ -128,11 +122,7 @@ function put(slot: Slot, start: usize, length: usize): void {
 }
 
 function putPayload(slot: Slot, start: usize, length: usize): void {
-  if (
-    length >= MIN_BORROWED_BYTES &&
-    isWhole &&
-    appendLoan(slot, start, length, borrowStaged(start))
-  ) {
+  if (isWhole && appendStaged(slot, start, length)) {
     written += length;
   } else {
     put(slot, start, length);

@@ -1,9 +1,10 @@
 // Provides the staging area, which holds the server's own messages until the rows that point to them have been processed. When
-// the region is full, space is allocated from the arena and freed together with the rest. A large replication frame is always
-// staged in the arena, so that a link's outbox can keep it instead of copying it.
+// the region is full, space is allocated from the arena and freed together with the rest. A large replication frame or stored
+// message is always staged in the arena, so that outboxes can keep it instead of copying it.
 
 import { addHolder, beginLoan, endLoan } from "../connection/loan";
-import { MIN_BORROWED_BYTES } from "../connection/outbox";
+import { appendLoan, MIN_BORROWED_BYTES } from "../connection/outbox";
+import { Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { SLACK_BYTES, STAGING_BYTES, stagingBase } from "../memory/layout";
 
@@ -14,9 +15,13 @@ class Spill {
   bytes: u32;
   /** The loan of this allocation, or 0 if outboxes may not borrow it. */
   loan: u32;
+  /** If it has a loan, the address of the tail that follows the data, or 0 once an outbox has taken the tail. */
+  tail: u32;
 }
 
 const SPILL_HEADER_BYTES: usize = 16;
+/** Space after a lent payload for the borrower's next control line, which would otherwise need a socket write of its own. */
+const TAIL_BYTES: usize = 1024;
 
 let used: usize = 0;
 let firstSpill: u32 = 0;
@@ -46,21 +51,33 @@ function spill(length: usize): usize {
   return piece + SPILL_HEADER_BYTES;
 }
 
-/** Like `stage`, for a payload that is not modified once it has been written. If it is large, `borrowStaged` lends it. */
+/** Like `stage`, for data that ends in a payload and is not modified once it is delivered. `appendStaged` lends a large one. */
 export function stageLendable(length: usize): usize {
-  const place: usize = length < MIN_BORROWED_BYTES ? 0 : spill(length);
+  const place: usize = length < MIN_BORROWED_BYTES ? 0 : spill(length + TAIL_BYTES);
   if (place == 0) {
     return stage(length);
   }
   const header = changetype<Spill>(<usize>firstSpill);
   header.loan = <u32>beginLoan(firstSpill, header.bytes);
+  header.tail = <u32>(place + length);
   return place;
 }
 
-/** Returns a loan to be released with `endLoan`, or 0 unless `start` is the result of the latest `stageLendable`. */
-export function borrowStaged(start: usize): usize {
-  const isLatest = firstSpill != 0 && start == <usize>firstSpill + SPILL_HEADER_BYTES;
-  return isLatest ? addHolder(changetype<Spill>(<usize>firstSpill).loan) : 0;
+/** Appends a large range of the latest `stageLendable` without copying it. For any other range it does nothing and returns false. */
+export function appendStaged(slot: Slot, start: usize, length: usize): bool {
+  const piece: usize = firstSpill;
+  if (length < MIN_BORROWED_BYTES || piece == 0 || start < piece) {
+    return false;
+  }
+  const header = changetype<Spill>(piece);
+  if (start - piece >= header.bytes || !appendLoan(slot, start, length, addHolder(header.loan))) {
+    return false;
+  }
+  if (slot.writeEnd == header.tail) {
+    slot.writeEnd += <u32>TAIL_BYTES;
+    header.tail = 0;
+  }
+  return true;
 }
 
 /** Frees `place`, which `stage` returned, and everything that was staged after it, except for overflow allocations. */

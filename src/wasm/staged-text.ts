@@ -77,11 +77,11 @@ export class Stage {
     return start;
   }
 
-  /** Stages the parts of an outgoing message contiguously, with space for a final CRLF. */
+  /** Stages the parts of an outgoing message contiguously, with space for a final CRLF. Outboxes borrow a large payload. */
   outgoing(message: OutgoingMessage): number {
     const { toLength, subjectLength, replyLength, headerLength, bodyLength } = message;
     const shownLength = subjectLength + headerLength + bodyLength;
-    const start = this.allocate(toLength + replyLength + shownLength + 2);
+    const start = allocated(this.#exports.stageLendable(toLength + replyLength + shownLength + 2));
     let offset = start;
     if (isReplyAdjacent(message)) {
       this.copy(offset, message.toBytes, message.toStart, toLength + replyLength);

@@ -2,6 +2,7 @@
 // reads slowly or others disconnect, and all memory must be released.
 
 import { expect, test } from "bun:test";
+import { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
 import { type Fabric, linkKind, noSlot } from "../../../src/wasm/fabric.ts";
 import { WasmFabric } from "../../../src/wasm/wasm-fabric.ts";
 import { Dice } from "../../fuzz/delivery-dice.ts";
@@ -109,7 +110,58 @@ function publishParts(here: Stage, body: string): string {
   return `RMSG a ${body.length}\r\n${body}\r\n`;
 }
 
+/** Delivers the message as a consumer does. */
+function deliver(here: Stage, { headers, body }: Message): void {
+  const outgoing = new OutgoingMessage();
+  outgoing.toBytes = bytes("a");
+  outgoing.toLength = 1;
+  outgoing.headerBytes = bytes(headers);
+  outgoing.headerLength = headers.length;
+  outgoing.bodyBytes = bytes(body);
+  outgoing.bodyLength = body.length;
+  here.fabric.deliver(here.account, outgoing);
+}
+
 describeFabrics("large messages", (implementation) => {
+  test("from a stream are not copied into an outbox, which needs one block for all control lines", () => {
+    const here = new Stage(implementation.create(1));
+    const receiver = new Receiver(here, 1);
+    for (let number = 0; number < 8; number++) {
+      const message = { headers: "", body: `${number}`.repeat(128 * 1024) };
+      deliver(here, message);
+      receiver.expect(message);
+    }
+    if (here.fabric instanceof WasmFabric) {
+      expect(here.fabric.memoryStatistics().outboxBytes).toBe(2048);
+    }
+    expect(receiver.client.received() === receiver.expected).toBe(true);
+  });
+
+  test("from a stream arrive intact between small ones at several slow receivers, and leak no memory", () => {
+    const here = new Stage(implementation.create(1));
+    const inUse: number[] = [];
+    for (let seed = 1; seed <= 10; seed++) {
+      const dice = new Dice(seed);
+      const receivers = [1, 2, 3].map((number) => new Receiver(here, number));
+      const leaver = new Receiver(here, 4);
+      for (let number = 0; number < 10; number++) {
+        const message = messageOf(dice, number);
+        deliver(here, message);
+        for (const receiver of receivers) {
+          receiver.expect(message);
+          receiver.seen += receiver.client.take(dice.below(200_000));
+        }
+      }
+      leaver.client.close();
+      for (const { client, seen, expected } of receivers) {
+        expect(seen + client.received() === expected).toBe(true);
+        client.close();
+      }
+      inUse.push(bytesInUse(here.fabric));
+    }
+    expect(new Set(inUse).size).toBe(1);
+  });
+
   test("in parts are not copied into a link's outbox, and count as pending", () => {
     const here = new Stage(implementation.create(1));
     const link = routeTo(here, "a");
