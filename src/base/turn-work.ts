@@ -63,7 +63,7 @@ export class TurnWork {
     this.#isAwake = true;
     // Steps added during this run wait for the next turn.
     const end = this.#steps.length;
-    let isOver = budget.isSpent;
+    let isOver = end > 0 && budget.isSpent;
     for (let done = 0; this.#next < end && (done === 0 || !isOver); done++) {
       this.#doNext();
       isOver = budget.isSpent;
@@ -90,6 +90,9 @@ export class TurnWork {
 
   #moveUp(): void {
     this.#isAwake = false;
+    if (this.#steps.length === 0) {
+      return;
+    }
     if (this.#next === this.#steps.length || this.#next >= maxFinishedSteps) {
       this.#steps.splice(0, this.#next);
       this.#next = 0;

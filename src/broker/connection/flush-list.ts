@@ -58,7 +58,9 @@ export class FlushList {
       this.#router.route();
       this.#isEnding = false;
       this.#left = maxWriteBytesPerTurn;
-      this.#flushLate();
+      if (this.isBehind) {
+        this.#flushLate();
+      }
       this.flushNow();
       this.#afterFlush();
     };
