@@ -29,6 +29,17 @@ const growthShare = 1 / 8;
 const youngGrowthBytes: number = 4 * 1024 * 1024;
 /** Minimum interval between collections, since each one traverses the whole live heap. */
 const collectingMillis = 1000;
+/** After `slowMillis` without a full collection, this much growth is enough for one. */
+const slowGrowthBytes: number = 8 * 1024 * 1024;
+const slowMillis = 10_000;
+/**
+ * After `quietMillis`, no growth is needed if the process is this much larger than at its start: expired consumers and closed
+ * connections leave garbage without any growth.
+ */
+const keptBytes: number = 16 * 1024 * 1024;
+const quietMillis = 30_000;
+/** For a process above this size, both times grow in proportion, as the cost of a collection does. */
+const smallProcessBytes: number = 256 * 1024 * 1024;
 
 export type MemoryHost = Pick<Host, "timers" | "clock" | "memory" | "process">;
 
@@ -41,8 +52,9 @@ export class MemoryManager implements Disposable {
   #smallestYoung: number;
   #readyBlocks = 0;
   #preparing: Disposable | null = null;
-  /** The earliest time of the next collection, on the monotonic clock. */
-  #nextMillis = 0;
+  readonly #startBytes: number;
+  /** The time of the last full collection, on the monotonic clock. */
+  #collectedMillis: number;
 
   constructor(host: MemoryHost, outboxMemory: OutboxMemory) {
     const { timers, memory, process } = host;
@@ -50,6 +62,8 @@ export class MemoryManager implements Disposable {
     this.#outboxMemory = outboxMemory;
     this.#smallest = process.residentBytes();
     this.#smallestYoung = this.#smallest;
+    this.#startBytes = this.#smallest;
+    this.#collectedMillis = host.clock.monotonicMillis() - collectingMillis;
     this.#timers.use(
       timers.every(idleMillis, () =>
         outboxMemory.releaseIdle((bytes, offset, length) => memory.release(bytes, offset, length)),
@@ -98,10 +112,9 @@ export class MemoryManager implements Disposable {
     this.#smallest = Math.min(this.#smallest, bytes);
     this.#smallestYoung = Math.min(this.#smallestYoung, bytes);
     const now = clock.monotonicMillis();
-    const growth = Math.max(growthBytes, this.#smallest * growthShare);
-    if (bytes - this.#smallest > growth && now >= this.#nextMillis) {
+    if (this.#isCollectionDue(bytes, now - this.#collectedMillis)) {
       memory.collectInBackground();
-      this.#nextMillis = now + collectingMillis;
+      this.#collectedMillis = now;
       // The collection will soon shrink the process below this size, and growth is then measured from the new low point.
       this.#smallest = bytes;
       this.#smallestYoung = bytes;
@@ -109,6 +122,17 @@ export class MemoryManager implements Disposable {
       memory.collectYoung();
       this.#smallestYoung = bytes;
     }
+  }
+
+  #isCollectionDue(bytes: number, sinceMillis: number): boolean {
+    const growth = bytes - this.#smallest;
+    const scale = Math.max(1, bytes / smallProcessBytes);
+    const hasGrownMuch = growth > Math.max(growthBytes, this.#smallest * growthShare);
+    return (
+      (hasGrownMuch && sinceMillis >= collectingMillis) ||
+      (growth > slowGrowthBytes && sinceMillis >= slowMillis * scale) ||
+      (bytes - this.#startBytes > keptBytes && sinceMillis >= quietMillis * scale)
+    );
   }
 
   [Symbol.dispose](): void {

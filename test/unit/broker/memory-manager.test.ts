@@ -164,8 +164,32 @@ for (const { name, create } of wasmImplementationsFound) {
         seen.resident += mebibyte;
         await time.run(250);
       }
-      await time.run(longIdle);
+      await time.run(aWhile);
       expect(seen).toMatchObject({ young: 4, collected: 0 });
+      stateWriter[Symbol.dispose]();
+    });
+
+    test("collects the garbage of a light load every ten seconds", async () => {
+      const { time, seen, stateWriter } = openScene(create);
+      for (let second = 0; second < 35; second += 1) {
+        seen.resident += mebibyte;
+        await time.run(1000);
+      }
+      expect(seen.collected).toBe(3);
+      stateWriter[Symbol.dispose]();
+    });
+
+    test.each([
+      [60, 0],
+      [130, 10],
+      [1280, 2],
+    ])("in five minutes at %d MiB without growth, collects %d times", async (size, count) => {
+      const { time, seen, stateWriter } = openScene(create);
+      seen.resident = size * mebibyte;
+      await time.run(longIdle);
+      seen.collected = 0;
+      await time.run(300_000);
+      expect(seen.collected).toBe(count);
       stateWriter[Symbol.dispose]();
     });
 
