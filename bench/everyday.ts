@@ -9,6 +9,8 @@ const rowNames: readonly string[] = [
   ...["publish-1", "publish-16", "batches-of-100", "batches-16KiB", "job"],
   ...["kv-get", "kv-update", "kv-watch", "object-8MiB", "request-32"],
 ];
+/** The rows in which each client waits for a sync of one small message. They are also compared at equal durability. */
+const waitingRows: readonly string[] = ["publish-1", "publish-16", "job", "kv-update"];
 const figureTitles = {
   rate: "Operations/s",
   p50: "p50 (µs)",
@@ -17,8 +19,12 @@ const figureTitles = {
   rss: "Memory (MiB)",
 } as const;
 
-/** "synced" is nats-server with `sync_interval: always`, and "floor" is bench/native/durable-floor.c. */
-type Server = "Midge" | "nats-server" | "synced" | "floor";
+/** "synced" is nats-server and "unsynced" is Midge, each with the other's default. "floor" is bench/native/durable-floor.c. */
+type Server = "Midge" | "nats-server" | "synced" | "unsynced" | "floor";
+const settingsOf: Partial<Record<Server, string>> = {
+  synced: "sync_interval: always",
+  unsynced: "sync_interval: 2m",
+};
 
 const { midge, reference, runs, isQuick, isSelected } = readComparisonArguments(["go", "cc"]);
 const client: string = buildGoClient();
@@ -41,8 +47,8 @@ function measure(server: Server, replicas: number, names: readonly string[]): vo
     return;
   }
   process.stderr.write(`  ${server}, R${replicas}\n`);
-  const executable = server === "Midge" ? midge : reference;
-  const settings = server === "synced" ? "sync_interval: always" : "";
+  const executable = server === "Midge" || server === "unsynced" ? midge : reference;
+  const settings = settingsOf[server] ?? "";
   const { stdout, success } = Bun.spawnSync(
     [client, executable, "everyday", `${replicas}`, isQuick ? "1" : "3"],
     { env: { ...process.env, ROWS: rows.join(","), JETSTREAM: settings }, stderr: "inherit" },
@@ -65,9 +71,14 @@ function measureFloor(): void {
   record("floor", "R1 publish-1", "p99", Number(p99));
 }
 
-function line(title: string, row: string, other: Server, otherRow = row): string[] {
+function line(
+  title: string,
+  row: string,
+  other: Server,
+  { own = "Midge", otherRow = row }: { own?: Server; otherRow?: string } = {},
+): string[] {
   const cells = Object.keys(figureTitles).map((figure) => {
-    const [mine, theirs] = [figureOf("Midge", row, figure), figureOf(other, otherRow, figure)];
+    const [mine, theirs] = [figureOf(own, row, figure), figureOf(other, otherRow, figure)];
     return `${amount(mine)} / ${amount(theirs)} = ${ratio(mine, theirs)}`;
   });
   return [title, ...cells];
@@ -83,19 +94,25 @@ for (let run = 1; run <= runs; run++) {
     // With three replicas, nats-server times out in the row of objects.
     const comparable = rowNames.filter((name) => replicas === 1 || name !== "object-8MiB");
     measure("nats-server", replicas, comparable);
-    measure("synced", replicas, ["publish-1"]);
+    measure("synced", replicas, waitingRows);
+    // Midge always syncs a replicated stream.
+    measure("unsynced", replicas, replicas === 1 ? waitingRows : []);
   }
 }
 
+const isWaiting = (row: string): boolean => waitingRows.some((name) => row.endsWith(` ${name}`));
 const lines: string[][] = [1, 3].flatMap((replicas) =>
   rowNames
     .map((name) => `R${replicas} ${name}`)
     .filter(isSelected)
     .flatMap((row) => [
       row === "R3 object-8MiB"
-        ? line(`${row}, against Midge R1`, row, "Midge", "R1 object-8MiB")
+        ? line(`${row}, against Midge R1`, row, "Midge", { otherRow: "R1 object-8MiB" })
         : line(row, row, "nats-server"),
-      ...(row.endsWith("publish-1") ? [line(`${row}, both synced`, row, "synced")] : []),
+      ...(isWaiting(row) ? [line(`${row}, both synced`, row, "synced")] : []),
+      ...(isWaiting(row) && replicas === 1
+        ? [line(`${row}, neither synced`, row, "nats-server", { own: "unsynced" })]
+        : []),
       ...(row === "R1 publish-1" ? [line(`${row}, against the floor`, row, "floor")] : []),
     ]),
 );
