@@ -123,7 +123,8 @@ export class TierWorkload {
   async remove(erases: boolean, seq: number = this.#anySequence()): Promise<void> {
     this.#note(erases ? "erase" : "delete", { seq });
     const { error } = await this.#pair.change("STREAM.MSG.DELETE.S", { seq, no_erase: !erases });
-    const marker = /<\d+>/.exec(this.#stored[seq - 1]?.message.body ?? "")?.[0];
+    // The padding is included, because the number alone is short enough to occur in ciphertext by chance.
+    const marker = /<\d+>[\d ]{0,12}/.exec(this.#stored[seq - 1]?.message.body ?? "")?.[0];
     if (erases && error === undefined) {
       this.erased.set(seq, marker ?? "<no body>");
     }
