@@ -19,7 +19,7 @@ class Block {
   end: u32;
 }
 
-/** A block that points to borrowed bytes. It has no storage of its own, but the lender may give it space after them. */
+/** A block that points to borrowed bytes. It allocates no storage, but may append to spare space after those bytes. */
 @unmanaged
 class BorrowedBlock extends Block {
   loan: u32;

@@ -20,7 +20,7 @@ class Spill {
 }
 
 const SPILL_HEADER_BYTES: usize = 16;
-/** Space after a lent payload for the borrower's next control line, which would otherwise need a socket write of its own. */
+/** Space after a lent payload for the borrower's next control line, which would otherwise need a separate socket write. */
 const TAIL_BYTES: usize = 1024;
 
 let used: usize = 0;

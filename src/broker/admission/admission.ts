@@ -278,8 +278,8 @@ export class Admission {
   }
 
   /**
-   * Leaf nodes are not limited, because one link carries the traffic of many clients, and possibly replication. A user with a limit
-   * of its own therefore needs explicit permission to connect as one.
+   * Leaf nodes are not limited, because one link carries the traffic of many clients, and possibly replication. A user whose entry
+   * sets a limit may therefore connect as a leaf node only if `allowed_connection_types` permits it.
    */
   #applyRates(account: Account): void {
     const { connection, countsAgainst } = this.session;

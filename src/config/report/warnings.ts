@@ -175,7 +175,7 @@ function* ruleMistakes(rule: OidcRule, options: Options): Iterable<string> {
   }
 }
 
-/** A user with a limit of its own is not mentioned, because admission rejects it as a leaf node. */
+/** Limits in a user's entry need no warning, because admission rejects that user's leaf node logins. */
 function* ofRateLimits(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   const { rateLimits, accounts, leafnodes, operatorMode } = options;
   const blocks = [
@@ -186,7 +186,7 @@ function* ofRateLimits(options: Options, entries: ConfigEntries): Iterable<Confi
   if (leafnodes?.listen && leafnodes.authorization === null && blocks.some(setsLimit)) {
     const remedy =
       operatorMode === null
-        ? "give the leafnodes block users of its own"
+        ? "define separate users in the leafnodes block"
         : "set the leaf node limit to 0 in the JWTs of limited accounts";
     const reason = `rate limits do not apply to leaf nodes, and a client's credentials may be accepted on the leaf node port: ${remedy}`;
     yield [nodeOf(entries, "leafnodes leaf"), reason];

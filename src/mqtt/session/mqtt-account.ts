@@ -90,7 +90,7 @@ interface TakeoversDeps<Client> {
   /** Returns the connection that has this client id now. */
   holderOf(clientId: string): Pick<ConnectedClient, "isHeld" | "backlog"> | undefined;
   onTurn(client: Client): void;
-  /** A waiting connection must keep enough of its own deadline to attach its session. */
+  /** The wait must end early enough for the new connection to attach its session before its deadline. */
   maxWaitMillis(): number;
 }
 
