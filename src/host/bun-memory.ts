@@ -1,10 +1,10 @@
 // Implements the memory port with madvise and Bun's garbage collector. Without madvise, pages are not released, which only
 // increases memory use.
 
-import { dlopen, FFIType, ptr } from "bun:ffi";
+import { FFIType, ptr } from "bun:ffi";
 import type { Memory } from "../ports/memory.ts";
+import { cFunctions } from "./c-library.ts";
 
-const pageBytes = 4096;
 /** MADV_DONTNEED of Linux: private anonymous pages are freed at once. */
 const dontNeed = 4;
 /** MADV_HUGEPAGE. */
@@ -21,21 +21,24 @@ const keptMemories = 2;
 
 const copyOf: Buffer["copy"] = Buffer.prototype.copy;
 
-type Advise = (address: number, length: bigint, advice: number) => number;
+/** The kernel's interface for advice about memory pages. */
+export interface Pages {
+  /** 4, 16 or 64 KiB on arm64, depending on how the kernel was built. */
+  readonly pageBytes: number;
+  /** madvise. The kernel rounds `length` up to whole pages, so a partial page would affect the data after the range. */
+  advise(address: number, length: number, advice: number): void;
+}
 
-function findAdvise(): Advise | null {
-  if (process.platform !== "linux") {
-    return null;
-  }
-  const { ptr: pointer, u64, i32 } = FFIType;
-  try {
-    const { symbols } = dlopen("libc.so.6", {
-      madvise: { args: [pointer, u64, i32], returns: i32 },
-    });
-    return symbols.madvise as unknown as Advise;
-  } catch {
-    return null;
-  }
+function systemPages(): Pages | null {
+  const { u64, i32 } = FFIType;
+  const found =
+    process.platform === "linux"
+      ? cFunctions({
+          madvise: { args: [u64, u64, i32], returns: i32 },
+          getpagesize: { args: [], returns: i32 },
+        })
+      : null;
+  return found && { pageBytes: found.getpagesize(), advise: found.madvise };
 }
 
 function smallMemory(): WebAssembly.Memory {
@@ -43,9 +46,14 @@ function smallMemory(): WebAssembly.Memory {
 }
 
 export class BunMemory implements Memory {
+  readonly #findPages: () => Pages | null;
   /** Resolved on first use, because most servers never need it. */
-  #advise: Advise | null | undefined;
+  #pages: Pages | null | undefined;
   readonly #kept: WebAssembly.Memory[] = [];
+
+  constructor(findPages: () => Pages | null = systemPages) {
+    this.#findPages = findPages;
+  }
 
   copy(from: Uint8Array, start: number, end: number, into: Uint8Array, intoOffset: number): void {
     copyOf.call(from as Buffer, into, intoOffset, start, end);
@@ -85,15 +93,18 @@ export class BunMemory implements Memory {
 
   /** Applies the advice to the pages that are entirely within the range. */
   #adviseOn(bytes: Uint8Array, offset: number, length: number, advice: number): void {
-    this.#advise ??= findAdvise();
-    if (this.#advise === null || this.#advise === undefined) {
+    if (this.#pages === undefined) {
+      this.#pages = this.#findPages();
+    }
+    if (this.#pages === null) {
       return;
     }
+    const { pageBytes } = this.#pages;
     const base: number = ptr(bytes);
     const start = Math.ceil((base + offset) / pageBytes) * pageBytes;
     const end = Math.floor((base + offset + length) / pageBytes) * pageBytes;
     if (end > start) {
-      this.#advise(start, BigInt(end - start), advice);
+      this.#pages.advise(start, end - start, advice);
     }
   }
 }

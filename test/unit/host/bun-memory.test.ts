@@ -1,5 +1,6 @@
 // Tests BunMemory: copying byte ranges with the same result as `subarray` and `set`, and garbage collection.
 
+import { ptr } from "bun:ffi";
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { BunMemory } from "../../../src/host/bun-memory.ts";
@@ -44,6 +45,31 @@ test("memory in large pages is zero, keeps what is written, and can be given bac
   expect(bytes[1_500_000]).toBe(7);
   expect(bytes[1_250_000]).toBe(process.platform === "linux" ? 0 : 7);
 });
+
+test.each([4096, 16_384, 65_536])(
+  "with pages of %d bytes, a release clears the whole pages in its range and nothing outside it",
+  (pageBytes) => {
+    const bytes = new Uint8Array(new WebAssembly.Memory({ initial: 8 }).buffer);
+    const base: number = ptr(bytes);
+    // As in madvise(2), an unaligned start is rejected and the length is rounded up.
+    const advise = (address: number, length: number): void => {
+      if (address % pageBytes === 0) {
+        bytes.fill(0, address - base, address - base + Math.ceil(length / pageBytes) * pageBytes);
+      }
+    };
+    const paged = new BunMemory(() => ({ pageBytes, advise }));
+    for (let start = 0; start <= 65_536; start += 2048) {
+      for (const length of [4096, 20_480, 69_632, 200_000]) {
+        bytes.fill(7);
+        paged.release(bytes, start, length);
+        const cleared = bytes.indexOf(0) < 0 ? 0 : bytes.lastIndexOf(0) + 1 - bytes.indexOf(0);
+        expect(bytes.subarray(0, start).includes(0)).toBe(false);
+        expect(bytes.includes(0, start + length)).toBe(false);
+        expect(cleared).toBeGreaterThan(length - 2 * pageBytes);
+      }
+    }
+  },
+);
 
 test("garbage of any age is collected while the program runs, even when no address space is left for another WASM memory", async () => {
   const program = Bun.spawn([process.execPath, join(import.meta.dir, "collecting.ts")], {
