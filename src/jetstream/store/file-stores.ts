@@ -203,6 +203,7 @@ class FileStores implements Stores {
       cost: options.cost ?? "file",
       scrubber: this.#scrubber,
       tieredStorage: this.#options.tieredStorage ?? null,
+      sealers: this.#options.sealers,
       smallFileSealer: () => this.#sealerOf(stream, contextOf(location)),
     });
     if (options.isNew === true) {

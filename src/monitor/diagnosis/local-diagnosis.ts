@@ -41,7 +41,7 @@ import {
   type StreamName,
   withoutQuorum,
 } from "./stream-checks.ts";
-import { checkDeletions, checkTier, checkTierSettings } from "./tier-checks.ts";
+import { checkDeletions, checkTier, checkTierKey, checkTierSettings } from "./tier-checks.ts";
 
 /**
  * Under load, a healthy follower is always a few entries behind. It counts as lagging if it lacks this many entries, or an entry
@@ -182,6 +182,7 @@ export class LocalDiagnosis {
     const files = { lostSequences, damagedSegments, divergentMessages, repairedMessages };
     for (const finding of [
       ...checkReplicaFiles(named, files),
+      ...checkTierKey(named, store),
       ...this.#tierFindings(named, stream),
     ]) {
       yield located(finding, where);

@@ -4,7 +4,9 @@ import { plural } from "../../base/plural.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import { goDuration } from "../../formats/go-time.ts";
+import type { MessageStore } from "../../jetstream/store/message-store.ts";
 import type { DeletionStatus } from "../../jetstream/store/tier/archive-deletions.ts";
+import { remoteOnlyCount } from "../../jetstream/store/tier/store-tier.ts";
 import type { StreamConfig } from "../../jetstream/stream/config/stream-config.ts";
 import { ignoredTierReason } from "../../jetstream/stream/config/tier-config.ts";
 import type { TierStatus } from "../../jetstream/stream/tier/tier-status.ts";
@@ -66,6 +68,21 @@ export function* checkTier(
       problem: `${plural(reads.damaged.length, "object is", "objects are")} missing or corrupt: ${named.join("; ")}`,
       advice:
         "restore the objects from a version or a copy of the bucket, or purge their messages from the stream",
+    };
+  }
+}
+
+export function* checkTierKey(stream: StreamName, store: MessageStore): Iterable<Finding> {
+  const problem = store.tier?.keyProblem ?? null;
+  if (problem !== null) {
+    const count = remoteOnlyCount(store);
+    yield {
+      ...about(stream),
+      check: "tier_unavailable",
+      severity: count > 0 ? "error" : "warning",
+      problem: `this server cannot decrypt its objects in the bucket, and has no local copy of ${plural(count, "message")}: ${problem}`,
+      advice:
+        "restart the server with the missing key as prev_key, or complete the key rotation on all servers",
     };
   }
 }

@@ -6,6 +6,7 @@ import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import { hostAndPort } from "../../formats/address.ts";
 import type { ApiStream } from "../../jetstream/api/api-context.ts";
 import type { AssetFailure } from "../../jetstream/assets/account-deps.ts";
+import { remoteOnlyCount } from "../../jetstream/store/tier/store-tier.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";
 
 const ok = 200;
@@ -200,6 +201,30 @@ function addLoss(account: string, { access }: ApiStream, { errors, warnings }: P
   }
 }
 
+/**
+ * A server that cannot decrypt a stream's remote messages is unhealthy, which stops a key rotation before it reaches the other
+ * servers. Trouble in the bucket is only a warning, because it would take all servers out of service at once.
+ */
+function addUnreadable(account: string, { access }: ApiStream, problems: Problems): void {
+  const { tier } = access.store;
+  const count = remoteOnlyCount(access.store);
+  if (tier === undefined || count === 0) {
+    return;
+  }
+  const add = (list: Problem[], reason: string): void => {
+    const error = `JetStream stream '${account} > ${access.name}' cannot read its messages in tiered storage: ${reason}`;
+    list.push({ type: "STREAM", account, stream: access.name, error });
+  };
+  const { error, damaged } = tier.reads;
+  if (tier.keyProblem !== null) {
+    add(problems.errors, "they are encrypted with a key that this server lacks");
+  } else if (damaged.length > 0) {
+    add(problems.warnings, `${damaged.length} of its objects are missing or corrupt`);
+  } else if (error !== null) {
+    add(problems.warnings, "the latest download failed");
+  }
+}
+
 /** A consumer whose files are damaged stays offline while its stream is served. */
 function addOffline(account: string, one: ApiStream, { errors, warnings }: Problems): void {
   const stream = one.access.name;
@@ -252,6 +277,7 @@ function* problemsOf(jetStream: JetStreamView, options: HealthzOptions): Gradual
       if (isAsked(account.name, stream.access.name)) {
         addOffline(account.name, stream, found);
         addLoss(account.name, stream, losses);
+        addUnreadable(account.name, stream, losses);
       }
     });
   }

@@ -1,48 +1,10 @@
 // The `tier` command lists the streams in the bucket, and restores one after its servers were lost, or next to them.
 
 import { describe, expect, test } from "bun:test";
-import { tierCommand } from "../../../src/cli/tier-command.ts";
 import { emptyAccount, unlimitedJetStream } from "../../../src/config/options/options.ts";
 import { seeds } from "../../support/seeds.ts";
+import { copies, fill, loseAll, tier } from "./tier-operator.ts";
 import { bodyOf, keepNothing, numbers, TierWorld, tierOptions } from "./tier-world.ts";
-
-/** Runs the command against a server, and returns its exit code and output. */
-async function tier({ cluster }: TierWorld, words: string, at = 0): Promise<string> {
-  const host = cluster.simulation.machine("10.0.9.9").begin();
-  let text = "";
-  const print = (line: string): void => {
-    text += line;
-  };
-  const args = [...words.split(" "), "-s", cluster.machine(at).address];
-  const code = await tierCommand(args, host, { program: "midge", print, fail: print });
-  return `${code} ${text}`;
-}
-
-async function copies(world: TierWorld, at = 0): Promise<readonly { readonly copy: string }[]> {
-  const lines = (await tier(world, "list --json", at)).slice("0 ".length).split("\n");
-  return lines.filter((line) => line !== "").map((line) => JSON.parse(line));
-}
-
-/** Publishes ten messages for each object, and waits until the manifest lists them. */
-async function fill(world: TierWorld, objects: number, replicas = 1): Promise<void> {
-  for (let count = 0; count < objects; count++) {
-    await world.publish(10);
-    await world.untilRemote(replicas);
-  }
-  await world.cluster.pause(2000);
-}
-
-async function loseAll(world: TierWorld, jetStream: object = {}): Promise<void> {
-  const { cluster } = world;
-  const { alive } = cluster;
-  for (const at of alive) {
-    cluster.wipe(at);
-  }
-  for (const at of alive) {
-    cluster.start(at, { jetStream: { ...cluster.options(at).jetStream, ...jetStream } });
-  }
-  await world.api("STREAM.NAMES");
-}
 
 function play(
   servers: number,

@@ -8,19 +8,23 @@ import type { Timers } from "../../../ports/timers.ts";
 /** Its code is an `ObjectFailure.failure`, "damaged" or "cancelled". */
 export class BucketError extends ServerError {}
 
-const maxAttempts = 5;
+/** A task that is repeated as a whole gives up on a request after this many attempts. */
+const defaultMaxAttempts = 5;
 const firstRetryMillis = 100;
+const maxRetryMillis = 2000;
 const maxParallelRequests = 8;
 
 /** Every method rejects with BucketError. */
 export class BucketRequests implements Disposable {
   readonly #bucket: ObjectStore;
   readonly #timers: Timers;
+  readonly #maxAttempts: number;
   /** Each function ends one wait between two attempts. */
   readonly #waits: Set<() => void> = new Set();
   #isDisposed = false;
 
-  constructor(bucket: ObjectStore, timers: Timers) {
+  constructor(bucket: ObjectStore, timers: Timers, maxAttempts: number = defaultMaxAttempts) {
+    this.#maxAttempts = maxAttempts;
     this.#bucket = bucket;
     this.#timers = timers;
   }
@@ -100,10 +104,10 @@ export class BucketRequests implements Disposable {
       if (!isFailure(result)) {
         return result;
       }
-      if (result.failure !== "unreachable" || attempt === maxAttempts) {
+      if (result.failure !== "unreachable" || attempt === this.#maxAttempts) {
         throw new BucketError(result.failure, `cannot ${verb} ${key}: ${result.reason}`);
       }
-      await this.#wait(firstRetryMillis * 2 ** (attempt - 1));
+      await this.#wait(Math.min(maxRetryMillis, firstRetryMillis * 2 ** (attempt - 1)));
     }
     throw new BucketError("cancelled", "the operation was cancelled");
   }

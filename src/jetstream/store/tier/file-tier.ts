@@ -11,6 +11,7 @@ import { MessageView } from "../message-view.ts";
 import type { SequenceView } from "../store-integrity.ts";
 import type { SubjectFilter } from "../subject-filter.ts";
 import { attemptRead } from "../unreadable.ts";
+import { withOwnKey } from "./archive-key.ts";
 import { costOfSegment, LocalRetention } from "./local-retention.ts";
 import { ObjectIndex } from "./object-index.ts";
 import { positionOf, type RemoteMessages } from "./remote-messages.ts";
@@ -51,6 +52,8 @@ export class FileTier {
   /** The objects that still hold a present message. */
   objects: RemoteObject[];
   remoteBytes = 0;
+  /** See `StoreTier.keyProblem`. */
+  keyProblem: string | null = null;
   readonly #deps: FileTierDeps;
   readonly #owner: Pick<StoreTier, "onChanged" | "beforeEviction">;
   readonly #pendingErasures: SequenceSet;
@@ -109,7 +112,9 @@ export class FileTier {
   /** Called once, when the store is usable. Recovery may have moved the first local sequence. */
   start(firstLocalSequence: number, wantsCheckpoint: boolean): void {
     this.remote.indexes.onFetched = (): void => this.reclaimLost();
-    this.reader.onArchive();
+    if (this.remote.archive !== null) {
+      this.#useArchive(this.remote.archive);
+    }
     this.#giveUpLocalBelow(firstLocalSequence);
     this.#listObjects();
     this.reclaimLost();
@@ -138,8 +143,7 @@ export class FileTier {
     const { remote } = this;
     this.#outdatedArchive = archive.epoch < (remote.archive?.epoch ?? -1) ? archive : null;
     if (archive.epoch > (remote.archive?.epoch ?? -1)) {
-      remote.archive = archive;
-      this.reader.onArchive();
+      this.#useArchive(archive);
       // The uploads of earlier epochs can no longer be committed.
       this.#pendingErasures.removeRange(remote.uploadedSequence + 1, Number.MAX_SAFE_INTEGER);
       this.saving.changed();
@@ -173,7 +177,7 @@ export class FileTier {
     const { firstSequence, lastSequence } = object;
     if (this.#outdatedArchive !== null) {
       // The snapshot is older than the store. The changes after it are replayed, and must not be ignored for their epoch.
-      this.remote.archive = this.#outdatedArchive;
+      this.#useArchive(this.#outdatedArchive);
       this.#outdatedArchive = null;
       this.saving.changed();
     }
@@ -307,6 +311,13 @@ export class FileTier {
   }
 
   // --- internals
+
+  #useArchive(archive: Archive): void {
+    const own = withOwnKey(this.#deps.context.sealers ?? null, archive, this.remote.archive);
+    this.remote.archive = own.archive;
+    this.keyProblem = own.problem;
+    this.reader.onArchive();
+  }
 
   /** Returns the last message that became present again, or 0. */
   #reclaimFrom(object: RemoteObject): number {

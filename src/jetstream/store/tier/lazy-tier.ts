@@ -57,6 +57,10 @@ export class LazyTier implements StoreTier {
     return this.active?.remote.archive ?? null;
   }
 
+  get keyProblem(): string | null {
+    return this.active?.keyProblem ?? null;
+  }
+
   get objects(): readonly RemoteObject[] {
     return this.active?.objects ?? noObjects;
   }

@@ -3,7 +3,7 @@
 
 import type { SequenceView } from "../store-integrity.ts";
 
-/** Identifies a stream's data in the bucket. It is the same on every replica. */
+/** Identifies a stream's data in the bucket. It is the same on every replica, apart from the wrapping of its key. */
 export interface Archive {
   /** The key prefix of the stream's objects, ending in "/". It has a random part, and stays the same after a restore. */
   readonly directory: string;
@@ -68,6 +68,8 @@ export interface RemoteReadStatus {
 export interface StoreTier {
   /** Null until the first "epoch" change. */
   readonly archive: Archive | null;
+  /** Why this server cannot unwrap the archive's key, and therefore cannot read its objects. Null if it can. */
+  readonly keyProblem: string | null;
   /** The objects that still hold a present message, in order. */
   readonly objects: readonly RemoteObject[];
   /** Every present message up to this sequence is in one of the objects. */
@@ -108,6 +110,15 @@ export interface StoreTier {
    * the changes that cover them are synced.
    */
   retain(maxLocalBytes: number, maxLocalAgeMicros: number): void;
+}
+
+/** The number of a store's messages that only the bucket has. */
+export function remoteOnlyCount(store: {
+  readonly index: { countBetween(first: number, last: number): number };
+  readonly tier?: StoreTier | undefined;
+}): number {
+  const firstLocal = store.tier?.firstLocalSequence ?? 0;
+  return firstLocal > 1 ? store.index.countBetween(1, firstLocal - 1) : 0;
 }
 
 /** The bytes of a store that count towards the storage limits of its server and its account. */

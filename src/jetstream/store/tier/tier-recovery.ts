@@ -1,11 +1,12 @@
 // Opens the tier state of a file store before its log is recovered, and finishes the deletion of segments that a crash interrupted.
 
-import type { Sealer } from "../../../storage/crypto/sealing.ts";
+import type { Sealer, SealerSource } from "../../../storage/crypto/sealing.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { segmentNumber } from "../../../storage/segment/segment.ts";
 import type { SegmentList } from "../../../storage/segment/segment-list.ts";
 import type { MessageIndex } from "../message-index.ts";
 import type { SequenceView } from "../store-integrity.ts";
+import { withCurrentKey } from "./archive-key.ts";
 import { RemoteMessages } from "./remote-messages.ts";
 import {
   type CatalogEntry,
@@ -25,6 +26,8 @@ export interface TierContext {
   readonly tieredStorage: TieredStorage | null;
   /** Creates the sealer of the catalog and the index files, which does not depend on the stream's compression. */
   readonly smallFileSealer: () => Sealer | null;
+  /** The server's keys. A server without `tiered_storage` needs them too, because it may be rotating its key. */
+  readonly sealers?: SealerSource | null;
 }
 
 export interface OpenedTier {
@@ -55,10 +58,13 @@ export function newTier(context: TierContext): OpenedTier {
 export function openTier(context: TierContext): OpenedTier | null {
   const { deps, directory, name } = context;
   const tier = hasTier(deps, directory) ? newTier(context) : null;
-  const saved = tier?.catalog.read() ?? null;
-  if (tier === null || saved === null) {
+  const found = tier?.catalog.read() ?? null;
+  if (tier === null || found === null) {
     return null;
   }
+  // The operator may remove `prev_key` as soon as the stream is open, so a key that is wrapped again is saved at once.
+  const archive = found.archive && withCurrentKey(context.sealers ?? null, found.archive).archive;
+  const saved = { ...found, archive };
   const { catalog, remote } = tier;
   remote.archive = saved.archive;
   remote.uploadedSequence = saved.uploadedSequence;
@@ -71,7 +77,8 @@ export function openTier(context: TierContext): OpenedTier | null {
     deps.log.warn(`JetStream: ${name}: a copy of the tier catalog is restored from the other one`);
   }
   // After a failed sync, the catalog may be readable without being on the disk.
-  if (catalog.needsRepair || deps.assets.mayBeUnsynced || obsolete.length > 0) {
+  const isUncertain = catalog.needsRepair || deps.assets.mayBeUnsynced;
+  if (isUncertain || obsolete.length > 0 || archive !== found.archive) {
     catalog.replaceNow(saved);
   }
   for (const file of obsolete) {

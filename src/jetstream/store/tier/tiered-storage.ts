@@ -32,6 +32,8 @@ export interface TieredStorageDeps {
 }
 
 const idBytes = 8;
+/** The IDs of owners that have diverged from one another begin with the same digits. */
+const lineageDigits = 8;
 const noKey = new Uint8Array(0);
 
 export class TieredStorage {
@@ -85,6 +87,11 @@ export class TieredStorage {
     return this.#deps.sealing.random.bytes(idBytes).toHex();
   }
 
+  /** Returns the ID under which a stream continues after it has diverged from its copy in the bucket. See `isForkOf`. */
+  forkedOwner(owner: string): string {
+    return owner.slice(0, lineageDigits) + this.newId().slice(lineageDigits);
+  }
+
   /**
    * Returns the sealer of an archive's data. It opens whatever was sealed for this archive, with or without compression, and also
    * before the archive had a key. Throws SealError if the server cannot unwrap the key.
@@ -99,6 +106,11 @@ export class TieredStorage {
     const compresses = compression === "s2";
     return keyed ?? new AssetSealer({ ciphers, random, encryption: null, compresses });
   }
+}
+
+/** Whether two owners of an archive were once the same. A restored copy is not a fork of its source. */
+export function isForkOf(owner: string, other: string): boolean {
+  return owner !== other && other.startsWith(owner.slice(0, lineageDigits));
 }
 
 export function accountPrefix(account: string): string {
