@@ -23,22 +23,30 @@ const modules: readonly (readonly [string, string, readonly string[]])[] = [
   ["cipher", "assembly/cipher.ts", ["--initialMemory", "1"]],
 ];
 
+/** A file of a build, and the compiler's arguments for it. */
+type Output = readonly [string, readonly string[]];
+
 interface Build {
   readonly target: "release" | "debug";
   readonly directory: string;
-  readonly files: readonly string[];
+  readonly outputs: readonly Output[];
 }
 
+function outputsOf(suffix: string, ...options: readonly string[]): Output[] {
+  return modules.map(([name, entry, more]) => [`${name}${suffix}`, [entry, ...more, ...options]]);
+}
+
+/** The scalar modules are for CPUs on which the runtime has no SIMD. */
 const release: Build = {
   target: "release",
   directory: join(root, "wasm"),
-  files: modules.map(([name]) => `${name}.wasm`),
+  outputs: [...outputsOf(".wasm", "--enable", "simd"), ...outputsOf(".scalar.wasm")],
 };
 
 const debug: Build = {
   target: "debug",
   directory: join(root, "build"),
-  files: modules.map(([name]) => `${name}.debug.wasm`),
+  outputs: outputsOf(".debug.wasm", "--enable", "simd"),
 };
 
 /** The file next to the modules that holds the digests of their sources and their contents. */
@@ -68,14 +76,16 @@ function sourcesDigest(): string {
 }
 
 function sumsOf(build: Build): string {
-  const lines = build.files.map(
-    (name) => `${name} ${digestOf(readFileSync(join(build.directory, name)))}\n`,
+  const lines = build.outputs.map(
+    ([name]) => `${name} ${digestOf(readFileSync(join(build.directory, name)))}\n`,
   );
   return `assembly ${sourcesDigest()}\n${lines.join("")}`;
 }
 
 function isCurrent(build: Build): boolean {
-  const paths = [sumsName, ...build.files].map((name) => join(build.directory, name));
+  const paths = [sumsName, ...build.outputs.map(([name]) => name)].map((name) =>
+    join(build.directory, name),
+  );
   return (
     paths.every((path) => existsSync(path)) &&
     readFileSync(join(build.directory, sumsName), "utf8") === sumsOf(build)
@@ -85,16 +95,15 @@ function isCurrent(build: Build): boolean {
 /** Throws if compilation fails. The compiler's output goes to stderr. */
 function compile(build: Build, directory: string): void {
   const asc = join("node_modules", "assemblyscript", "bin", "asc.js");
-  for (const [index, [, entry, more]] of modules.entries()) {
-    const file = join(directory, build.files[index] ?? "");
-    const args = [asc, entry, "--target", build.target, "--outFile", file, ...more];
+  for (const [name, options] of build.outputs) {
+    const args = [asc, ...options, "--target", build.target, "--outFile", join(directory, name)];
     const done = Bun.spawnSync([process.execPath, ...args], {
       cwd: root,
       stdio: ["ignore", 2, 2],
       env: { ...process.env, BUN_BE_BUN: "1" },
     });
     if (!done.success) {
-      throw new Error(`asc failed for ${entry} (${build.target})`);
+      throw new Error(`asc failed for ${name}`);
     }
   }
 }
@@ -140,7 +149,7 @@ export function makeModules(): boolean {
 export function modulesThatDiffer(): readonly string[] {
   const different: string[] = [];
   compiledAside(release, (aside) => {
-    for (const name of release.files) {
+    for (const [name] of release.outputs) {
       const shipped = join(release.directory, name);
       const isSame =
         existsSync(shipped) && readFileSync(shipped).equals(readFileSync(join(aside, name)));

@@ -8,7 +8,8 @@ import {
   beginHighway,
   checkBlockRecords,
   finishHighway,
-  Highway,
+  HIGHWAY_BYTES,
+  setHighwayKey,
 } from "./record/highway-hash";
 import { checkRun, sealRun } from "./record/run";
 
@@ -16,7 +17,7 @@ import { checkRun, sealRun } from "./record/run";
 const WINDOW_BYTES: u32 = 0x100000;
 
 const sum: Sum = changetype<Sum>(memory.data(offsetof<Sum>()));
-const highway: Highway = changetype<Highway>(memory.data(offsetof<Highway>(), 16));
+const highway: usize = memory.data(HIGHWAY_BYTES, 16);
 const windowBase: usize = (__heap_base + 63) & ~63;
 
 export function windowStart(): usize {
@@ -65,8 +66,7 @@ export function checkRecords(start: usize, length: u32, salt: u64): u32 {
 
 /** Starts a HighwayHash whose key is the first 32 bytes of the window. */
 export function highwayBegin(): void {
-  highway.keyLow = v128.load(windowBase);
-  highway.keyHigh = v128.load(windowBase, 16);
+  setHighwayKey(highway, windowBase);
   beginHighway(highway);
 }
 

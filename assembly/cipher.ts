@@ -67,8 +67,53 @@ function initialWords(word: usize): v128 {
   return word === 12 ? i32x4.add(words, i32x4(0, 1, 2, 3)) : words;
 }
 
+function scalarQuarterRound(first: usize, second: usize, third: usize, fourth: usize): void {
+  let b = load<u32>(blocks + 4 * second);
+  let a = load<u32>(blocks + 4 * first) + b;
+  let d = rotl<u32>(load<u32>(blocks + 4 * fourth) ^ a, 16);
+  let c = load<u32>(blocks + 4 * third) + d;
+  b = rotl<u32>(b ^ c, 12);
+  a += b;
+  d = rotl<u32>(d ^ a, 8);
+  c += d;
+  store<u32>(blocks + 4 * first, a);
+  store<u32>(blocks + 4 * second, rotl<u32>(b ^ c, 7));
+  store<u32>(blocks + 4 * third, c);
+  store<u32>(blocks + 4 * fourth, d);
+}
+
+/** Produces one block at a time, for CPUs without SIMD. */
+function applyScalarKeyStream(length: u32): void {
+  for (let at = window; at < window + ((length + 255) & ~255); at += 64) {
+    memory.copy(blocks, state, 64);
+    for (let round = 0; round < 10; round++) {
+      inline.always(scalarQuarterRound(0, 4, 8, 12));
+      inline.always(scalarQuarterRound(1, 5, 9, 13));
+      inline.always(scalarQuarterRound(2, 6, 10, 14));
+      inline.always(scalarQuarterRound(3, 7, 11, 15));
+      inline.always(scalarQuarterRound(0, 5, 10, 15));
+      inline.always(scalarQuarterRound(1, 6, 11, 12));
+      inline.always(scalarQuarterRound(2, 7, 8, 13));
+      inline.always(scalarQuarterRound(3, 4, 9, 14));
+    }
+    for (let offset: usize = 0; offset < 64; offset += 4) {
+      const word = load<u32>(blocks + offset) + load<u32>(state + offset);
+      store<u32>(at + offset, load<u32>(at + offset) ^ word);
+    }
+    store<u32>(state, load<u32>(state, 48) + 1, 48);
+  }
+}
+
 /** Combines the window with the key stream, up to the next multiple of 256 bytes, and advances the block counter. */
 export function applyKeyStream(length: u32): void {
+  if (ASC_FEATURE_SIMD) {
+    applyVectorKeyStream(length);
+  } else {
+    applyScalarKeyStream(length);
+  }
+}
+
+function applyVectorKeyStream(length: u32): void {
   for (let at = window; at < window + length; at += 256) {
     for (let word: usize = 0; word < 16; word++) {
       v128.store(blocks + 16 * word, inline.always(initialWords(word)));

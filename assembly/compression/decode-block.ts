@@ -2,6 +2,7 @@
 // and writes may run a few bytes past the end, into the buffers' slack.
 
 import { copyBytes } from "../memory/copy";
+import { copy16 } from "../memory/vector";
 
 const FAULT: i32 = -1;
 /** Matches are copied this many bytes at a time. */
@@ -27,7 +28,7 @@ function copyMatch(target: usize, offset: u32, length: u32): void {
     }
   }
   for (; place < end; place += STRIDE) {
-    v128.store(place, v128.load(place - distance));
+    inline.always(copy16(place, place - distance));
   }
 }
 

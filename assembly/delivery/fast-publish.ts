@@ -3,6 +3,7 @@
 // same result.
 
 import { Slot } from "../connection/slot";
+import { maskOfWhitespace } from "../memory/vector";
 import { cursor, OUTCOME_NEXT, reportStall } from "../protocol/op";
 import { CR } from "../protocol/scan";
 import { Account } from "../subject/account";
@@ -35,7 +36,7 @@ const VERB: usize = 4;
 export function whitespaceAt(start: usize, end: usize): usize {
   let place = start;
   while (place < end) {
-    const mask = i8x16.bitmask(i8x16.le_u(v128.load(place), i8x16.splat(32)));
+    const mask = inline.always(maskOfWhitespace(place));
     if (mask != 0) {
       return place + <usize>ctz(mask);
     }

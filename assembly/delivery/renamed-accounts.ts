@@ -7,6 +7,7 @@
 import { FLAG_SYSTEM, Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { equalBytes } from "../memory/copy";
+import { maskOfByte } from "../memory/vector";
 import { Account } from "../subject/account";
 import {
   accountNamed,
@@ -83,7 +84,7 @@ export function claimsRequester(slot: Slot, block: usize, length: usize): bool {
   }
   const end = block + length;
   for (let place = block; place + KEY_BYTES <= end; place += 16) {
-    let mask = i8x16.bitmask(i8x16.eq(v128.load(place + BEFORE_RARE), i8x16.splat(RARE)));
+    let mask = inline.always(maskOfByte(place + BEFORE_RARE, RARE));
     while (mask != 0) {
       const at = place + <usize>ctz(mask);
       if (at + KEY_BYTES <= end && equalBytes(at, key, KEY_BYTES)) {

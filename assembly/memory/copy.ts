@@ -2,6 +2,8 @@
 // either range. This is safe because regions end in slack (layout.ts), and the bytes after a destination are written later or
 // never read.
 
+import { copy16 } from "./vector";
+
 export function copyBytes(target: usize, source: usize, length: usize): void {
   if (length > 256) {
     memory.copy(target, source, length);
@@ -9,7 +11,7 @@ export function copyBytes(target: usize, source: usize, length: usize): void {
   }
   let offset: usize = 0;
   do {
-    v128.store(target + offset, v128.load(source + offset));
+    inline.always(copy16(target + offset, source + offset));
     offset += 16;
   } while (offset < length);
 }

@@ -1,5 +1,7 @@
 // Finds the ends of tokens and lines, 16 bytes at a time, and parses small numbers.
 
+import { maskOfByte, maskOfWhitespace } from "../memory/vector";
+
 const SPACE: u8 = 32;
 const TAB: u8 = 9;
 export const CR: u8 = 13;
@@ -13,7 +15,7 @@ export function isWhitespace(byte: u8): bool {
 export function tokenStop(start: usize, end: usize): usize {
   let place = start;
   while (place < end) {
-    let mask = i8x16.bitmask(i8x16.le_u(v128.load(place), i8x16.splat(32)));
+    let mask = inline.always(maskOfWhitespace(place));
     while (mask != 0) {
       const found = place + <usize>ctz(mask);
       if (found >= end) {
@@ -34,7 +36,7 @@ export function tokenStop(start: usize, end: usize): usize {
 export function lineStop(start: usize, end: usize): usize {
   let place = start;
   while (place < end) {
-    const mask = i8x16.bitmask(i8x16.eq(v128.load(place), i8x16.splat(10)));
+    const mask = inline.always(maskOfByte(place, LF));
     if (mask != 0) {
       return min(place + <usize>ctz(mask), end);
     }

@@ -1,6 +1,7 @@
 // Detects whether a header block may request a message trace. It only searches for the names Nats-Trace-Dest and traceparent;
 // TypeScript parses the block. On a server with MQTT, a block that names Nmqtt-Retain takes the same path.
 
+import { isAmong64, maskOfByte, maskOfLetters } from "../memory/vector";
 import { Account } from "../subject/account";
 
 // Little-endian words of the two names.
@@ -30,7 +31,7 @@ export function setReportsRetained(isOn: u32): void {
 // Searches for Nmqtt-Retain, using its q as the filter.
 function holdsRetain(start: usize, end: usize): bool {
   for (let place = start; place + RETAIN_LENGTH <= end; place += 16) {
-    let mask = i8x16.bitmask(i8x16.eq(v128.load(place, 2), i8x16.splat(113)));
+    let mask = inline.always(maskOfByte(place + 2, 113));
     while (mask != 0) {
       const at = place + <usize>ctz(mask);
       if (at + RETAIN_LENGTH <= end && load<u64>(at) == NMQTT_RE && load<u32>(at, 8) == TAIN) {
@@ -52,7 +53,7 @@ function isParent(at: usize): bool {
 
 // Scans 16 bytes for a D, the rarest letter of the name, and compares the surrounding bytes only where one is found.
 function isAmong(place: usize, last: usize): bool {
-  let mask = i8x16.bitmask(i8x16.eq(v128.load(place), i8x16.splat(68)));
+  let mask = inline.always(maskOfByte(place, 68));
   while (mask != 0) {
     const at = place + <usize>ctz(mask);
     if (at < last && isDest(at - BEFORE_D)) {
@@ -63,21 +64,11 @@ function isAmong(place: usize, last: usize): bool {
   return false;
 }
 
-function isAnyAmong(place: usize): bool {
-  const letter = i8x16.splat(68);
-  const first = v128.or(i8x16.eq(v128.load(place), letter), i8x16.eq(v128.load(place, 16), letter));
-  const second = v128.or(
-    i8x16.eq(v128.load(place, 32), letter),
-    i8x16.eq(v128.load(place, 48), letter),
-  );
-  return i8x16.bitmask(v128.or(first, second)) != 0;
-}
-
 // Scans a long block 64 bytes at a time. It reads up to 64 bytes past the block.
 function holdsDestFar(start: usize, last: usize): bool {
   for (let place = start; place < last; place += 64) {
     if (
-      isAnyAmong(place) &&
+      inline.always(isAmong64(place, 68)) &&
       (isAmong(place, last) ||
         isAmong(place + 16, last) ||
         isAmong(place + 32, last) ||
@@ -105,14 +96,8 @@ function holdsDest(start: usize, end: usize): bool {
 
 // Searches for traceparent in any case, using its t and p as the filter.
 function holdsParent(start: usize, end: usize): bool {
-  const lower = i8x16.splat(32);
   for (let place = start; place + PARENT_LENGTH <= end; place += 16) {
-    let mask = i8x16.bitmask(
-      v128.and(
-        i8x16.eq(v128.or(v128.load(place), lower), i8x16.splat(116)),
-        i8x16.eq(v128.or(v128.load(place, 5), lower), i8x16.splat(112)),
-      ),
-    );
+    let mask = inline.always(maskOfLetters(place, 116, 112, 5));
     while (mask != 0) {
       const at = place + <usize>ctz(mask);
       if (at + PARENT_LENGTH <= end && isParent(at)) {

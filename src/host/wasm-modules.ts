@@ -1,23 +1,43 @@
-// Finds the WASM modules beside the sources or inside the compiled program, and compiles them.
+// Finds the WASM modules beside the sources or inside the compiled program, and compiles the ones that this CPU can run.
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import checksumPath from "../../wasm/checksum.wasm" with { type: "file" };
-import cipherPath from "../../wasm/cipher.wasm" with { type: "file" };
-import compressionPath from "../../wasm/compression.wasm" with { type: "file" };
-import fabricPath from "../../wasm/fabric.wasm" with { type: "file" };
+import checksumScalar from "../../wasm/checksum.scalar.wasm" with { type: "file" };
+import checksum from "../../wasm/checksum.wasm" with { type: "file" };
+import cipherScalar from "../../wasm/cipher.scalar.wasm" with { type: "file" };
+import cipher from "../../wasm/cipher.wasm" with { type: "file" };
+import compressionScalar from "../../wasm/compression.scalar.wasm" with { type: "file" };
+import compression from "../../wasm/compression.wasm" with { type: "file" };
+import fabricScalar from "../../wasm/fabric.scalar.wasm" with { type: "file" };
+import fabric from "../../wasm/fabric.wasm" with { type: "file" };
 
 const modules: Map<string, WebAssembly.Module> = new Map();
 
-export const fabricModule = (): WebAssembly.Module => compiled(fabricPath);
-export const checksumModule = (): WebAssembly.Module => compiled(checksumPath);
-export const compressionModule = (): WebAssembly.Module => compiled(compressionPath);
-export const cipherModule = (): WebAssembly.Module => compiled(cipherPath);
+export const fabricModule = (): WebAssembly.Module => compiled(fabric, fabricScalar);
+export const checksumModule = (): WebAssembly.Module => compiled(checksum, checksumScalar);
+export const compressionModule = (): WebAssembly.Module => compiled(compression, compressionScalar);
+export const cipherModule = (): WebAssembly.Module => compiled(cipher, cipherScalar);
 
-/** Compiles once, however many servers a program starts. In a bundle, `path` is relative to the bundle's directory. */
-function compiled(path: string): WebAssembly.Module {
-  const module =
-    modules.get(path) ?? new WebAssembly.Module(readFileSync(resolve(import.meta.dir, path)));
+/** Compiles once, however many servers a program starts. */
+function compiled(path: string, scalarPath: string): WebAssembly.Module {
+  const module = modules.get(path) ?? compileEither(path, scalarPath);
   modules.set(path, module);
   return module;
+}
+
+/** On x86-64 without AVX, the runtime rejects every module that uses SIMD. */
+function compileEither(path: string, scalarPath: string): WebAssembly.Module {
+  try {
+    return compile(path);
+  } catch (failure) {
+    if (failure instanceof WebAssembly.CompileError) {
+      return compile(scalarPath);
+    }
+    throw failure;
+  }
+}
+
+/** In a bundle, `path` is relative to the bundle's directory. */
+function compile(path: string): WebAssembly.Module {
+  return new WebAssembly.Module(readFileSync(resolve(import.meta.dir, path)));
 }

@@ -292,7 +292,10 @@ export const layers: readonly Layer[] = [
 /** Files outside src/ that a module may import. */
 export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
   dashboard: ["web/dashboard.txt"],
-  host: ["wasm/checksum.wasm", "wasm/cipher.wasm", "wasm/compression.wasm", "wasm/fabric.wasm"],
+  host: ["checksum", "cipher", "compression", "fabric"].flatMap((name) => [
+    `wasm/${name}.wasm`,
+    `wasm/${name}.scalar.wasm`,
+  ]),
   "index.ts": ["types/index.d.ts"],
   protocol: ["package.json"],
 };

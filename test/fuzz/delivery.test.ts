@@ -57,10 +57,11 @@ const events: readonly RegExp[] = [
 ];
 
 describe("the random operation sequences", () => {
-  test("run on both builds of the WASM fabric", () => {
+  test("run on every build of the WASM fabric", () => {
     expect(wasmImplementationsFound.map(({ name }) => name)).toEqual([
       "fabric.debug.wasm",
       "fabric.wasm",
+      "fabric.scalar.wasm",
     ]);
   });
 

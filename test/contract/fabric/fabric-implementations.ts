@@ -39,6 +39,7 @@ function createWasm(module: WebAssembly.Module, seed: number): Fabric {
 export const wasmImplementationsFound: readonly FabricImplementation[] = [
   join(debugModules, "fabric.debug.wasm"),
   join(root, "wasm", "fabric.wasm"),
+  join(root, "wasm", "fabric.scalar.wasm"),
 ].map((path) => {
   const module = new WebAssembly.Module(readFileSync(path));
   return { name: basename(path), create: (seed: number) => createWasm(module, seed) };

@@ -1,6 +1,9 @@
 import { describe, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { chacha20poly1305, xchacha20, xchacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
+import { tagBytes, WasmChaCha } from "../../../src/host/wasm-chacha.ts";
 import type { CipherName } from "../../../src/ports/crypto.ts";
 import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 
@@ -68,6 +71,18 @@ test("ChaCha20 agrees with another implementation around every block and window 
       const block = xchacha20(key, longNonce, plain);
       expect(ciphers.decrypt("xchacha20", key, longNonce, block)).toEqual(plain);
     }
+  }
+});
+
+test("the cipher module for CPUs without SIMD agrees with another implementation", () => {
+  const path = join(import.meta.dir, "../../../wasm/cipher.scalar.wasm");
+  const scalar = new WasmChaCha(new WebAssembly.Module(readFileSync(path)));
+  const random = new SimulatedRandom(2);
+  for (const length of [0, 1, 63, 64, 65, 255, 256, 257, 32_768, 100_001]) {
+    const [key, nonce, plain] = [random.bytes(32), random.bytes(12), random.bytes(length)];
+    const sealed = new Uint8Array(length + tagBytes);
+    scalar.seal(key, nonce, plain, sealed);
+    expect(chacha20poly1305(key, nonce).decrypt(sealed)).toEqual(plain);
   }
 });
 

@@ -14,6 +14,7 @@ import { debugModules } from "../../support/debug-modules.ts";
 
 for (const path of [
   join(import.meta.dir, "../../../wasm/checksum.wasm"),
+  join(import.meta.dir, "../../../wasm/checksum.scalar.wasm"),
   join(debugModules, "checksum.debug.wasm"),
 ]) {
   const checksum = new Checksum(new WebAssembly.Module(readFileSync(path)));

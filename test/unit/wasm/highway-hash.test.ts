@@ -1,4 +1,8 @@
 import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { BunHost } from "../../../src/host/bun-host.ts";
+import { natsHashes } from "../../../src/server/jetstream-stores.ts";
 import { PlainHighwayHash } from "../../reference/plain-highway-hash.ts";
 import { natsHashOf } from "../../support/nats-hash.ts";
 
@@ -32,8 +36,19 @@ test.each(known)("the hash of %d bytes is the published one", (length, hash) => 
   expect(natsHashOf("S-1").of(sample(length))).toBe(BigInt(`0x${hash}`));
 });
 
-test("the module agrees with its twin, however the input is split", () => {
-  const hash = natsHashOf("S-1");
+class ScalarHost extends BunHost {
+  override get checksumModule(): WebAssembly.Module {
+    return new WebAssembly.Module(
+      readFileSync(join(import.meta.dir, "../../../wasm/checksum.scalar.wasm")),
+    );
+  }
+}
+
+test.each([
+  ["SIMD", natsHashOf],
+  ["scalar", natsHashes(new ScalarHost())],
+])("the %s module agrees with its twin, however the input is split", (_, hashOf) => {
+  const hash = hashOf("S-1");
   for (const length of [...Array(100).keys(), 2 ** 20 + 37]) {
     const bytes = sample(length);
     const expected = Buffer.from(plain.of(bytes)).readBigUInt64LE();

@@ -41,6 +41,7 @@ const elements = fc
 
 for (const path of [
   join(import.meta.dir, "../../../wasm/compression.wasm"),
+  join(import.meta.dir, "../../../wasm/compression.scalar.wasm"),
   join(debugModules, "compression.debug.wasm"),
 ]) {
   const chunks = new S2Chunks(new WebAssembly.Module(readFileSync(path)));
