@@ -15,6 +15,7 @@ import {
   took as tookFrom,
 } from "./connection/outbox";
 import {
+  FLAG_AVOIDED,
   FLAG_AWAITS_PONG,
   FLAG_METERED,
   FLAG_OPEN,
@@ -462,6 +463,11 @@ export function pendingBytes(index: u32): u32 {
 export function setStuck(index: u32, isStuck: u32): void {
   const slot = slotAt(index);
   slot.flags = isStuck ? slot.flags | FLAG_STUCK : slot.flags & ~FLAG_STUCK;
+}
+
+export function setAvoided(index: u32, isAvoided: u32): void {
+  const slot = slotAt(index);
+  slot.flags = isAvoided ? slot.flags | FLAG_AVOIDED : slot.flags & ~FLAG_AVOIDED;
 }
 
 export function setStallBytes(bytes: u32): void {

@@ -32,6 +32,8 @@ export const FLAG_COMPLAINED: u32 = 65536;
 export const FLAG_METERED: u32 = 131072;
 /** The control line of the incomplete publish has already been checked against the allowance. */
 export const FLAG_ALLOWED: u32 = 262144;
+/** The slot's queue members get a message only if no other member takes it. */
+export const FLAG_AVOIDED: u32 = 524288;
 
 /** Protocol lines on this link name the account. Without this flag the link belongs to one account. */
 export const LINK_NAMES_ACCOUNT: u32 = 1;

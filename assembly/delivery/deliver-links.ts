@@ -20,7 +20,7 @@ import { QueueName, queueBytes } from "../subject/queue-name";
 import { Extension, writeShown } from "../subject/shadow";
 import { Match } from "../subject/subject-table";
 import { SUB_FILTERS_DENIED, SUB_LINK, SUB_SHADOW, Subscription } from "../subject/subscription";
-import { deliverTo, fitsShown, isDeniedToSlot, nextRandom, stallLimit } from "./deliver";
+import { deliverTo, fitsShown, isAvoided, isDeniedToSlot, nextRandom, stallLimit } from "./deliver";
 import { KIND_CLIENT, KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE, mayGo } from "./hops";
 import { noteSent, wasAskedFor } from "./link-answers";
 import { beginFrame, endFrame, putQueue, putReply, writtenWhole } from "./link-frame";
@@ -231,9 +231,15 @@ function mayHave(subscription: Subscription, slot: Slot): bool {
 
 const NEVER: u32 = 0;
 /** The rank of another server in the cluster, used when the intended member is gone. */
-const LAST_CHOICE: u32 = 3;
+const REROUTE_CHOICE: u32 = 3;
 /** The rank of gateways. Only the nearest one is tried. */
 const FAR_CHOICE: u32 = 4;
+/** The rank of avoided clients, which are about to be disconnected but still work. */
+const LEAVING_CHOICE: u32 = 5;
+/** The rank of avoided links. */
+const SILENT_CHOICE: u32 = 6;
+/** The rank of a reroute to a nats-server, which delivers the message to its plain subscribers again. */
+const LAST_CHOICE: u32 = 7;
 
 function hasPlainInterest(match: Match, slot: Slot): bool {
   for (let index: u32 = 0; index < match.plain; index++) {
@@ -246,6 +252,14 @@ function hasPlainInterest(match: Match, slot: Slot): bool {
 
 /** Returns the rank of a queue group member: 1 is tried first, and NEVER is not tried. */
 function choiceOf(subscription: Subscription): u32 {
+  const choice = usualChoiceOf(subscription);
+  if (choice == NEVER || !isAvoided(subscription)) {
+    return choice;
+  }
+  return max(choice, subscription.flags & SUB_LINK ? SILENT_CHOICE : LEAVING_CHOICE);
+}
+
+function usualChoiceOf(subscription: Subscription): u32 {
   const slot = subscription.slot;
   if (!(subscription.flags & SUB_LINK) || slot == null) {
     return 1;
@@ -257,8 +271,10 @@ function choiceOf(subscription: Subscription): u32 {
   }
   if (source.kind == KIND_ROUTE && slot.kind == KIND_ROUTE) {
     // The intended member is gone. Another server, including the sender, may have one.
-    const isGone = !(slot.flags & FLAG_OPEN);
-    return isGone || goesBack(subscription, slot) ? NEVER : LAST_CHOICE;
+    if (!(slot.flags & FLAG_OPEN) || goesBack(subscription, slot)) {
+      return NEVER;
+    }
+    return slot.linkFlags & LINK_IS_NATS_SERVER ? LAST_CHOICE : REROUTE_CHOICE;
   }
   if (!mayHave(subscription, slot)) {
     return NEVER;
@@ -397,11 +413,15 @@ function deliverToGroup(items: usize, start: u32, count: u32): bool {
     return true;
   }
   for (let choice: u32 = 1; choice <= LAST_CHOICE; choice++) {
-    if (deliverToChoice(items, start, count, choice)) {
+    if (
+      choice == FAR_CHOICE
+        ? deliverFar(items, start, count)
+        : deliverToChoice(items, start, count, choice)
+    ) {
       return true;
     }
   }
-  return deliverFar(items, start, count);
+  return false;
 }
 
 /** A link gets one frame per message, or one per stream import that brings the message into its account. */

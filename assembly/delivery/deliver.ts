@@ -2,7 +2,14 @@
 // the connection's outbox.
 
 import { append, appendBorrowed, hasRoom, noteAppended } from "../connection/outbox";
-import { FLAG_ECHO, FLAG_HEADERS, FLAG_OPEN, FLAG_STUCK, Slot } from "../connection/slot";
+import {
+  FLAG_AVOIDED,
+  FLAG_ECHO,
+  FLAG_HEADERS,
+  FLAG_OPEN,
+  FLAG_STUCK,
+  Slot,
+} from "../connection/slot";
 import { copyBytes } from "../memory/copy";
 import { COMPOSE_BYTES } from "../memory/layout";
 import { isDuplicate, takesPacket, writePacket } from "../mqtt/write-publish";
@@ -335,11 +342,19 @@ export function deliverTo(subscription: Subscription): bool {
   return true;
 }
 
+export function isAvoided(subscription: Subscription): bool {
+  const slot = subscription.slot;
+  return slot != null && (slot.flags & FLAG_AVOIDED) != 0;
+}
+
+/** Tries the members in turn from a random one. Avoided members are tried in a second round. */
 function deliverToGroup(items: usize, start: u32, count: u32): bool {
   let member: u32 = count == 1 ? 0 : nextRandom() % count;
-  for (let tried: u32 = 0; tried < count; tried++) {
+  for (let tried: u32 = 0; tried < 2 * count; tried++) {
     const record: usize = load<u32>(items + ((<usize>(start + member)) << 2));
-    if (deliverTo(changetype<Subscription>(record))) {
+    const subscription = changetype<Subscription>(record);
+    const isSecondRound = tried >= count;
+    if (isAvoided(subscription) == isSecondRound && deliverTo(subscription)) {
       return true;
     }
     member++;

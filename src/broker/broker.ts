@@ -27,6 +27,7 @@ import { FlushList } from "./connection/flush-list.ts";
 import { Keepalive } from "./connection/keepalive.ts";
 import { Lingering } from "./connection/lingering.ts";
 import { type LinkShare, LinkShares } from "./connection/link-share.ts";
+import { SilentPeers } from "./connection/silent-peers.ts";
 import { linkSlotOptions } from "./connection/slot-options.ts";
 import { SlowConsumers, slowConsumerError } from "./connection/slow-consumer.ts";
 import { AccountImports } from "./imports/account-imports.ts";
@@ -93,6 +94,7 @@ export class Broker {
   readonly keepalive: Keepalive;
   readonly flushList: FlushList;
   readonly slowConsumers: SlowConsumers;
+  readonly silentPeers: SilentPeers;
   readonly requesters: SlotRequesters;
   readonly interests: InterestFeed;
   readonly internalDelivery: InternalDelivery;
@@ -138,6 +140,7 @@ export class Broker {
     this.keepalive = new Keepalive({ fabric, clock, random, log, wheel: this.#wheel }, limits);
     this.requesters = new SlotRequesters(this.connections, this.keepalive);
     this.#linkShares = new LinkShares(fabric);
+    this.silentPeers = new SilentPeers(fabric, log);
     this.slowConsumers = new SlowConsumers(fabric, clock, timers, limits);
     this.flushList = new FlushList({
       fabric,

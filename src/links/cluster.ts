@@ -120,6 +120,7 @@ export class Cluster {
       random: host.random,
       name,
       dials: this.#dials,
+      silentPeers: broker.silentPeers,
       onNameChanged: deps.onChanged,
       interest: new UndecidedInterest({
         fabric: broker.fabric,

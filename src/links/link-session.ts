@@ -32,14 +32,17 @@ import {
 import type { LinkCompression } from "./compression/link-compression.ts";
 import { type LinkConnect, readLinkConnect } from "./link-connect.ts";
 import { type LinkInfo, linkInfoLine, readLinkInfo } from "./link-info.ts";
+import { PeerLiveness } from "./peer-liveness.ts";
 
 /** The first PING measures the round-trip time. It is delayed at random by up to a fifth. */
 const firstPingMillis = 1000;
 const spreadShare = 0.2;
-/** A link that has been idle this long is probed. The accepting side waits longer, so normally only one side probes. */
+/** A link is probed this long after the last PING or PONG sent on it. The accepting side waits longer, so normally only one side probes. */
 const diallerProbeMillis = 1000;
 const acceptorProbeMillis = 1250;
 const maxAwaitedPongs = 1024;
+/** Probes leave the rest of `maxAwaitedPongs` to flushes. */
+const maxAwaitedProbes = 256;
 /** Servers with this protocol version or later report message traces. */
 const tracingProtocol = 3;
 
@@ -60,8 +63,8 @@ export interface LinkTiming {
   readonly pingIntervalMillis: number;
   readonly pingMax: number;
   /**
-   * Whether an idle link is probed with a PING every second. A peer whose machine has rebooted answers with a TCP reset,
-   * so the link is redialled at once. An unanswered probe never closes the link.
+   * Whether the link is probed with a PING every second even if it is idle. A peer whose machine has rebooted answers with a TCP
+   * reset, so the link is redialled at once. An unanswered probe never closes the link.
    */
   readonly probesIdle: boolean;
   readonly writeLimits: WriteLimits;
@@ -93,8 +96,12 @@ export abstract class LinkSession implements Link {
   readonly #timing: LinkTiming;
   #isRegistered = false;
   #nextPingMillis = 0;
-  /** When the last probe was sent. */
+  /** When the last probe was due, or the last PING or PONG was sent. */
   #probedMillis = 0;
+  /** When the oldest unanswered PING was sent. */
+  #askedMillis = 0;
+  /** Null until the peer is identified. */
+  #liveness: PeerLiveness | null = null;
   /** One entry for each unanswered PING, in order: what its PONG triggers. Null marks a keepalive PING. */
   readonly #awaitedPongs: ((() => void) | null)[] = [];
 
@@ -181,11 +188,18 @@ export abstract class LinkSession implements Link {
     this.account = account;
     this.#isRegistered = true;
     this.applySlotOptions(options);
+    this.#liveness ??= this.livenessOfPeer();
+    this.#liveness.add(this.connection, this.remoteName);
     const spread = Math.floor(firstPingMillis * spreadShare);
     const soon = Math.min(firstPingMillis, this.#timing.pingIntervalMillis);
     const firstMillis = soon + random.below(spread);
     this.#nextPingMillis = this.deps.clock.monotonicMillis() + firstMillis;
     this.connection.dueAfter(firstMillis);
+  }
+
+  /** Links to the same server may share one. */
+  protected livenessOfPeer(): PeerLiveness {
+    return new PeerLiveness(this.deps.broker.silentPeers);
   }
 
   protected applySlotOptions(options: Partial<SlotOptions>): void {
@@ -262,6 +276,7 @@ export abstract class LinkSession implements Link {
       case "+OK":
         return;
       case "PING":
+        this.#probedMillis = this.deps.clock.monotonicMillis();
         this.connection.write(pongLine);
         return;
       case "PONG":
@@ -312,6 +327,7 @@ export abstract class LinkSession implements Link {
   #onPong(): void {
     const { connection, deps } = this;
     connection.pingsOut = 0;
+    this.#liveness?.onPong(deps.clock.monotonicMillis());
     const onFlushed = this.#awaitedPongs.shift();
     if (onFlushed) {
       // Probes do not measure the round trip: gateway order and compression level would change too often.
@@ -357,7 +373,15 @@ export abstract class LinkSession implements Link {
   ping(): void {
     this.connection.pingedAtMillis = this.deps.clock.monotonicMillis();
     this.connection.pingsOut += 1;
-    this.#awaitedPongs.push(null);
+    this.#sendPing(null);
+  }
+
+  #sendPing(onPong: (() => void) | null): void {
+    this.#probedMillis = this.deps.clock.monotonicMillis();
+    if (this.#awaitedPongs.length === 0) {
+      this.#askedMillis = this.#probedMillis;
+    }
+    this.#awaitedPongs.push(onPong);
     this.connection.write(pingLine);
   }
 
@@ -367,25 +391,28 @@ export abstract class LinkSession implements Link {
       onFlushed();
       return;
     }
-    this.#awaitedPongs.push(onFlushed);
-    this.connection.write(pingLine);
+    this.#sendPing(onFlushed);
   }
 
   protected get sendsProbes(): boolean {
     return true;
   }
 
-  /** Makes the peer's system reset the connection if it no longer knows it. One probe in flight is enough: TCP resends it. */
+  /**
+   * Makes the peer's system reset the connection if it no longer knows it. One probe in flight is enough for that: TCP resends it.
+   * More are sent while input arrives, to show that this server is alive to a peer whose own PINGs wait behind a backlog.
+   */
   probe(): void {
+    const maxAwaited = this.connection.lastInMillis > this.#probedMillis ? maxAwaitedProbes : 1;
     this.#probedMillis = this.deps.clock.monotonicMillis();
-    if (this.#awaitedPongs.length === 0) {
+    if (this.#awaitedPongs.length < maxAwaited) {
       this.flush(() => undefined);
     }
   }
 
   onDue(nowMillis: number): void {
     const { connection } = this;
-    const { pingMax, pingIntervalMillis, probesIdle } = this.#timing;
+    const { pingMax, pingIntervalMillis } = this.#timing;
     if (!this.#isRegistered) {
       this.onLate();
       return;
@@ -399,20 +426,30 @@ export abstract class LinkSession implements Link {
       this.ping();
       this.#nextPingMillis = nowMillis + pingIntervalMillis;
     }
-    const probeMillis =
-      probesIdle && this.sendsProbes ? this.#probeIfIdle(nowMillis) : Number.POSITIVE_INFINITY;
-    connection.dueAfter(Math.max(1, Math.min(this.#nextPingMillis, probeMillis) - nowMillis));
+    let dueMillis = Math.min(this.#nextPingMillis, this.#probeIfDue(nowMillis));
+    if (this.#liveness !== null && this.#awaitedPongs.length > 0) {
+      dueMillis = Math.min(
+        dueMillis,
+        this.#liveness.check(connection, this.#askedMillis, nowMillis),
+      );
+    }
+    if (!connection.isClosed) {
+      connection.dueAfter(Math.max(1, dueMillis - nowMillis));
+    }
   }
 
-  /** Returns when the next probe is due. */
-  #probeIfIdle(nowMillis: number): number {
-    const idleMillis = this.isDialled ? diallerProbeMillis : acceptorProbeMillis;
-    const dueMillis = Math.max(this.connection.lastInMillis, this.#probedMillis) + idleMillis;
+  /** A link that carries messages is always probed. Returns when the next probe may be due. */
+  #probeIfDue(nowMillis: number): number {
+    const pauseMillis = this.isDialled ? diallerProbeMillis : acceptorProbeMillis;
+    const dueMillis = this.#probedMillis + pauseMillis;
     if (nowMillis < dueMillis) {
       return dueMillis;
     }
-    this.probe();
-    return nowMillis + idleMillis;
+    const isUsed = this.connection.lastActiveMillis > this.#probedMillis;
+    if (isUsed || (this.#timing.probesIdle && this.sendsProbes)) {
+      this.probe();
+    }
+    return nowMillis + pauseMillis;
   }
 
   /** Called if the peer has not identified itself in time. */

@@ -515,6 +515,8 @@ export interface Fabric {
   closeSlot(slot: SlotIndex): boolean;
   slotCounters(slot: SlotIndex): SlotCounters;
   totals(): AccountCounters;
+  /** The queue members of an avoided slot get a message only if no other member takes it. Plain subscriptions are not affected. */
+  setAvoided(slot: SlotIndex, isAvoided: boolean): void;
   /** While set, the next PONG becomes opKind.pong. */
   awaitPong(slot: SlotIndex, isAwaited: boolean): void;
   /** A metered client slot deducts each publish from its allowance when the control line arrives. */

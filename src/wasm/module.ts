@@ -72,6 +72,7 @@ export interface FabricExports {
   outboxLength(slot: number): number;
   took(slot: number, count: number): void;
   pendingBytes(slot: number): number;
+  setAvoided(slot: number, isAvoided: number): void;
   setStuck(slot: number, isStuck: number): void;
   setStallBytes(bytes: number): void;
   setMaxPending(bytes: number, linkBytes: number): void;

@@ -561,6 +561,10 @@ export class WasmFabric implements Fabric {
     return unsigned(this.#exports.pendingBytes(slot));
   }
 
+  setAvoided(slot: SlotIndex, isAvoided: boolean): void {
+    this.#exports.setAvoided(slot, isAvoided ? 1 : 0);
+  }
+
   setStuck(slot: SlotIndex, isStuck: boolean): void {
     this.#exports.setStuck(slot, isStuck ? 1 : 0);
   }

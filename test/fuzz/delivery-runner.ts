@@ -207,6 +207,9 @@ export class DeliveryRunner {
       case "stuck":
         this.#fabric.setStuck(slot, step.isStuck);
         break;
+      case "avoided":
+        this.#fabric.setAvoided(slot, step.isAvoided);
+        break;
       case "awaitPong":
         this.#fabric.awaitPong(slot, step.isAwaited);
         break;

@@ -81,6 +81,7 @@ export type Step =
   | { readonly kind: "drain"; readonly client: number; readonly limit: number }
   | { readonly kind: "release"; readonly client: number }
   | { readonly kind: "stuck"; readonly client: number; readonly isStuck: boolean }
+  | { readonly kind: "avoided"; readonly client: number; readonly isAvoided: boolean }
   | { readonly kind: "limits"; readonly stallBytes: number; readonly maxPending: number }
   | { readonly kind: "permissions"; readonly client: number; readonly spec: PermissionsSpec | null }
   | { readonly kind: "mapped"; readonly account: number; readonly patterns: readonly string[] }
@@ -211,6 +212,7 @@ const makers: readonly (readonly [weight: number, make: Maker])[] = [
     (dice) => ({ kind: "drain", client: dice.below(clientCount), limit: dice.pick([1, 100, 1e9]) }),
   ],
   [3, (dice) => ({ kind: "release", client: dice.below(clientCount) })],
+  [1, (dice) => ({ kind: "avoided", client: dice.below(clientCount), isAvoided: dice.onceIn(2) })],
   [1, (dice) => ({ kind: "stuck", client: dice.below(clientCount), isStuck: dice.onceIn(2) })],
   [
     2,

@@ -70,7 +70,11 @@ function deliverHere(
   }
   for (const members of groups.values()) {
     const start = state.random.below(members.length);
-    const inTurn = [...members.slice(start), ...members.slice(0, start)];
+    const rank = ({ slot }: PlainSubscription): number =>
+      state.slots.get(slot)?.isAvoided ? 1 : 0;
+    const inTurn = [...members.slice(start), ...members.slice(0, start)].sort(
+      (one, other) => rank(one) - rank(other),
+    );
     if (inTurn.some((member) => offer(state, message, member, full))) {
       receivers += 1;
     }

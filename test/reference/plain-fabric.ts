@@ -537,6 +537,10 @@ export class PlainFabric implements Fabric {
     releaseIdle: () => undefined,
   };
 
+  setAvoided(slot: SlotIndex, isAvoided: boolean): void {
+    this.#state.slot(slot).isAvoided = isAvoided;
+  }
+
   setStuck(slot: SlotIndex, isStuck: boolean): void {
     this.#state.slot(slot).isStuck = isStuck;
   }

@@ -130,7 +130,8 @@ export class LinkDelivery {
         receivers +=
           this.#deliverToOwnGroup(name, members) ||
           [1, 2, 3].some((choice) => this.#deliverTo(members, choice)) ||
-          this.#deliverFar(members)
+          this.#deliverFar(members) ||
+          [5, 6, 7].some((choice) => this.#deliverTo(members, choice))
             ? 1
             : 0;
       }
@@ -220,6 +221,12 @@ export class LinkDelivery {
 
   /** The priority of a queue member: lower numbers are tried first, and 0 means that it is never chosen. */
   #choiceOf(one: PlainSubscription): number {
+    const choice = this.#usualChoiceOf(one);
+    const isAvoided = choice !== 0 && this.#state.slots.get(one.slot)?.isAvoided === true;
+    return isAvoided ? Math.max(choice, one.link === undefined ? 5 : 6) : choice;
+  }
+
+  #usualChoiceOf(one: PlainSubscription): number {
     if (one.link === undefined) {
       return 1;
     }
@@ -228,7 +235,8 @@ export class LinkDelivery {
       return 0;
     }
     if (this.#from.kind === route && kind === route) {
-      return this.#goesBack(one) ? 0 : 3;
+      const choice = this.#link(one).isNatsServer === true ? 7 : 3;
+      return this.#goesBack(one) ? 0 : choice;
     }
     if (!this.#mayHave(one)) {
       return 0;

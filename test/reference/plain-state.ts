@@ -92,6 +92,7 @@ export class PlainSlot {
   isMetered = false;
   allowance: { messages: number; bytes: number } = { messages: 0, bytes: 0 };
   isStuck = false;
+  isAvoided = false;
   mqttVersion: 0 | 4 | 5 = 0;
   /** Null for a client. */
   link: LinkOptions | null = null;

@@ -5,6 +5,7 @@ import type { Account } from "../../accounts/account.ts";
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import type { AccountListener } from "../../broker/broker.ts";
+import type { SilentPeers } from "../../broker/connection/silent-peers.ts";
 import type { ClusterOptions } from "../../config/options/cluster-options.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
@@ -19,6 +20,7 @@ import type { DialUrl } from "../dialler.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import type { MissingLink } from "../missing-links.ts";
+import { PeerLiveness } from "../peer-liveness.ts";
 import { bothStore, haveOwnStores } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
 import {
@@ -49,6 +51,7 @@ export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
   readonly random: Random;
   readonly timers: Timers;
   readonly dials: RouteDials;
+  readonly silentPeers: SilentPeers;
   /** True if the address is this server's route listener itself, not a proxy in front of it. */
   readonly isOwnListener: (host: string, port: number) => boolean;
   readonly interest: UndecidedInterest;
@@ -364,6 +367,8 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     poolSlot: Pick<RoutePoolSlot, "index" | "share" | "account">,
     replaced: RouteSession | undefined,
   ): void {
+    const liveness =
+      server.routes[0]?.poolSlot?.liveness ?? new PeerLiveness(this.#deps.silentPeers);
     this.#servers.set(server.id, server);
     server.put(route, poolSlot.index, poolSlot.account?.name ?? "");
     const { slotOptions, hashOf } = this.#deps;
@@ -372,6 +377,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
       isOnly: !server.hasPool,
       slotOptions: slotOptions(),
       hash: hashOf(server.id),
+      liveness,
     });
     const whose = poolSlot.account === null ? "" : ` for account "${poolSlot.account.name}"`;
     route.log("debug", `Registering remote route ${goQuote(server.id)}${whose}`);

@@ -9,6 +9,7 @@ import { type AccountShare, linkKind, type SlotOptions } from "../../wasm/fabric
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
+import type { PeerLiveness } from "../peer-liveness.ts";
 import type { RouteDialTarget } from "./route-target.ts";
 
 /** The time allowed for a PONG from a server that may have lost the connection without closing it. */
@@ -46,6 +47,8 @@ export interface RoutePoolSlot {
   readonly slotOptions: Partial<SlotOptions>;
   /** The hash that routes gateway replies to the other server. */
   readonly hash: string;
+  /** Shared by all connections to the other server. */
+  readonly liveness: PeerLiveness;
 }
 
 export class RouteSession extends LinkSession {
@@ -93,6 +96,10 @@ export class RouteSession extends LinkSession {
   /** One connection to each server is enough to notice that the server has restarted. */
   protected override get sendsProbes(): boolean {
     return this.poolSlot?.index === 0;
+  }
+
+  protected override livenessOfPeer(): PeerLiveness {
+    return this.poolSlot?.liveness ?? super.livenessOfPeer();
   }
 
   greet(): void {

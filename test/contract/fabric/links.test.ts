@@ -271,6 +271,37 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe("");
   });
 
+  test("queue members behind an avoided link come after all others, and its plain interest is served", () => {
+    const [silent, far] = [link(route), link(gateway)];
+    want(silent, "a", "q", 100);
+    want(silent, "plain");
+    want(far, "a", "q");
+    here.fabric.setAvoided(silent.slot, true);
+    const client = here.client();
+    client.send("PUB a 0\r\n\r\nPUB plain 0\r\n\r\n");
+    expect(far.received()).toBe("RMSG A a | q 0\r\n\r\n");
+    expect(silent.received()).toBe("RMSG A plain 0\r\n\r\n");
+    far.close();
+    client.send("PUB a 0\r\n\r\n");
+    expect(silent.received()).toBe("RMSG A a | q 0\r\n\r\n");
+  });
+
+  test("a routed message for an avoided client is passed on once, but not to a nats-server", () => {
+    const [from, other, nats] = [link(route), link(route), link(route, { isNatsServer: true })];
+    const leaving = here.client();
+    leaving.send("SUB a q 1\r\n");
+    here.fabric.setAvoided(leaving.slot, true);
+    want(other, "a", "q");
+    want(nats, "a", "q");
+    arrive(from, "a", "1", { queues: ["q"] });
+    arrive(from, "a", "2", { queues: ["q"], cluster: "$REROUTED" });
+    expect(other.received()).toBe("LMSG $REROUTED A a | q 0 1\r\n1\r\n");
+    other.close();
+    arrive(from, "a", "3", { queues: ["q"] });
+    expect(leaving.received()).toBe("MSG a 1 1\r\n2\r\nMSG a 1 1\r\n3\r\n");
+    expect(nats.received()).toBe("");
+  });
+
   test("a nats-server is sent a rerouted queue message without the reroute marker", () => {
     const [from, other] = [link(route), link(route, { isNatsServer: true })];
     want(other, "a", "q");

@@ -40,6 +40,19 @@ describeFabrics("queue groups", (implementation) => {
     }
   });
 
+  test("an avoided member gets messages only if it is the last one", () => {
+    const here = stage();
+    const [avoided, other, publisher] = [here.client(), here.client(), here.client()];
+    avoided.send("SUB jobs workers 1\r\n");
+    other.send("SUB jobs workers 1\r\n");
+    here.fabric.setAvoided(avoided.slot, true);
+    publisher.send("PUB jobs 0\r\n\r\n".repeat(20));
+    expect(counts([avoided, other])).toEqual([0, 20]);
+    other.send("UNSUB 1\r\n");
+    publisher.send("PUB jobs 0\r\n\r\n");
+    expect(counts([avoided, other])).toEqual([1, 0]);
+  });
+
   test("a group with one member uses no random number", () => {
     const [one, other] = [stage(99), stage(99)].map((here) => here.client());
     one?.send(`SUB solo q 9\r\n${"PUB solo 0\r\n\r\n".repeat(7)}`);
