@@ -1,4 +1,5 @@
-// Implements the HTTP client port with Bun's fetch. It stops reading a response body at the size limit.
+// Implements the HTTP client port with Bun's fetch. It stops reading a response body at the size limit, and reuses a
+// connection only for requests with the TLS settings that verified it.
 
 import { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "node:tls";
@@ -17,7 +18,12 @@ export const defaultTls: TlsSettings = {
   minVersion: "1.2",
 };
 
+/** S3 closes a connection after about 20 idle seconds, and a NAT gateway may forget one without notice. */
+const idleSeconds = 10;
+
 export class BunHttpClient implements HttpClient {
+  readonly #sessions: WeakMap<TlsSettings, Bun.FetchSession> = new WeakMap();
+
   async get(
     url: string,
     { timeoutMillis, maxBytes, tls, returnsRedirects, isDirect }: HttpRequestOptions,
@@ -27,7 +33,7 @@ export class BunHttpClient implements HttpClient {
       const response = await fetch(url, {
         signal,
         // Also for an http:// URL, which may redirect to an https:// one.
-        tls: fetchTls(tls ?? defaultTls),
+        session: this.#sessionFor(tls ?? defaultTls),
         redirect: returnsRedirects ? "manual" : "follow",
         ...(isDirect && { proxy: false }),
       });
@@ -40,15 +46,26 @@ export class BunHttpClient implements HttpClient {
       throw new Error(reason, { cause });
     }
   }
+
+  #sessionFor(settings: TlsSettings): Bun.FetchSession {
+    const session = this.#sessions.get(settings) ?? fetchSession(settings);
+    this.#sessions.set(settings, session);
+    return session;
+  }
 }
 
-export function fetchTls(settings: TlsSettings): object {
-  return {
+/**
+ * Creates a pool of connections that are verified with these settings. Bun shares no connection between sessions, and calls
+ * `checkServerIdentity` for each new one. A request that has this function in its own options would never reuse a connection.
+ */
+export function fetchSession(settings: TlsSettings): Bun.FetchSession {
+  const tls = {
     ...tlsOptions(settings),
     minVersion: tlsVersions[settings.minVersion],
     rejectUnauthorized: settings.verifiesPeer,
     ...(settings.verifiesPeer ? { checkServerIdentity } : {}),
   };
+  return new Bun.FetchSession({ tls, keepAlive: { idleTimeout: idleSeconds } });
 }
 
 function checkServerIdentity(host: string, { raw }: PeerCertificate): Error | undefined {

@@ -57,13 +57,19 @@ export interface BucketSettings {
   readonly region: string | null;
   /** Whether the bucket's name is part of the path or of the host name. */
   readonly addressing: "path" | "virtual_host" | null;
-  /** The CA certificates for verifying the endpoints. Null selects the system's trust store. */
+  /** The CA certificates for verifying the endpoints. Without any, the system's trust store is used. */
   readonly authorityFile: string | null;
   readonly keys: AccessKeys | null;
   /** The role to assume with the token in `webIdentityTokenFile`. */
   readonly roleArn: string | null;
   readonly webIdentityTokenFile: string | null;
   readonly stsEndpoint: string | null;
+  /** Whether the credentials come from the metadata service of the EC2 instance. It is never contacted otherwise. */
+  readonly usesInstanceProfile: boolean;
+  readonly instanceMetadataEndpoint: string | null;
+  /** The encryption that each upload requests. Null leaves it to the bucket's default. */
+  readonly serverSideEncryption: "AES256" | "aws:kms" | "aws:kms:dsse" | null;
+  readonly kmsKeyId: string | null;
 }
 
 export interface OpenBucket extends ObjectStore, Disposable {}

@@ -27,6 +27,8 @@ export class MockS3 implements Disposable {
   readonly requests: MockRequest[] = [];
   /** The secret of each access key ID. */
   readonly secrets: Map<string, string> = new Map([["test-id", "test-secret"]]);
+  /** The client port of each connection that has sent a request. */
+  readonly connections: Set<number | undefined> = new Set();
   pageSize = 2;
   verifiesCrc = true;
   supportsRanges = true;
@@ -35,12 +37,16 @@ export class MockS3 implements Disposable {
   readonly endpoint: string;
   readonly #server: Bun.Server<undefined>;
 
-  constructor(tls?: { readonly certificate: string; readonly key: string }) {
+  constructor(
+    tls?: { readonly certificate: string; readonly key: string },
+    hostname = "127.0.0.1",
+  ) {
     this.#server = Bun.serve({
-      hostname: "127.0.0.1",
+      hostname,
       port: 0,
       ...(tls && { tls: { cert: tls.certificate, key: tls.key } }),
-      fetch: async (incoming) => {
+      fetch: async (incoming, server) => {
+        this.connections.add(server.requestIP(incoming)?.port);
         const { method, headers } = incoming;
         const request = {
           method,
@@ -52,7 +58,7 @@ export class MockS3 implements Disposable {
         return this.intercept(request) ?? this.#serve(request);
       },
     });
-    this.endpoint = `${tls ? "https" : "http"}://127.0.0.1:${this.#server.port}`;
+    this.endpoint = `${tls ? "https" : "http"}://${hostname}:${this.#server.port}`;
   }
 
   [Symbol.dispose](): void {

@@ -8,7 +8,15 @@ import {
 import type { ConfigNode } from "../syntax/tree.ts";
 import { type BlockKeys, field, readEntries } from "./block-keys.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";
-import { choiceOf, entriesOf, exactDurationOf, sizeOf, stringOf, stringOrNull } from "./expect.ts";
+import {
+  booleanOf,
+  choiceOf,
+  entriesOf,
+  exactDurationOf,
+  sizeOf,
+  stringOf,
+  stringOrNull,
+} from "./expect.ts";
 import { wrongValue } from "./wrong-value.ts";
 
 interface Reading extends TieredStorageOptions {
@@ -20,6 +28,7 @@ interface Reading extends TieredStorageOptions {
 const bucketUrl = /^s3:\/\/([A-Za-z0-9][A-Za-z0-9._-]+)(\/[^?#]*)?$/;
 const endpointUrl = /^https?:\/\/(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(?::([0-9]{1,5}))?\/?$/;
 const regionName = /^[A-Za-z0-9_-]+$/;
+const encryptions = ["AES256", "aws:kms", "aws:kms:dsse"] as const;
 const highestPort = 65_535;
 const minUploadDelayMillis = 100;
 const maxUploadDelayMillis = 7 * 24 * 3600 * 1000;
@@ -52,6 +61,23 @@ const keys: BlockKeys<Reading> = {
   role_arn: field("roleArn", stringOrNull),
   web_identity_token_file: field("webIdentityTokenFile", stringOrNull),
   sts_endpoint: field("stsEndpoint", endpointOf),
+  instance_profile: field("usesInstanceProfile", booleanOf),
+  instance_metadata_endpoint: field("instanceMetadataEndpoint", endpointOf),
+  server_side_encryption: field("serverSideEncryption", (node) => {
+    const name = stringOf(node).toLowerCase();
+    const found = encryptions.find((one) => one.toLowerCase() === name);
+    if (found === undefined) {
+      throw new WrongType(node, wrongValue(node, '"AES256", "aws:kms" or "aws:kms:dsse"'));
+    }
+    return found;
+  }),
+  kms_key_id: field("kmsKeyId", (node) => {
+    const id = stringOrNull(node);
+    if (id !== null && !/^[!-~]+$/.test(id)) {
+      throw new WrongType(node, wrongValue(node, "the ID, alias or ARN of a KMS key"));
+    }
+    return id;
+  }),
   cache_size: field("cacheBytes", (node) => {
     const size = sizeOf(node);
     if (size <= 0) {
@@ -94,9 +120,22 @@ export function decodeTieredStorage(
 }
 
 function problemOf(reading: Reading): string | null {
-  const { accessKeyId, secretAccessKey, sessionToken, roleArn, webIdentityTokenFile } = reading;
   if (reading.bucket === "") {
     return 'needs a "url" like "s3://bucket/prefix"';
+  }
+  if (reading.kmsKeyId !== null && reading.serverSideEncryption?.startsWith("aws:kms") !== true) {
+    return 'sets "kms_key_id" without server_side_encryption: "aws:kms"';
+  }
+  return credentialsProblemOf(reading);
+}
+
+function credentialsProblemOf(reading: Reading): string | null {
+  const { accessKeyId, secretAccessKey, sessionToken, roleArn, webIdentityTokenFile } = reading;
+  if (reading.usesInstanceProfile && (accessKeyId ?? roleArn) !== null) {
+    return `sets both "instance_profile" and "${accessKeyId === null ? "role_arn" : "access_key_id"}"`;
+  }
+  if (!reading.usesInstanceProfile && reading.instanceMetadataEndpoint !== null) {
+    return 'sets "instance_metadata_endpoint" without "instance_profile"';
   }
   if ((accessKeyId === null) !== (secretAccessKey === null)) {
     return 'needs both "access_key_id" and "secret_access_key", or neither';

@@ -11,9 +11,8 @@ import type {
   ObjectListing,
   OpenBucket,
 } from "../../ports/object-store.ts";
-import { defaultTls, fetchTls } from "../bun-http-client.ts";
-import { S3Credentials, type S3Deps } from "./s3-credentials.ts";
-import { bucketUrl, regionOf } from "./s3-endpoints.ts";
+import { type CredentialsDeps, S3Credentials } from "./s3-credentials.ts";
+import { bucketUrl, regionOf, variable } from "./s3-endpoints.ts";
 import {
   bodyPart,
   bodyWithin,
@@ -27,6 +26,9 @@ import {
   xmlText,
 } from "./s3-http.ts";
 import { UploadChecksums } from "./upload-checksums.ts";
+
+/** `timeoutMillis` is the deadline of a request with little data. */
+export type S3Deps = Omit<CredentialsDeps, "http">;
 
 interface S3Request {
   readonly method: "GET" | "PUT" | "DELETE";
@@ -54,11 +56,11 @@ const staleKeyCodes: ReadonlySet<string> = new Set([
 export class S3Bucket implements OpenBucket {
   readonly #deps: S3Deps;
   readonly #settings: () => BucketSettings;
-  readonly #http: HttpRequests = new HttpRequests();
+  readonly #http: HttpRequests = new HttpRequests(() => this.#trusted());
   readonly #checksums: UploadChecksums = new UploadChecksums();
   readonly #credentials: S3Credentials;
-  /** The TLS options, which are read again after a reload. */
-  readonly #tls: WeakMap<BucketSettings, object> = new WeakMap();
+  /** The content of the CA file, which is read again after a reload. */
+  readonly #authorities: WeakMap<BucketSettings, string> = new WeakMap();
   #signing: { readonly scope: string; readonly cache: Map<string, ArrayBuffer> } | null = null;
   /** Every store verifies an MD5, but a CRC-32 costs far less. Uploads carry both until a response shows whether it is verified. */
   #checksum: "both" | "crc32" | "md5" = "both";
@@ -67,13 +69,18 @@ export class S3Bucket implements OpenBucket {
   constructor(deps: S3Deps, settings: () => BucketSettings) {
     this.#deps = deps;
     this.#settings = settings;
-    this.#credentials = new S3Credentials(deps, this.#http);
+    this.#credentials = new S3Credentials({ ...deps, http: this.#http });
   }
 
   async put(key: string, body: Uint8Array): Promise<ObjectFailure | null> {
     const checksum = this.#checksum;
     const headers = {
-      ...(checksum !== "md5" && { [crcHeader]: await this.#checksums.crc32(body) }),
+      ...encryptionHeaders(this.#settings()),
+      ...(checksum !== "md5" && {
+        [crcHeader]: await this.#checksums.crc32(body),
+        // AWS documents that a bucket with Object Lock requires this header or an MD5.
+        "x-amz-sdk-checksum-algorithm": "CRC32",
+      }),
       ...(checksum !== "crc32" && { "content-md5": await this.#checksums.md5(body) }),
     };
     const request = { method: "PUT", key, headers, body, bytes: body.length } as const;
@@ -90,11 +97,10 @@ export class S3Bucket implements OpenBucket {
       return isVerified || checksum !== "crc32" ? null : this.put(key, body);
     }
     const status = "status" in result ? result.status : 0;
-    if (
-      checksum === "both" &&
-      (status === 501 || (status === 400 && result.failure === "rejected"))
-    ) {
-      // Some stores reject the CRC header. If the cause was another one, the next upload tries both again.
+    const isRefused = status === 501 || (status === 400 && result.failure === "rejected");
+    if (checksum !== "md5" && isRefused) {
+      // Some stores reject the CRC header, and some confirm it but require an MD5 under Object Lock. If the cause was another one, the
+      // next upload tries both again.
       this.#checksum = "md5";
       const failure = await this.put(key, body);
       this.#checksum = failure === null ? "md5" : "both";
@@ -192,10 +198,9 @@ export class S3Bucket implements OpenBucket {
     const { environment, clock } = this.#deps;
     const settings = this.#settings();
     const { method, body = null, bytes = 0 } = request;
-    const tlsFor = (target: string): object | null => this.#tlsFor(settings, target);
     try {
       const url = urlOf(bucketUrl(settings, environment), settings.prefix, request);
-      const keys = await this.#credentials.keys(settings, tlsFor);
+      const keys = await this.#credentials.keys(settings);
       if (keys !== null && "failure" in keys) {
         return keys;
       }
@@ -204,11 +209,7 @@ export class S3Bucket implements OpenBucket {
       const transferMillis = bytes * millisPerByte;
       const timeoutMillis = this.#deps.timeoutMillis + transferMillis * this.#slowdown;
       const began = clock.monotonicMillis();
-      const tls = tlsFor(url);
-      const result = await this.#http.send(
-        { method, url, headers, body, tls, timeoutMillis },
-        read,
-      );
+      const result = await this.#http.send({ method, url, headers, body, timeoutMillis }, read);
       if (isServiceFailure(result)) {
         return this.#explained(result, keys);
       }
@@ -218,10 +219,9 @@ export class S3Bucket implements OpenBucket {
         this.#slowdown = 1;
       }
       return result;
-    } catch (failure) {
-      // Other messages may quote a header or a URL that has a secret in it.
-      const isFile = failure instanceof ServerError;
-      return rejected(isFile ? failure.message : "the endpoint or the credentials are malformed");
+    } catch {
+      // The exception's message may quote a header or a URL that has a secret in it.
+      return rejected("the endpoint or the credentials are malformed");
     }
   }
 
@@ -268,20 +268,30 @@ export class S3Bucket implements OpenBucket {
     return (await signer.sign()).headers;
   }
 
-  /** Throws DiskError if the CA file cannot be read. */
-  #tlsFor(settings: BucketSettings, url: string): object | null {
-    if (!/^https:/i.test(url)) {
+  /** Returns null for the system's CAs. Throws ServerError if the CA file is unusable. */
+  #trusted(): string | null {
+    const { disk, environment } = this.#deps;
+    const settings = this.#settings();
+    const file = settings.authorityFile ?? variable(environment, "AWS_CA_BUNDLE");
+    if (file === null) {
       return null;
     }
-    let tls = this.#tls.get(settings);
-    if (tls === undefined) {
-      const { authorityFile: file } = settings;
-      const authorities = file === null ? null : this.#deps.disk.readText(file);
-      tls = fetchTls({ ...defaultTls, authorities });
-      this.#tls.set(settings, tls);
+    const authorities = this.#authorities.get(settings) ?? disk.readText(file);
+    // Bun would take an empty CA file for none, and trust its bundled CAs.
+    if (!authorities.includes("-----BEGIN ")) {
+      throw new ServerError("EINVAL", `${file} contains no CA certificate`);
     }
-    return tls;
+    this.#authorities.set(settings, authorities);
+    return authorities;
   }
+}
+
+function encryptionHeaders(settings: BucketSettings): Readonly<Record<string, string>> {
+  const { serverSideEncryption: kind, kmsKeyId } = settings;
+  return {
+    ...(kind !== null && { "x-amz-server-side-encryption": kind }),
+    ...(kmsKeyId !== null && { "x-amz-server-side-encryption-aws-kms-key-id": kmsKeyId }),
+  };
 }
 
 function isServiceFailure(result: unknown): result is ServiceFailure {

@@ -1,16 +1,18 @@
-// Sends one HTTP request to S3 or STS, and reads the XML of their responses. A request has a deadline, follows no redirect, and
-// reports a failure by its status and error code alone, because the rest of an error may quote credentials.
+// Sends one HTTP request to S3 or a source of credentials, and reads XML responses. A request has a deadline, follows no redirect,
+// and reports a failure by its status and error code alone, because the rest of an error may quote credentials.
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
+import { ServerError } from "../../base/server-error.ts";
 import type { ObjectFailure } from "../../ports/object-store.ts";
-import { fetchFailure } from "../bun-http-client.ts";
+import { defaultTls, fetchFailure, fetchSession } from "../bun-http-client.ts";
 
 export interface HttpRequest {
   readonly method: string;
   readonly url: string;
   readonly headers: Headers;
   readonly body: Uint8Array | string | null;
-  readonly tls: object | null;
+  /** A proxy that the environment names is not used. */
+  readonly isDirect?: boolean;
   /** Applies to the whole request, up to the last byte of the response. */
   readonly timeoutMillis: number;
 }
@@ -65,11 +67,19 @@ export function rejected(reason: string): ObjectFailure {
 
 export class HttpRequests implements Disposable {
   readonly #running: Set<AbortController> = new Set();
+  readonly #authorities: () => string | null;
+  /** The HTTPS connections that were verified with these CAs. */
+  #pool: { readonly authorities: string | null; readonly session: Bun.FetchSession } | null = null;
   #isDisposed = false;
+
+  /** `authorities` returns the trusted CAs, or null for the system's. It may throw ServerError. */
+  constructor(authorities: () => string | null) {
+    this.#authorities = authorities;
+  }
 
   /** `read` is called for a 2xx response. Never rejects. */
   async send<T>(
-    { method, url, headers, body, tls, timeoutMillis }: HttpRequest,
+    { method, url, headers, body, isDirect, timeoutMillis }: HttpRequest,
     read: (response: Response) => Promise<T | ObjectFailure>,
   ): Promise<T | ObjectFailure | ServiceFailure> {
     if (this.#isDisposed) {
@@ -79,16 +89,25 @@ export class HttpRequests implements Disposable {
     const { signal } = controller;
     const timer = setTimeout(() => controller.abort(), timeoutMillis);
     this.#running.add(controller);
+    let session: Bun.FetchSession | null = null;
     try {
+      session = /^https:/i.test(url) ? this.#session() : null;
       const content = contentOf(headers, body);
       const options = { method, ...content, signal, redirect: "manual", decompress: false };
-      const response = await fetch(url, { ...options, ...(tls && { tls }) } as RequestInit);
+      const route = { ...(session && { session }), ...(isDirect && { proxy: false }) };
+      const response = await fetch(url, { ...options, ...route } as RequestInit);
       return await (response.ok ? read(response) : serviceFailure(response));
     } catch (cause) {
       if (this.#isDisposed) {
         return closed;
       }
-      return signal.aborted ? timedOut : unreachable(fetchFailure(cause));
+      if (signal.aborted) {
+        // The idle connections may be dead too, and each would cost another timeout.
+        session?.close();
+        return timedOut;
+      }
+      const isBadFile = session === null && cause instanceof ServerError;
+      return isBadFile ? rejected(cause.message) : unreachable(fetchFailure(cause));
     } finally {
       clearTimeout(timer);
       this.#running.delete(controller);
@@ -100,6 +119,16 @@ export class HttpRequests implements Disposable {
     for (const controller of this.#running) {
       controller.abort();
     }
+    this.#pool?.session.close();
+  }
+
+  #session(): Bun.FetchSession {
+    const authorities = this.#authorities();
+    if (this.#pool?.authorities !== authorities) {
+      this.#pool?.session.close();
+      this.#pool = { authorities, session: fetchSession({ ...defaultTls, authorities }) };
+    }
+    return this.#pool.session;
   }
 }
 

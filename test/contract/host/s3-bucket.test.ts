@@ -9,7 +9,7 @@ import { bucketUrl, stsUrl } from "../../../src/host/s3/s3-endpoints.ts";
 import type { BucketSettings } from "../../../src/ports/object-store.ts";
 import { MockS3, s3Error } from "../../support/mock-s3.ts";
 import { optionsOf } from "../../unit/config/loading.ts";
-import { authority, server } from "./certificates.ts";
+import { authority, server, stranger } from "./certificates.ts";
 import { objectStoreContract } from "./object-store-contract.ts";
 
 const keys = { accessKeyId: "test-id", secretAccessKey: "test-secret", sessionToken: null };
@@ -51,6 +51,11 @@ class Client implements Disposable {
     this.bucket[Symbol.dispose]();
   }
 }
+
+const configured = ({ endpoint }: MockS3, text: string): BucketSettings =>
+  optionsOf(
+    `jetstream { tiered_storage { url: "s3://bucket/p", endpoint: "${endpoint}", ${text} } }`,
+  ).jetStream.tieredStorage as BucketSettings;
 
 const complete = new MockS3();
 const minimal = Object.assign(new MockS3(), { verifiesCrc: false, supportsRanges: false });
@@ -126,6 +131,39 @@ describe("uploads", () => {
     expect(await client.bucket.put("a", bytes)).toBeNull();
     expect(await client.bucket.put("b", bytes)).toBeNull();
     expect(s3.requests).toHaveLength(3);
+  });
+
+  test.each([
+    ["an MD5", ["content-md5"], 4],
+    ["an MD5 or a named algorithm", ["content-md5", "x-amz-sdk-checksum-algorithm"], 3],
+  ])("a bucket with Object Lock that requires %s takes every upload", async (_, names, count) => {
+    using s3 = new MockS3();
+    using client = new Client(s3);
+    s3.intercept = ({ headers }) =>
+      names.some((name) => headers.has(name)) ? null : s3Error(400, "InvalidRequest");
+    for (const key of ["a", "b", "c"]) {
+      expect(await client.bucket.put(key, bytes)).toBeNull();
+    }
+    expect(s3.requests).toHaveLength(count);
+  });
+
+  test.each([
+    ["", [null, null]],
+    ["server_side_encryption: aes256", ["AES256", null]],
+    ['server_side_encryption: "aws:kms", kms_key_id: "alias/k"', ["aws:kms", "alias/k"]],
+  ])("with %p, only uploads request that encryption, and they sign it", async (text, values) => {
+    using s3 = new MockS3();
+    using client = new Client(s3, { ...configured(s3, text), keys });
+    expect(await client.bucket.put("a", bytes)).toBeNull();
+    expect(await client.bucket.get("a", 100)).toEqual(bytes);
+    const names = ["x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id"];
+    const signed = s3.requests.map(({ headers }) =>
+      names.map((name) =>
+        headers.get("authorization")?.includes(name) ? headers.get(name) : null,
+      ),
+    );
+    expect(signed).toEqual([values, [null, null]]);
+    expect(s3.requests[1]?.headers.has("x-amz-server-side-encryption")).toBe(false);
   });
 });
 
@@ -221,6 +259,60 @@ describe("failures", () => {
       reason: "the request timed out",
     });
   });
+});
+
+describe("HTTPS", () => {
+  function trusting(s3: MockS3, authorities: string): Client {
+    const client = new Client(s3, { authorityFile: "/ca.pem" });
+    client.files.set("/ca.pem", authorities);
+    return client;
+  }
+
+  test("requests reuse one connection, also after an error response", async () => {
+    using s3 = new MockS3(server);
+    using client = trusting(s3, authority);
+    for (let round = 0; round < 5; round++) {
+      expect(await client.bucket.put("a", bytes)).toBeNull();
+      expect(await client.bucket.getRange("a", 1, 2)).toEqual(bytes.slice(1, 3));
+      expect(await client.bucket.head("a")).toMatchObject({ size: 100 });
+      expect(await client.bucket.head("b")).toMatchObject({ failure: "missing" });
+    }
+    expect(s3.connections.size).toBe(1);
+  });
+
+  test("a certificate for another name gets no request", async () => {
+    using s3 = new MockS3(server, "127.0.0.2");
+    using client = trusting(s3, authority);
+    for (let round = 0; round < 2; round++) {
+      expect((await client.bucket.delete("a"))?.reason).toMatch(/^x509: .*not 127\.0\.0\.2/);
+    }
+    expect(s3.requests).toEqual([]);
+  });
+
+  test("an open connection serves neither a client with another CA, nor its own after a reload", async () => {
+    using s3 = new MockS3(server);
+    using client = trusting(s3, authority);
+    using other = trusting(s3, stranger.certificate);
+    expect(await client.bucket.delete("a")).toBeNull();
+    expect(await other.bucket.delete("a")).toMatchObject({ failure: "unreachable" });
+    client.files.set("/ca.pem", stranger.certificate);
+    client.settings = { ...client.settings };
+    expect(await client.bucket.delete("a")).toMatchObject({ failure: "unreachable" });
+    expect(s3.requests).toHaveLength(1);
+  });
+
+  test("AWS_CA_BUNDLE applies unless the configuration names a file, and must not be empty", async () => {
+    using s3 = new MockS3(server);
+    using client = new Client(s3);
+    client.environment["AWS_CA_BUNDLE"] = "/bundle.pem";
+    client.files.set("/bundle.pem", "").set("/ca.pem", stranger.certificate);
+    const reason = "/bundle.pem contains no CA certificate";
+    expect(await client.bucket.delete("a")).toEqual({ failure: "rejected", reason });
+    client.files.set("/bundle.pem", authority);
+    expect(await client.bucket.delete("a")).toBeNull();
+    client.settings = { ...client.settings, authorityFile: "/ca.pem" };
+    expect(await client.bucket.delete("a")).toMatchObject({ failure: "unreachable" });
+  });
 
   test("an HTTPS endpoint is verified against the CA file", async () => {
     using s3 = new MockS3(server);
@@ -293,11 +385,6 @@ describe("credentials", () => {
     return client;
   }
 
-  const configured = ({ endpoint }: MockS3, text: string): BucketSettings =>
-    optionsOf(
-      `jetstream { tiered_storage { url: "s3://bucket/p", endpoint: "${endpoint}", ${text} } }`,
-    ).jetStream.tieredStorage as BucketSettings;
-
   test("a configuration file's keys and region sign the requests", async () => {
     using s3 = new MockS3();
     const text =
@@ -356,6 +443,93 @@ describe("credentials", () => {
     client.nowMillis += 1000;
     expect(await client.bucket.delete("a")).toBeNull();
     expect(signerOf(s3)).toBe("third");
+  });
+
+  /** The response of an agent or of the metadata service, with keys for an hour. */
+  function issued(s3: MockS3, client: Client, id: string): Response {
+    s3.secrets.set(id, "temporary");
+    const Expiration = new Date(client.nowMillis + 3_600_000).toISOString();
+    return Response.json({ AccessKeyId: id, SecretAccessKey: "temporary", Token: "t", Expiration });
+  }
+
+  test("a container's agent issues keys for its token, and for the current token file", async () => {
+    using s3 = new MockS3();
+    using agent = new MockS3();
+    using client = new Client(s3, { keys: null });
+    using fetching = spyOn(globalThis, "fetch");
+    agent.intercept = ({ headers }) => issued(s3, client, headers.get("authorization") ?? "none");
+    client.environment["AWS_CONTAINER_CREDENTIALS_FULL_URI"] = `${agent.endpoint}/v1/credentials`;
+    const signer = async (): Promise<unknown> => (await client.bucket.delete("a")) ?? signerOf(s3);
+    expect(await signer()).toBe("none");
+    expect(fetching.mock.calls[0]?.[1]).toMatchObject({ proxy: false, redirect: "manual" });
+    client.environment["AWS_CONTAINER_AUTHORIZATION_TOKEN"] = "fixed";
+    expect(await signer()).toBe("fixed");
+    client.environment["AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"] = "/token";
+    client.files.set("/token", "first\n");
+    expect(await signer()).toBe("first");
+    client.files.set("/token", "second");
+    expect(await signer()).toBe("first");
+    client.nowMillis += 3_600_000;
+    expect(await signer()).toBe("second");
+    expect(agent.requests.map(({ url }) => url.pathname)).toEqual(Array(4).fill("/v1/credentials"));
+    expect(s3.requests.at(-1)?.headers.get("x-amz-security-token")).toBe("t");
+  });
+
+  test.each([
+    ["a", 200, "null", "unreachable", "the response contains no credentials"],
+    ["a", 200, '{"AccessKeyId":1', "unreachable", "the response contains no credentials"],
+    ["a", 403, "secret", "rejected", "403"],
+    ["a", 500, "secret", "unreachable", "500"],
+    ["two\nlines", 200, "", "rejected", "the token is malformed"],
+  ] as const)(
+    "a failure of the agent is reported (%#)",
+    async (token, status, body, failure, why) => {
+      using s3 = new MockS3();
+      using agent = new MockS3();
+      using client = new Client(s3, { keys: null });
+      agent.intercept = () => new Response(body, { status });
+      client.environment["AWS_CONTAINER_CREDENTIALS_FULL_URI"] = agent.endpoint;
+      client.environment["AWS_CONTAINER_AUTHORIZATION_TOKEN"] = token;
+      const reason = `cannot get the container's credentials: ${why}`;
+      expect(await client.bucket.delete("a")).toEqual({ failure, reason });
+      expect(s3.requests).toEqual([]);
+    },
+  );
+
+  test("an instance profile is read only if it is configured, and only with a session token", async () => {
+    using s3 = new MockS3();
+    using metadata = new MockS3();
+    using client = new Client(s3, { keys: null });
+    const roles = "/latest/meta-data/iam/security-credentials/";
+    let [issuesTokens, hasRole] = [false, false];
+    metadata.intercept = ({ method, url: { pathname }, headers }) => {
+      if (method === "PUT" && pathname === "/latest/api/token" && issuesTokens) {
+        const status = headers.has("x-aws-ec2-metadata-token-ttl-seconds") ? 200 : 400;
+        return new Response("session", { status });
+      }
+      if (headers.get("x-aws-ec2-metadata-token") !== "session") {
+        return new Response("", { status: 403 });
+      }
+      return pathname === `${roles}nats`
+        ? issued(s3, client, "instance")
+        : new Response("nats\n", { status: hasRole && pathname === roles ? 200 : 404 });
+    };
+    client.environment["AWS_EC2_METADATA_SERVICE_ENDPOINT"] = metadata.endpoint;
+    expect((await client.bucket.delete("a"))?.reason).toEndWith("(no credentials are configured)");
+    expect(metadata.requests).toEqual([]);
+    const text = `instance_profile: true, instance_metadata_endpoint: "${metadata.endpoint}"`;
+    client.settings = configured(s3, text);
+    const next = async (): Promise<unknown> => {
+      client.nowMillis += 1000;
+      return (await client.bucket.delete("a"))?.reason ?? signerOf(s3);
+    };
+    expect(await next()).toBe("cannot get the instance profile's credentials: 403");
+    expect(metadata.requests).toHaveLength(1);
+    issuesTokens = true;
+    expect(await next()).toEndWith("the instance has no IAM role");
+    hasRole = true;
+    expect([await next(), await next()]).toEqual(["instance", "instance"]);
+    expect(metadata.requests).toHaveLength(6);
   });
 });
 

@@ -180,6 +180,16 @@ export const pointers: readonly Pointer[] = [
     s3,
     "addresses come from",
   ],
+  [
+    "jetstream.tiered_storage: instance_profile instance_metadata_endpoint",
+    s3,
+    "an instance profile is read only if",
+  ],
+  [
+    "jetstream.tiered_storage: server_side_encryption kms_key_id",
+    s3,
+    "only uploads request that encryption",
+  ],
   ["jetstream.tiered_storage: ca_file", s3, "an HTTPS endpoint is verified"],
   [
     "jetstream.tiered_storage: access_key_id secret_access_key session_token",

@@ -36,6 +36,11 @@ test.each([
   [`${url}, session_token: geheim`, 'without "access_key_id"'],
   [`${url}, role_arn: r`, 'needs both "role_arn" and "web_identity_token_file"'],
   [`${url}, max_upload_delay: "0s"`, "takes a duration from"],
+  [`${url}, instance_profile: true, access_key_id: a, secret_access_key: geheim`, "sets both"],
+  [`${url}, instance_metadata_endpoint: "http://127.0.0.1:1"`, 'without "instance_profile"'],
+  [`${url}, server_side_encryption: kms`, '"AES256", "aws:kms" or "aws:kms:dsse"'],
+  [`${url}, server_side_encryption: AES256, kms_key_id: k`, "without server_side_encryption"],
+  [`${url}, server_side_encryption: "aws:kms", kms_key_id: "a b"`, "ARN of a KMS key"],
   [`${url}, cache_size: 0`, "a positive size"],
 ])("%s is rejected without quoting a secret", (text, reason) => {
   expect(errorOf(block(text))).toContain(reason);
