@@ -1,13 +1,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { BunHttpClient } from "../../../src/host/bun-http-client.ts";
 import type { TlsSettings } from "../../../src/ports/tls.ts";
-import {
-  authority,
-  type Certified,
-  client,
-  server,
-  stranger,
-} from "../../contract/host/certificates.ts";
+import { authority, client, server, stranger } from "../../contract/host/certificates.ts";
 
 /** This server requires a client certificate. */
 const stub = Bun.serve({
