@@ -93,6 +93,8 @@ export class TierStage {
   uploaded = 0;
   /** While true, the store misses all changes, like a replica that is down. */
   isBehind = false;
+  /** Chooses the subjects of new messages, instead of the few usual ones. */
+  subjectOf: ((sequence: number) => string) | null = null;
   #storage: TieredStorage;
   #limits: readonly [number, number] = [0, 0];
   #unsynced: ((store: MessageStore) => void)[] = [];
@@ -153,7 +155,8 @@ export class TierStage {
       const message = {
         ...emptyMessage(),
         ...{ sequence, timeMicros, bodyBytes, headerBytes },
-        subject: subjects[random.isOne(60) ? 5 : random.below(5)] ?? "",
+        subject:
+          this.subjectOf?.(sequence) ?? subjects[random.isOne(60) ? 5 : random.below(5)] ?? "",
         bodyLength: bodyBytes.length,
         headerLength: headerBytes.length,
         expiresMicros: random.isOne(10) ? timeMicros + 1000 : 0,

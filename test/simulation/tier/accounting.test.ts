@@ -1,7 +1,8 @@
-// Checks that the storage limits of servers and accounts count a tiered stream's local bytes, and that its objects have limits of
-// their own.
+// Checks that the storage limits of servers and accounts count a tiered stream's local messages and its index, and that its objects
+// have limits of their own.
 
 import { describe, expect, test } from "bun:test";
+import { filesOf } from "../streams/stored-files.ts";
 import { bodyOf, numbers, TierWorld, tierOptions } from "./tier-world.ts";
 
 const kib = 1024;
@@ -13,6 +14,12 @@ async function usage(world: TierWorld): Promise<{ storage: number; reserved_stor
   // The servers exchange their usage periodically.
   await world.cluster.pause(4000);
   return JSON.parse(await world.api("INFO"));
+}
+
+/** The size of the index files on these servers' disks. */
+function indexBytes({ cluster }: TierWorld, servers = cluster.alive): number {
+  const files = servers.flatMap((at) => [...filesOf(cluster, at, /\/tier\/.*\.index$/).values()]);
+  return files.reduce((sum, { length }) => sum + length, 0);
 }
 
 /** Publishes single messages until one is rejected, and returns the error code. */
@@ -40,9 +47,10 @@ describe.each([1, 3])("with %d replicas", (replicas) => {
           await world.restartAll();
         }
       }
-      expect(await usage(world)).toMatchObject({ storage: 0, reserved_storage: 1 });
+      expect(await usage(world)).toMatchObject({ storage: indexBytes(world), reserved_storage: 1 });
       await world.expectMessages(numbers(1, 1000));
       await world.api("STREAM.PURGE.S");
+      await world.until("the index files are deleted", () => indexBytes(world) === 0);
       expect((await usage(world)).storage).toBe(0);
     });
   });
@@ -65,7 +73,10 @@ describe.each([1, 3])("with %d replicas", (replicas) => {
       expect(refusal).toContain("insufficient storage");
       await world.update({ metadata: { "midge.tier.local_age": "1s" } });
       await world.untilRemote(replicas);
-      expect(await usage(world)).toMatchObject({ storage: 0, reserved_storage: 50 * kib });
+      expect(await usage(world)).toMatchObject({
+        storage: indexBytes(world),
+        reserved_storage: 50 * kib,
+      });
     });
   });
 
@@ -192,7 +203,7 @@ test("new replicas of a stream that exceeds their servers' limit count only what
     await world.untilRemote(3);
     await usage(world);
     for (const at of world.cluster.alive) {
-      expect(world.replicas.get(at)?.budget.room()).toBe(maxStore);
+      expect(world.replicas.get(at)?.budget.room()).toBe(maxStore - indexBytes(world, [at]));
     }
   });
 });

@@ -112,6 +112,7 @@ export class FileTier {
   /** Called once, when the store is usable. Recovery may have moved the first local sequence. */
   start(firstLocalSequence: number, wantsCheckpoint: boolean): void {
     this.remote.indexes.onFetched = (): void => this.reclaimLost();
+    this.remote.indexes.directory.onResized = (): void => this.#notify();
     if (this.remote.archive !== null) {
       this.#useArchive(this.remote.archive);
     }

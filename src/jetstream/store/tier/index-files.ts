@@ -2,19 +2,17 @@
 // again from the end of its object. Until then, the object's messages are unreadable, but not lost.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
-import { DiskError, failureOf, messageOrRethrow } from "../../../base/server-error.ts";
+import { messageOrRethrow } from "../../../base/server-error.ts";
 import type { Cached } from "../../../storage/block/block-cache.ts";
-import { openedOrNull, type Sealer } from "../../../storage/crypto/sealing.ts";
-import { readWhole, replaceFile } from "../../../storage/file/atomic-file.ts";
+import type { Sealer } from "../../../storage/crypto/sealing.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { ReadErrorLog, UnreadableError } from "../unreadable.ts";
+import { IndexDirectory } from "./index-directory.ts";
 import { openIndex } from "./object-format.ts";
 import { ObjectIndex } from "./object-index.ts";
 import type { Archive, RemoteObject } from "./store-tier.ts";
 import { objectKey, type TieredStorage } from "./tiered-storage.ts";
 
-/** The number of index files that are written at a time. */
-const maxWrites = 8;
 /** The pause after a failed attempt to fetch an index. */
 const fetchPauseMillis = 1000;
 
@@ -43,6 +41,7 @@ export interface StrayFile {
 export class IndexFiles {
   /** Called when a fetched index has become available. */
   onFetched: () => void = () => {};
+  readonly directory: IndexDirectory;
   readonly #deps: IndexFilesDeps;
   readonly #readErrors: ReadErrorLog;
   readonly #cached: Map<string, Cached & { readonly index: ObjectIndex }> = new Map();
@@ -51,12 +50,12 @@ export class IndexFiles {
   /** The objects whose index has to be fetched, in the order of the attempts. */
   readonly #missing: Map<string, RemoteObject> = new Map();
   #isFetching = false;
-  #writing: Promise<unknown> | null = null;
   #retry: Disposable | null = null;
   #isClosed = false;
 
   constructor(deps: IndexFilesDeps) {
     this.#deps = deps;
+    this.directory = new IndexDirectory(deps.deps, deps.directory, deps.sealer);
     this.#readErrors = new ReadErrorLog(deps.deps, deps.name);
   }
 
@@ -97,17 +96,12 @@ export class IndexFiles {
 
   /** Resolves when the files are durable. Rejects with DiskError. */
   async write(indexes: readonly UnsavedIndex[]): Promise<void> {
-    for (let at = 0; at < indexes.length; at += maxWrites) {
-      const some = indexes.slice(at, at + maxWrites);
-      const failures = await Promise.all(some.map((unsaved) => this.#writeOne(unsaved)));
-      const failure = failures.find((reason) => reason !== null);
-      if (failure !== undefined) {
-        throw new DiskError("EIO", failure);
-      }
-      for (const unsaved of some) {
-        if (this.#unsaved.get(unsaved.object.name) === unsaved) {
-          this.#unsaved.delete(unsaved.object.name);
-        }
+    await this.directory.write(
+      indexes.map(({ object, index }) => ({ name: this.#fileName(object), index })),
+    );
+    for (const unsaved of indexes) {
+      if (this.#unsaved.get(unsaved.object.name) === unsaved) {
+        this.#unsaved.delete(unsaved.object.name);
       }
     }
   }
@@ -117,21 +111,17 @@ export class IndexFiles {
   }
 
   /** A file that cannot be deleted is found again at the next start. */
-  remove(path: string): void {
-    const { disk, log } = this.#deps.deps;
-    const failure = failureOf(() => disk.exists(path) && disk.remove(path));
-    if (failure !== null) {
-      log.warn(`JetStream: ${failure.message}`);
-    }
+  remove(paths: readonly string[]): Promise<void> {
+    return this.directory.remove(paths.map((path) => path.slice(path.lastIndexOf("/") + 1)));
   }
 
   /** Throws DiskError. */
   strayFiles(objects: readonly RemoteObject[]): readonly StrayFile[] {
-    const { deps, directory } = this.#deps;
+    const { directory } = this.#deps;
     const listed = new Set(objects.map((object) => this.#fileName(object)));
-    return deps.disk
-      .list(directory)
-      .filter((name) => !listed.has(name) && (name.endsWith(".index") || name.endsWith(".tmp")))
+    return this.directory
+      .scan()
+      .filter((name) => !listed.has(name))
       .map((name) => {
         const [, first = 0, last = 0] = /^(\d+)-(\d+)-[0-9a-f]+\.index$/.exec(name) ?? [];
         const path = `${directory}/${name}`;
@@ -139,7 +129,7 @@ export class IndexFiles {
       });
   }
 
-  /** Resolves when no fetched index is being written any more. */
+  /** Resolves when no file is being written any more. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#retry?.[Symbol.dispose]();
@@ -147,7 +137,7 @@ export class IndexFiles {
       this.#deps.deps.cache.remove(cached);
     }
     this.#cached.clear();
-    await this.#writing;
+    await this.directory.close();
   }
 
   /** An object's name may come from a manifest, so only its hash is used in a path. */
@@ -156,27 +146,17 @@ export class IndexFiles {
     return `${firstSequence}-${lastSequence}-${hash}.index`;
   }
 
-  #writeOne({ object, index }: UnsavedIndex): Promise<string | null> {
-    const { deps, directory, sealer } = this.#deps;
-    const content = sealer?.seal(index.bytes).slice() ?? index.bytes;
-    return new Promise((done) =>
-      replaceFile(deps, directory, this.#fileName(object), content, done),
-    );
-  }
-
   #load(object: RemoteObject): ObjectIndex {
-    const { deps, sealer } = this.#deps;
     const path = this.pathOf(object);
     let content: Uint8Array | null = null;
     try {
-      content = readWhole(deps, path);
+      content = this.directory.read(this.#fileName(object));
     } catch (failure) {
       // A bad sector fails every read, so the file is replaced in this case too.
       this.#fetchLater(object);
       throw this.#readErrors.report(failure);
     }
-    const opened = content && openedOrNull(sealer, content);
-    const index = opened && ObjectIndex.decode(opened);
+    const index = content && ObjectIndex.decode(content);
     if (index?.messages !== object.messages) {
       this.#fetchLater(object);
       const reason = `${path} is missing or damaged, and has to be fetched from tiered storage`;
@@ -256,15 +236,9 @@ export class IndexFiles {
       if (index === null || this.#isClosed || !this.#missing.has(object.name)) {
         return "it is no longer needed";
       }
-      const writing = this.#writeOne({ object, index });
-      this.#writing = writing;
-      const failure = await writing;
-      if (failure === null) {
-        deps.log.notice(
-          `JetStream: ${name}: ${this.pathOf(object)} was fetched from tiered storage`,
-        );
-      }
-      return failure;
+      await this.write([{ object, index }]);
+      deps.log.notice(`JetStream: ${name}: ${this.pathOf(object)} was fetched from tiered storage`);
+      return null;
     } catch (failure) {
       return messageOrRethrow(failure);
     }

@@ -77,6 +77,10 @@ export class LazyTier implements StoreTier {
     return this.active?.localBytes ?? this.#deps.index.state.bytes;
   }
 
+  get indexBytes(): number {
+    return this.active === null ? 0 : this.active.remote.indexes.directory.bytes;
+  }
+
   get pendingBytes(): number {
     return this.active?.pendingBytes ?? this.#deps.index.state.bytes;
   }

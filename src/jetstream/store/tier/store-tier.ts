@@ -78,6 +78,8 @@ export interface StoreTier {
   readonly firstLocalSequence: number;
   /** The part of `state.bytes` that is in this store's segments. Like `pendingBytes`, it is a close estimate. */
   readonly localBytes: number;
+  /** The size of the local files that index the objects. */
+  readonly indexBytes: number;
   /** The part of `state.bytes` after `uploadedSequence`. */
   readonly pendingBytes: number;
   /** The total size of the objects. */
@@ -85,7 +87,10 @@ export interface StoreTier {
   /** Erased messages that an object still holds, or that an upload in progress may hold. They survive a restart. */
   readonly pendingErasures: SequenceView;
   readonly reads: RemoteReadStatus;
-  /** Called when an object was added or dropped, an uploaded message was removed, or local copies were deleted. Never from within a store call. */
+  /**
+   * Called when an object was added or dropped, an uploaded message was removed, or `localBytesOf` has changed
+   * for another reason than a store call. Never from within such a call.
+   */
   onChanged: () => void;
   /** Called before the local copies below a sequence are deleted. They stay until `proceed` is called. */
   beforeEviction: (below: number, proceed: () => void) => void;
@@ -126,5 +131,6 @@ export function localBytesOf(store: {
   readonly state: { readonly bytes: number };
   readonly tier?: StoreTier | undefined;
 }): number {
-  return store.tier?.localBytes ?? store.state.bytes;
+  const { tier } = store;
+  return tier === undefined ? store.state.bytes : tier.localBytes + tier.indexBytes;
 }

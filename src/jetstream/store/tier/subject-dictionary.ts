@@ -2,6 +2,7 @@
 
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import type { MessageView } from "../message-view.ts";
+import { hashOf } from "./shared-subjects.ts";
 
 /** The positions of the numbers that are kept for each subject. */
 const field = { start: 0, length: 1, hash: 2, messages: 3, cost: 4, first: 5, last: 6 } as const;
@@ -68,12 +69,7 @@ export class SubjectDictionary {
 
   #idOf(message: MessageView): number {
     const { bytes, subjectStart, subjectLength } = message;
-    // FNV-1a, whose high bits are then mixed into the low ones.
-    let hash = 0x811c_9dc5 | 0;
-    for (let at = subjectStart; at < subjectStart + subjectLength; at++) {
-      hash = Math.imul(hash ^ (bytes[at] ?? 0), 0x0100_0193);
-    }
-    hash ^= hash >>> 15;
+    const hash = hashOf(bytes, subjectStart, subjectLength);
     const slots = this.#slots;
     const mask = slots.length - 1;
     for (let slot = hash & mask; slots[slot] !== 0; slot = (slot + 1) & mask) {

@@ -145,7 +145,5 @@ export function removeStrayIndexes(
       );
     }
   }
-  for (const { path } of strays) {
-    indexes.remove(path);
-  }
+  void indexes.remove(strays.map(({ path }) => path));
 }

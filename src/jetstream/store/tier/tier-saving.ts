@@ -165,11 +165,8 @@ export class TierSaving implements RemoteHead {
     this.savedFirstLocal = entry.firstLocalSequence;
     // A replay can add an object again after it was replaced.
     const added = new Set(unsaved.map(({ object }) => object.name));
-    for (const object of forgotten) {
-      if (!added.has(object.name)) {
-        remote.indexes.remove(remote.indexes.pathOf(object));
-      }
-    }
+    const unused = forgotten.filter(({ name }) => !added.has(name));
+    await remote.indexes.remove(unused.map((object) => remote.indexes.pathOf(object)));
     if (log.isBlocked && this.#adopted <= change) {
       log.isBlocked = false;
       deps.group.mark(log);
