@@ -14,7 +14,9 @@ import {
 } from "../config/load.ts";
 import type { Options } from "../config/options/options.ts";
 import { BunHost } from "../host/bun-host.ts";
+import { jitWarning } from "../host/bun-process.ts";
 import { loneClient } from "../host/lone-client.ts";
+import { writeToStandardError } from "../host/pipe-writer.ts";
 import type { LogSettings } from "../ports/log.ts";
 import { product } from "../protocol/version.ts";
 import { Server } from "../server/server.ts";
@@ -166,11 +168,11 @@ function openLog(settings: LogSettings): void {
 async function serve(flags: Flags): Promise<number> {
   const loaded = readOptions(flags);
   for (const warning of loaded.warnings) {
-    process.stderr.write(`${warning}\n`);
+    writeToStandardError(`${warning}\n`);
   }
   const server = makeServer(loaded, () => readAgain(flags));
   openLog(loaded.options.log);
-  for (const note of loaded.notes) {
+  for (const note of [...loaded.notes, jitWarning()].filter((text) => text !== null)) {
     host.log.warn(note);
   }
   loneClient.isEnabled = loaded.options.cluster === null;

@@ -183,7 +183,8 @@ export class BunDiskFile implements DiskFile {
   #another(): number | null {
     try {
       const descriptor = openSync(this.path, flags.update);
-      const [own, found] = [fstatSync(this.#descriptor), fstatSync(descriptor)];
+      const own = fstatSync(this.#descriptor, { bigint: true });
+      const found = fstatSync(descriptor, { bigint: true });
       if (own.ino === found.ino && own.dev === found.dev) {
         return descriptor;
       }

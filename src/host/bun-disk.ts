@@ -1,6 +1,6 @@
 // Implements the disk port with node:fs, mostly with its synchronous calls.
 
-import { dlopen, FFIType, type Pointer, read } from "bun:ffi";
+import { FFIType } from "bun:ffi";
 import {
   closeSync,
   existsSync,
@@ -32,15 +32,15 @@ import type {
   OnSynced,
 } from "../ports/disk.ts";
 import { BunDiskFile } from "./bun-disk-file.ts";
+import { cFunctions, errnoReader } from "./c-library.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { OpenLimit } from "./open-limit.ts";
+import { hasReader, PipeWriter } from "./pipe-writer.ts";
 
 /** Log files are readable by the owner and the group. */
 const appendMode = 0o640;
-
-type SyncVolume = (descriptor: number) => number;
 
 type Begin = (onSynced: OnSynced) => void;
 
@@ -57,13 +57,14 @@ const exclusiveNonBlocking = 6;
 const fileMode = 0o600;
 
 const { errno } = constants;
-/** The errors returned by a file system that does not support locks or whose lock server is unavailable. */
+/** The errors returned by a file system that does not support locks or whose lock server is unavailable, and by a sandbox. */
 const unknown: ReadonlySet<number> = new Set([
   errno.ENOSYS,
   errno.ENOTSUP,
   errno.EOPNOTSUPP,
   errno.EINVAL,
   errno.ENOLCK,
+  errno.EPERM,
 ]);
 
 let cachedFlock: Flock | null | undefined;
@@ -71,6 +72,8 @@ let cachedFlock: Flock | null | undefined;
 class BunAppendFile implements AppendFile {
   readonly #path: string;
   readonly #descriptor: number;
+  /** Set if the path is a pipe or a terminal, as /dev/stdout may be. Its size stays zero, so it is never rotated. */
+  readonly #pipe: PipeWriter | null;
   #size: number;
   #open = true;
 
@@ -78,6 +81,7 @@ class BunAppendFile implements AppendFile {
     this.#path = path;
     this.#descriptor = attempt("open", path, () => openSync(path, "a", appendMode));
     this.#size = fstatSync(this.#descriptor).size;
+    this.#pipe = hasReader(this.#descriptor) ? new PipeWriter(this.#descriptor) : null;
   }
 
   get size(): number {
@@ -85,6 +89,10 @@ class BunAppendFile implements AppendFile {
   }
 
   write(text: string): void {
+    if (this.#pipe !== null) {
+      this.#pipe.write(text);
+      return;
+    }
     const bytes = Buffer.from(text);
     let written = 0;
     while (written < bytes.length) {
@@ -99,6 +107,7 @@ class BunAppendFile implements AppendFile {
   [Symbol.dispose](): void {
     if (this.#open) {
       this.#open = false;
+      this.#pipe?.[Symbol.dispose]();
       closeSync(this.#descriptor);
     }
   }
@@ -178,14 +187,15 @@ export class BunDisk implements Disk {
 
   syncDirectory(path: string, onDone: OnSynced): void {
     const descriptor = this.#open(path, () => openSync(path, "r"));
-    // Identify the directory by inode, not by path: it may have been moved and another created at the same path.
-    const { dev, ino } = attempt("stat", path, () => fstatSync(descriptor));
+    // The path alone does not identify the directory, which may have been replaced. Nor does the inode number, which some FUSE file
+    // systems do not report. On overlayfs and CephFS it needs all 64 bits.
+    const { dev, ino } = attempt("stat", path, () => fstatSync(descriptor, { bigint: true }));
     const begin = (onSynced: OnSynced): void =>
       fsync(descriptor, (cause) => {
         this.#close(descriptor);
         onSynced(isSyncDone(cause) ? null : failureOf("sync", path, cause));
       });
-    if (!this.#directorySyncs.join(`${dev} ${ino}`, begin, onDone)) {
+    if (!this.#directorySyncs.join(`${dev} ${ino} ${path}`, begin, onDone)) {
       this.#close(descriptor);
     }
   }
@@ -226,8 +236,15 @@ export class BunDisk implements Disk {
   }
 
   space(path: string): DiskSpace {
-    const { bavail, blocks, bsize } = attempt("statfs", path, () => statfsSync(path));
-    return { free: bavail * bsize, total: blocks * bsize };
+    try {
+      return spaceOf(statfsSync(path));
+    } catch (cause) {
+      const failure = failureOf("statfs", path, cause);
+      if (failure.code !== "ENOSYS") {
+        throw failure;
+      }
+      return unknownSpace;
+    }
   }
 
   volumeOf(path: string): number {
@@ -244,35 +261,62 @@ export class BunDisk implements Disk {
   }
 }
 
+/** The space that is assumed for a file system that reports no size, as ramfs and many FUSE file systems do. */
+const unknownSpace: DiskSpace = { free: 2 ** 40, total: 2 ** 40 };
+
+/** Blocks are counted in units of `frsize`. On virtiofs, `bsize` is up to 256 times as large. */
+export function spaceOf(volume: {
+  readonly bavail: number;
+  readonly blocks: number;
+  readonly bsize: number;
+  readonly frsize?: number;
+}): DiskSpace {
+  const unit = volume.frsize || volume.bsize;
+  return volume.blocks === 0
+    ? unknownSpace
+    : { free: volume.bavail * unit, total: volume.blocks * unit };
+}
+
+/** The errors of file systems that cannot sync a directory. */
+const noDirectorySync: ReadonlySet<unknown> = new Set([
+  "EINVAL",
+  "ENOTSUP",
+  "EOPNOTSUPP",
+  "ENOSYS",
+  "EBADF",
+]);
+
 /** Returns true on success, and also if the file system cannot sync directories, since there is then nothing to wait for. */
 function isSyncDone(cause: unknown): boolean {
   const code = cause instanceof Error && "code" in cause ? cause.code : null;
-  const isUnknown = code === "EINVAL" || code === "ENOTSUP" || code === "EOPNOTSUPP";
-  return cause === null || cause === undefined || isUnknown;
+  return cause === null || cause === undefined || noDirectorySync.has(code);
 }
 
-function findSync(): SyncVolume | null {
-  try {
-    const { symbols } = dlopen("libc.so.6", {
-      syncfs: { args: [FFIType.i32], returns: FFIType.i32 },
-    });
-    return symbols.syncfs as unknown as SyncVolume;
-  } catch {
-    return null;
-  }
-}
-
-/** Syncs a whole volume with syncfs, or with the `sync` command where syncfs is unavailable. */
+/** Syncs a whole volume with syncfs. Where that is missing or forbidden, syncs all volumes. */
 function syncVolume(path: string): void {
   const descriptor = attempt("open", path, () => openSync(path, "r"));
   try {
-    const sync = findSync();
-    const isSynced = sync === null ? Bun.spawnSync(["sync"]).success : sync(descriptor) === 0;
-    if (!isSynced) {
-      throw diskFailure("sync", path, "EIO");
+    const lastError = errnoReader();
+    const library = cFunctions({ syncfs: { args: [FFIType.i32], returns: FFIType.i32 } });
+    if (library?.syncfs(descriptor) === 0) {
+      return;
     }
+    const code = (library && lastError?.()) ?? errno.ENOSYS;
+    if (code !== errno.ENOSYS && code !== errno.EPERM) {
+      throw diskFailure("sync", path, errnoName(code));
+    }
+    syncAllVolumes(path);
   } finally {
     closeSync(descriptor);
+  }
+}
+
+function syncAllVolumes(path: string): void {
+  const library = cFunctions({ sync: { args: [], returns: FFIType.void } });
+  if (library !== null) {
+    library.sync();
+  } else if (!attempt("sync", path, () => Bun.spawnSync(["sync"]).success)) {
+    throw diskFailure("sync", path, "EIO");
   }
 }
 
@@ -319,23 +363,14 @@ function systemFlock(): Flock | null {
 
 /** Null where the system has no flock. */
 function findFlock(): Flock | null {
-  const isDarwin = process.platform === "darwin";
-  const library = isDarwin ? "libSystem.dylib" : "libc.so.6";
-  const errnoLocation = isDarwin ? "__error" : "__errno_location";
-  try {
-    const { symbols } = dlopen(library, {
-      flock: { args: [FFIType.i32, FFIType.i32], returns: FFIType.i32 },
-      [errnoLocation]: { args: [], returns: FFIType.ptr },
-    });
-    const flock = symbols["flock"] as unknown as Flock;
-    const errnoAddress = symbols[errnoLocation] as unknown as () => Pointer;
-    // Look up errno's address in advance, so that no other call can overwrite errno between the failure and the read.
-    const errnoPointer = errnoAddress();
-    return (descriptor, operation) =>
-      flock(descriptor, operation) === 0 ? 0 : read.i32(errnoPointer, 0);
-  } catch {
-    return null;
-  }
+  const { i32 } = FFIType;
+  const lastError = errnoReader();
+  const library = cFunctions({ flock: { args: [i32, i32], returns: i32 } });
+  return (
+    library &&
+    lastError &&
+    ((descriptor, operation) => (library.flock(descriptor, operation) === 0 ? 0 : lastError()))
+  );
 }
 
 /** Locks a file with flock. The operating system releases the lock when the process exits, even after a crash. */

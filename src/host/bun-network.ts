@@ -1,7 +1,6 @@
 // Implements the network port with Bun.listen and Bun.connect. Each connection is one small object, and the connections of a
 // listener share the handlers that Bun calls.
 
-import { networkInterfaces } from "node:os";
 import type { NetworkError } from "../base/server-error.ts";
 import type {
   DialAddress,
@@ -14,6 +13,7 @@ import type {
 import { timerMillis } from "./bun-clock.ts";
 import { type Accept, type BunSocket, placeholderHandlers, sharedHandlers } from "./bun-socket.ts";
 import { exitingOnError } from "./fatal-errors.ts";
+import { interfaceAddresses } from "./interface-addresses.ts";
 import { listenOn, raiseBacklog } from "./listening.ts";
 import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";
 import { descriptorLimit, isSpare } from "./open-limit.ts";
@@ -157,7 +157,6 @@ export class BunNetwork implements Network {
   }
 
   interfaceAddresses(): readonly string[] {
-    const all = Object.values(networkInterfaces()).flatMap((entries) => entries ?? []);
-    return all.map((entry) => entry.address);
+    return interfaceAddresses();
   }
 }

@@ -101,7 +101,31 @@ export class BunProcess implements ProcessInfo {
 /** If the process has no memory limit, the system may report one that is larger than the machine's memory. */
 function memoryBytes(): number {
   const held = process.constrainedMemory();
-  return held > 0 && held < totalmem() ? held : totalmem();
+  const total = totalmem() || totalInProc();
+  return held > 0 && held < total ? held : total;
+}
+
+/** For a sandbox that denies sysinfo. */
+function totalInProc(): number {
+  try {
+    return (
+      Number(/^MemTotal: +(\d+)/.exec(readFileSync("/proc/meminfo", "latin1"))?.[1] ?? 0) * 1024
+    );
+  } catch {
+    return 0;
+  }
+}
+
+/** Returns a warning if the system denies the runtime memory for generated machine code. */
+export function jitWarning(): string | null {
+  try {
+    return readFileSync("/proc/self/maps", "latin1").includes(" rwxp ")
+      ? null
+      : "The JIT compiler is disabled, so the server is many times slower, cannot lock its store and cannot release idle buffers: allow executable memory (MemoryDenyWriteExecute=no in systemd, execmem in SELinux)";
+  } catch {
+    // This system has no /proc.
+    return null;
+  }
 }
 
 function usedMicros(): number {

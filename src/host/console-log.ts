@@ -1,6 +1,6 @@
 // Writes the log to stderr, a file or syslog, as JSON or in nats-server's format: `[pid] 2026/11/22 21:45:52.349810 [INF] text`.
 
-import { fstatSync, statSync, writeSync } from "node:fs";
+import { fstatSync, statSync } from "node:fs";
 import { devNull } from "node:os";
 import { goTime } from "../formats/go-time.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -8,6 +8,7 @@ import type { Disk } from "../ports/disk.ts";
 import type { AdjustableLog, LogSettings } from "../ports/log.ts";
 import { localOffsetMinutes } from "./local-time.ts";
 import { LogFile, type RotationNotes } from "./log-file.ts";
+import { writeToStandardError } from "./pipe-writer.ts";
 import { type Severity, Syslog, type SyslogNames } from "./syslog.ts";
 
 type Level = "INF" | "DBG" | "WRN" | "ERR" | "FTL" | "TRC";
@@ -50,8 +51,8 @@ export interface ConsoleLogDeps {
   /** The program name and host name used in syslog messages. */
   readonly program?: string;
   readonly machine?: string;
-  /** Receives the lines when no file is configured. Defaults to stderr; tests override it. */
-  readonly write?: (text: string) => void;
+  /** Receives the lines when no file is configured. Returns false if it dropped one. Defaults to stderr; tests override it. */
+  readonly write?: (text: string) => unknown;
   readonly isColored?: boolean;
 }
 
@@ -59,21 +60,12 @@ function twoDigits(value: number): string {
   return value < 10 ? `0${value}` : String(value);
 }
 
-/** Drops the line on error, because a closed or stalled reader must not stop the server. */
-function writeToStandardError(text: string): void {
-  try {
-    writeSync(standardError, text);
-  } catch {
-    return;
-  }
-}
-
 export class ConsoleLog implements AdjustableLog, RotationNotes {
   readonly #clock: Clock;
   readonly #disk: Disk;
   readonly #names: SyslogNames;
   readonly #prefix: string;
-  readonly #writeOut: (text: string) => void;
+  readonly #writeOut: (text: string) => unknown;
   readonly #isColored: boolean;
   #settings: LogSettings = {
     isDebug: false,
@@ -94,6 +86,7 @@ export class ConsoleLog implements AdjustableLog, RotationNotes {
   /** Caches the formatted second, which consecutive lines of a busy log usually share. */
   #second = -1;
   #secondText = "";
+  #droppedLines = 0;
 
   constructor(deps: ConsoleLogDeps) {
     this.#clock = deps.clock;
@@ -198,10 +191,20 @@ export class ConsoleLog implements AdjustableLog, RotationNotes {
     }
     const line = this.#line(level, text);
     if (this.#file === null) {
-      this.#writeOut(line);
+      this.#print(line);
     } else {
       this.#file.write(line);
     }
+  }
+
+  /** The first line after a gap is preceded by a warning that says how many are missing. */
+  #print(line: string): void {
+    const dropped = this.#droppedLines;
+    const note =
+      dropped === 0
+        ? ""
+        : this.#line("WRN", `Dropped ${dropped} log lines, because stderr was not being read`);
+    this.#droppedLines = this.#writeOut(note + line) === false ? dropped + 1 : 0;
   }
 
   #line(level: Level, text: string): string {

@@ -2,9 +2,10 @@
 // setting only from the environment at startup, so the executable replaces itself once, with the same process ID. It does so only
 // where nothing else about the process would change. See docs/decisions/0032-the-top-jit-tier-starts-late.md.
 
-import { dlopen, FFIType, ptr } from "bun:ffi";
+import { FFIType, ptr } from "bun:ffi";
 import { readdirSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
 import { basename } from "node:path";
+import { cFunctions } from "./c-library.ts";
 
 /** package.json and src/node/bun.sh set the same value, for a server that runs from source. */
 export const jitThreshold = {
@@ -64,10 +65,14 @@ function inheritedDescriptors(): number[] {
 /** Calls the C library, because `process.execve` closes inherited descriptors. They may hold a lock, or the file of `-c <(...)`. */
 function replaceProcess(path: string, variable: string): void {
   const { i32, ptr: pointer } = FFIType;
-  const { fcntl, execve } = dlopen("libc.so.6", {
+  const library = cFunctions({
     fcntl: { args: [i32, i32, i32], returns: i32 },
     execve: { args: [pointer, pointer, pointer], returns: i32 },
-  }).symbols;
+  });
+  if (library === null) {
+    return;
+  }
+  const { fcntl, execve } = library;
   // The runtime has marked them as close-on-exec.
   if (
     inheritedDescriptors().every((descriptor) => fcntl(descriptor, setDescriptorFlags, 0) === 0)

@@ -1,8 +1,9 @@
 // Syncs files with Linux's asynchronous I/O, which avoids the two hand-offs between threads that the thread pool needs. The kernel
 // runs the same code as for fdatasync and signals an eventfd that the event loop watches, so the loop never waits for the disk.
 
-import { dlopen, FFIType, ptr } from "bun:ffi";
+import { FFIType, ptr } from "bun:ffi";
 import { writeSync } from "node:fs";
+import { cFunctions } from "./c-library.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 
 /** The number of syncs that the kernel runs at once. Further ones use the thread pool. */
@@ -155,11 +156,13 @@ export function openSyncQueue(): SyncQueue | null {
   if (syscall(numbers.setUp, maxKernelSyncs, base, 0, 0, 0) !== 0) {
     return null;
   }
-  const eventDescriptor = eventfd(0, eventFlags);
+  const context = memory.getBigInt64(0, true);
+  // A filter may allow the queue and still deny reading its results, in which case no sync would ever end.
+  const canCollect = syscall(numbers.collect, context, 0, 1, base + eventsAt, 0) === 0;
+  const eventDescriptor = canCollect ? eventfd(0, eventFlags) : -1;
   if (eventDescriptor < 0) {
     return null;
   }
-  const context = memory.getBigInt64(0, true);
   memory.setBigUint64(listAt, BigInt(base + requestAt), true);
   memory.setUint16(requestAt + request.opcode, dataSyncOpcode, true);
   memory.setUint32(requestAt + request.flags, signalFlag, true);
@@ -191,12 +194,8 @@ interface Library {
 
 function openLibrary(): Library | null {
   const { i32, i64 } = FFIType;
-  try {
-    return dlopen("libc.so.6", {
-      syscall: { args: [i64, i64, i64, i64, i64, i64], returns: i32 },
-      eventfd: { args: [i32, i32], returns: i32 },
-    }).symbols;
-  } catch {
-    return null;
-  }
+  return cFunctions({
+    syscall: { args: [i64, i64, i64, i64, i64, i64], returns: i32 },
+    eventfd: { args: [i32, i32], returns: i32 },
+  });
 }

@@ -1,7 +1,8 @@
 // Makes Bun listen as nats-server does: on the same address for a configured host, and with the same backlog.
 
-import { dlopen, FFIType, type Pointer, read } from "bun:ffi";
+import { FFIType, type Pointer, read } from "bun:ffi";
 import { isIP } from "node:net";
+import { cFunctions } from "./c-library.ts";
 import { listenFailure } from "./network-failure.ts";
 
 type Find = (name: Uint8Array) => Pointer | null;
@@ -39,15 +40,8 @@ function hostnamesOf(host: string): readonly string[] {
 
 /** Loads gethostbyname, which returns only IPv4 addresses. Returns null if the system lacks it. */
 function findLookup(): Find | null {
-  const library = process.platform === "darwin" ? "libSystem.dylib" : "libc.so.6";
-  try {
-    const { symbols } = dlopen(library, {
-      gethostbyname: { args: [FFIType.ptr], returns: FFIType.ptr },
-    });
-    return symbols.gethostbyname as unknown as Find;
-  } catch {
-    return null;
-  }
+  const found = cFunctions({ gethostbyname: { args: [FFIType.ptr], returns: FFIType.ptr } });
+  return found && (found.gethostbyname as Find);
 }
 
 /**
@@ -77,12 +71,8 @@ export function raiseBacklog(listener: object): void {
   if (!("fd" in listener) || typeof listener.fd !== "number") {
     return;
   }
-  try {
-    const { symbols } = dlopen("libc.so.6", {
-      listen: { args: [FFIType.i32, FFIType.i32], returns: FFIType.i32 },
-    });
-    symbols.listen(listener.fd, backlog);
-  } catch {
-    // This system has no glibc.
+  if (process.platform === "linux") {
+    const { i32 } = FFIType;
+    cFunctions({ listen: { args: [i32, i32], returns: i32 } })?.listen(listener.fd, backlog);
   }
 }

@@ -1,7 +1,7 @@
 // Sends log lines to a local or remote syslog in the format of Go's log/syslog, so that existing filters keep working. Sending
 // never blocks: lines that cannot be sent are dropped.
 
-import { dlopen, FFIType, type Pointer, ptr, read } from "bun:ffi";
+import { FFIType, type Pointer, ptr } from "bun:ffi";
 import { createSocket, type Socket as DatagramSocket } from "node:dgram";
 import { closeSync } from "node:fs";
 import { connect, isIPv6, type Socket } from "node:net";
@@ -9,8 +9,10 @@ import { constants } from "node:os";
 import { utf8Bytes } from "../base/bytes.ts";
 import { DiskError, failureOf } from "../base/server-error.ts";
 import { parseSyslogAddress, type SyslogAddress } from "../formats/syslog-address.ts";
+import { cFunctions, errnoReader } from "./c-library.ts";
 import { diskFailure } from "./disk-failure.ts";
 import { localOffsetMinutes } from "./local-time.ts";
+import { writeToStandardError } from "./pipe-writer.ts";
 
 /** Severity codes from RFC 5424. */
 export type Severity = 2 | 3 | 4 | 5 | 7;
@@ -46,7 +48,7 @@ interface Calls {
   socket(family: number, type: number, protocol: number): number;
   connect(descriptor: number, address: Pointer, length: number): number;
   send(descriptor: number, bytes: Pointer, length: number, flags: number): number;
-  readonly errnoLocation: Pointer;
+  errno(): number;
 }
 
 let found: Calls | undefined;
@@ -206,7 +208,7 @@ class StreamSender implements Sender {
     socket.on("error", ({ message }) => {
       if (!this.#hasReportedFailure) {
         this.#hasReportedFailure = true;
-        process.stderr.write(`error connecting to syslog, log lines are being lost: ${message}\n`);
+        writeToStandardError(`error connecting to syslog, log lines are being lost: ${message}\n`);
       }
     });
     socket.on("close", () => {
@@ -250,18 +252,19 @@ function systemCalls(): Calls {
   return found;
 }
 
+/** Throws DiskError if the C library cannot be called. */
 function findCalls(): Calls {
-  const isDarwin = process.platform === "darwin";
-  const errorName = isDarwin ? "__error" : "__errno_location";
   const { i32, u64, ptr: pointer } = FFIType;
-  const { symbols } = dlopen(isDarwin ? "libSystem.dylib" : "libc.so.6", {
+  const errno = errnoReader();
+  const functions = cFunctions({
     socket: { args: [i32, i32, i32], returns: i32 },
     connect: { args: [i32, pointer, i32], returns: i32 },
     send: { args: [i32, pointer, u64, i32], returns: i32 },
-    [errorName]: { args: [], returns: pointer },
   });
-  const errnoLocation = (symbols[errorName] as unknown as () => Pointer)();
-  return { ...(symbols as unknown as Omit<Calls, "errnoLocation">), errnoLocation };
+  if (errno === null || functions === null) {
+    throw new DiskError("ENOSYS", "Unix datagram sockets are not available on this system");
+  }
+  return { ...functions, errno };
 }
 
 /** Sends datagrams to a Unix domain socket, as syslog requires. It calls libc, because Bun supports only stream Unix sockets. */
@@ -270,11 +273,11 @@ class UnixDatagrams implements Disposable {
 
   /** Throws DiskError if no datagram socket is listening at the path. */
   constructor(path: string) {
-    const { socket, connect: connectTo, errnoLocation } = systemCalls();
+    const { socket, connect: connectTo, errno } = systemCalls();
     const address = addressOf(path);
     this.#descriptor = socket(unixFamily, datagrams, 0);
     if (this.#descriptor < 0 || connectTo(this.#descriptor, ptr(address), address.length) !== 0) {
-      const code = read.i32(errnoLocation, 0);
+      const code = errno();
       this[Symbol.dispose]();
       throw diskFailure("connect", path, codeName(code));
     }

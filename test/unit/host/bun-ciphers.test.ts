@@ -82,7 +82,7 @@ test("the cipher module for CPUs without SIMD agrees with another implementation
     const [key, nonce, plain] = [random.bytes(32), random.bytes(12), random.bytes(length)];
     const sealed = new Uint8Array(length + tagBytes);
     scalar.seal(key, nonce, plain, sealed);
-    expect(chacha20poly1305(key, nonce).decrypt(sealed)).toEqual(plain);
+    expect(sealed).toEqual(chacha20poly1305(key, nonce).encrypt(plain) as typeof sealed);
   }
 });
 

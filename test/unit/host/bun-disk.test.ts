@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { DiskError } from "../../../src/base/server-error.ts";
-import { BunDisk, BunFileLock, SharedSyncs } from "../../../src/host/bun-disk.ts";
+import { BunDisk, BunFileLock, SharedSyncs, spaceOf } from "../../../src/host/bun-disk.ts";
 import type { OnSynced } from "../../../src/ports/disk.ts";
 
 interface Stage {
@@ -110,3 +110,9 @@ test.skipIf(process.platform !== "linux")(
     expect(await promise).toBeNull();
   },
 );
+
+test("free space is counted in fragments, and a file system that reports no size is not full", () => {
+  const virtiofs = { bavail: 10, blocks: 20, bsize: 2 ** 20, frsize: 4096 };
+  expect(spaceOf(virtiofs)).toEqual({ free: 40_960, total: 81_920 });
+  expect(spaceOf({ bavail: 0, blocks: 0, bsize: 4096 }).free).toBe(2 ** 40);
+});
