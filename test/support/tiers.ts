@@ -42,6 +42,7 @@ export const slowFiles: readonly string[] = [
   "test/simulation/tier/bucket-upkeep.test.ts",
   "test/simulation/tier/restore.test.ts",
   "test/simulation/storage/tier.test.ts",
+  "test/simulation/storage/tier-subjects.test.ts",
   "test/simulation/storage/tier-property.test.ts",
   "test/simulation/topology/across-links.test.ts",
 ];
