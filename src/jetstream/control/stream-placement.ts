@@ -30,6 +30,8 @@ export interface Relocation {
   readonly loads?: ServerLoads;
   /** The fewest replicas to accept if there are not enough servers. Defaults to the configured number. */
   readonly min?: number;
+  /** For a new stream: a minority of its replicas may be on servers that are offline. */
+  readonly acceptsOffline?: boolean;
 }
 
 /** Candidate clusters for a new stream whose placement names none, the nearest to the requester first. */
@@ -102,7 +104,8 @@ export class StreamPlacement {
     const group = `S-${kind}-${newToken(storage.random, idLength)}`;
     const clusters = isGathering ? near.slice(0, 1) : near;
     const staying = this.#withFormer([], this.#deps.formerPlacement?.(account, config.name));
-    const initialMembers = this.#choose(group, config, { staying, excluded: [] }, clusters);
+    const request = { staying, excluded: [], acceptsOffline: !isGathering };
+    const initialMembers = this.#choose(group, config, request, clusters);
     if (!initialMembers.ok) {
       return apiErrors.clusterNoPeers(initialMembers.refusal);
     }
@@ -257,7 +260,7 @@ export class StreamPlacement {
   #choose(
     group: string,
     config: StreamConfig,
-    { staying, excluded, tags = [], loads: assumed }: Relocation,
+    { staying, excluded, tags = [], loads: assumed, acceptsOffline }: Relocation,
     near: NearClusters,
   ): Result<readonly ReplicaId[], string> {
     const { meta, replicator, storage, placementRules } = this.#deps;
@@ -282,6 +285,7 @@ export class StreamPlacement {
         staying,
         ...placementRules(),
         excluded: [...excluded, ...state.leaving],
+        awaited: acceptsOffline === true ? withUniqueNames(state) : [],
         clusters: placement?.cluster ? [placement.cluster] : this.#clustersNear(near),
         tags: [...(placement?.tags ?? []), ...tags],
         bucket:
@@ -292,6 +296,14 @@ export class StreamPlacement {
     );
     return chosen.ok ? accepted(state.replicasAt(group, chosen.value, storage.random)) : chosen;
   }
+}
+
+/** A server that has lost its disk is listed twice for a while, and its former identity never returns. */
+function withUniqueNames({ servers }: MetaState): readonly PeerId[] {
+  const byName = Map.groupBy(servers.values(), ({ name }) => name);
+  return [...byName.values()]
+    .flatMap((named) => (named.length === 1 ? named : []))
+    .map(({ peer }) => peer);
 }
 
 /** The load of each server once the proposals, which are listed newest first, are applied. */

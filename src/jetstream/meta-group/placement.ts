@@ -44,6 +44,8 @@ export interface PlacementRequest extends PlacementRules {
   /** Servers that keep their replica. */
   readonly staying: readonly PeerId[];
   readonly excluded: readonly PeerId[];
+  /** Offline servers that may be chosen if too few others are eligible, as long as a quorum of the replicas is online. */
+  readonly awaited?: readonly PeerId[];
 }
 
 /** Where a stream that was imported from nats-server had its replicas. */
@@ -128,8 +130,9 @@ function chooseIn(
     .filter((candidate) => candidate.cluster === cluster)
     .filter(({ peer }) => !staying.includes(peer) && !request.excluded.includes(peer))
     .filter((candidate) => mayHave(candidate, request, why));
-  return eligible
+  const chosen = eligible
     .sort(replicas > 1 ? forReplicated : forUnreplicated(eligible))
+    .sort(onlineFirst)
     .filter((candidate) => {
       const isUnique = unique.take(candidate);
       if (!isUnique) {
@@ -138,8 +141,14 @@ function chooseIn(
       return isUnique;
     })
     .slice(0, replicas - staying.length)
-    .sort((one, other) => one.leaders - other.leaders)
-    .map(({ peer }) => peer);
+    .sort((one, other) => onlineFirst(one, other) || one.leaders - other.leaders);
+  const online = chosen.filter(({ isOnline }) => isOnline);
+  const hasQuorum = 2 * online.length > replicas;
+  return (hasQuorum ? chosen : online).map(({ peer }) => peer);
+}
+
+function onlineFirst(one: Candidate, other: Candidate): number {
+  return Number(other.isOnline) - Number(one.isOnline);
 }
 
 /** Servers advertise their tags in lower case. */
@@ -155,7 +164,9 @@ function mayHave(candidate: Candidate, request: PlacementRequest, why: Rejection
   const { tags, isOnline, availableBytes, replicated } = candidate;
   if (!isOnline) {
     why.reasons.add("peer offline");
-    return false;
+    if (request.awaited?.includes(candidate.peer) !== true) {
+      return false;
+    }
   }
   if (isExcluded(candidate)) {
     why.reasons.add("exclude tag set");

@@ -93,6 +93,22 @@ test("required and excluded tags apply, and no two servers share a unique tag", 
   );
 });
 
+test("an offline server is chosen only if it is needed and a quorum is online, and never as the leader", () => {
+  const awaited = ["a", "b"] as PeerId[];
+  const away = server("a", { isOnline: false });
+  const busy = ["c", "d", "e"].map((name) => server(name, { replicated: 9, leaders: 9 }));
+  expect(chosen([away, ...busy], wish({ awaited }))).toEqual(["c", "d", "e"]);
+  const two = [away, ...busy.slice(1)];
+  const result = choosePeers(two, wish({ awaited }), new SimulatedRandom(1));
+  expect(result.ok && result.value.indexOf(away.peer)).toBe(2);
+  const refusal = "no suitable peers for placement, peer offline";
+  expect(chosen(two, wish())).toBe(refusal);
+  expect(chosen([away, server("c")], wish({ awaited, replicas: 2 }))).toBe(refusal);
+  expect(chosen([away, server("b", { isOnline: false }), server("c")], wish({ awaited }))).toBe(
+    refusal,
+  );
+});
+
 test("a placement error lists its reasons", () => {
   const servers = [
     server("a", { isOnline: false }),
