@@ -23,6 +23,7 @@ import {
 } from "../consumer/config/consumer-config-check.ts";
 import {
   type ConsumerDescription,
+  decodeConsumerDescription,
   encodeConsumerDescription,
 } from "../consumer/config/consumer-config-json.ts";
 import {
@@ -77,6 +78,8 @@ export class AccountConsumers implements ConsumerChanges {
   closedError: ApiError | null = null;
   /** The balancer is transferring the stream's leadership. */
   isBeingBalanced = false;
+  /** Where a memory stream keeps the configurations of its consumers, if it does. */
+  #memoryStreamFiles: StreamLocation | null = null;
   #directCount = 0;
   #settings: ConsumerSettings | null = null;
   #settingsOf: EngineSettings | null = null;
@@ -159,22 +162,45 @@ export class AccountConsumers implements ConsumerChanges {
     snapshot: Uint8Array | null = null,
   ): Consumer {
     const isMisplaced = config.memoryStorage && this.#deps.log === undefined;
-    const state = isMisplaced ? this.#takeFromDisk(name) : snapshot;
+    const state = isMisplaced ? this.#takeFromDisk({ name, config, createdNanos }) : snapshot;
     return this.#start(name, withLifetime(config), createdNanos, state, true);
   }
 
   /**
-   * Returns the state of a consumer with memory storage and removes its files. It has files only because its stream was scaled
-   * down to one replica, which passes all consumers on through the disk.
+   * For an unreplicated memory stream in a cluster, which exists again after a restart. Recreates the consumers that are described
+   * in `files`, without their state, and describes new ones there.
    */
-  #takeFromDisk(name: string): Uint8Array | null {
+  keepConfigurationsIn(files: StreamLocation): void {
+    const { accountDeps, location } = this.#deps;
+    this.#memoryStreamFiles = files;
+    for (const { name, description } of accountDeps.stores.findConsumers?.(files) ?? []) {
+      const found = description && decodeConsumerDescription(description);
+      if (found?.ok) {
+        this.#start(name, withLifetime(found.value.config), found.value.createdNanos, null, true);
+      } else {
+        accountDeps.log.warn(
+          `Consumer '${location.account} > ${location.stream} > ${name}' was not recreated: its stored configuration cannot be read`,
+        );
+      }
+    }
+  }
+
+  /**
+   * Returns the state of a consumer with memory storage and removes its files, except for a configuration that it keeps. It has a
+   * state on disk only because its stream was scaled down to one replica, which passes all consumers on through the disk.
+   */
+  #takeFromDisk(description: ConsumerDescription): Uint8Array | null {
+    const { name, config } = description;
     const { accountDeps, location } = this.#deps;
     const journal = accountDeps.stores.openConsumer(location, name, "file");
     const snapshot = journal.takeRecovered()?.snapshot ?? null;
     this.#changes.run(name, (done) => {
+      const describe = (): void =>
+        this.closedError === null ? this.#persist(description, config, () => done()) : done();
+      const isOnlyDescribed = snapshot === null && this.#describedIn(config) !== null;
       const remove = (): void =>
-        this.closedError === null
-          ? accountDeps.stores.removeConsumer(location, name, done)
+        this.closedError === null && !isOnlyDescribed
+          ? accountDeps.stores.removeConsumer(location, name, describe)
           : done();
       journal.close().then(remove, remove);
     });
@@ -485,12 +511,17 @@ export class AccountConsumers implements ConsumerChanges {
     return apiErrors.consumerCreate("error creating store for consumer");
   }
 
-  #persist({ name, createdNanos }: ApiConsumer, config: ConsumerConfig, onDone: OnApiDone): void {
-    if (config.direct || !this.#isOnDisk(config)) {
+  #persist(
+    { name, createdNanos }: ConsumerDescription,
+    config: ConsumerConfig,
+    onDone: OnApiDone,
+  ): void {
+    const location = this.#describedIn(config);
+    if (location === null) {
       onDone(null);
       return;
     }
-    const { accountDeps, location } = this.#deps;
+    const { accountDeps } = this.#deps;
     const description = encodeConsumerDescription({ name, config, createdNanos });
     accountDeps.stores.describeConsumer(location, name, description, (failure) =>
       onDone(this.#storeError(name, failure)),
@@ -510,8 +541,13 @@ export class AccountConsumers implements ConsumerChanges {
       } else if (config.direct) {
         onDone(null);
       } else {
+        const files = this.#memoryStreamFiles;
+        const onRemoved = (failure: string | null): void =>
+          onDone(failure === null ? null : apiErrors.consumerStoreFailed(failure));
         accountDeps.stores.removeConsumer(location, name, (failure) =>
-          onDone(failure === null ? null : apiErrors.consumerStoreFailed(failure)),
+          files === null
+            ? onRemoved(failure)
+            : accountDeps.stores.removeConsumer(files, name, onRemoved),
         );
       }
     };
@@ -522,6 +558,25 @@ export class AccountConsumers implements ConsumerChanges {
     running.delete(reason).then(removeFiles, (failure: unknown) => {
       onDone(apiErrors.consumerStoreFailed(messageOf(failure)));
     });
+  }
+
+  /**
+   * Where the consumer's configuration is stored, if anywhere. In a cluster it outlives a state that is in memory, except for the
+   * consumers of watches, which their clients recreate.
+   */
+  #describedIn(config: ConsumerConfig): StreamLocation | null {
+    const { accountDeps, location, log, stream } = this.#deps;
+    if (config.direct || log !== undefined) {
+      return null;
+    }
+    if (this.#isOnDisk(config)) {
+      return location;
+    }
+    const isWatch = config.durable === "" && config.ackPolicy === "none";
+    if (isWatch || accountDeps.assignments() === null) {
+      return null;
+    }
+    return stream.config.storage === "file" ? location : this.#memoryStreamFiles;
   }
 
   #isOnDisk(config: ConsumerConfig): boolean {

@@ -29,6 +29,7 @@ import {
   byLocation,
   type FoundConsumer,
   type FoundStream,
+  memoryStreamFiles,
   type OnDone,
   type ReplicaMarker,
   type Stores,
@@ -69,6 +70,7 @@ const idleBlockMillis = 4000;
 
 const lockName = ".lock";
 const streamsDirectory = "streams";
+const memoryStreamsDirectory = "replicas";
 const consumersDirectory = "consumers";
 const messagesDirectory = "messages";
 const descriptionName = "meta";
@@ -240,7 +242,7 @@ class FileStores implements Stores {
   }
 
   removeStream(location: StreamLocation, onDone: OnDone, isDeleted = false): void {
-    const streams = `${this.#accountDirectory(location)}/${streamsDirectory}`;
+    const streams = this.#streamsDirectory(location);
     const archive = isDeleted ? this.#archiveOf(location) : null;
     if (archive !== null) {
       // A failure does not stop the removal, which may be meant to free a full disk.
@@ -335,8 +337,11 @@ class FileStores implements Stores {
       `${this.#streamDirectory(location)}/${descriptionName}`,
     );
     if (!isDescribed) {
-      const streams = `${this.#accountDirectory(location)}/${streamsDirectory}`;
-      this.#removal.remove(streams, directoryName(location.stream), () => undefined);
+      this.#removal.remove(
+        this.#streamsDirectory(location),
+        directoryName(location.stream),
+        () => undefined,
+      );
     }
     return isDescribed;
   }
@@ -388,12 +393,13 @@ class FileStores implements Stores {
     });
   }
 
-  #accountDirectory(location: StreamLocation): string {
-    return `${this.#options.directory}/${directoryName(location.account)}`;
+  #streamsDirectory({ account }: StreamLocation): string {
+    const name = account === memoryStreamFiles ? memoryStreamsDirectory : streamsDirectory;
+    return `${this.#options.directory}/${directoryName(account)}/${name}`;
   }
 
   #streamDirectory(location: StreamLocation): string {
-    return `${this.#accountDirectory(location)}/${streamsDirectory}/${directoryName(location.stream)}`;
+    return `${this.#streamsDirectory(location)}/${directoryName(location.stream)}`;
   }
 
   #consumerDirectory(location: StreamLocation, name: string): string {
@@ -449,7 +455,7 @@ class FileStores implements Stores {
   #findStream(location: StreamLocation): FoundStream {
     const description = (): Uint8Array | null =>
       this.#contentIn(this.#streamDirectory(location), descriptionName, contextOf(location));
-    const consumers = (): readonly FoundConsumer[] => this.#consumersOf(location);
+    const consumers = (): readonly FoundConsumer[] => this.findConsumers(location);
     const replica = (): ReplicaMarker | null => this.#replicaMarker(location);
     return {
       location,
@@ -476,7 +482,7 @@ class FileStores implements Stores {
     return { id, isShared: kind !== unreplicatedMarker };
   }
 
-  #consumersOf(location: StreamLocation): readonly FoundConsumer[] {
+  findConsumers(location: StreamLocation): readonly FoundConsumer[] {
     const directory = `${this.#streamDirectory(location)}/${consumersDirectory}`;
     this.#sweep(directory);
     return this.#finishedIn(directory).map((name) => {

@@ -13,6 +13,12 @@ import type { ArchiveDeletions, DeletionStatus } from "./tier/archive-deletions.
 /** A replica whose stream's directory is already in use keeps its files under this name, which no account can have. */
 export const replicaFiles = "$REPLICAS";
 
+/**
+ * In a cluster, an unreplicated memory stream keeps the configurations of its consumers under this name and its replica ID. `find`
+ * does not list these locations.
+ */
+export const memoryStreamFiles = "$MEMORY";
+
 export interface StreamLocation {
   readonly account: string;
   readonly stream: string;
@@ -75,6 +81,8 @@ export interface Stores {
    * Unfinished creations are deleted, so no asset may be in the process of being created.
    */
   find(account?: string): readonly FoundStream[];
+  /** Lists the consumers at a location that `find` does not list. Absent for stores in memory. */
+  findConsumers?(location: StreamLocation): readonly FoundConsumer[];
   /** Stores or replaces a stream's configuration. `onDone` gets null once it is durable, or the reason for a failure. */
   describeStream(location: StreamLocation, description: Uint8Array, onDone: OnDone): void;
   /**

@@ -307,12 +307,11 @@ test("a consumer with memory storage keeps its position when its stream is scale
     const info = await infoOf(cluster, 1, (one) => one.cluster.replicas === undefined);
     await cluster.pause(3000);
     expect(await take(cluster, 1)).toBe("m1");
-    // Like any unreplicated consumer with memory storage, it does not survive a restart.
+    // Like any unreplicated consumer with memory storage, it starts again without its state after a restart.
     const only = cluster.at(info.cluster.leader);
     await cluster.stop(only);
     cluster.start(only);
     await publish(cluster, 2, 3, 4);
-    const reply = await cluster.client(2).request("$JS.API.CONSUMER.INFO.S.D");
-    expect(reply?.body).toContain("consumer not found");
+    expect(await take(cluster, 2)).toBe("m0");
   });
 }, 60_000);

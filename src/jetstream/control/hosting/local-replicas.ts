@@ -15,7 +15,13 @@ import type { ReplicaHost } from "../../meta-group/placed-replicas.ts";
 import type { OnDone } from "../../store/stores.ts";
 import { type DecodedStream, descriptionOf } from "../cluster-streams.ts";
 import { PublishHandover } from "./publish-handover.ts";
-import { createStandalone, filesOf, openReplicated, replicasDirectory } from "./replica-opening.ts";
+import {
+  createStandalone,
+  filesOf,
+  memoryFilesOf,
+  openReplicated,
+  replicasDirectory,
+} from "./replica-opening.ts";
 import {
   isClosed,
   isIdle,
@@ -358,10 +364,14 @@ export class LocalReplicas implements ReplicaHost {
     if (replica !== null) {
       replica.state = { kind: "erasing" };
     }
+    const removeRest: OnDone = (kept) =>
+      kept === null
+        ? accountDeps.stores.removeStream(memoryFilesOf(id), onRemoved)
+        : onRemoved(kept);
     if (replica !== null && state !== undefined && "local" in state) {
-      replica.account.host.erase(state.local, onRemoved, isDeleted, files);
+      replica.account.host.erase(state.local, removeRest, isDeleted, files);
     } else {
-      accountDeps.stores.removeStream(files, onRemoved, isDeleted);
+      accountDeps.stores.removeStream(files, removeRest, isDeleted);
     }
   }
 }

@@ -11,7 +11,7 @@ import { hostReplica } from "../../assets/local-replica.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
 import { readEntry } from "../../replica/entry-reader.ts";
 import { readProgress, type SavedProgress } from "../../replica/replicated-stream.ts";
-import { replicaFiles, type StreamLocation } from "../../store/stores.ts";
+import { memoryStreamFiles, replicaFiles, type StreamLocation } from "../../store/stores.ts";
 import { encodeStreamDescription } from "../../stream/config/stream-config-json.ts";
 import { descriptionOf } from "../cluster-streams.ts";
 import type { Replica, ReplicaRegistry, Replicated } from "./replica-registry.ts";
@@ -41,6 +41,9 @@ export function createStandalone(
       registry.remove(replica);
       replica.onSettled?.();
     } else {
+      if (stream.isInMemory) {
+        local.consumerSet.keepConfigurationsIn(memoryFilesOf(id));
+      }
       account.advisories.created(stream.name, wanted.createdNanos);
       registry.settle(replica, { kind: "standalone", local, description: stream.description });
     }
@@ -155,6 +158,11 @@ export function progressFile(
 ): ReplacedFile {
   const { storage, directory, sealer } = registry.deps;
   return new ReplacedFile(storage, `${directory}/${replicasDirectory}`, id, content, sealer);
+}
+
+/** Where an unreplicated memory stream keeps the configurations of its consumers. */
+export function memoryFilesOf(replica: ReplicaId): StreamLocation {
+  return { account: memoryStreamFiles, stream: replica };
 }
 
 /** Where a replica's files go if its stream's own directory is taken. */
