@@ -6,7 +6,8 @@ import { ConsumerRig, type Received, seconds } from "../unit/jetstream/consumer/
 import { StreamRig } from "../unit/jetstream/stream/stream-rig.ts";
 
 const hour = 3_600_000;
-const jumps = [24 * hour, hour, 1500, -1500, -hour, -24 * hour] as const;
+const year = 8760 * hour;
+const jumps = [year, -year, 24 * hour, hour, 1500, -1500, -hour, -24 * hour] as const;
 
 function fetched(rig: ConsumerRig, name: string, count: number): readonly Received[] {
   const inbox = rig.inbox(name);
@@ -38,52 +39,96 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
     expect(fetched(rig, "three", 2)).toEqual([]);
   });
 
-  test("expires every message, and none before max_age on either clock", () => {
-    const rig = new StreamRig({ maxAgeNanos: seconds(60) });
-    rig.publish("s.a", "before");
-    rig.time.advance(20_000);
-    rig.time.setWall(jump);
-    rig.publish("s.a", "after");
-    rig.time.advance(39_000);
-    // A message may expire only if it is older than the limit by the wall clock.
-    if (jump < 0) {
-      expect(rig.sequences).toEqual([1, 2]);
+  describe.each([
+    ["max_age", { maxAgeNanos: seconds(60) }, {}],
+    ["max_age with TTLs allowed", { maxAgeNanos: seconds(60), allowMessageTtl: true }, {}],
+    ["a TTL", { allowMessageTtl: true }, { "Nats-TTL": "60s" }],
+  ])("under %s", (_, config, headers) => {
+    test.each([
+      ["stays", 0],
+      ["is undone", -jump],
+    ])("and %s, expires each message after its time", (_, second) => {
+      const rig = new StreamRig(config);
+      for (const step of [jump, second, 0]) {
+        rig.publish("s.a", "", headers);
+        rig.time.advance(4900);
+        rig.time.setWall(step);
+        rig.time.advance(100);
+        rig.publish("s.a", "", headers);
+        rig.time.advance(5000);
+      }
+      // The messages were stored 30, 25, 20, 15, 10 and 5 seconds ago.
+      rig.time.advance(29_000);
+      for (let first = 1; first <= 6; first++) {
+        expect(rig.sequences).toEqual(expect.arrayContaining([1, 2, 3, 4, 5, 6].slice(first - 1)));
+        // A timestamp that is now in the future counts from the jump, which is up to 10 seconds after it.
+        expect(rig.sequences).not.toContain(first - 3);
+        rig.time.advance(5000);
+      }
+      expect(rig.sequences).toEqual([]);
+    });
+
+    test("while the server is down, and is corrected, removes nothing early or late", () => {
+      const rig = new StreamRig(config);
+      rig.publish("s.a", "", headers);
+      rig.stream.stop();
+      rig.time.setWall(jump);
+      rig.open(config);
+      rig.time.advance(10_000);
+      rig.publish("s.a", "", headers);
+      rig.time.setWall(-jump);
+      rig.time.advance(100);
+      rig.publish("s.a", "", headers);
+      rig.time.advance(45_000);
+      expect(rig.sequences).toEqual([1, 2, 3]);
+      rig.time.advance(16_000);
+      expect(rig.sequences).toEqual([]);
+    });
+  });
+
+  test("stamps messages with the corrected time afterwards", () => {
+    const rig = new StreamRig();
+    for (const step of [jump, -jump]) {
+      rig.time.setWall(step);
+      rig.time.advance(100);
+      const now = rig.time.wallMillis();
+      rig.publish("s.a");
+      expect(Math.floor(rig.store.state.lastTimeMicros / 1000)).toBe(now);
     }
-    expect(rig.sequences).toContain(2);
-    rig.time.setWall(-jump);
-    rig.time.advance(62_000 + Math.max(0, jump));
-    expect(rig.sequences).toEqual([]);
-    expect(rig.publish("s.a")).toContain('"seq":3');
   });
 
-  test("still expires a message with a TTL", () => {
-    const rig = new StreamRig({ allowMessageTtl: true });
-    rig.publish("s.a", "before", { "Nats-TTL": "60s" });
-    rig.publish("s.b", "for ever", { "Nats-TTL": "never" });
-    rig.time.advance(20_000);
-    rig.time.setWall(jump);
-    rig.publish("s.a", "after", { "Nats-TTL": "60s" });
-    rig.time.advance(30_000);
-    expect(rig.sequences).toContain(3);
-    rig.time.setWall(-jump);
-    rig.time.advance(62_000 + Math.max(0, jump));
-    expect(rig.sequences).toEqual([2]);
-  });
-
-  test("still detects duplicates within the duplicate window", () => {
+  test("detects duplicates for the duplicate window, and no longer", () => {
     const rig = new StreamRig({ duplicateWindowNanos: seconds(60) });
-    rig.publish("s.a", "", { "Nats-Msg-Id": "one" });
-    rig.time.advance(1000);
-    rig.time.setWall(jump);
-    rig.publish("s.a", "", { "Nats-Msg-Id": "two" });
-    rig.time.advance(30_000);
-    expect(rig.publish("s.a", "", { "Nats-Msg-Id": "two" })).toContain('"duplicate": true');
-    if (jump < 30_000) {
-      expect(rig.publish("s.a", "", { "Nats-Msg-Id": "one" })).toContain('"duplicate": true');
+    const ids = ["before", "during", "after"].map((id) => ({ "Nats-Msg-Id": id }));
+    for (const [at, id] of ids.entries()) {
+      rig.publish("s.a", "", id);
+      rig.time.advance(1000);
+      rig.time.setWall([jump, -jump][at] ?? 0);
+      rig.time.advance(1000);
+      expect(rig.publish("s.a", "", ids[0])).toContain('"duplicate": true');
     }
-    rig.time.setWall(-jump);
-    rig.time.advance(125_000 + Math.max(0, jump));
-    expect(rig.publish("s.a", "", { "Nats-Msg-Id": "one" })).not.toContain("duplicate");
-    expect(rig.publish("s.a", "", { "Nats-Msg-Id": "two" })).not.toContain("duplicate");
+    rig.time.advance(50_000);
+    for (const id of ids) {
+      expect(rig.publish("s.a", "", id)).toContain('"duplicate": true');
+    }
+    rig.time.advance(20_000);
+    expect(rig.stream.ids.duplicates.size).toBe(0);
+    for (const id of ids) {
+      expect(rig.publish("s.a", "", id)).not.toContain("duplicate");
+    }
   });
+});
+
+test("after a long downtime, expired messages are removed five minutes after the start", () => {
+  const config = { maxAgeNanos: seconds(3600) };
+  const rig = new StreamRig(config);
+  rig.publish("s.a");
+  rig.stream.stop();
+  rig.time.setWall(2 * hour);
+  rig.open(config);
+  rig.publish("s.a");
+  rig.time.advance(299_000);
+  expect(rig.sequences).toEqual([1, 2]);
+  rig.time.advance(2000);
+  expect(rig.sequences).toEqual([2]);
 });

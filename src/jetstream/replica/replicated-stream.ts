@@ -132,6 +132,7 @@ export class ReplicatedStream implements ReplicatedState {
       this.group?.wantFlush();
       return;
     }
+    this.stream.ages.isFollowingLive = this.group?.hasCaughtUp === true;
     this.#repair?.tick();
     this.#reads.checkVerified();
     if (!this.#isLeading) {
@@ -197,6 +198,8 @@ export class ReplicatedStream implements ReplicatedState {
 
   apply(entries: readonly CommittedEntry[], index: number): boolean {
     const configuration = this.#configuration;
+    // The group already counts these entries as applied, so it must also have been caught up before them.
+    this.stream.ages.isFollowingLive &&= this.group?.hasCaughtUp === true;
     for (const { index: at, bytes } of entries) {
       if (!this.#isLeading && isConfiguration(bytes) && at <= (configuration?.index ?? 0)) {
         // After a restart the log is replayed from before the saved configuration.
@@ -212,6 +215,7 @@ export class ReplicatedStream implements ReplicatedState {
       this.#note(at, bytes);
     }
     this.#applied = index;
+    this.stream.ages.isFollowingLive = this.group?.hasCaughtUp === true;
     if (this.#isLeading) {
       this.#committer.committed(index);
     }

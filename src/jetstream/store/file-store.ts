@@ -35,6 +35,7 @@ import { MessageView } from "./message-view.ts";
 import { backPointer, fillView, messageAt } from "./record-view.ts";
 import { noRecord } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
+import { sequenceAtTime, surveyTimes } from "./time-search.ts";
 import type { FileTier } from "./tier/file-tier.ts";
 import { LazyTier } from "./tier/lazy-tier.ts";
 import type { RemoteMessages } from "./tier/remote-messages.ts";
@@ -392,8 +393,18 @@ export class FileStore implements MessageStore {
     return isFound;
   }
 
-  sequenceAt(timeMicros: number): number {
-    return this.#search.sequenceAt(timeMicros);
+  sequenceAt(timeMicros: number, from = 0): number {
+    return sequenceAtTime(this, timeMicros, from);
+  }
+
+  surveyTimes(): boolean {
+    return surveyTimes(this);
+  }
+
+  saveShifts(): void {
+    if (this.#log.failure === null) {
+      this.#checkpoints.request();
+    }
   }
 
   subjectTotals(subject: string): SubjectTotals | null {

@@ -10,6 +10,8 @@ export interface IndexDump {
   readonly expiry: Uint8Array;
   readonly tagged: readonly Uint8Array[];
   readonly subjects: SubjectTreeDump;
+  /** The time spans and the clock shifts. Empty in the index of an earlier release. */
+  readonly clocks: readonly Uint8Array[];
 }
 
 export interface IndexSource {
@@ -17,8 +19,11 @@ export interface IndexSource {
   take(length: number): Uint8Array | null;
 }
 
-/** "MIX1", little-endian. */
-const magic = 0x3158494d;
+/** "MIX2", little-endian. */
+const magic = 0x3258494d;
+/** "MIX1", which has no `clocks`. */
+const firstMagic = 0x3158494d;
+const clockParts = 2;
 /** A part with a greater length is invalid. */
 const maxBytes = 2 ** 32;
 
@@ -83,7 +88,7 @@ export class IndexState implements StoreState {
 export function writeIndex(parts: IndexDump): readonly Uint8Array[] {
   const { root, size, freeWords, pages } = parts.subjects;
   const written: Uint8Array[] = [numbers(magic), parts.state];
-  for (const part of [parts.deletes, parts.expiry, ...parts.tagged]) {
+  for (const part of [parts.deletes, parts.expiry, ...parts.tagged, ...parts.clocks]) {
     written.push(numbers(part.length), part);
   }
   written.push(numbers(root, size, freeWords, pages.length));
@@ -95,16 +100,18 @@ export function writeIndex(parts: IndexDump): readonly Uint8Array[] {
 
 /** Returns null if the bytes are truncated or are not a valid index. */
 export function readIndex(source: IndexSource, tagCount: number): IndexDump | null {
-  if (takeNumber(source) !== magic) {
+  const found = takeNumber(source);
+  if (found !== magic && found !== firstMagic) {
     return null;
   }
   const state = source.take(IndexState.dumpBytes)?.slice() ?? null;
   const [deletes, expiry, ...tagged] = takeParts(source, tagCount + 2) ?? [];
-  if (state === null || deletes === undefined || expiry === undefined) {
+  const clocks = takeParts(source, found === magic ? clockParts : 0);
+  if (state === null || deletes === undefined || expiry === undefined || clocks === null) {
     return null;
   }
   const subjects = takeSubjects(source);
-  return subjects === null ? null : { state, deletes, expiry, tagged, subjects };
+  return subjects === null ? null : { state, deletes, expiry, tagged, subjects, clocks };
 }
 
 function takeSubjects(source: IndexSource): SubjectTreeDump | null {

@@ -19,6 +19,7 @@ import type {
 } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
+import { sequenceAtTime } from "./time-search.ts";
 
 export interface MemoryStoreOptions {
   readonly firstSequence: number;
@@ -228,8 +229,8 @@ export class MemoryStore implements MessageStore {
     return this.#search.previous(filter, upTo, into);
   }
 
-  sequenceAt(timeMicros: number): number {
-    return this.#search.sequenceAt(timeMicros);
+  sequenceAt(timeMicros: number, from = 0): number {
+    return sequenceAtTime(this, timeMicros, from);
   }
 
   subjectTotals(subject: string): SubjectTotals | null {

@@ -7,6 +7,7 @@ import { SequenceSet } from "../../base/sequence-set.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageContent } from "../../storage/log/record.ts";
 import { SubjectTree } from "../../subjects/subject-tree.ts";
+import { ClockShifts } from "./clock-shifts.ts";
 import { CountCache } from "./count-cache.ts";
 import { type IndexSource, IndexState, readIndex, writeIndex } from "./index-dump.ts";
 import {
@@ -17,6 +18,7 @@ import {
 } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
+import { TimeSpans } from "./time-spans.ts";
 
 /** Following one back link costs as much as scanning this many consecutive messages. */
 export const hopCost = 5;
@@ -54,6 +56,8 @@ export class MessageIndex implements StoreIndex {
   recount: MessageIndex | null = null;
   /** Messages that became unreadable after they were counted. The subject totals and the byte count still include them. */
   readonly miscounted: SequenceSet = new SequenceSet();
+  readonly times: TimeSpans = new TimeSpans();
+  readonly shifts: ClockShifts = new ClockShifts();
   readonly #store: IndexedStore;
   #deletes: SequenceSet = new SequenceSet();
   #subjects: SubjectTree = new SubjectTree();
@@ -130,6 +134,7 @@ export class MessageIndex implements StoreIndex {
     state.lastSequence = sequence + count - 1;
     state.lastTimeMicros = message.timeMicros + count - 1;
     state.lastRestNanos = message.restNanos;
+    this.times.added(sequence, message.timeMicros, state.lastTimeMicros);
     state.messages += count;
     state.bytes += cost;
     if (message.expiresMicros > 0) {
@@ -245,6 +250,7 @@ export class MessageIndex implements StoreIndex {
       state.lastTimeMicros = timeMicros;
       state.lastRestNanos = restNanos;
     }
+    this.times.restored(sequence, timeMicros);
     this.#deletes.remove(sequence);
     this.#gaps++;
     state.deleted = this.#deletes.size;
@@ -273,6 +279,7 @@ export class MessageIndex implements StoreIndex {
   setFirstTime(micros: number, restNanos: number): void {
     this.state.firstTimeMicros = micros;
     this.state.firstRestNanos = restNanos;
+    this.times.removeBelow(this.state.firstSequence);
   }
 
   /** Removes all messages. The next one has a sequence of at least `next`. */
@@ -427,6 +434,7 @@ export class MessageIndex implements StoreIndex {
       expiry: this.#expiry.dump(),
       tagged: this.#tagged.map((set) => set.dump()),
       subjects: this.#subjects.dump(),
+      clocks: [this.times.dump(), this.shifts.dump()],
     });
   }
 
@@ -445,6 +453,7 @@ export class MessageIndex implements StoreIndex {
       deletes !== null &&
       sets.length === tags.length &&
       this.state.load(parts.state) &&
+      this.#loadClocks(parts.clocks) &&
       this.#expiry.load(parts.expiry) &&
       this.#subjects.load(parts.subjects);
     if (!isLoaded) {
@@ -456,6 +465,14 @@ export class MessageIndex implements StoreIndex {
     this.state.deleted = deletes.size;
     this.state.subjects = this.#subjects.size;
     return true;
+  }
+
+  #loadClocks([times, shifts]: readonly Uint8Array[]): boolean {
+    if (times === undefined || shifts === undefined) {
+      this.times.setUnknown(this.state.firstSequence, this.state.lastSequence);
+      return true;
+    }
+    return this.times.load(times) && this.shifts.load(shifts);
   }
 
   #tag(first: number, last: number, sum: number): void {
@@ -511,6 +528,7 @@ export class MessageIndex implements StoreIndex {
     state.deleted = 0;
     this.#deletes.clear();
     this.#subjects.clear();
+    this.times.clear();
     this.#expiry.clear();
     for (const set of this.#tagged) {
       set.clear();

@@ -1,4 +1,4 @@
-// Searches a store's messages by subject and time, using the index and a source that reads single messages. It holds no messages.
+// Searches a store's messages by subject, using the index and a source that reads single messages. It holds no messages.
 
 import { TextBytes } from "../../base/text-bytes.ts";
 import { hopCost, type IndexedStore, type MessageIndex, maxRemoved } from "./message-index.ts";
@@ -159,28 +159,6 @@ export class MessageSearch implements IndexedStore {
     }
     into.sequence = 0;
     return false;
-  }
-
-  /** Returns the first sequence stored at or after `timeMicros`, or `lastSequence` + 1 if there is none. */
-  sequenceAt(timeMicros: number): number {
-    const { index } = this.#source;
-    const { state } = index;
-    let low = state.firstSequence;
-    let high = state.lastSequence + 1;
-    while (low < high) {
-      const middle = low + Math.floor((high - low) / 2);
-      const sequence = index.nextPresent(middle);
-      const isOlder =
-        sequence <= state.lastSequence &&
-        this.#source.describePresent(sequence, this.#view) &&
-        this.#view.timeMicros < timeMicros;
-      if (isOlder) {
-        low = sequence + 1;
-      } else {
-        high = middle;
-      }
-    }
-    return Math.min(index.nextPresent(low), state.lastSequence + 1);
   }
 
   countOf(filter: SubjectFilter, from: number, to: number): number {

@@ -5,10 +5,12 @@
 import type { RecordRange } from "../../base/delivery-batch.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageContent } from "../../storage/log/record.ts";
+import type { ClockShifts } from "./clock-shifts.ts";
 import type { MessageView } from "./message-view.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 import type { StoreTier } from "./tier/store-tier.ts";
+import type { TimeSpans } from "./time-spans.ts";
 
 export interface NewMessage extends MessageContent {
   /** A byte string, with one byte per character. */
@@ -107,6 +109,9 @@ export interface LostMessages {
 
 /** The queries that a store's index answers by itself, and which therefore never fail. */
 export interface StoreIndex {
+  readonly times: Pick<TimeSpans, "firstUnknown" | "newestFrom" | "firstAfter">;
+  /** The stream maintains these, and a file store keeps them in its checkpoint. */
+  readonly shifts: ClockShifts;
   /** Returns the first sequence at or after `from` that holds no message. */
   nextAbsent(from: number): number;
   /** Returns the number of messages from `first` to `last` inclusive. */
@@ -159,6 +164,8 @@ export interface MessageStore {
   readRemoved?(sequence: number, into: MessageView): boolean;
   /** Removes all messages below `first`, and returns their number. Throws UnreadableError at the first one it cannot read. */
   removeBelow(first: number): number;
+  /** Writes `index.shifts` soon. Absent for a store in memory. */
+  saveShifts?(): void;
   readonly written: number;
   /** All changes up to this ticket are durable: synced or, with a sync interval or async persistence, written. */
   readonly durable: number;
@@ -206,8 +213,13 @@ export interface MessageStore {
   lastAt(bytes: Uint8Array, start: number, length: number): number;
   /** Reads the last matching message at or before `upTo`. */
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean;
-  /** Returns the first sequence stored at or after `timeMicros`, or `lastSequence` + 1 if there is none. */
-  sequenceAt(timeMicros: number): number;
+  /**
+   * Returns the first message from `from` on whose timestamp is at least `timeMicros`, or `lastSequence` + 1 if there is none.
+   * Timestamps need not ascend, except among the messages that `surveyTimes` has yet to read.
+   */
+  sequenceAt(timeMicros: number, from?: number): number;
+  /** Reads some timestamps of a store that an earlier release indexed. Returns true if more remain. Absent for a store in memory. */
+  surveyTimes?(): boolean;
   /** Returns null if no message has the literal subject. */
   subjectTotals(subject: string): SubjectTotals | null;
   /** Returns the literal subject's first sequence if it has more than `max` messages, and otherwise 0. */

@@ -15,11 +15,12 @@ import { attemptRead } from "../store/unreadable.ts";
 import type { Committer, OnCommitted } from "./committer.ts";
 import { headerTrait, headerTraitsOf } from "./header-traits.ts";
 import type { HeldMessages } from "./held-messages.ts";
-import type { MessageClock } from "./publish/message-clock.ts";
+import { type MessageAges, maxSkewMicros } from "./message-ages.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
+import { TtlDeadlines } from "./ttl-deadlines.ts";
 
 /** The minimum timer delay. Messages that expire within it are removed together. */
 const minWaitMillis = 25;
@@ -37,7 +38,7 @@ export interface ExpiryDeps {
   readonly store: MessageStore;
   readonly held: HeldMessages;
   readonly view: StoredView;
-  readonly clock: MessageClock;
+  readonly ages: MessageAges;
   readonly timers: Timers;
   readonly longWork: Pick<TurnWork, "add">;
   readonly commit: (entry: StreamEntry, onCommitted: OnCommitted) => void;
@@ -51,6 +52,9 @@ export class Expiry {
   readonly #message: MessageView = new MessageView();
   /** Retries expiry after a disk read has failed. */
   readonly #retry: RetryTimer;
+  readonly #ttls: TtlDeadlines;
+  /** True from a start until the first expiry has been compared with the clock. */
+  #isStarting = false;
   #timer: Disposable | null = null;
   #dueMicros = Number.POSITIVE_INFINITY;
   #isRunning = false;
@@ -76,22 +80,25 @@ export class Expiry {
   constructor(deps: ExpiryDeps) {
     this.#deps = deps;
     this.#retry = new RetryTimer(deps.timers);
+    this.#ttls = new TtlDeadlines(deps.store, deps.ages);
     deps.held.onReleased = (sequence): void => {
       if (this.#isRunning) {
         // After a failed read, the run that is scheduled here tries again.
         attemptRead(() => this.#expireHeld([sequence]));
-        this.#arm(deps.clock.nowMicros());
+        this.#arm(this.#now());
       }
     };
   }
 
   start(): void {
     this.#isRunning = true;
+    this.#isStarting = true;
     this.configured();
   }
 
   stop(): void {
     this.#isRunning = false;
+    this.#ttls.reset();
     this.#disarm();
     this.#caughtUp();
   }
@@ -99,7 +106,7 @@ export class Expiry {
   configured(): void {
     this.#maxAgeMicros = Number(this.#deps.view.config.maxAgeNanos / bigNanosPerMicro);
     this.#agesFrom = 1;
-    this.#configuredMicros = this.#deps.clock.nowMicros();
+    this.#configuredMicros = this.#now();
     this.#isBehind = this.#isRunning;
     this.#lastSeen = this.#deps.store.state.lastSequence;
     this.#disarm();
@@ -117,6 +124,18 @@ export class Expiry {
     }
   }
 
+  /** The timer's due time means nothing after a step of the wall clock. */
+  clockStepped(): void {
+    if (this.#dueMicros < Number.POSITIVE_INFINITY) {
+      this.#disarm();
+      this.#arm(0);
+    }
+  }
+
+  #now(): number {
+    return this.#deps.ages.clock.nowMicros();
+  }
+
   #caughtUp(): void {
     this.#isBehind = false;
     for (const onDone of this.#waiting.splice(0)) {
@@ -125,7 +144,12 @@ export class Expiry {
   }
 
   /** Sets the timer for messages that were just stored. The first of a run is the first to expire. */
-  stored({ timeMicros, expiresMicros, hasId }: MessageDraft): void {
+  stored({ timeMicros, expiresMicros, hasId, isFromOrigin }: MessageDraft): void {
+    const mayExpire = this.#maxAgeMicros > 0 || hasId || expiresMicros > 0;
+    if (isFromOrigin && mayExpire && timeMicros > this.#now() + maxSkewMicros) {
+      // A mirror keeps the timestamps of its origin, whose clock is ahead.
+      this.#arm(this.#now() + maxSkewMicros);
+    }
     if (this.#maxAgeMicros > 0) {
       this.#arm(timeMicros + this.#maxAgeMicros);
     }
@@ -141,9 +165,12 @@ export class Expiry {
     if (!this.#isRunning || this.#retry.isWaiting || dueMicros >= this.#dueMicros) {
       return;
     }
+    const { steppedMicros } = this.#deps.ages;
+    const now = this.#now();
+    // A due time from before a step of the clock is meaningless.
+    const wait = steppedMicros === this.#deps.ages.steppedMicros ? (dueMicros - now) / microsPerMilli : 0;
     this.#disarm();
     this.#dueMicros = dueMicros;
-    const wait = (dueMicros - this.#deps.clock.nowMicros()) / microsPerMilli;
     if (wait <= 0 && this.#isAdvancing) {
       this.#timer = this.#continueSoon();
       return;
@@ -177,19 +204,19 @@ export class Expiry {
 
   #run(): void {
     this.#disarm();
-    const { store, view, clock, committer } = this.#deps;
+    const { store, view, committer } = this.#deps;
     if (store.failure !== null) {
       this.#caughtUp();
       return;
     }
     const { proposed } = committer;
     this.#isUnreadable = false;
-    const result = attemptRead(() => this.#expireDue(clock.nowMicros()));
+    const result = attemptRead(() => this.#expireDue(this.#now()));
     view.forgetExpired();
     if (result === "unavailable") {
       this.#retryLater();
     } else if (committer.proposed === proposed) {
-      this.#armNext(false);
+      this.#armNext(this.#ttls.isBehind);
     } else {
       // The store has the expired messages until their removal is applied.
       committer.whenApplied(() => this.#armNext(true));
@@ -198,7 +225,8 @@ export class Expiry {
 
   /** Throws UnreadableError. */
   #expireDue(now: number): void {
-    const { store, view, held } = this.#deps;
+    const { view, held } = this.#deps;
+    this.#reviewAges(now);
     if (held.size > 0 && now - this.#checkedMicros >= recheckMicros) {
       this.#checkedMicros = now;
       this.#expireHeld(held.sequences);
@@ -206,8 +234,8 @@ export class Expiry {
     if (this.#maxAgeMicros > 0) {
       this.#expireAges(now);
     }
-    if (view.config.allowMessageTtl && store.index.nextExpiryMicros > 0) {
-      for (const sequence of store.index.expired(now, maxPerTurn + held.size)) {
+    if (view.config.allowMessageTtl) {
+      for (const sequence of this.#ttls.expired(now, maxPerTurn + held.size)) {
         if (held.isFull || this.#isUnreadable) {
           break;
         }
@@ -215,6 +243,22 @@ export class Expiry {
           this.#expire(sequence);
         }
       }
+    }
+  }
+
+  /** Throws UnreadableError. */
+  #reviewAges(now: number): void {
+    const { store, view, ages } = this.#deps;
+    if (ages.review()) {
+      this.#ttls.reset();
+    }
+    if (this.#isStarting) {
+      const ttl = view.config.allowMessageTtl ? store.index.nextExpiryMicros : 0;
+      ages.checkOverdue(Math.min(this.#nextAge(), ttl > 0 ? ttl : Number.POSITIVE_INFINITY));
+      this.#isStarting = false;
+    }
+    if (view.config.allowMessageTtl) {
+      this.#ttls.update(now);
     }
   }
 
@@ -246,12 +290,9 @@ export class Expiry {
   }
 
   #nextDue(): number {
-    const { store, view, held } = this.#deps;
-    let due = Number.POSITIVE_INFINITY;
-    if (this.#maxAgeMicros > 0 && this.#nextAged()) {
-      due = this.#message.timeMicros + this.#maxAgeMicros;
-    }
-    if (view.config.allowMessageTtl && store.index.nextExpiryMicros > 0) {
+    const { view, held, ages } = this.#deps;
+    let due = Math.min(ages.probationEndMicros, this.#nextAge());
+    if (view.config.allowMessageTtl) {
       due = Math.min(due, this.#nextExpiry());
     }
     if (held.size > 0) {
@@ -259,41 +300,57 @@ export class Expiry {
       due = held.isFull ? again : Math.min(due, again);
     }
     if (view.duplicates.size > 0) {
-      due = Math.min(due, view.dropTimeOf(view.duplicates.oldestMicros));
+      const { oldestSequence, oldestMicros } = view.duplicates;
+      due = Math.min(due, view.dropTimeOf(ages.storedAt(oldestSequence, oldestMicros)));
     }
     return due;
   }
 
+  /** Returns the time at which the next message reaches max_age, or Infinity. */
+  #nextAge(): number {
+    if (this.#maxAgeMicros === 0 || !this.#nextAged()) {
+      return Number.POSITIVE_INFINITY;
+    }
+    const { ages } = this.#deps;
+    const { sequence, timeMicros } = this.#message;
+    ages.boundBySuccessor(sequence, timeMicros);
+    return ages.agesFrom(sequence, timeMicros) + this.#maxAgeMicros;
+  }
+
   /** Returns the time at which the next per-message TTL expires, or Infinity if all messages that are already due are held. */
   #nextExpiry(): number {
-    const { store, clock, held } = this.#deps;
-    const next = store.index.nextExpiryMicros;
-    const now = clock.nowMicros();
+    const { held } = this.#deps;
+    const now = this.#now();
+    if (this.#ttls.isBehind) {
+      return now;
+    }
+    const next = this.#ttls.nextMicros;
     const isHeld = (sequence: number): boolean => held.has(sequence);
-    return held.size > 0 && next <= now && store.index.expired(now, held.size + 1).every(isHeld)
+    return held.size > 0 && next <= now && this.#ttls.expired(now, held.size + 1).every(isHeld)
       ? Number.POSITIVE_INFINITY
       : next;
   }
 
   #expireAges(now: number): void {
-    const { store, view, held } = this.#deps;
+    const { ages, view, held } = this.#deps;
     // A message whose age equals the limit is expired.
     const before = now - this.#maxAgeMicros + 1;
     const { config } = view;
     const mayStay = config.allowMessageTtl || config.mirror !== null || config.sources.length > 0;
     const isGuarded = held.hasGuards || held.size > 0;
     if (!mayStay && !isGuarded && config.subjectDeleteMarkerTtlNanos === 0n) {
-      this.#clearBelow(store.sequenceAt(before));
+      this.#clearBelow(ages.firstSince(before));
       return;
     }
     // A removed message stays in the store until its removal is committed, so the scan keeps its own position.
     let from = 0;
     for (let done = 0; done < maxPerTurn && !held.isFull && this.#nextAged(from); done++) {
-      if (this.#message.timeMicros >= before || this.#isUnreadable) {
+      const { sequence, timeMicros } = this.#message;
+      if (ages.agesFrom(sequence, timeMicros) >= before || this.#isUnreadable) {
         return;
       }
-      from = this.#message.sequence + 1;
-      this.#expire(this.#message.sequence);
+      from = sequence + 1;
+      this.#expire(sequence);
     }
   }
 

@@ -4,15 +4,16 @@ import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro, microsPerMilli, microsPerSecond } from "../../base/time-units.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
+import { timestampIn } from "../store/clock-shifts.ts";
 import { messageCost } from "../store/message-cost.ts";
 import { throwIfAwaited } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
+import type { MessageAges } from "./message-ages.ts";
 import { DuplicateWindow } from "./publish/duplicate-window.ts";
 import type { IdHash } from "./publish/id-hash.ts";
-import type { MessageClock } from "./publish/message-clock.ts";
 import { RemovedIds } from "./publish/removed-ids.ts";
 import type { StreamDeps } from "./stream-deps.ts";
 import type { RetentionView } from "./stream-view.ts";
@@ -34,16 +35,16 @@ export class StoredView implements RetentionView {
   /** Persists the IDs of removed messages. If null, those IDs are lost on restart. */
   readonly gone: RemovedIds | null;
   readonly #store: MessageStore;
-  readonly #clock: MessageClock;
+  readonly #ages: MessageAges;
   readonly #timers: Timers;
   readonly #message: MessageView = new MessageView();
   readonly #key: TextBytes = new TextBytes();
   #sweep: Disposable | null = null;
 
-  constructor({ store, config, timers, openIds }: StoredViewDeps, clock: MessageClock) {
+  constructor({ store, config, timers, openIds }: StoredViewDeps, ages: MessageAges) {
     this.#store = store;
     this.gone = openIds === undefined ? null : new RemovedIds(this.duplicates, timers, openIds);
-    this.#clock = clock;
+    this.#ages = ages;
     this.#timers = timers;
     this.#config = config;
     this.config = config;
@@ -90,9 +91,14 @@ export class StoredView implements RetentionView {
     return this.#store.state.bytes;
   }
 
-  /** Messages older than this time are outside the duplicate window. */
+  /** Messages with an earlier timestamp are outside the duplicate window. */
   get windowStartMicros(): number {
-    return this.#clock.nowMicros() - this.#windowMicros + 1;
+    return this.#ages.lowestTimestampSince(this.#sinceMicros);
+  }
+
+  /** Messages that were stored before this time are outside the duplicate window. */
+  get #sinceMicros(): number {
+    return this.#ages.clock.nowMicros() - this.#windowMicros + 1;
   }
 
   /** When the leader should drop an ID of this time. The delay lets it drop many at once. */
@@ -103,12 +109,17 @@ export class StoredView implements RetentionView {
 
   /** Drops the IDs that are outside the duplicate window now. */
   forgetExpired(): void {
-    this.#forget(this.windowStartMicros);
+    this.#forget(this.#sinceMicros);
   }
 
-  /** On a follower, drops the IDs that were already outside the duplicate window at the leader's `timeMicros`. */
-  forgetBefore(timeMicros: number): void {
-    this.duplicates.forgetBefore(timeMicros - this.#windowMicros + 1);
+  /** On a follower, drops the IDs that were already outside the duplicate window when the last message was stored. */
+  forgetFollowed(): void {
+    if (this.duplicates.size > 0) {
+      const { lastSequence, lastTimeMicros } = this.#store.state;
+      const now = this.#ages.clock.nowMicros();
+      const stored = Math.min(this.#ages.storedAt(lastSequence, lastTimeMicros), now);
+      this.#dropIds(stored - this.#windowMicros + 1);
+    }
     this.#sweepLater();
   }
 
@@ -118,8 +129,23 @@ export class StoredView implements RetentionView {
   }
 
   #forget(sinceMicros: number): void {
-    this.duplicates.forgetBefore(sinceMicros);
+    this.#dropIds(sinceMicros);
     this.gone?.expired();
+    const { size, oldestSequence, oldestMicros } = this.duplicates;
+    if (size > 0) {
+      this.#ages.boundFuture(this.#ages.storedAt(oldestSequence, oldestMicros));
+    }
+    this.#ages.forgetBelow(Math.min(this.firstSequence, oldestSequence));
+  }
+
+  #dropIds(sinceMicros: number): void {
+    const { duplicates } = this;
+    for (const period of this.#store.index.shifts.periods) {
+      duplicates.forgetBefore(timestampIn(period, sinceMicros), period.below);
+      if (duplicates.oldestSequence < period.below) {
+        return;
+      }
+    }
   }
 
   #sweepLater(): void {
@@ -127,7 +153,7 @@ export class StoredView implements RetentionView {
       this.#sweep = this.#timers.after(idleSweepMillis, () => {
         this.#sweep = null;
         // The margin is for a clock that is ahead of the leader's.
-        this.#forget(this.windowStartMicros - idleSweepMillis * microsPerMilli);
+        this.#forget(this.#sinceMicros - idleSweepMillis * microsPerMilli);
         this.#sweepLater();
       });
     }
@@ -136,7 +162,8 @@ export class StoredView implements RetentionView {
   sequenceOfId(id: IdHash): number {
     const found = this.duplicates.findHashed(id);
     // The clock is only read for a known ID, so new messages do not pay for it.
-    return found > 0 && this.duplicates.foundMicros >= this.windowStartMicros ? found : 0;
+    const since = found > 0 ? this.#sinceMicros : 0;
+    return found > 0 && this.#ages.storedAt(found, this.duplicates.foundMicros) >= since ? found : 0;
   }
 
   /** If a later message is lost and awaiting repair, the result is unknown, so this throws UnreadableError. */

@@ -12,6 +12,7 @@ import type { Timers } from "../../ports/timers.ts";
 import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore } from "../store/message-store.ts";
+import { attemptRead } from "../store/unreadable.ts";
 import { Apply } from "./apply.ts";
 import { Batches } from "./batch/batch.ts";
 import {
@@ -28,8 +29,8 @@ import { GradualChanges } from "./gradual-changes.ts";
 import { HeldMessages } from "./held-messages.ts";
 import { LaterRemovals } from "./later-removals.ts";
 import { LimitPlanner } from "./limit-planner.ts";
+import { MessageAges } from "./message-ages.ts";
 import { Ingest } from "./publish/ingest.ts";
-import { MessageClock } from "./publish/message-clock.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 import { AckQueue } from "./publish/publish-ack.ts";
 import { Publishing } from "./publish/publishing.ts";
@@ -75,6 +76,7 @@ export class Stream implements StreamCore {
   readonly #tierDeps: Pick<TieringDeps, "storage" | "obstacle" | "longWork">;
   /** Only `reconfigure` replaces them. */
   settings: StreamSettings;
+  readonly ages: MessageAges;
   readonly #view: StoredView;
   readonly #groups: FilterGroups = new FilterGroups();
   readonly held: HeldMessages = new HeldMessages(this.#groups);
@@ -127,8 +129,8 @@ export class Stream implements StreamCore {
     this.isReplicated = deps.makeCommitter !== undefined;
     this.#followed = config;
     this.#tierDeps = { storage, obstacle, longWork: deps.longWork };
-    const clock = new MessageClock(deps.clock);
-    const view = new StoredView(deps, clock);
+    this.ages = this.#makeAges();
+    const view = new StoredView(deps, this.ages);
     const visibility = new Visibility(store.state.lastSequence);
     this.#view = view;
     this.#visibility = visibility;
@@ -162,7 +164,7 @@ export class Stream implements StreamCore {
       store,
       held: this.held,
       view,
-      clock,
+      ages: this.ages,
       timers,
       longWork,
       committer,
@@ -172,7 +174,7 @@ export class Stream implements StreamCore {
     this.#queue = new AckQueue(deps.accountClient, config.name, deps.settings.domain);
     this.publishing = new Publishing({
       stream: this,
-      clock,
+      clock: this.ages.clock,
       visibility,
       queue: this.#queue,
       expiry: this.#expiry,
@@ -180,7 +182,7 @@ export class Stream implements StreamCore {
     this.publishing.configure(config, deps.random);
     this.ingest = new Ingest(this.publishing);
     this.direct = new DirectGet(this, this.#queue);
-    this.#recover();
+    this.#recover(longWork);
   }
 
   #guardedTimers(timers: Timers): Timers {
@@ -191,8 +193,12 @@ export class Stream implements StreamCore {
     };
   }
 
-  #recover(): void {
+  #recover(longWork: { add(step: Step): void }): void {
     const { store } = this;
+    if (store.index.times.firstUnknown <= store.state.lastSequence) {
+      // After a read error, each search by time continues the survey.
+      longWork.add(() => this.isAlive && attemptRead(() => store.surveyTimes?.()) === true);
+    }
     this.#openSchedules();
     store.onDurable = (): void => this.#onDurable();
     store.onFailed = (reason): void => this.#onFailed(reason);
@@ -203,6 +209,16 @@ export class Stream implements StreamCore {
   /** Null unless the stream moves old messages to an object store, or still has some there. */
   get tiering(): StreamTiering | null {
     return this.#tiering?.isInUse ? this.#tiering : null;
+  }
+
+  #makeAges(): MessageAges {
+    return new MessageAges({
+      store: this.store,
+      clock: this.clock,
+      lastSequence: () => this.view.lastSequence,
+      onStep: () => this.#expiry.clockStepped(),
+      warn: (text) => this.log.warn(`JetStream stream '${this.account} > ${this.name}': ${text}`),
+    });
   }
 
   #makeApply(): Apply {
@@ -278,6 +294,7 @@ export class Stream implements StreamCore {
   }
 
   #start(): void {
+    this.ages.lead();
     if (this.isReplicated) {
       // Entries that were applied as a follower are committed, although the store may not have written them yet.
       this.#onDurable();
@@ -329,8 +346,9 @@ export class Stream implements StreamCore {
   /** Applies an entry that another leader committed, while the stream is not running here. No follow-up entries are proposed. */
   replay(entry: StreamEntry): void {
     assert(!this.#isRunning, "entries cannot be replayed into a running stream");
+    this.ages.followed(entry, this.config.mirror === null);
     this.#apply.apply(entry);
-    this.#view.forgetBefore(this.store.state.lastTimeMicros);
+    this.#view.forgetFollowed();
     this.batches.followed(entry);
     if (entry.kind === "configure") {
       this.#followed = entry.config;
@@ -356,6 +374,8 @@ export class Stream implements StreamCore {
   /** Stops the stream and closes the store. Publishes that become durable during the close are still acknowledged. */
   async close(): Promise<void> {
     this.stop();
+    // A step of the clock that is noticed now is part of the store's last checkpoint.
+    this.ages.clock.nowMicros();
     this.#isClosed = true;
     this.direct.end();
     this.#later[Symbol.dispose]();

@@ -226,7 +226,8 @@ class Pair {
 
   #append(): void {
     const dice = this.#dice;
-    this.#time += dice.below(20);
+    // The clock sometimes steps back.
+    this.#time += dice.below(30) === 0 ? -dice.below(300) : dice.below(20);
     const hasHeaders = dice.below(3) === 0;
     const message = withText(
       hasHeaders ? `NATS/1.0\r\nK: ${"v".repeat(dice.below(20))}\r\n\r\n` : "",

@@ -86,6 +86,11 @@ export class DuplicateWindow {
     return this.size === 0 ? 0 : this.#timeOf(this.#oldest);
   }
 
+  /** The sequence of the oldest entry, or Infinity if the window is empty. */
+  get oldestSequence(): number {
+    return this.size === 0 ? Number.POSITIVE_INFINITY : this.#sequenceOf(this.#oldest);
+  }
+
   get memoryBytes(): number {
     return this.#times.length * entryBytes;
   }
@@ -188,9 +193,9 @@ export class DuplicateWindow {
     into.setFloat64(at + 20, this.#timeOf(entry), true);
   }
 
-  /** Drops the entries older than `since`, and frees memory if few remain. */
-  forgetBefore(since: number): void {
-    while (this.size > 0 && this.#timeOf(this.#oldest) < since) {
+  /** Drops the leading entries that are older than `since` and below the sequence `below`, and frees memory if few remain. */
+  forgetBefore(since: number, below: number = Number.POSITIVE_INFINITY): void {
+    while (this.oldestSequence < below && this.#timeOf(this.#oldest) < since) {
       this.#oldest += 1;
     }
     if (this.size === 0 && this.#next > 1) {

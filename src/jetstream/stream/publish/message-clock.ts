@@ -6,18 +6,25 @@ import type { Clock } from "../../../ports/clock.ts";
 
 /** The interval between wall clock readings. A jump of the wall clock is noticed up to this much later. */
 const calibrationMillis = 20;
-/** If the wall clock moves back by less than this, it is treated as slewing, and timestamps hold still until it catches up. */
+/** A smaller change of the wall clock is slewing, not a step. If it goes back, timestamps hold still until it catches up. */
 const slewMicros = 1_000_000;
 
+/** The wall clock has moved by `stepMicros` relative to the monotonic clock, and now reads `nowMicros`. */
+export type OnStep = (nowMicros: number, stepMicros: number) => void;
+
 export class MessageClock {
+  /** The last timestamp that was reserved since the clock stepped, or 0. */
+  lastStampMicros = 0;
   readonly #clock: Clock;
+  readonly #onStep: OnStep;
   #calibratedMillis = Number.NEGATIVE_INFINITY;
   /** The wall time in microseconds at which the monotonic clock was zero. */
   #originMicros = 0;
   #lastMicros = 0;
   #round = 0;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, onStep: OnStep) {
+    this.#onStep = onStep;
     this.#clock = clock;
   }
 
@@ -29,15 +36,14 @@ export class MessageClock {
     const first = round !== 0 && round === this.#round ? this.#lastMicros + 1 : this.nowMicros();
     this.#round = round;
     this.#lastMicros = first + count - 1;
+    this.lastStampMicros = this.#lastMicros;
     return first;
   }
 
   nowMicros(): number {
     const monotonic = this.#clock.monotonicMillis();
     if (monotonic - this.#calibratedMillis >= calibrationMillis) {
-      this.#calibratedMillis = monotonic;
-      this.#originMicros =
-        Number(this.#clock.wallNanos() / bigNanosPerMicro) - monotonic * microsPerMilli;
+      this.#calibrate(monotonic);
     }
     const now = Math.floor(this.#originMicros + monotonic * microsPerMilli);
     const isSlewing = now < this.#lastMicros && now > this.#lastMicros - slewMicros;
@@ -45,5 +51,19 @@ export class MessageClock {
       this.#lastMicros = now;
     }
     return this.#lastMicros;
+  }
+
+  #calibrate(monotonic: number): void {
+    const isFirst = this.#calibratedMillis === Number.NEGATIVE_INFINITY;
+    const wall = Number(this.#clock.wallNanos() / bigNanosPerMicro);
+    const origin = wall - monotonic * microsPerMilli;
+    const step = Math.round(origin - this.#originMicros);
+    this.#calibratedMillis = monotonic;
+    this.#originMicros = origin;
+    if (!isFirst && Math.abs(step) >= slewMicros) {
+      this.#lastMicros = 0;
+      this.#onStep(wall, step);
+      this.lastStampMicros = 0;
+    }
   }
 }

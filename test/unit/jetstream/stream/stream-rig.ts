@@ -135,9 +135,9 @@ export class BreakableStore extends MemoryStore {
     return super.removeBelow(first);
   }
 
-  override sequenceAt(timeMicros: number): number {
+  override sequenceAt(timeMicros: number, from = 0): number {
     this.#failIf(this.state.messages > 0);
-    return super.sequenceAt(timeMicros);
+    return super.sequenceAt(timeMicros, from);
   }
 
   override subjectTotals(subject: string): SubjectTotals | null {

@@ -1,0 +1,244 @@
+// Tells when a stream's messages were stored, for max_age, TTLs and the duplicate window. A timestamp alone does not: the clock may
+// have been wrong then, or be wrong now. In doubt a message counts as younger, but never as younger than when it was first seen.
+
+import { microsPerMilli, microsPerSecond } from "../../base/time-units.ts";
+import { goDuration } from "../../formats/go-time.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { type ClockShifts, storedTimeIn, timestampIn } from "../store/clock-shifts.ts";
+import type { MessageStore } from "../store/message-store.ts";
+import { MessageView } from "../store/message-view.ts";
+import { SubjectFilter } from "../store/subject-filter.ts";
+import { MessageClock } from "./publish/message-clock.ts";
+import type { StreamEntry } from "./stream-entry.ts";
+
+/** Another server's timestamps are taken as they are if they differ from the local clock by less than this. */
+export const maxSkewMicros = 10_000_000;
+/** If a message should have expired longer ago than this when the stream starts, the clock may be ahead. */
+const maxOverdueMicros = 900_000_000;
+/** The time that such a clock has to be corrected. Meanwhile, the time since the last message was stored does not count. */
+const probationMillis = 300_000;
+/** A timestamp that is further ahead than this is compared with those of later messages. */
+const maxAheadMicros = 86_400_000_000;
+
+export interface MessageAgesDeps {
+  readonly store: MessageStore;
+  readonly clock: Clock;
+  /** The last sequence that has a timestamp, including the messages in flight. */
+  readonly lastSequence: () => number;
+  readonly onStep: () => void;
+  readonly warn: (text: string) => void;
+}
+
+/** The messages below `below` count as `shiftMicros` younger until the monotonic time `untilMillis`. */
+interface Probation {
+  readonly below: number;
+  shiftMicros: number;
+  readonly untilMillis: number;
+}
+
+export class MessageAges {
+  readonly clock: MessageClock;
+  /** True while replayed messages arrive as the leader stores them, and not from a backlog. */
+  isFollowingLive = false;
+  /** The sum of the wall clock's steps. Subtracting it from a time gives one that later steps do not change. */
+  steppedMicros = 0;
+  readonly #deps: MessageAgesDeps;
+  readonly #shifts: ClockShifts;
+  #probation: Probation | null = null;
+  /** The clock agreed with the newest of the messages below this sequence when the stream was opened. */
+  #plausibleBelow = 0;
+  #boundedMillis = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: MessageAgesDeps) {
+    const { state, index } = deps.store;
+    this.#deps = deps;
+    this.#shifts = index.shifts;
+    this.clock = new MessageClock(deps.clock, (now, step) => this.#stepped(now, step));
+    const now = this.clock.nowMicros();
+    if (state.lastTimeMicros > 0) {
+      this.#shifts.reopened(state.lastSequence + 1, state.lastTimeMicros, now);
+      this.#plausibleBelow = state.lastTimeMicros <= now ? state.lastSequence + 1 : 0;
+    }
+  }
+
+  /** Whether any message is known to have been stored at another time than its timestamp says. */
+  get isShifted(): boolean {
+    const { state, index } = this.#deps.store;
+    return (
+      this.#probation !== null ||
+      this.steppedMicros !== 0 ||
+      index.times.newestFrom(state.firstSequence) > this.clock.nowMicros() + maxSkewMicros ||
+      this.#shifts.periods.some(
+        ({ below, shiftMicros }) => below > state.firstSequence && shiftMicros > 0,
+      )
+    );
+  }
+
+  /** When `review` ends the probation, or Infinity if there is none. */
+  get probationEndMicros(): number {
+    const until = this.#probation?.untilMillis ?? Number.POSITIVE_INFINITY;
+    return this.clock.nowMicros() + (until - this.#deps.clock.monotonicMillis()) * microsPerMilli;
+  }
+
+  /** Returns when the message was stored, by the local wall clock. */
+  storedAt(sequence: number, timeMicros: number): number {
+    return storedTimeIn(this.#shifts.periodOf(sequence), timeMicros);
+  }
+
+  /** Like `storedAt`, but later during a probation. A message expires relative to this time. */
+  agesFrom(sequence: number, timeMicros: number): number {
+    const probation = this.#probation;
+    const shift = probation !== null && sequence < probation.below ? probation.shiftMicros : 0;
+    const period = this.#shifts.periodOf(sequence);
+    return Math.max(
+      storedTimeIn(period, timeMicros),
+      Math.min(timeMicros + shift, period.endMicros),
+    );
+  }
+
+  /** Returns a lower bound for the timestamps of the messages that were stored at or after `micros`. */
+  lowestTimestampSince(micros: number): number {
+    return this.#shifts.periods.reduce(
+      (lowest, period) => Math.min(lowest, timestampIn(period, micros)),
+      micros,
+    );
+  }
+
+  /** Returns the first sequence that ages from `micros` or later, or that has not been surveyed yet. Throws UnreadableError. */
+  firstSince(micros: number): number {
+    const { store } = this.#deps;
+    const { lastSequence } = store.state;
+    const probation = this.#probation;
+    let from = store.state.firstSequence;
+    while (from <= lastSequence) {
+      const period = this.#shifts.periodOf(from);
+      const isOnProbation = probation !== null && from < probation.below;
+      const shiftMicros = Math.max(period.shiftMicros, isOnProbation ? probation.shiftMicros : 0);
+      const below = Math.min(period.below, isOnProbation ? probation.below : period.below);
+      const found = store.sequenceAt(timestampIn({ ...period, shiftMicros }, micros), from);
+      if (found < below) {
+        return Math.min(found, store.index.times.firstUnknown);
+      }
+      from = below;
+    }
+    return Math.min(lastSequence + 1, store.index.times.firstUnknown);
+  }
+
+  /** On a follower, compares the local clock with the leader's, before the entry is applied. A mirror's leader does not stamp. */
+  followed(entry: StreamEntry, isStampedByLeader: boolean): void {
+    const first = entry.kind === "batch" ? entry.drafts[0] : entry;
+    if (first?.kind !== "append") {
+      return;
+    }
+    const { sequence, timeMicros } = first;
+    const now = this.clock.nowMicros();
+    const shifts = this.#shifts;
+    if (!this.isFollowingLive || !isStampedByLeader || sequence <= this.#deps.lastSequence()) {
+      return;
+    }
+    const behind = now - timeMicros;
+    const shift = behind > maxSkewMicros ? behind : 0;
+    if (Math.abs(Math.max(0, behind) - shifts.openShiftMicros) > maxSkewMicros) {
+      shifts.close(sequence, now, shift);
+    }
+  }
+
+  /** From now on, the local clock stamps the messages. */
+  lead(): void {
+    const now = this.clock.nowMicros();
+    this.#probation = null;
+    this.#boundedMillis = Number.NEGATIVE_INFINITY;
+    if (this.#shifts.openShiftMicros !== 0) {
+      this.#shifts.close(this.#deps.lastSequence() + 1, now);
+    }
+  }
+
+  /**
+   * Begins a probation if the first expiry after a start is long overdue. That is the result of a long downtime or of a clock that is
+   * ahead, and only waiting tells them apart.
+   */
+  checkOverdue(dueMicros: number): void {
+    const { store, clock, warn } = this.#deps;
+    const { lastSequence, lastTimeMicros } = store.state;
+    const now = this.clock.nowMicros();
+    const shiftMicros = now - lastTimeMicros;
+    if (now - dueMicros > maxOverdueMicros && shiftMicros > maxOverdueMicros) {
+      const untilMillis = clock.monotonicMillis() + probationMillis;
+      this.#probation = { below: lastSequence + 1, shiftMicros, untilMillis };
+      this.#shifts.close(lastSequence + 1, now);
+      warn(
+        `messages should have expired ${durationOf(now - dueMicros)} ago; their removal waits up to ${durationOf(probationMillis * microsPerMilli)} in case the clock is ahead`,
+      );
+    }
+  }
+
+  /** Bounds the timestamps that are in the future, and ends a probation. Returns true if one ended. */
+  review(): boolean {
+    const { store, clock } = this.#deps;
+    const millis = clock.monotonicMillis();
+    this.boundFuture(store.index.times.newestFrom(this.#shifts.openFrom));
+    const isOver = this.#probation !== null && millis >= this.#probation.untilMillis;
+    this.#probation = isOver ? null : this.#probation;
+    return isOver;
+  }
+
+  /** If this timestamp is in the future, records that all stored messages exist by now, so that they age from now on. */
+  boundFuture(timeMicros: number): void {
+    const now = this.clock.nowMicros();
+    const millis = this.#deps.clock.monotonicMillis();
+    const isRecent = (millis - this.#boundedMillis) * microsPerMilli < maxSkewMicros;
+    if (timeMicros > now + maxSkewMicros && !isRecent) {
+      this.#boundedMillis = millis;
+      this.#shifts.close(this.#deps.store.state.lastSequence + 1, now);
+    }
+  }
+
+  /** No message or ID below this sequence is left. */
+  forgetBelow(sequence: number): void {
+    this.#shifts.removeBelow(sequence);
+  }
+
+  /**
+   * If the message's timestamp is far ahead, records that it is older than its successors. Otherwise it would begin to age again at
+   * each restart. Throws UnreadableError.
+   */
+  boundBySuccessor(sequence: number, timeMicros: number): void {
+    const { store } = this.#deps;
+    const { times } = store.index;
+    const now = this.clock.nowMicros();
+    if (timeMicros <= now + maxAheadMicros) {
+      return;
+    }
+    const view = new MessageView();
+    let from = times.firstAfter(sequence);
+    for (; from < this.#plausibleBelow; from = times.firstAfter(from)) {
+      const isFound = store.describeNext(SubjectFilter.all, from, view);
+      if (isFound && view.sequence < this.#plausibleBelow && view.timeMicros <= now) {
+        this.#shifts.existedAt(view.sequence, this.agesFrom(view.sequence, view.timeMicros));
+        return;
+      }
+    }
+  }
+
+  #stepped(nowMicros: number, stepMicros: number): void {
+    const { store, lastSequence, onStep } = this.#deps;
+    const { lastStampMicros } = this.clock;
+    // An idle stream notices a step late, so the time of its last message is the better bound.
+    const isLastOwn =
+      lastStampMicros === store.state.lastTimeMicros && lastSequence() === store.state.lastSequence;
+    const endMicros = isLastOwn ? lastStampMicros : nowMicros - stepMicros;
+    this.#shifts.stepped(lastSequence() + 1, endMicros, stepMicros);
+    this.steppedMicros += stepMicros;
+    if (this.#probation !== null) {
+      this.#probation.shiftMicros += stepMicros;
+    }
+    if (stepMicros > maxSkewMicros && store.state.messages > 0) {
+      store.saveShifts?.();
+    }
+    onStep();
+  }
+}
+
+function durationOf(micros: number): string {
+  return goDuration(Math.round(micros / microsPerSecond) * 1e9);
+}

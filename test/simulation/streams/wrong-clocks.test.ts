@@ -1,0 +1,102 @@
+// Messages live for their max_age, and are found by time, although clocks are wrong across restarts and differ between leaders.
+
+import { expect, test } from "bun:test";
+import { localReplicas, messagesOf } from "./replica-comparison.ts";
+import { untilHealthy } from "./server-health.ts";
+import { createStream, lead, publish, succeeded } from "./stored-files.ts";
+import { noRoutes, StreamCluster } from "./stream-cluster.ts";
+
+const hour = 3_600_000;
+const year = 8760 * hour;
+/** A tenth of max_age. */
+const tenth = 6000;
+const config = { max_age: 10 * tenth * 1e6, duplicate_window: 0 };
+
+function bodiesOf(cluster: StreamCluster): string[] {
+  const stream = localReplicas(cluster, "S").get(0);
+  return stream === undefined ? ["no stream"] : messagesOf(stream).map(({ body }) => body);
+}
+
+async function restart(cluster: StreamCluster, how: "stop" | "kill"): Promise<void> {
+  await cluster[how](0);
+  cluster.start(0, noRoutes);
+  await untilHealthy(cluster);
+}
+
+async function setClock(cluster: StreamCluster, offsetMillis: number): Promise<void> {
+  cluster.machine(0).wallOffsetMillis = offsetMillis;
+  await cluster.pause(100);
+}
+
+test.each(["stop", "kill"] as const)(
+  "messages from before the clock was set outlive a %s",
+  async (how) => {
+    const cluster = StreamCluster.standalone(1);
+    await cluster.play(async () => {
+      await setClock(cluster, -2 * hour);
+      await createStream(cluster, "S", { ...config, num_replicas: 1 });
+      await publish(cluster, 0, "S", ["early"]);
+      await setClock(cluster, 0);
+      await publish(cluster, 0, "S", ["set"]);
+      await cluster.pause(1000);
+      await restart(cluster, how);
+      await cluster.pause(9 * tenth);
+      expect(bodiesOf(cluster)).toEqual(["early", "set"]);
+      await cluster.pause(2 * tenth);
+      expect(bodiesOf(cluster)).toEqual([]);
+    });
+  },
+);
+
+test("a timestamp far ahead does not block expiry, however often the server restarts", async () => {
+  const cluster = StreamCluster.standalone(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { ...config, num_replicas: 1 });
+    for (const offset of [0, year, 0]) {
+      await setClock(cluster, offset);
+      await publish(cluster, 0, "S", [`${offset}`]);
+    }
+    for (const expected of [3, 3, 0]) {
+      await restart(cluster, "stop");
+      await cluster.pause(4 * tenth);
+      expect(bodiesOf(cluster).length).toBe(expected);
+    }
+  });
+});
+
+test("a start time finds the messages before a step back, also after a restart", async () => {
+  const cluster = StreamCluster.standalone(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { num_replicas: 1 });
+    const time = new Date(cluster.simulation.time.wallMillis() - tenth).toISOString();
+    for (const offset of [-hour, 0, -hour, -hour, -hour, -hour, 0]) {
+      await setClock(cluster, offset);
+      await publish(cluster, 0, "S", ["m"]);
+    }
+    for (const how of ["kill", "stop"] as const) {
+      await restart(cluster, how);
+      const get = await cluster.ask(0, "$JS.API.STREAM.MSG.GET.S", { start_time: time }, succeeded);
+      expect(JSON.parse(get).message.seq).toBe(2);
+    }
+  });
+});
+
+test.each([2 * hour, 8 * tenth, -2 * hour, year])(
+  "a leader whose clock differs by %i ms keeps each message for its max_age",
+  async (offset) => {
+    const cluster = new StreamCluster(1);
+    await cluster.play(async () => {
+      cluster.machine(1).wallOffsetMillis = offset;
+      await createStream(cluster, "S", { ...config, num_replicas: 3 });
+      for (const leader of [0, 1, 2, 1]) {
+        await lead(cluster, leader, "S");
+        await publish(cluster, leader, "S", [`${leader}`]);
+      }
+      await lead(cluster, offset > 0 ? 1 : 0, "S");
+      await cluster.pause(9 * tenth);
+      expect(bodiesOf(cluster)).toEqual(["0", "1", "2", "1"]);
+      await cluster.pause(2 * tenth);
+      expect(bodiesOf(cluster)).toEqual([]);
+    });
+  },
+);
