@@ -47,7 +47,7 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
     test.each([
       ["stays", 0],
       ["is undone", -jump],
-    ])("and %s, expires each message after its time", (_, second) => {
+    ])("and %s, expires each message after its time", (_name, second) => {
       const rig = new StreamRig(config);
       for (const step of [jump, second, 0]) {
         rig.publish("s.a", "", headers);

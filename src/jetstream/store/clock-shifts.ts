@@ -80,7 +80,7 @@ export class ClockShifts {
 
   /** The messages below `below` existed at `endMicros`. They must all belong to closed periods. */
   existedAt(below: number, endMicros: number): void {
-    const at = this.#periods.findIndex((period) => period.below >= below);
+    const at = this.#periods.findIndex((one) => one.below >= below);
     const period = this.#periods[at] as ClockPeriod;
     if (period.below > below) {
       this.#periods.splice(at, 0, { ...period, below });
@@ -128,7 +128,7 @@ export class ClockShifts {
     }
     const distances = periods
       .slice(1, -1)
-      .map(({ endMicros }, at) => Math.abs(endMicros - (periods[at]?.endMicros ?? 0)));
+      .map(({ endMicros }, before) => Math.abs(endMicros - (periods[before]?.endMicros ?? 0)));
     const at = distances.indexOf(distances.reduce((min, other) => Math.min(min, other)));
     const [one, two] = periods.slice(at, at + 2) as [ClockPeriod, ClockPeriod];
     periods.splice(at, 2, {

@@ -35,11 +35,11 @@ import { MessageView } from "./message-view.ts";
 import { backPointer, fillView, messageAt } from "./record-view.ts";
 import { noRecord } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
-import { sequenceAtTime, surveyTimes } from "./time-search.ts";
 import type { FileTier } from "./tier/file-tier.ts";
 import { LazyTier } from "./tier/lazy-tier.ts";
 import type { RemoteMessages } from "./tier/remote-messages.ts";
 import type { OpenedTier } from "./tier/tier-recovery.ts";
+import { sequenceAtTime, surveyTimes } from "./time-search.ts";
 import { attemptRead, ReadErrorLog, UnreadableError, unavailableOrRethrow } from "./unreadable.ts";
 
 export class FileStore implements MessageStore {

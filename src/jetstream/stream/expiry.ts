@@ -168,7 +168,8 @@ export class Expiry {
     const { steppedMicros } = this.#deps.ages;
     const now = this.#now();
     // A due time from before a step of the clock is meaningless.
-    const wait = steppedMicros === this.#deps.ages.steppedMicros ? (dueMicros - now) / microsPerMilli : 0;
+    const wait =
+      steppedMicros === this.#deps.ages.steppedMicros ? (dueMicros - now) / microsPerMilli : 0;
     this.#disarm();
     this.#dueMicros = dueMicros;
     if (wait <= 0 && this.#isAdvancing) {

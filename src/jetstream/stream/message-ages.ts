@@ -46,14 +46,14 @@ export class MessageAges {
   readonly #shifts: ClockShifts;
   #probation: Probation | null = null;
   /** The clock agreed with the newest of the messages below this sequence when the stream was opened. */
-  #plausibleBelow = 0;
+  readonly #plausibleBelow: number = 0;
   #boundedMillis = Number.NEGATIVE_INFINITY;
 
   constructor(deps: MessageAgesDeps) {
     const { state, index } = deps.store;
     this.#deps = deps;
     this.#shifts = index.shifts;
-    this.clock = new MessageClock(deps.clock, (now, step) => this.#stepped(now, step));
+    this.clock = new MessageClock(deps.clock, (wall, step) => this.#stepped(wall, step));
     const now = this.clock.nowMicros();
     if (state.lastTimeMicros > 0) {
       this.#shifts.reopened(state.lastSequence + 1, state.lastTimeMicros, now);

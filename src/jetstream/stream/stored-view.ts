@@ -163,7 +163,9 @@ export class StoredView implements RetentionView {
     const found = this.duplicates.findHashed(id);
     // The clock is only read for a known ID, so new messages do not pay for it.
     const since = found > 0 ? this.#sinceMicros : 0;
-    return found > 0 && this.#ages.storedAt(found, this.duplicates.foundMicros) >= since ? found : 0;
+    return found > 0 && this.#ages.storedAt(found, this.duplicates.foundMicros) >= since
+      ? found
+      : 0;
   }
 
   /** If a later message is lost and awaiting repair, the result is unknown, so this throws UnreadableError. */
