@@ -4,6 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { Lease } from "../../replication/lease.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { type ConsumerStatus, storedStatus } from "../consumer/consumer-status.ts";
@@ -11,6 +12,7 @@ import { backupOf, type ConsumerBackup } from "../consumer/state/consumer-backup
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog, LoggedConsumer } from "../consumer/state/consumer-store.ts";
+import { AnnouncedConsumers } from "../replica/announced-consumers.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
 import type { ConsumerHost } from "../replica/replicated-stream.ts";
 import type { StreamReplica } from "../replica/stream-replica.ts";
@@ -21,6 +23,7 @@ export interface LeaderConsumersDeps {
   readonly make: (log: ConsumerLog) => AccountConsumers;
   /** Called when consumers have changes in this turn, which are appended to the log at its end. */
   readonly onTurnEnded: () => void;
+  readonly group: () => ReplicaGroup | null;
 }
 
 interface Leadership {
@@ -29,6 +32,7 @@ interface Leadership {
 }
 
 export class LeaderConsumers implements ConsumerHost {
+  readonly announced: AnnouncedConsumers;
   readonly #deps: LeaderConsumersDeps;
   #leadership: Leadership | null = null;
   /** The replica that follows the log. */
@@ -36,6 +40,17 @@ export class LeaderConsumers implements ConsumerHost {
 
   constructor(deps: LeaderConsumersDeps) {
     this.#deps = deps;
+    this.announced = new AnnouncedConsumers({
+      group: deps.group,
+      isLeading: () => this.#leadership !== null,
+      isLogged: (name) => this.replica?.consumers.has(name) === true,
+      adopt: (description, snapshot) => {
+        const { current } = this;
+        if (current?.closedError === null && current.find(description.name) === null) {
+          current.adopt(description, snapshot);
+        }
+      },
+    });
   }
 
   /** Null unless this server is the stream leader. */
@@ -69,7 +84,7 @@ export class LeaderConsumers implements ConsumerHost {
   }
 
   lead(replica: StreamReplica, entries: ConsumerLog, lease: Lease): void {
-    const log = new LeadershipLog(entries, lease, this.#deps.onTurnEnded);
+    const log = new LeadershipLog(entries, lease, this.announced, this.#deps.onTurnEnded);
     const consumers = this.#deps.make(log);
     this.#leadership = { log, consumers };
     for (const [name, consumer] of replica.consumers) {
@@ -80,6 +95,7 @@ export class LeaderConsumers implements ConsumerHost {
           .inherit(consumer.activity);
       }
     }
+    this.announced.lead();
   }
 
   stopLeading(): void {
@@ -143,9 +159,16 @@ class LeadershipLog implements ConsumerLog {
   readonly lease: Lease;
   /** Null once the leadership has ended. */
   #log: ConsumerLog | null;
+  readonly #announced: AnnouncedConsumers;
   readonly #onTurnEnded: () => void;
 
-  constructor(log: ConsumerLog, lease: Lease, onTurnEnded: () => void) {
+  constructor(
+    log: ConsumerLog,
+    lease: Lease,
+    announced: AnnouncedConsumers,
+    onTurnEnded: () => void,
+  ) {
+    this.#announced = announced;
     this.lease = lease;
     this.#log = log;
     this.#onTurnEnded = onTurnEnded;
@@ -178,6 +201,18 @@ class LeadershipLog implements ConsumerLog {
 
   catchUp(write: () => void): void {
     this.#log?.catchUp(write);
+  }
+
+  announce(consumer: LoggedConsumer): void {
+    if (this.#log !== null) {
+      this.#announced.announce(consumer);
+    }
+  }
+
+  withdraw(name: string): void {
+    if (this.#log !== null) {
+      this.#announced.withdraw(name);
+    }
   }
 
   turnEnded(): void {

@@ -48,14 +48,15 @@ export function hostReplica(
     firstSequence: Math.max(firstSequence, 1),
   });
   const made: { local: AccountStream | null } = { local: null };
-  const consumers = new LeaderConsumers({
+  const consumers: LeaderConsumers = new LeaderConsumers({
     make: (log) => {
       assert(made.local !== null, "a replica cannot become leader without its stream");
       return made.local.consumersWith(log);
     },
     onTurnEnded,
+    group: () => replicated.group,
   });
-  const replicated = new ReplicatedStream({
+  const replicated: ReplicatedStream = new ReplicatedStream({
     makeStream: (makeCommitter) => {
       made.local = assets.host.open(description, store, { makeCommitter, consumers, files });
       assert(made.local.stream !== null, "the stream is unexpectedly offline");
@@ -77,6 +78,7 @@ export function hostReplica(
         onLead();
       },
       stopLeading: () => consumers.stopLeading(),
+      announced: consumers.announced,
     },
     ...replicaDeps,
     onHalted: (reason) => {

@@ -23,6 +23,7 @@ import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
 import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
 import type { Stream } from "../stream/stream.ts";
+import type { AnnouncedConsumers } from "./announced-consumers.ts";
 import { ChangesReader, isChanges } from "./changes-reader.ts";
 import {
   changesLevel,
@@ -46,6 +47,7 @@ export interface ConsumerHost {
   lead(replica: StreamReplica, log: ConsumerLog, lease: Lease): void;
   /** Stops the consumers. Changes that are not in the log are discarded. */
   stopLeading(): void;
+  readonly announced?: AnnouncedConsumers;
 }
 
 export interface ReplicatedStreamDeps {
@@ -134,6 +136,7 @@ export class ReplicatedStream implements ReplicatedState {
     }
     this.stream.ages.isFollowingLive = this.group?.hasCaughtUp === true;
     this.#repair?.tick();
+    this.#deps.consumers.announced?.maintain();
     this.#reads.checkVerified();
     if (!this.#isLeading) {
       this.#reads.maintain(this.group);
@@ -400,7 +403,9 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   receive(received: ReplicaMessage): void {
-    this.#repair?.receive(received);
+    if (this.#deps.consumers.announced?.receive(received) !== true) {
+      this.#repair?.receive(received);
+    }
   }
 
   // --- snapshots

@@ -188,7 +188,7 @@ test.each([
     { consumer: { mem_storage: false, flow_control: false } },
     ["W"],
   ],
-  ["a watch with file storage", { consumer: { mem_storage: false } }, []],
+  ["a watch with file storage", { consumer: { mem_storage: false } }, ["W"]],
   ["a durable consumer", { consumer: { durable_name: "W" } }, ["W"]],
   [
     "a consumer with acknowledgements on file",
@@ -201,7 +201,7 @@ test.each([
     ["W"],
   ],
   ["a consumer of a linearizable stream", { stream: linearizable }, ["W"]],
-  ["a consumer in memory", {}, []],
+  ["a consumer in memory", {}, ["W"]],
 ])("a crash right after creating %s", (_name, configs, expected) =>
   play(configs, async ({ cluster, leader, names }) => {
     expect(await names()).toEqual(["W"]);
@@ -210,6 +210,34 @@ test.each([
     expect(await names()).toEqual(expected);
   }),
 );
+
+test.each([1, 2, 3, 4])(
+  "a new watch gets the next update after a crash, although one follower has not heard of it (seed %d)",
+  async (seed) => {
+    const cluster = new StreamCluster(seed);
+    await cluster.play(async () => {
+      const leader = await createBucket(cluster, { num_replicas: 3 });
+      const at = (leader + 1) % 3;
+      await cluster.ask(at, "k.a", "old", success);
+      const watcher = new Watcher(cluster, at);
+      await cluster.pause(1000);
+      cluster.delayFrom(leader, (leader + 2) % 3, 60_000);
+      await watcher.open({ deliver_policy: "new" });
+      cluster.losePower(leader);
+      await cluster.ask(at, "k.b", "new", success);
+      await cluster.pause(1500);
+      expect(watcher.deliveries).toEqual([[2, 1]]);
+    });
+  },
+);
+
+test("a watch that is deleted just before a crash does not return", () =>
+  play({}, async ({ cluster, leader, watcher, names }) => {
+    await watcher.close();
+    cluster.kill(leader);
+    await cluster.pause(3000);
+    expect(await names()).toEqual([]);
+  }));
 
 test.each([0, 2000])("a watch that is deleted after %d ms does not return", (age) =>
   play({}, async ({ cluster, leader, watcher, put, names }) => {

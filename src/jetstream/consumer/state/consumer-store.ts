@@ -93,6 +93,10 @@ export interface ConsumerLog {
   postpone(write: () => void): void;
   /** Calls the function now if it is still kept, and drops it. */
   catchUp(write: () => void): void;
+  /** Sends a new consumer to the other replicas without a log entry, for the time until `began`. */
+  announce?(consumer: LoggedConsumer): void;
+  /** A consumer that may have been announced was deleted. */
+  withdraw?(name: string): void;
 }
 
 /** Loads a snapshot into the ledger, as `ConsumerStore.recover` does. */
@@ -177,7 +181,7 @@ export function acceptsLag(config: ConsumerConfig): boolean {
 }
 
 export interface LazyStoreOptions {
-  /** Whether a new consumer is logged only once it has outlived `writeLater`. Until then, it is lost with its leader. */
+  /** Whether a new consumer is logged only once it has outlived `writeLater`. Until then, it is only announced. */
   readonly postponesCreation: boolean;
   /** False if the stream depends on the consumer's position. Its retention policy can change. */
   readonly mayLag: () => boolean;
@@ -213,6 +217,9 @@ export class LazyLogConsumerStore extends LogConsumerStore {
   override started(): void {
     this.#isRunning = true;
     this.#postpone(this.#options.postponesCreation ? 0 : null);
+    if (this.#recorder === null) {
+      this.log.announce?.(this.consumer.logged);
+    }
   }
 
   override moved(): void {
@@ -230,6 +237,7 @@ export class LazyLogConsumerStore extends LogConsumerStore {
   override deleted(): void {
     this.#isRunning = false;
     this.log.catchUp(this.#write);
+    this.log.withdraw?.(this.consumer.logged.name);
     if (this.#recorder !== null) {
       super.deleted();
     }
