@@ -12,6 +12,12 @@ export function assert(condition: boolean, what: string): asserts condition {
   }
 }
 
+/** Returns a value that an invariant guarantees, such as an array's element. A default like `?? 0` would hide the bug instead. */
+export function required<T>(value: T | null | undefined, what: string): T {
+  assert(value !== undefined && value !== null, what);
+  return value;
+}
+
 /** Use in the default case of a switch over a union, so that a missing case is a compile error. */
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${JSON.stringify(value)}`);

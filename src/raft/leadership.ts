@@ -1,6 +1,7 @@
 // Implements the Raft leader: replicates the log, tracks each follower's progress and advances the commit index. An instance is
 // created on election and dropped when the leadership ends, so no leader state outlives its term.
 
+import { assert } from "../base/assert.ts";
 import { type Entry, encodeMembers, entryKind, maxMembers, noBytes } from "./entry.ts";
 import type { RaftLog } from "./log.ts";
 import type { MemberStore } from "./member-store.ts";
@@ -225,6 +226,7 @@ export class Leadership {
     const isSteady = mayDefer && this.#isSteady;
     this.isDeferring = false;
     for (const progress of this.#followers) {
+      progress.assertWithin(log.lastIndex);
       if (this.#silent.has(progress.id)) {
         continue;
       }
@@ -288,6 +290,10 @@ export class Leadership {
     const previousIndex = progress.next - 1;
     const previousTerm = log.termAt(previousIndex);
     if (previousTerm < 0) {
+      assert(
+        previousIndex < log.marker.index,
+        "a snapshot is sent for an entry that is not compacted",
+      );
       this.#outbox.send(to, { kind: "installSnapshot", term, marker: log.marker });
       progress.snapshotSent();
       return;
@@ -350,7 +356,7 @@ export class Leadership {
     if (agreed <= committed || log.termAt(agreed) !== this.term) {
       return;
     }
-    this.#store.committed = agreed;
+    this.#store.commit(agreed);
     const { voters, leaving, learners } = log.members;
     if (log.membersIndex > agreed) {
       return;

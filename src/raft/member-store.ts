@@ -1,6 +1,7 @@
 // Holds a member's persistent Raft state: term, vote and log. Changes take effect in memory immediately and are handed to the
 // caller for writing. The store tracks which of them are durable.
 
+import { assert } from "../base/assert.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import type { RaftLog } from "./log.ts";
 import { isVoter, type MemberId, noMember } from "./members.ts";
@@ -51,26 +52,38 @@ interface Unstored {
   lastIndex: number;
 }
 
+/**
+ * Each method checks its argument before it changes anything, so a member that halts on an assertion still has a sound log:
+ *
+ *     log.marker.index <= committed, storedIndex <= log.lastIndex          log.lastTerm <= state.term
+ */
 export class MemberStore {
   readonly log: RaftLog;
   /** The commit index that the leader last reported. It may be beyond the end of the local log. */
   leaderCommitted = 0;
-  /** The local commit index. It is not persisted; after a restart it is learned from the leader. */
-  committed: number;
+  #committed: number;
+  /** The term never decreases, and a vote stays for the rest of its term. */
   #state: SavedState;
   #isStateNew = false;
   #writes: Write[] = [];
   /** The entries of the last write, while further entries can be added to it. */
   #run: Entry[] | null = null;
+  /** The number of the last change that was taken. */
   #change = 0;
+  /** The taken changes that are not durable yet, in order. None ends beyond the log. */
   readonly #unstored: Unstored[] = [];
   #storedIndex: number;
 
   constructor({ state, log }: SavedMember) {
     this.#state = state;
     this.log = log;
-    this.committed = log.marker.index;
+    this.#committed = log.marker.index;
     this.#storedIndex = log.lastIndex;
+  }
+
+  /** The local commit index, which never decreases. It is not persisted; after a restart it is learned from the leader. */
+  get committed(): number {
+    return this.#committed;
   }
 
   get state(): SavedState {
@@ -111,11 +124,28 @@ export class MemberStore {
   }
 
   save(state: Partial<SavedState>): void {
-    this.#state = { ...this.#state, ...state };
+    const { term, vote } = this.#state;
+    const next = { ...this.#state, ...state };
+    assert(next.term >= term, "the term cannot decrease");
+    assert(
+      next.term > term || vote === noMember || next.vote === vote,
+      "a second vote in one term",
+    );
+    this.#state = next;
     this.#isStateNew = true;
   }
 
+  /** An index below the commit index changes nothing. */
+  commit(index: number): void {
+    assert(index <= this.log.lastIndex, "the commit index is beyond the log");
+    this.#committed = Math.max(this.#committed, index);
+  }
+
   append(entry: Entry): void {
+    assert(entry.index === this.log.lastIndex + 1, "log entries are not consecutive");
+    assert(entry.term >= this.log.lastTerm, "an entry has a lower term than the one before it");
+    assert(entry.term <= this.#state.term, "an entry has a higher term than the member");
+    assert(entry.kind !== entryKind.damaged, "a damaged entry cannot be appended");
     if (this.#run === null) {
       this.#run = [];
       const previousTerm = this.log.lastTerm;
@@ -126,6 +156,7 @@ export class MemberStore {
   }
 
   cut(from: number): void {
+    assert(from > this.#committed, "a committed entry cannot be truncated");
     this.log.cut(from);
     this.#write({ kind: "cut", from });
     this.#storedIndex = Math.min(this.#storedIndex, from - 1);
@@ -139,8 +170,16 @@ export class MemberStore {
     this.#write({ kind: "repair", entry });
   }
 
+  /** Whether compacting to this point would drop a committed entry that the point does not cover. */
+  contradicts({ index, term }: SnapshotPoint): boolean {
+    return index < this.#committed && this.log.termAt(index) !== term;
+  }
+
   compactTo(marker: SnapshotPoint): readonly Entry[] {
+    assert(!this.contradicts(marker), "a snapshot point contradicts the committed entries");
+    assert(marker.term <= this.#state.term, "a snapshot point has a higher term than the member");
     const dropped = this.log.compactTo(marker);
+    this.commit(marker.index);
     this.#write({ kind: "compact", marker });
     this.#storedIndex = Math.max(marker.index, Math.min(this.#storedIndex, this.log.lastIndex));
     for (const unstored of this.#unstored) {
@@ -168,8 +207,10 @@ export class MemberStore {
 
   /** Records that all changes up to `change` are durable. */
   stored(change: number): void {
+    assert(change <= this.#change, "a change is durable that was never handed out");
     while (this.#unstored[0] !== undefined && this.#unstored[0].change <= change) {
-      this.#storedIndex = Math.max(this.#storedIndex, this.#unstored.shift()?.lastIndex ?? 0);
+      this.#storedIndex = Math.max(this.#storedIndex, this.#unstored[0].lastIndex);
+      this.#unstored.shift();
     }
   }
 

@@ -1,6 +1,7 @@
 // Tracks the leader's view of one follower and limits the data in flight to it. A follower whose log position is unknown is
 // probed with one message at a time. A follower that needs compacted entries must install a snapshot first.
 
+import { assert } from "../base/assert.ts";
 import type { MemberId } from "./members.ts";
 import type { Appended } from "./message.ts";
 
@@ -19,7 +20,7 @@ export class Progress {
   readonly id: MemberId;
   /** The follower's durable log matches the leader's up to this index. */
   match = 0;
-  /** The index of the next entry to send. */
+  /** The index of the next entry to send: match < next <= the leader's last index + 1. */
   next: number;
   mode: "probing" | "replicating" | "snapshot" = "probing";
   /** The last read round that the follower confirmed. */
@@ -35,6 +36,7 @@ export class Progress {
   #knownCommitted = 0;
   #sentRound = 0;
   #isAwaited = false;
+  /** The messages in flight, by ascending index between `match` and `next`. It is empty unless the mode is "replicating". */
   readonly #sent: Sent[] = [];
   #sentBytes = 0;
   #ticks = 0;
@@ -47,6 +49,15 @@ export class Progress {
   /** The follower's applied index, as far as its responses show. */
   get applied(): number {
     return Math.min(this.match, this.#knownCommitted);
+  }
+
+  assertWithin(lastIndex: number): void {
+    assert(this.match < this.next, "a follower's match index has passed its next index");
+    assert(this.next <= lastIndex + 1, "a follower's next index is beyond the log");
+    assert(
+      this.#sent.length > 0 ? this.mode === "replicating" : this.#sentBytes === 0,
+      "a follower's window is inconsistent",
+    );
   }
 
   /** True if the window allows more entries in flight. */

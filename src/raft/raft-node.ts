@@ -1,7 +1,7 @@
 // Implements one member of a Raft group as a deterministic state machine that takes events and returns actions. It has no clock,
 // disk or network, and randomness is injected. It relies on a write only after `stored` has reported it as durable.
 
-import { unreachable } from "../base/assert.ts";
+import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { pushAll } from "../base/lists.ts";
 import { Election } from "./election.ts";
@@ -38,8 +38,10 @@ export class RaftNode {
   readonly #draw: IntegerSource;
   readonly #silent: Set<MemberId> = new Set();
   #leader: MemberId = noMember;
+  /** It belongs to the current term, in which this member voted for itself. */
   #leadership: Leadership | null = null;
   #electionTimeout: number;
+  /** At most the commit index and the durable index. It is below the snapshot index only while the node `lacksState`. */
   #applied: number;
   /** The commit index at the first contact with a leader, or when this member last fell behind; null before that contact. */
   #catchUpIndex: number | null = null;
@@ -64,10 +66,13 @@ export class RaftNode {
     this.#repair = new Repair(this.#store);
     this.#draw = draw;
     this.#applied = stateIndex > saved.log.lastIndex ? saved.log.marker.index : stateIndex;
-    this.#store.committed = Math.max(this.committed, this.#applied);
+    this.#store.commit(this.#applied);
     this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
     const { term, lostTerm } = saved.state;
-    if (!this.isWhole && lostTerm === term) {
+    if (saved.log.lastTerm > term) {
+      // Earlier releases installed a snapshot without adopting its term.
+      this.#store.save({ term: saved.log.lastTerm, vote: noMember });
+    } else if (!this.isWhole && lostTerm === term) {
       // This member may have acknowledged the lost entries. A new term deposes any leader that still relies on that.
       this.#store.save({ term: term + 1, vote: noMember });
     }
@@ -211,8 +216,20 @@ export class RaftNode {
     if (this.#error !== null || marker.index <= this.#applied) {
       return;
     }
+    if (marker.index < this.log.marker.index) {
+      // The peer was behind the start of this log, so the node still needs a later snapshot.
+      this.#applied = marker.index;
+      return;
+    }
+    if (this.#store.contradicts(marker)) {
+      this.halt(`the snapshot at index ${marker.index} has other entries than were committed`);
+      return;
+    }
+    if (marker.term > this.term) {
+      this.#store.save({ term: marker.term, vote: noMember });
+      this.#follow(noMember);
+    }
     this.#store.compactTo(marker);
-    this.#store.committed = Math.max(this.committed, marker.index);
     this.#applied = marker.index;
     if (this.#leadership !== null) {
       // The snapshot was requested before the election. Step down, since the leadership waits for entries that will now never be
@@ -322,6 +339,9 @@ export class RaftNode {
     if (this.#leadership?.isOver) {
       this.#follow(noMember);
     }
+    if (this.#error === null) {
+      this.#assertInvariants();
+    }
     const actions: Action[] = [];
     const changes = this.#store.take();
     if (changes !== null && this.#error === null) {
@@ -346,6 +366,28 @@ export class RaftNode {
   }
 
   // --- internals
+
+  /** Runs before any change or message leaves the node. */
+  #assertInvariants(): void {
+    const { log, state, committed, storedIndex } = this.#store;
+    const { marker, lastIndex } = log;
+    assert(
+      marker.index <= committed && committed <= lastIndex,
+      "the commit index is outside the log",
+    );
+    assert(
+      marker.index <= storedIndex && storedIndex <= lastIndex,
+      "the durable index is outside the log",
+    );
+    assert(this.#applied <= committed, "an uncommitted entry was applied");
+    assert(this.#applied <= storedIndex, "an entry was applied before it was durable");
+    assert(log.lastTerm <= state.term, "the log has a higher term than the member");
+    if (this.#leadership !== null) {
+      assert(this.#leadership.term === state.term, "a leadership has outlived its term");
+      assert(state.vote === this.id, "the leader has voted for another member");
+      assert(log.damaged === 0 && !this.lacksState, "the leader lacks entries");
+    }
+  }
 
   get #mayCampaign(): boolean {
     return this.#leadership === null && !this.lacksState && this.#election.mayCampaign;
@@ -566,7 +608,7 @@ interface Acceptance {
 
 /**
  * Applies a leader's append request to a follower's log: keeps matching entries, truncates conflicting ones and repairs damaged
- * ones. Returns null if accepting the entries would truncate a committed entry.
+ * ones. Returns null if the entries contradict committed ones.
  */
 function acceptEntries(store: MemberStore, message: Append): Acceptance | null {
   const { log } = store;
@@ -582,7 +624,8 @@ function acceptEntries(store: MemberStore, message: Append): Acceptance | null {
         store.repair(entry);
       }
     } else if (entry.index > log.marker.index) {
-      if (known !== undefined && entry.index <= store.committed) {
+      // The term of a compacted previous entry was not compared above.
+      if (entry.index <= store.committed || entry.term < log.termAt(entry.index - 1)) {
         return null;
       }
       if (known !== undefined) {
@@ -592,7 +635,7 @@ function acceptEntries(store: MemberStore, message: Append): Acceptance | null {
     }
   }
   const same = previousIndex + entries.length;
-  store.committed = Math.max(store.committed, Math.min(message.committed, same));
+  store.commit(Math.min(message.committed, same));
   return { isAccepted: true, index: Math.max(same, store.committed), hint: noHint };
 }
 

@@ -1,6 +1,6 @@
 // Runs one group's replica on this server: performs the Raft node's actions against the journal, the peers and the state machine.
 
-import { unreachable } from "../base/assert.ts";
+import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "../raft/entry.ts";
@@ -402,14 +402,22 @@ export class ReplicaGroup {
     this.#turnTicks = 1 + Math.max(this.members.voters.indexOf(this.id), 0) * turnTicks;
   }
 
-  /** Passes an event to the Raft node and schedules the resulting work. */
+  /** Passes an event to the Raft node and schedules the resulting work. An exception halts the replica, as in `guard`. */
   withNode(event: (node: RaftNode) => void): void {
-    event(this.#node);
+    try {
+      event(this.#node);
+    } catch (error) {
+      this.#contain(error);
+    }
     this.#owner.touch(this);
   }
 
   receiveMessage(from: MemberId, message: Message): void {
-    this.#node.receive(from, message);
+    try {
+      this.#node.receive(from, message);
+    } catch (error) {
+      this.#contain(error);
+    }
     const request =
       message.kind === "appended" ? this.#levels.responded(from, message.committed) : null;
     if (request !== null) {
@@ -420,8 +428,7 @@ export class ReplicaGroup {
 
   stored(change: number): void {
     this.#storedChange = change;
-    this.#node.stored(change);
-    this.#owner.touch(this);
+    this.withNode((node) => node.stored(change));
     // The messages are in the order of their changes.
     for (
       let held = this.#held[0];
@@ -467,7 +474,7 @@ export class ReplicaGroup {
     }
     const holdsCommit = mayWait && state.needsCommitAtOnce !== true;
     const mayDefer = holdsCommit && linger.isRapid;
-    for (const action of this.#node.takeActions(this.#maxSendableIndex, holdsCommit, mayDefer)) {
+    for (const action of this.#takeActions(holdsCommit, mayDefer)) {
       this.#do(action);
     }
     if (this.#node.followers?.isDeferring === true) {
@@ -476,6 +483,16 @@ export class ReplicaGroup {
     if (this.isServed) {
       this.#leaderlessTicks = 0;
       this.lastLeader = this.leader;
+    }
+  }
+
+  /** After an exception, the halted node discards its changes and messages. */
+  #takeActions(holdsCommit: boolean, mayDefer: boolean): readonly Action[] {
+    try {
+      return this.#node.takeActions(this.#maxSendableIndex, holdsCommit, mayDefer);
+    } catch (error) {
+      this.#contain(error);
+      return this.#node.takeActions();
     }
   }
 
@@ -616,6 +633,11 @@ export class ReplicaGroup {
     }
   }
 
+  /** Whether a snapshot at this index would take the state back, perhaps behind another snapshot that is still being synced. */
+  isBeyond(index: number): boolean {
+    return index <= this.applied || index < this.#stateIndex;
+  }
+
   /** Called just before a received snapshot replaces the state. */
   replaced(marker: SnapshotPoint): void {
     this.#stateIndex = marker.index;
@@ -643,9 +665,11 @@ export class ReplicaGroup {
   }
 
   #compact(index: number): void {
-    const entries = this.#node.compact(index).filter(({ kind }) => kind === entryKind.data);
-    this.#compacted.add(this.#node.saved.wantedChange, entries);
-    this.#owner.touch(this);
+    this.withNode((node) => {
+      assert(index <= this.state.durableIndex, "entries are compacted before the state is durable");
+      const entries = node.compact(index).filter(({ kind }) => kind === entryKind.data);
+      this.#compacted.add(node.saved.wantedChange, entries);
+    });
   }
 
   #send(to: MemberId, message: Message): void {
@@ -658,7 +682,7 @@ export class ReplicaGroup {
   #do(action: Action): void {
     switch (action.kind) {
       case "store":
-        this.#owner.change(this, action.changes);
+        this.guard(() => this.#owner.change(this, action.changes));
         break;
       case "send":
         if (action.after <= this.#storedChange) {
@@ -719,8 +743,9 @@ export class ReplicaGroup {
       const isFresh = (entry: Entry): boolean =>
         entry.index > this.#stateIndex && entry.kind === entryKind.data;
       const fresh = entries.filter(isFresh);
-      this.#stateIndex = index;
       try {
+        assert(index - entries.length <= this.#stateIndex, "the state has skipped an entry");
+        this.#stateIndex = index;
         if (!this.state.apply(fresh, index)) {
           this.withNode((node) =>
             node.halt(this.state.failure ?? "a committed entry cannot be decoded"),

@@ -51,7 +51,7 @@ export class SnapshotTransfers {
 
   take(group: ReplicaGroup, chunk: SnapshotChunk): void {
     const snapshot = this.#incoming.get(group);
-    const target = snapshot?.take(chunk, ({ index }) => index <= group.applied) ?? null;
+    const target = snapshot?.take(chunk, ({ index }) => group.isBeyond(index)) ?? null;
     if (snapshot?.isOver) {
       this.#incoming.delete(group);
     }

@@ -122,8 +122,7 @@ export class YoungJournal implements StateJournal {
     }
     this.#isBegun = true;
     const journal = this.#journal;
-    journal.durable = this.#durable;
-    journal.written = this.#written;
+    journal.continueTickets(this.#written, this.#durable);
     if (this.#state !== null) {
       // The initial state already has a ticket, so it must not take a new one.
       journal.written--;

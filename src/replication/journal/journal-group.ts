@@ -1,5 +1,6 @@
 // Tracks one group's state in the journal: its changes that are not yet written, and the oldest segment that it still needs.
 
+import { assert } from "../../base/assert.ts";
 import type { SnapshotPoint } from "../../raft/entry.ts";
 import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedState } from "../../raft/member-store.ts";
@@ -22,6 +23,7 @@ export class JournalGroup {
   /** True from a change until `take`. */
   isTouched = false;
   readonly #log: RaftLog;
+  /** These four are the summary as of the last change. The term and the snapshot index never decrease. */
   #state: SavedState;
   #marker: SnapshotPoint;
   #lastIndex: number;
@@ -55,7 +57,10 @@ export class JournalGroup {
     return this.#log.bytes + summaryBytes;
   }
 
-  change({ state, writes, lastIndex, lastTerm }: Changes): void {
+  /** An assertion fails before anything has changed, so it concerns only this group. */
+  change(changes: Changes): void {
+    this.#assertContinued(changes);
+    const { state, writes, lastIndex, lastTerm } = changes;
     this.#state = state ?? this.#state;
     this.#lastIndex = lastIndex;
     this.#lastTerm = lastTerm;
@@ -99,6 +104,32 @@ export class JournalGroup {
       lastTerm: this.#lastTerm,
     };
     return { summary, runs };
+  }
+
+  /** Recovery takes a gap between two changes for lost entries. */
+  #assertContinued({ state, writes, lastIndex }: Changes): void {
+    assert(state === null || state.term >= this.#state.term, "the stored term cannot decrease");
+    let end = this.#lastIndex;
+    // A compaction also drops the entries after its index if they do not match it.
+    let otherEnd = end;
+    let { index: snapshotIndex } = this.#marker;
+    for (const write of writes) {
+      if (write.kind === "entries") {
+        const previous = (write.entries[0]?.index ?? Number.NaN) - 1;
+        assert(previous === end || previous === otherEnd, "entries do not continue the stored log");
+        end = previous + write.entries.length;
+        otherEnd = end;
+      } else if (write.kind === "cut") {
+        end = write.from - 1;
+        otherEnd = end;
+      } else if (write.kind === "compact") {
+        assert(write.marker.index >= snapshotIndex, "the stored snapshot index cannot decrease");
+        snapshotIndex = write.marker.index;
+        otherEnd = snapshotIndex;
+      }
+    }
+    assert(lastIndex === end || lastIndex === otherEnd, "the changes do not lead to the log's end");
+    assert(lastIndex >= snapshotIndex, "the log ends before its snapshot index");
   }
 }
 

@@ -1,10 +1,11 @@
 // Stores the Raft logs of all groups of a server in one journal, so that a turn costs one write and one sync however many groups
 // changed. A batch is written only after the previous one is durable, so only the last batch can be torn.
 
-import { assert } from "../../base/assert.ts";
+import { assert, required } from "../../base/assert.ts";
 import { newToken } from "../../base/ids.ts";
+import { traceUnlessFatal } from "../../base/input-guard.ts";
 import { pushAll } from "../../base/lists.ts";
-import { failureOf } from "../../base/server-error.ts";
+import { failureOf, ServerError } from "../../base/server-error.ts";
 import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedMember } from "../../raft/member-store.ts";
 import { type MemberId, noMember } from "../../raft/members.ts";
@@ -16,7 +17,7 @@ import { WriteAhead } from "../../storage/log/write-ahead.ts";
 import { BatchWriter } from "./batch-layout.ts";
 import { JournalGroup } from "./journal-group.ts";
 import { type FoundJournal, recoverJournal } from "./journal-recovery.ts";
-import { encodeSegmentHead, segmentName } from "./journal-segment.ts";
+import { encodeSegmentHead, segmentHeadBytes, segmentName } from "./journal-segment.ts";
 import { type Watermark, WatermarkFile, watermarkPath } from "./watermark.ts";
 
 /** A new segment is started when the current one reaches this size. */
@@ -75,6 +76,7 @@ export class Journal {
   #ahead: WriteAhead = new WriteAhead();
   readonly #groups: Map<string, JournalGroup> = new Map();
   readonly #touched: JournalGroup[] = [];
+  /** In ascending order, and never empty after the constructor. All are above those in `#retired` and below `#nextSegment`. */
   #segments: number[];
   /** The sizes of the segments that this process has ended. */
   readonly #endedBytes: Map<number, number> = new Map();
@@ -82,6 +84,7 @@ export class Journal {
   /** True if the next batch must start a new segment. */
   #isEnded: boolean;
   readonly #salt: bigint;
+  /** The offset in the last segment at which the next batch is appended, unless `#isEnded`. */
   #end: number;
   /** The path of the last segment, which every batch needs. */
   #lastPath: string | null = null;
@@ -89,7 +92,10 @@ export class Journal {
   #reservedBytes = 0;
   #reserveBytes = minReserveBytes;
   #nextBatch: number;
+  /** The tickets of the last change that was accepted, written to the file, and synced: #durable <= #flushed <= #written. */
   #written = 0;
+  #flushed = 0;
+  #durable = 0;
   /** Segments that no group needs. They are deleted once the watermark durably records that. */
   #retired: number[] = [];
   /** The watermark's `mayLackGroups` flag is cleared when this ticket is durable. */
@@ -242,8 +248,8 @@ export class Journal {
 
   /** Writes the pending changes, unless the previous batch is still being synced. */
   flush(): void {
-    if (!this.#sync.isRunning && this.#touched.length > 0 && this.#attempt(() => this.#write())) {
-      this.#sync.start(this.#written);
+    if (!this.#sync.isRunning && this.#touched.length > 0) {
+      this.#attempt(() => this.#write());
     }
   }
 
@@ -276,7 +282,7 @@ export class Journal {
   /** Without this, an idle group would keep the segment of its last entry and all later ones. */
   #freeSegments(): void {
     const { segmentBytes = maxSegmentBytes } = this.#options;
-    const current = this.#segments.at(-1) ?? 0;
+    const current = this.#lastSegment;
     const sizes = this.#segments.map((number) => ({
       number,
       bytes: number === current ? this.#end : (this.#endedBytes.get(number) ?? segmentBytes),
@@ -314,8 +320,8 @@ export class Journal {
       salt: this.#salt,
       // After a loss this is above the last batch that is stored, until the next one is written.
       batch: this.#nextBatch - 1,
-      firstSegment: this.#segments[0] ?? 0,
-      lastSegment: this.#segments.at(-1) ?? 0,
+      firstSegment: this.#firstSegment,
+      lastSegment: this.#lastSegment,
       reservedBytes: this.#reservedBytes,
       rewriteBelow: mustRewrite ? this.#nextSegment : (watermark?.rewriteBelow ?? 0),
       termCeiling: Math.max(termCeiling, headroom),
@@ -324,11 +330,29 @@ export class Journal {
     };
   }
 
-  /** Runs a disk operation unless the journal has failed. Returns whether it succeeded. */
+  get #firstSegment(): number {
+    return required(this.#segments[0], "the journal has no segment");
+  }
+
+  get #lastSegment(): number {
+    return required(this.#segments.at(-1), "the journal has no segment");
+  }
+
+  /**
+   * Runs a disk operation unless the journal has failed. Returns whether it succeeded. A bug fails the journal like a disk error, after
+   * which the owner opens it again from its files (decision 0045).
+   */
   #attempt(operation: () => void): boolean {
-    const failure = this.#failure === null ? failureOf(operation) : null;
-    if (failure !== null) {
-      this.#fail(failure.message);
+    try {
+      if (this.#failure === null) {
+        operation();
+      }
+    } catch (error) {
+      this.#fail(
+        error instanceof ServerError
+          ? error.message
+          : `the journal was halted by an internal error: ${traceUnlessFatal(error)}`,
+      );
     }
     return this.#failure === null;
   }
@@ -372,15 +396,25 @@ export class Journal {
     this.#end = head.length;
   }
 
-  /** Throws DiskError. */
+  /** Writes a batch and starts its sync. Throws DiskError. */
   #write(): void {
     const { deps, segmentBytes = maxSegmentBytes } = this.#options;
     const touched = this.#touched.splice(0);
     this.#hasRewrites = false;
     const isNew = this.#isEnded || this.#end >= segmentBytes;
-    const number = isNew ? this.#nextSegment : (this.#segments.at(-1) ?? 0);
+    const number = isNew ? this.#nextSegment : this.#lastSegment;
     const head = isNew ? [this.#headOf(number)] : [];
     const start = head[0]?.length ?? this.#end;
+    assert(
+      this.#durable === this.#flushed,
+      "a batch is written before the previous one is durable",
+    );
+    assert(this.#lastSegment < this.#nextSegment, "a new segment would replace an existing one");
+    assert(start >= segmentHeadBytes, "a batch would overwrite the segment's head");
+    assert(
+      isNew || this.#flushed === 0 || this.#sync.endsAt(number, start),
+      "a batch does not follow the previous one",
+    );
     const parts = touched.map((group) => group.take(number));
     this.#raiseTermCeiling(
       parts.reduce((max, { summary }) => Math.max(max, summary.state.term), 0),
@@ -395,7 +429,7 @@ export class Journal {
       this.#sync.makeDirectory();
       deps.files.file(path, "create").writeAll([...head, ...batch], 0);
       this.#sync.madeFile();
-      this.#endedBytes.set(this.#segments.at(-1) ?? 0, this.#end);
+      this.#endedBytes.set(this.#lastSegment, this.#end);
       this.#segments.push(number);
       this.#nextSegment++;
       this.#isEnded = false;
@@ -407,9 +441,11 @@ export class Journal {
     this.#reserve(path, segmentBytes);
     this.#nextBatch++;
     this.#writer.trim(maxBusyBytes);
-    if (isNew || (this.#segments[0] ?? 0) < this.#watermark.value.rewriteBelow) {
+    if (isNew || this.#firstSegment < this.#watermark.value.rewriteBelow) {
       this.#drop();
     }
+    this.#flushed = this.#written;
+    this.#sync.start(this.#flushed);
   }
 
   /** Throws DiskError. */
@@ -440,7 +476,7 @@ export class Journal {
 
   /** Retires the segments that no group needs once the batch just written is durable. */
   #drop(): void {
-    let oldest = this.#segments.at(-1) ?? 0;
+    let oldest = this.#lastSegment;
     for (const group of this.#groups.values()) {
       oldest = group.member === noMember ? oldest : Math.min(oldest, group.neededFrom);
     }
@@ -461,6 +497,7 @@ export class Journal {
   }
 
   #onSynced(ticket: number): void {
+    this.#durable = ticket;
     if (this.#recordDurable(ticket)) {
       // The next batch is written first, so the disk works while the owner is notified.
       this.flush();
@@ -470,27 +507,36 @@ export class Journal {
 
   /** Advances the watermark. This must precede any acknowledgement of the batch. Returns false if the disk failed. */
   #recordDurable(ticket: number): boolean {
-    const { value } = this.#watermark;
-    const lastSegment = this.#segments.at(-1) ?? 0;
-    this.#isSyncDue ||=
-      value.lastSegment !== lastSegment || value.reservedBytes !== this.#reservedBytes;
-    value.lastSegment = lastSegment;
-    value.reservedBytes = this.#reservedBytes;
-    value.batch = this.#nextBatch - 1;
-    value.firstSegment = this.#segments[0] ?? 0;
-    value.mayLackGroups &&= ticket < this.#confirmedAt;
-    this.#attempt(() => this.#watermark.write());
+    this.#attempt(() => this.#writeWatermark(ticket));
     if (this.#isSyncDue || this.#retired.length > 0) {
       this.#syncWatermark();
     }
     return this.#failure === null;
   }
 
+  /** Throws DiskError. */
+  #writeWatermark(ticket: number): void {
+    assert(
+      ticket === this.#flushed && ticket === this.#durable,
+      "the watermark would cover a batch that is not durable",
+    );
+    const { value } = this.#watermark;
+    const lastSegment = this.#lastSegment;
+    this.#isSyncDue ||=
+      value.lastSegment !== lastSegment || value.reservedBytes !== this.#reservedBytes;
+    value.lastSegment = lastSegment;
+    value.reservedBytes = this.#reservedBytes;
+    value.batch = this.#nextBatch - 1;
+    value.firstSegment = this.#firstSegment;
+    value.mayLackGroups &&= ticket < this.#confirmedAt;
+    this.#watermark.write();
+  }
+
   #syncWatermark(): void {
     const { firstSegment } = this.#watermark.value;
     const onSynced = (failure: string | null): void => {
       if (failure === null) {
-        this.#deleteRetired(firstSegment);
+        this.#attempt(() => this.#deleteRetired(firstSegment));
       } else {
         this.#fail(failure);
       }
@@ -503,6 +549,7 @@ export class Journal {
 
   #deleteRetired(below: number): void {
     const { files, log } = this.#options.deps;
+    assert(below <= this.#firstSegment, "a segment in use would be deleted");
     for (const number of this.#retired.filter((one) => one < below)) {
       this.#endedBytes.delete(number);
       const failure = failureOf(() => files.remove(this.#pathOf(number)));

@@ -1,7 +1,8 @@
 // Stores a small, frequently changing state as a snapshot followed by changes. A new snapshot goes to a second file, and the old
 // file is kept until the new one is durable. Only the owner interprets the bytes.
 
-import { failureOf } from "../../base/server-error.ts";
+import { assert } from "../../base/assert.ts";
+import { failureReasonOf } from "../contained-bug.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { LogSync } from "../log/log-sync.ts";
@@ -46,6 +47,7 @@ export class JournalFile implements Committed {
   readonly commitsInParts = false;
   onDurable: () => void = () => {};
   onFailed: (reason: string) => void = () => {};
+  /** The tickets of the last accepted and the last durable change: durable <= #flushed <= written. */
   written = 0;
   durable = 0;
   /** The total size of the changes after the snapshot. */
@@ -61,6 +63,7 @@ export class JournalFile implements Committed {
   #generation = 0;
   #path: string;
   #salt = 0n;
+  /** The end of the current file, which includes the kept bytes. */
   #end = 0;
   /** The kept bytes and then the bytes to append or, for a new generation, the start of the new file. */
   #bytes: Uint8Array<ArrayBuffer> = noBytes;
@@ -74,7 +77,7 @@ export class JournalFile implements Committed {
   #flushed = 0;
   /** The highest ticket for which a sync was requested. */
   #wanted = 0;
-  /** The number of bytes at the start of `#bytes` that have been written, but that no sync covers. */
+  /** The number of bytes at the start of `#bytes` that have been written, but that no sync covers. At most `#used`. */
   #kept = 0;
   /** True if there are more such bytes than were kept. */
   #hasDropped = false;
@@ -86,7 +89,7 @@ export class JournalFile implements Committed {
     this.#path = journalPath(directory, options.name, 0);
     deps.assets.opened();
     this.#sync = new LogSync(deps, directory, {
-      onSynced: (ticket) => this.#onSynced(ticket),
+      onSynced: (ticket) => this.#attempt(() => this.#onSynced(ticket)),
       onFailed: (reason) => this.#fail(reason),
     });
     this.#attempt(() => this.#recover());
@@ -112,6 +115,14 @@ export class JournalFile implements Committed {
     const recovered = this.#recovered;
     this.#recovered = null;
     return recovered;
+  }
+
+  /** Takes over the tickets of changes that the owner has stored elsewhere so far. */
+  continueTickets(written: number, durable: number): void {
+    assert(this.written === 0 && durable <= written, "the journal has tickets of its own");
+    this.written = written;
+    this.#flushed = durable;
+    this.durable = durable;
   }
 
   append(change: Uint8Array): void {
@@ -150,8 +161,10 @@ export class JournalFile implements Committed {
       this.syncWritten();
       return;
     }
-    this.#attempt(() => this.#write());
-    this.#makeDurable(batch);
+    this.#attempt(() => {
+      this.#write();
+      this.#makeDurable(batch);
+    });
     if (this.#kept > maxKeptBytes || (this.#kept > 0 && this.#hasDropped)) {
       this.#dropKept();
       this.#hasDropped = true;
@@ -162,7 +175,7 @@ export class JournalFile implements Committed {
     if (this.failure === null && !this.#sync.isRunning) {
       this.#dropKept();
       this.#hasDropped = false;
-      this.#sync.start(this.#flushed);
+      this.#attempt(() => this.#sync.start(this.#flushed));
     }
   }
 
@@ -294,11 +307,23 @@ export class JournalFile implements Committed {
   }
 
   #write(): void {
+    assert(
+      this.durable <= this.#flushed && this.#flushed <= this.written,
+      "the journal's tickets are out of order",
+    );
     this.#flushed = this.written;
     const start = this.#kept;
     if (this.#used === start) {
       return;
     }
+    assert(
+      start < this.#used && this.#used <= this.#bytes.length,
+      "the journal's records are outside their buffer",
+    );
+    assert(
+      this.#isNew ? start === 0 : this.#end >= journalHeadBytes,
+      "a change would overwrite the journal's head",
+    );
     const { disk, files, checksum } = this.#options.deps;
     const path = this.#path;
     const firstRecord = this.#isNew ? journalHeadBytes : start;
@@ -382,6 +407,7 @@ export class JournalFile implements Committed {
   }
 
   #becomeDurable(ticket: number): void {
+    assert(ticket <= this.#flushed, "a change is durable before it was written");
     if (ticket > this.durable) {
       this.durable = ticket;
       this.onDurable();
@@ -397,10 +423,13 @@ export class JournalFile implements Committed {
     }
   }
 
+  /** A disk error or a bug fails the journal permanently. */
   #attempt(work: () => void): void {
-    const failure = failureOf(work);
-    if (failure !== null) {
-      this.#fail(failure.message);
+    try {
+      work();
+    } catch (error) {
+      const { deps, directory, name } = this.#options;
+      this.#fail(failureReasonOf(error, deps.log, `${directory}/${name}`));
     }
   }
 }

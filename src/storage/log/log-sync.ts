@@ -2,6 +2,7 @@
 // module tracks the durable position, and deletes files once the change that made them obsolete is durable. A small
 // write can become durable through the redo log instead, and its file is then synced later.
 
+import { assert } from "../../base/assert.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { OnSynced } from "../../ports/disk.ts";
 import type { RewrittenTail } from "../log-tail.ts";
@@ -62,12 +63,14 @@ export class LogSync {
   hasMoved = true;
   /** All changes up to this ticket are durable and covered by a durable sync marker. */
   marked = 0;
+  /** The ticket of the last sync that took effect: marked <= #writtenMark <= #synced <= the tickets in `#running`. */
   #synced = 0;
   /** The value that `marked` takes once the data written so far is durable. */
   #writtenMark = 0;
+  /** The end of the last write. */
   #writtenSegment = 0;
   #writtenPosition = 0;
-  /** In start order. A sync that completes early takes effect only after the earlier ones. */
+  /** In start order, which is also that of their tickets. A sync that completes early takes effect only after the earlier ones. */
   readonly #running: RunningSync[] = [];
   #hasFailed = false;
   #pendingDeletions: PendingDeletion[] = [];
@@ -115,6 +118,11 @@ export class LogSync {
       this.#directories.length === 0 &&
       (unsynced.length === 0 || (unsynced.length === 1 && unsynced[0] === path))
     );
+  }
+
+  /** Whether the last write, or the recovered log, ended at this position. Owners check their own offset against it. */
+  endsAt(segment: number, offset: number): boolean {
+    return segment === this.#writtenSegment && offset === this.#writtenPosition;
   }
 
   /** Records that the owner has failed and starts no more syncs. */
@@ -193,15 +201,16 @@ export class LogSync {
     if (unsynced.length + directories.length === 0) {
       return;
     }
+    const sync = this.#upToWritten(ticket);
     this.#unsynced = [];
     this.#directories = [];
-    const sync = this.#upToWritten(ticket);
     this.#running.push(sync);
     this.#run(sync, unsynced, directories);
   }
 
   /** Like `start`, but through the redo log if it has space. `write` must be all that is unsynced; see `canShare`. */
   share(ticket: number, batch: RedoBatch, { path, headBytes, offset, parts }: SharedWrite): void {
+    assert(this.canShare(path), "the redo log would not cover all unsynced writes");
     if (this.#shared?.path !== path) {
       this.#shared = null;
       // After a read error the file is synced separately.
@@ -236,6 +245,8 @@ export class LogSync {
   }
 
   #upToWritten(ticket: number): RunningSync {
+    const previous = this.#running.at(-1)?.ticket ?? this.#synced;
+    assert(ticket >= previous, "a sync covers less than the one before it");
     return {
       ticket,
       segment: this.#writtenSegment,

@@ -3,6 +3,7 @@
 //    record:   length (u32), batch start (u32), offset (u64), identity, bytes, checksum (u64) XORed with the salt
 //    identity: checksums of the two copies of the file's header (u64 each), length of a copy (u16), path length (u16), path
 
+import { required } from "../../base/assert.ts";
 import { equalBytes, utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { failureOf, type ServerError } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -51,7 +52,7 @@ export function identityOf(
   const view = new DataView(identity.buffer);
   const sums = headerSums(deps, file, headBytes / 2);
   for (const [copy, offset] of identityAt.sums.entries()) {
-    view.setBigUint64(offset, sums[copy] ?? 0n, true);
+    view.setBigUint64(offset, required(sums[copy], "a header has two copies"), true);
   }
   view.setUint16(identityAt.copyBytes, headBytes / 2, true);
   view.setUint16(identityAt.pathLength, name.length, true);

@@ -1,6 +1,7 @@
 // Appends batches of records to one redo file, and syncs each batch before the next one begins.
 
-import { failureOf } from "../../base/server-error.ts";
+import { assert } from "../../base/assert.ts";
+import { failureReasonOf } from "../contained-bug.ts";
 import { encodeJournalHead, journalHeadBytes } from "../file/journal-format.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { LogSync } from "../log/log-sync.ts";
@@ -31,8 +32,9 @@ export class RedoWriter implements RedoBatch {
   readonly #salt: bigint;
   readonly #bytes: Uint8Array = new Uint8Array(bufferBytes);
   readonly #view: DataView = new DataView(this.#bytes.buffer);
+  /** The size of the unwritten records. It never exceeds the buffer. */
   #used = 0;
-  /** The end of the written records, and of the synced ones. */
+  /** The end of the written records, and of the synced ones: journalHeadBytes <= #batchStart <= #end. */
   #end = journalHeadBytes;
   #batchStart = journalHeadBytes;
   #waiting: OnDone[] = [];
@@ -69,6 +71,8 @@ export class RedoWriter implements RedoBatch {
   }
 
   add(file: SharedFile, offset: number, parts: readonly Uint8Array[], onDone: OnDone): boolean {
+    // This runs within the flush of the file's owner, which an exception halts. The batch is not changed before it.
+    assert(Number.isSafeInteger(offset) && offset > 0, "a redo record has an invalid offset");
     let contentBytes = 0;
     for (const part of parts) {
       contentBytes += part.length;
@@ -109,18 +113,26 @@ export class RedoWriter implements RedoBatch {
   }
 
   #write(): void {
-    const { checksum, files, clock } = this.#deps;
+    const { checksum, files, clock, log } = this.#deps;
     const used = this.#used;
     this.#used = 0;
     if (this.#failure !== null) {
       return;
     }
-    checksum.seal(this.#bytes, this.#view, 0, used, this.#salt);
-    const failure = failureOf(() => {
+    // After a bug, as after a disk error, the files of this batch are synced separately (decision 0045).
+    try {
+      assert(!this.#sync.isRunning, "a redo batch is written before the previous one is durable");
+      assert(used <= bufferBytes, "redo records exceed their buffer");
+      assert(
+        journalHeadBytes <= this.#batchStart && this.#batchStart <= this.#end,
+        "a redo batch would overwrite synced records",
+      );
+      checksum.seal(this.#bytes, this.#view, 0, used, this.#salt);
       const parts = [this.#bytes.subarray(0, used)];
       this.#ahead.write(files.file(this.#path), parts, this.#end, clock.monotonicMillis());
-    });
-    this.#failure = failure?.message ?? null;
+    } catch (error) {
+      this.#failure = failureReasonOf(error, log, this.#path);
+    }
     this.#end += used;
   }
 

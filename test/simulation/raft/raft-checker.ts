@@ -1,7 +1,9 @@
 // Checks the Raft invariants after every step: one leader and one vote per term, a single log history, no commit before a
 // majority has the entry on disk, and no two disjoint quorums.
 
+import { assert } from "../../../src/base/assert.ts";
 import { type Entry, entryKind } from "../../../src/raft/entry.ts";
+import type { RaftLog } from "../../../src/raft/log.ts";
 import type { Changes } from "../../../src/raft/member-store.ts";
 import {
   allOf,
@@ -21,6 +23,19 @@ function keyOf({ index, term }: { readonly index: number; readonly term: number 
   return `${index}@${term}`;
 }
 
+/** Checks what is too expensive for the node's own assertions: every entry of the log, and the totals over them. */
+function checkLog(log: RaftLog): void {
+  let { index, term } = log.marker;
+  let [bytes, damaged] = [0, 0];
+  for (const entry of log.from(index + 1, Number.POSITIVE_INFINITY)) {
+    assert(entry.index === ++index && entry.term >= term, "the log is out of order");
+    term = entry.term;
+    bytes += entry.bytes.length;
+    damaged += entry.kind === entryKind.damaged ? 1 : 0;
+  }
+  assert(bytes === log.bytes && damaged === log.damaged, "the log's totals are wrong");
+}
+
 export class RaftChecker {
   readonly #leaders: Map<number, MemberId> = new Map();
   readonly #votes: Map<string, MemberId> = new Map();
@@ -36,6 +51,7 @@ export class RaftChecker {
   lastCommitted = 0;
 
   changed({ writes }: Changes, node: RaftNode): void {
+    checkLog(node.log);
     for (const write of writes) {
       for (const entry of write.kind === "entries" ? write.entries : []) {
         const isLong = entry.bytes.length > hashedBytes;
