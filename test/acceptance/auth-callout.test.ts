@@ -357,6 +357,34 @@ describe("an auth callout in the configuration", () => {
     }
   });
 
+  test.each([
+    [false, refused],
+    [true, /^in$/],
+  ])(
+    "accepts a response that another key signed only if it is encrypted: %p",
+    async (isSealed, outcome) => {
+      const curve = createCurve();
+      const more = `, xkey: ${curve.getPublicKey()}`;
+      await using server = await ServerProcess.start({ config: config(more, 10) });
+      const service = await connect({ servers: server.url, user: "auth", pass: "a" });
+      service.subscribe(subject, {
+        callback: (_, message) => {
+          const sender = message.headers?.get("Nats-Server-Xkey") ?? "";
+          const request = claimsOf(
+            new TextDecoder().decode(curve.open(message.data, sender) ?? undefined),
+          );
+          const answer = respond(createAccount(), request, {
+            jwt: userToken(issuer, request, "APP"),
+          });
+          message.respond(isSealed ? curve.seal(new TextEncoder().encode(answer), sender) : answer);
+        },
+      });
+      await service.flush();
+      expect(await attempt(server, { user: "ann", pass: "right" })).toMatch(outcome);
+      await service.close();
+    },
+  );
+
   test("is encrypted to the service's xkey", async () => {
     const curve = createCurve();
     const more = `, xkey: ${curve.getPublicKey()}`;
@@ -457,5 +485,35 @@ test("in operator mode a client without a JWT reaches the auth service through t
   expect(await server.page("/varz")).not.toHaveProperty("pinned_account_fails");
   expect(await attempt(server, { authenticator: unpinned })).toMatch(refused);
   expect(await server.page("/varz")).toHaveProperty("pinned_account_fails", 1);
+  await service.close();
+});
+
+test("in operator mode a response must be signed by a key of the service's account", async () => {
+  const operator = new TestOperator();
+  const home = operator.account("HOME");
+  const [serviceUser, listed, scoped] = [createUser(), createAccount(), createAccount()];
+  const scope = { kind: "user_scope", key: scoped.getPublicKey(), role: "r", template: {} };
+  const token = home.token({
+    authorization: { auth_users: [serviceUser.getPublicKey()] },
+    signing_keys: [listed.getPublicKey(), scope],
+  });
+  await using server = await ServerProcess.start({ config: operator.config({ [home.id]: token }) });
+  const authenticator = credsAuthenticator(home.credentials({}, {}, serviceUser));
+  const service = await connect({ servers: server.url, authenticator });
+  let signer = listed;
+  service.subscribe(subject, {
+    callback: (_, message) => {
+      const request = claimsOf(message.string());
+      const jwt = userToken(home.keys, request, "", { subs: -1, data: -1, payload: -1 });
+      const answer = { jwt, issuer_account: home.id };
+      message.respond(respond(signer, request, answer));
+    },
+  });
+  await service.flush();
+  const outcomes: string[] = [];
+  for (signer of [listed, scoped, createAccount()]) {
+    outcomes.push(await attempt(server, { authenticator: credsAuthenticator(home.credentials()) }));
+  }
+  expect(outcomes).toEqual(["in", "in", expect.stringMatching(refused)]);
   await service.close();
 });

@@ -127,8 +127,10 @@ export class ConfiguredCallout {
     if (!reply.ok) {
       return reply;
     }
-    const { user, token } = reply.value;
-    const isWrongSigner = [key, xkey ?? ""].some(isPostQuantumNkey) && token.issuer !== issuer;
+    const { user, token, isSealed } = reply.value;
+    // Encryption with the service's X25519 key already proves where the response came from.
+    const needsSigner = !isSealed || [key, xkey ?? ""].some(isPostQuantumNkey);
+    const isWrongSigner = needsSigner && token.issuer !== issuer;
     if (isWrongSigner || user.issuer !== issuer || user.account !== issuer) {
       return refused(`wrong issuer for auth callout response on account "${account}"`);
     }

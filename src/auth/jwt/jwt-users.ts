@@ -373,7 +373,9 @@ function answerError(
   const isOwnKey =
     jwt.issuer === claims.identityKey ? !isStrict : claims.signingKeys.get(jwt.issuer) === null;
   const isKnown = signer === claims.subject || claims.signingKeys.has(signer);
-  if (isPostQuantum ? !(isOwnKey && isKnown) : !(isSealed || isKnown)) {
+  // Any key can write `issuer_account`, so the key that signed must belong to the account too.
+  const isListed = jwt.issuer === claims.identityKey || claims.signingKeys.has(jwt.issuer);
+  if (isPostQuantum ? !(isOwnKey && isKnown) : !(isSealed || (isListed && isKnown))) {
     return "auth callout signing key is unknown";
   }
   const isAllowed =
