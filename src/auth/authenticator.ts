@@ -141,6 +141,11 @@ export class Authenticator {
     );
   }
 
+  /** The time that replaces the login timeout while these credentials are checked, or null if the timeout applies. */
+  maxCheckMillis(request: ConnectOptions): number | null {
+    return this.#deps.oidc?.maxCheckMillis(request) ?? null;
+  }
+
   #oidcMethod(oidc: OidcLogin): LoginMethod {
     const restricted = (identity: Identity): Identity =>
       // The subject of a token is never the callout service's user, even if it has the same name.

@@ -92,10 +92,10 @@ async function explain(text: string, options: Options, host: Host): Promise<Expl
     return { accepted: false, reason: entry.refusal };
   }
   using verifier = new TokenVerifier({ ...host, log: new SilentLog() });
-  verifier.load([entry.value]);
+  verifier.load([{ ...entry.value, cacheDirectory: null }]);
   const verified = await verifier.verify(token.value, entry.value);
   if (!verified.ok) {
-    return { accepted: false, reason: verified.refusal };
+    return { accepted: false, reason: verified.refusal.reason };
   }
   const rules = [...ruleOutcomes(entry.value.rules, token.value.claims)];
   const identity = new OidcLogin(options, verifier).grant(verified.value, entry.value, null);

@@ -10,7 +10,7 @@ import { compactVerify } from "jose/jws/compact/verify";
 import type { JwkSet, JwtSignature } from "../ports/crypto.ts";
 
 export function openJwkSet(keys: readonly object[], algorithms: readonly string[]): JwkSet {
-  const keySet = createLocalJWKSet({ keys: [...keys] });
+  const keySet = createLocalJWKSet({ keys: keys.map(forVerifying) });
   const options = { algorithms: [...algorithms] };
   const verify = async (token: string): Promise<JwtSignature> => {
     try {
@@ -30,6 +30,13 @@ export function openJwkSet(keys: readonly object[], algorithms: readonly string[
     }
   };
   return { verify };
+}
+
+/** RFC 7517 allows further `key_ops` beside "verify", but Web Crypto refuses to import a public key with them. */
+function forVerifying(key: object): object {
+  const mayVerify =
+    "key_ops" in key && Array.isArray(key.key_ops) && key.key_ops.includes("verify");
+  return mayVerify ? { ...key, key_ops: ["verify"] } : key;
 }
 
 function outcomeOf(failure: unknown): JwtSignature {

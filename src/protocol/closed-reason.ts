@@ -40,6 +40,7 @@ export const closedReason = {
   kicked: "Kicked",
   proxyNotTrusted: "Proxy Not Trusted",
   proxyRequired: "Proxy Required",
+  loginUnavailable: "Login Temporarily Unavailable",
   /** These apply only to MQTT clients. */
   receiveMaximumExceeded: "Receive Maximum Exceeded",
   quotaExceeded: "Quota Exceeded",

@@ -27,6 +27,7 @@ type ClosingName =
   | "unknownOperation"
   | "authorization"
   | "authenticationTimeout"
+  | "loginUnavailable"
   | "secretRequired"
   | "proxyRequired"
   | "proxyNotTrusted"
@@ -57,6 +58,8 @@ export const violation: Readonly<Record<ClosingName, ClosingViolation>> &
   unknownOperation: closing("Unknown Protocol Operation", closedReason.protocolViolation),
   authorization: closing("Authorization Violation", closedReason.authenticationViolation),
   authenticationTimeout: closing("Authentication Timeout", closedReason.authenticationTimeout),
+  /** The credentials cannot be checked yet. Clients give up after two authentication errors, so the text must not resemble one. */
+  loginUnavailable: closing("Login Temporarily Unavailable", closedReason.loginUnavailable),
   /** Only dashboard sessions receive it. */
   secretRequired: closing("Credentials Required", closedReason.authenticationViolation),
   proxyRequired: closing("Authorization Violation", closedReason.proxyRequired),

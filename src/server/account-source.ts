@@ -163,7 +163,11 @@ export class AccountSource implements Service {
 
   /** Loads or refreshes the keys of the OIDC issuers in the background, so that a provider's outage delays nothing. */
   loadOidcKeys(): void {
-    this.#oidcTokens.load(this.#modules?.options.oidc ?? []);
+    const options = this.#modules?.options;
+    const store = options && storeDirectoryOf(options.jetStream, this.#host);
+    // Other users of the machine can write to the temporary directory, and could add a key of their own there.
+    const cacheDirectory = store?.isTemporary === false ? `${store.parent}/oidc-keys` : null;
+    this.#oidcTokens.load(options?.oidc ?? [], cacheDirectory);
   }
 
   get oidcIssuers(): readonly IssuerStatus[] {

@@ -52,6 +52,9 @@ export class TestIssuer implements Disposable {
   keys: SigningKey[] = [new SigningKey("first")];
   readonly requests: string[] = [];
   nowMillis: () => number = Date.now;
+  /** Delays each response over HTTP. */
+  beforeResponse: () => Promise<unknown> = () => Promise.resolve();
+  isDown = false;
   readonly #resources = new DisposableStack();
 
   constructor(url = "https://login.example.com/realms/shop") {
@@ -65,7 +68,8 @@ export class TestIssuer implements Disposable {
       hostname: "127.0.0.1",
       port: 0,
       ...(tls && { tls }),
-      fetch: ({ url }) => {
+      fetch: async ({ url }) => {
+        await issuer.beforeResponse();
         const { body, status, location } = issuer.respond(url);
         return new Response(body, { status, headers: location ? { location } : {} });
       },
@@ -96,6 +100,9 @@ export class TestIssuer implements Disposable {
 
   respond(url: string): HttpClientResponse {
     this.requests.push(url);
+    if (this.isDown) {
+      return { status: 503, body: "" };
+    }
     const path = url.slice(url.indexOf("/", "https://".length));
     if (path.endsWith("/.well-known/openid-configuration")) {
       const document = { issuer: this.url, jwks_uri: `${this.url.replace(/\/$/, "")}/keys` };

@@ -1,16 +1,19 @@
 // Caches the signing keys of one OpenID Connect issuer. It refreshes them periodically, and at a bounded rate when a token does
-// not verify. If a refresh fails, the cached keys stay in use.
+// not verify. If a refresh fails, the cached keys stay in use; after a restart, those that were saved on disk.
 
 import { plural } from "../../base/plural.ts";
 import type { Result } from "../../base/result.ts";
 import type { OidcKeySource } from "../../config/options/oidc-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
+import type { JsonObject } from "../../formats/json-fields.ts";
 import type { JwkSet, JwtSignature } from "../../ports/crypto.ts";
 import type { Host } from "../../ports/host.ts";
 import { fetchKeys, type KeySourceDeps, type LoadedKeys, readKeys } from "./key-source.ts";
-import { quoted, signatureAlgorithms, type UnverifiedToken } from "./token.ts";
+import type { SavedKeys } from "./saved-keys.ts";
+import { quoted, signatureAlgorithms, type TokenRefusal, type UnverifiedToken } from "./token.ts";
 
-export type IssuerKeysDeps = KeySourceDeps & Pick<Host, "clock" | "timers" | "openJwkSet" | "log">;
+export type IssuerKeysDeps = KeySourceDeps &
+  Pick<Host, "clock" | "timers" | "openJwkSet" | "log" | "crypto">;
 
 /** Verifies a token with these keys. Resolves to null if the check was not made. */
 export type SignatureCheck = (keys: JwkSet) => Promise<JwtSignature | null>;
@@ -34,8 +37,12 @@ const maxDemandBurst = 2;
 const demandIntervalMillis = 5000;
 /** The number of logins that may wait for one refresh. */
 const maxLoginsAwaitingKeys = 16_384;
+/** A login waits this long for refreshes. It covers discovery and the key set, each at its time limit. */
+export const maxKeyWaitMillis = 11_000;
 
 export class IssuerKeys implements Disposable {
+  /** Null if the keys are kept only in memory. */
+  saved: SavedKeys | null = null;
   readonly #source: OidcKeySource;
   readonly #deps: IssuerKeysDeps;
   #keys: JwkSet | null = null;
@@ -79,14 +86,19 @@ export class IssuerKeys implements Disposable {
   }
 
   /** Returns why the token's signature is not accepted, or null. A token that a cached key verifies never waits for the provider. */
-  async signatureError(token: UnverifiedToken, check: SignatureCheck): Promise<string | null> {
+  async signatureError(
+    token: UnverifiedToken,
+    check: SignatureCheck,
+  ): Promise<TokenRefusal | null> {
+    const untilMillis = this.#deps.clock.monotonicMillis() + maxKeyWaitMillis;
     let tried = this.#keys;
     let outcome = tried === null ? "unknownKey" : await check(tried);
     // A refresh that another login started may have begun before a rotation, so one more refresh can follow it.
     for (let refreshes = 0; refreshes < 2 && outcome !== "valid" && outcome !== null; refreshes++) {
       const isOwn = this.#keys === tried && this.#refreshing === null;
-      if (this.#keys === tried && this.#demandRefresh()) {
-        await this.#refreshing;
+      const isWaiting = this.#keys === tried && this.#demandRefresh();
+      if (isWaiting && !(await this.#isRefreshedBy(untilMillis))) {
+        return { reason: "the issuer's keys are still being fetched", isTemporary: true };
       }
       if (this.#keys !== tried && this.#keys !== null) {
         tried = this.#keys;
@@ -99,12 +111,26 @@ export class IssuerKeys implements Disposable {
         break;
       }
     }
-    return outcome === "valid" ? null : this.#reasonFor(outcome, token);
+    if (outcome === "valid") {
+      return null;
+    }
+    // While the provider is unreachable, an unknown key may be one that it has added since the last refresh.
+    const lacksKey = outcome === "unknownKey" && (this.#keys === null || this.#error !== null);
+    return { reason: this.#reasonFor(outcome, token), isTemporary: outcome === null || lacksKey };
   }
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     this.#timer?.[Symbol.dispose]();
+  }
+
+  /** Waits for the running refresh, at most until this monotonic time. */
+  async #isRefreshedBy(untilMillis: number): Promise<boolean> {
+    const { timers, clock } = this.#deps;
+    const late = Promise.withResolvers<boolean>();
+    const leftMillis = Math.max(0, untilMillis - clock.monotonicMillis());
+    using _timer = timers.after(leftMillis, () => late.resolve(false));
+    return await Promise.race([this.#refreshing?.then(() => true) ?? true, late.promise]);
   }
 
   /** Starts a refresh or joins the running one. False if a limit forbids that. */
@@ -142,22 +168,22 @@ export class IssuerKeys implements Disposable {
     if (this.#isDisposed) {
       return;
     }
-    const { log, timers, openJwkSet } = this.#deps;
+    const { log, timers } = this.#deps;
     const issuer = `OIDC issuer ${goQuote(this.#source.issuer)}`;
     if (loaded.ok) {
       const { keys } = loaded.value;
-      const json = JSON.stringify(keys);
-      if (json !== this.#keysJson || this.#error !== null) {
+      if (this.#use(keys) || this.#error !== null) {
         log.notice(`Loaded ${plural(keys.length, "signing key")} of ${issuer}`);
       }
-      if (json !== this.#keysJson) {
-        this.#keys = openJwkSet(keys, signatureAlgorithms);
-        this.#keysJson = json;
-        this.#keyCount = keys.length;
-      }
+      this.saved?.write(keys);
     } else if (loaded.refusal !== this.#error) {
+      // The saved keys are not read before a failure, because the provider may have withdrawn one of them.
+      const saved = this.#keys === null ? this.saved?.read() : null;
+      if (saved) {
+        this.#use(saved);
+      }
       const effect =
-        this.#keys === null ? "its tokens are rejected" : "the cached keys stay in use";
+        this.#keys === null ? "its tokens cannot be checked" : "the cached keys stay in use";
       log.warn(`Cannot load the keys of ${issuer}, so ${effect}: ${loaded.refusal}`);
     }
     this.#jwksUrl = loaded.ok ? loaded.value.jwksUrl : null;
@@ -166,5 +192,17 @@ export class IssuerKeys implements Disposable {
     this.#failures = loaded.ok ? 0 : this.#failures + 1;
     this.#timer?.[Symbol.dispose]();
     this.#timer = timers.after(loaded.ok ? maxKeyAgeMillis : retryMillis, () => this.refresh());
+  }
+
+  /** Returns whether the keys differ from those in use. */
+  #use(keys: readonly JsonObject[]): boolean {
+    const json = JSON.stringify(keys);
+    if (json === this.#keysJson) {
+      return false;
+    }
+    this.#keys = this.#deps.openJwkSet(keys, signatureAlgorithms);
+    this.#keysJson = json;
+    this.#keyCount = keys.length;
+    return true;
   }
 }

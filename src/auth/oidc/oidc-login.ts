@@ -8,16 +8,28 @@ import type { Options } from "../../config/options/options.ts";
 import type { PermissionOptions } from "../../config/options/user-options.ts";
 import { looksLikeJwt } from "../../formats/compact-jwt.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
+import { violation } from "../../protocol/violation.ts";
 import { type AuthResult, failed, violationOf } from "../auth-result.ts";
 import { type Identity, isConnectionTypeAllowed } from "../identity.ts";
 import type { TransportInfo } from "../transport-info.ts";
 import { proxyRequired } from "../trusted-proxies.ts";
 import { globalAccount } from "../user-list.ts";
+import { maxKeyWaitMillis } from "./issuer-keys.ts";
 import { expandPermissions, unmetCondition } from "./rules.ts";
-import { entryFor, quoted, readToken, type TokenClaims, type UnverifiedToken } from "./token.ts";
+import {
+  entryFor,
+  lacksAudience,
+  quoted,
+  readToken,
+  type TokenClaims,
+  type UnverifiedToken,
+} from "./token.ts";
 import type { TokenVerifier } from "./token-verifier.ts";
 
 type Client = Pick<TransportInfo, "connectionType" | "proxy">;
+
+/** The time for the signature checks before and after the wait for keys. */
+const checkMarginMillis = 5000;
 
 export class OidcLogin {
   readonly #options: Options;
@@ -36,13 +48,23 @@ export class OidcLogin {
     client: Client,
     signal?: AbortSignal,
   ): Promise<AuthResult> | null {
+    const token = this.#tokenIn(request);
+    return token && this.#byToken(token, client, signal);
+  }
+
+  /** The login timeout limits the client, and must not end a login that waits for the provider's keys. */
+  maxCheckMillis(request: ConnectOptions): number | null {
+    return this.#tokenIn(request) === null ? null : maxKeyWaitMillis + checkMarginMillis;
+  }
+
+  #tokenIn(request: ConnectOptions): UnverifiedToken | null {
     for (const secret of secretsOf(request)) {
       const token = readToken(secret);
       if (
         token.ok &&
         this.#options.oidc.some(({ issuer }) => issuer === token.value.claims["iss"])
       ) {
-        return this.#byToken(token.value, client, signal);
+        return token.value;
       }
     }
     return null;
@@ -75,6 +97,12 @@ export class OidcLogin {
     const rule = rules.find((one) => unmetCondition(one, token.claims) === null);
     if (rule === undefined) {
       return refused("no rule matches its claims");
+    }
+    if (
+      lacksAudience(token.claims) &&
+      !rule.conditions.some(({ claim }) => claim === "client_id")
+    ) {
+      return refused('it has no audience, and the rule that matches it does not name "client_id"');
     }
     const needsProxy = this.#options.authorization.needsProxy ?? false;
     if (client !== null && needsProxy && !client.proxy) {
@@ -118,7 +146,8 @@ export class OidcLogin {
     }
     const verified = await this.#verifier.verify(token, entry.value, signal);
     if (!verified.ok) {
-      return rejected(verified.refusal, null);
+      const { reason, isTemporary } = verified.refusal;
+      return isTemporary ? undecided(reason) : rejected(reason, null);
     }
     const identity = this.grant(verified.value, entry.value, client);
     return identity.ok ? identity : rejected(identity.refusal, verified.value);
@@ -154,6 +183,11 @@ function secretsOf({ nkey, user, password, token, jwt }: ConnectOptions): readon
 /** The subject is named only if the token was verified, because nothing else vouches for it. */
 export function rejection(reason: string, verified: TokenClaims | null = null): string {
   return `OIDC token${verified ? ` of ${quoted(verified.subject)}` : ""} rejected: ${reason}`;
+}
+
+function undecided(detail: string): AuthResult {
+  const logText = `${failed} - OIDC token cannot be checked yet: ${detail}`;
+  return refused({ violation: violation.loginUnavailable, logText, detail });
 }
 
 function rejected(detail: string, verified: TokenClaims | null): AuthResult {

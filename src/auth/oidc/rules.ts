@@ -27,12 +27,15 @@ const scopeClaims: readonly string[] = ["scope", "scp"];
  */
 const encodedCharacters = /[%.*>$\p{Cc}\p{Cf}\p{Z}\ufffd]/gu;
 
+/** The characters that `{{key(claim)}}` encodes, after `=`. Clients reject most others, and `%`, in the key of a bucket. */
+const encodedInKeys = /[^A-Za-z0-9_-]/gu;
+
 /** Returns the first condition of the rule that the claims do not meet, or null if the rule matches. */
 export function unmetCondition(rule: OidcRule, claims: JsonObject): ClaimCondition | null {
   const isMet = ({ claim, values }: ClaimCondition): boolean => {
     const value = claimAt(claims, claim);
     const isScope = typeof value === "string" && scopeClaims.includes(claim);
-    const held = isScope ? [value, ...value.split(" ")] : listOf(value);
+    const held = isScope ? [value, ...value.split(" ")] : heldIn(value);
     return values.some((wanted) => held.includes(wanted));
   };
   return rule.conditions.find((condition) => !isMet(condition)) ?? null;
@@ -61,6 +64,13 @@ export function claimAt(claims: JsonObject, path: string): unknown {
     }
   }
   return undefined;
+}
+
+/** Some providers issue roles as the names in an object, each with its details. */
+function heldIn(value: unknown): readonly unknown[] {
+  return isJsonObject(value)
+    ? Object.keys(value).filter((name) => value[name] !== false && value[name] !== null)
+    : listOf(value);
 }
 
 function listOf(value: unknown): readonly unknown[] {
@@ -112,7 +122,7 @@ function expandList(
     const isRestriction = isDenial || /\s/.test(template);
     let choices: readonly ReadonlyMap<string, string>[] = [new Map()];
     for (const name of new Set(
-      Array.from(template.matchAll(claimPlaceholder), ([, n = ""]) => n),
+      Array.from(template.matchAll(claimPlaceholder), ([, plain, ofKey = ""]) => plain ?? ofKey),
     )) {
       const texts = listOf(claimAt(claims, name)).map(claimText);
       if (isRestriction && (texts.length === 0 || texts.includes(null))) {
@@ -124,13 +134,16 @@ function expandList(
       if (subjects.length + choices.length * values.length > maxExpandedSubjects) {
         return refused(`its claims expand to more than ${maxExpandedSubjects} subjects`);
       }
-      const tokens = values.map(subjectToken);
-      choices = choices.flatMap((chosen) => tokens.map((one) => new Map(chosen).set(name, one)));
+      choices = choices.flatMap((chosen) => values.map((one) => new Map(chosen).set(name, one)));
     }
     pushAll(
       subjects,
       choices.map((chosen) =>
-        template.replace(claimPlaceholder, (_, name) => chosen.get(name) ?? ""),
+        template.replace(claimPlaceholder, (_, plain?: string, ofKey = "") =>
+          plain === undefined
+            ? encoded(chosen.get(ofKey) ?? "", encodedInKeys, "=")
+            : encoded(chosen.get(plain) ?? "", encodedCharacters, "%"),
+        ),
       ),
     );
   }
@@ -138,8 +151,8 @@ function expandList(
 }
 
 /** Encodes a claim as one literal token of a subject. Different texts give different tokens. */
-function subjectToken(text: string): string {
-  return text.replace(encodedCharacters, (character) =>
-    utf8Bytes(character).toHex().toUpperCase().replace(/../g, "%$&"),
+function encoded(text: string, characters: RegExp, escapeMark: "%" | "="): string {
+  return text.replace(characters, (character) =>
+    utf8Bytes(character).toHex().toUpperCase().replace(/../g, `${escapeMark}$&`),
   );
 }

@@ -7,7 +7,14 @@ import { goQuote } from "../../formats/go-quote.ts";
 import type { JwkSet, JwtSignature } from "../../ports/crypto.ts";
 import { IssuerKeys, type IssuerKeysDeps, type IssuerStatus } from "./issuer-keys.ts";
 import { keyFilesError } from "./key-source.ts";
-import { checkClaims, headerError, type TokenClaims, type UnverifiedToken } from "./token.ts";
+import { SavedKeys } from "./saved-keys.ts";
+import {
+  checkClaims,
+  headerError,
+  type TokenClaims,
+  type TokenRefusal,
+  type UnverifiedToken,
+} from "./token.ts";
 
 /** The signature checks that run at once. Further checks start only at the end of a turn, after other connections were served. */
 const maxRunningChecks = 16;
@@ -37,15 +44,21 @@ export class TokenVerifier implements Disposable {
     return null;
   }
 
-  /** Starts to load the keys of these entries. Cached keys are kept if their source is unchanged. */
-  load(entries: readonly OidcIssuerOptions[]): void {
+  /**
+   * Starts to load the keys of these entries. Cached keys are kept if their source is unchanged. The keys of an entry without a
+   * `cache_dir` are saved in `defaultCacheDirectory`, if there is one.
+   */
+  load(entries: readonly OidcIssuerOptions[], defaultCacheDirectory: string | null = null): void {
     const former = this.#keys;
     const keys = new Map<string, IssuerKeys>();
     for (const entry of entries) {
-      keys.getOrInsertComputed(
-        sourceId(entry),
-        (id) => former.get(id) ?? new IssuerKeys(entry, this.#deps),
-      );
+      keys.getOrInsertComputed(sourceId(entry), (id) => {
+        const issuerKeys = former.get(id) ?? new IssuerKeys(entry, this.#deps);
+        const directory =
+          entry.jwksFile === null ? (entry.cacheDirectory ?? defaultCacheDirectory) : null;
+        issuerKeys.saved = directory === null ? null : new SavedKeys(directory, id, this.#deps);
+        return issuerKeys;
+      });
     }
     this.#keys = keys;
     for (const [id, issuerKeys] of former) {
@@ -73,18 +86,25 @@ export class TokenVerifier implements Disposable {
     token: UnverifiedToken,
     entry: OidcIssuerOptions,
     signal?: AbortSignal,
-  ): Promise<Result<TokenClaims, string>> {
-    const check = (): Result<TokenClaims, string> =>
-      checkClaims(token.claims, entry.issuer, this.#deps.clock.wallMillis());
+  ): Promise<Result<TokenClaims, TokenRefusal>> {
+    const check = (): Result<TokenClaims, TokenRefusal> => {
+      const reason = headerError(token.header);
+      const nowMillis = this.#deps.clock.wallMillis();
+      const claims =
+        reason === null ? checkClaims(token.claims, entry.issuer, nowMillis) : refused(reason);
+      return claims.ok ? claims : refused({ reason: claims.refusal, isTemporary: false });
+    };
     const early = check();
+    if (!early.ok) {
+      return early;
+    }
     const keys = this.#keys.get(sourceId(entry));
     if (keys === undefined) {
-      return refused("the server is starting or stopping");
+      return refused({ reason: "the server is starting or stopping", isTemporary: true });
     }
-    const error =
-      headerError(token.header) ??
-      (early.ok ? null : early.refusal) ??
-      (await keys.signatureError(token, (set) => this.#checkInTurn(set, token.text, signal)));
+    const error = await keys.signatureError(token, (set) =>
+      this.#checkInTurn(set, token.text, signal),
+    );
     // The token may have expired while it waited.
     return error === null ? check() : refused(error);
   }

@@ -22,6 +22,12 @@ export interface TokenClaims {
   readonly claims: JsonObject;
 }
 
+export interface TokenRefusal {
+  readonly reason: string;
+  /** The token may be valid, but cannot be checked now. */
+  readonly isTemporary: boolean;
+}
+
 /** Only asymmetric algorithms: with a symmetric one, a public key could serve as the secret. */
 export const signatureAlgorithms: readonly string[] = [
   ...["RS", "PS", "ES"].flatMap((family) => [256, 384, 512].map((bits) => `${family}${bits}`)),
@@ -64,21 +70,35 @@ function objectIn(segment: string): JsonObject | null {
   }
 }
 
-/** Finds the first configuration entry that has the token's issuer and one of its audiences. */
+/** The access tokens of Amazon Cognito have no audience, and name their application in `client_id`. */
+export function lacksAudience({ aud }: JsonObject): boolean {
+  return aud === undefined;
+}
+
+/**
+ * Finds the first configuration entry that has the token's issuer and one of its audiences. The `client_id` of a token without
+ * an audience takes its place; only a rule that matches on that claim admits such a token.
+ */
 export function entryFor(
   claims: JsonObject,
   entries: readonly OidcIssuerOptions[],
 ): Result<OidcIssuerOptions, string> {
-  const { iss, aud } = claims;
+  const { iss, aud, client_id: clientId } = claims;
   const ofIssuer = entries.filter(({ issuer }) => issuer === iss);
   if (ofIssuer.length === 0) {
     return refused(`its issuer ${quoted(iss)} is not configured`);
   }
-  const named: readonly unknown[] = Array.isArray(aud) ? aud : [aud];
+  const named: readonly unknown[] = Array.isArray(aud)
+    ? aud
+    : [lacksAudience(claims) ? clientId : aud];
   const entry = ofIssuer.find(({ audiences }) => audiences.some((one) => named.includes(one)));
   if (entry === undefined) {
     const expected = ofIssuer.flatMap(({ audiences }) => audiences.map(goQuote)).join(" or ");
-    return refused(`its audience is ${quoted(aud)}, not ${expected}`);
+    return refused(
+      lacksAudience(claims) && clientId !== undefined
+        ? `it has no audience, and its client_id is ${quoted(clientId)}, not ${expected}`
+        : `its audience is ${quoted(aud)}, not ${expected}`,
+    );
   }
   return accepted(entry);
 }

@@ -139,7 +139,7 @@ export class Admission {
 
   /**
    * Calls `onAuthenticated`, or closes the connection. If the result is not available at once, the connection is held until it
-   * is, and the session's authentication deadline keeps running.
+   * is, and the session's authentication deadline keeps running, unless the check has a time limit of its own.
    */
   authenticate(request: ConnectOptions, onAuthenticated: (identity: Identity) => void): void {
     const { connection } = this.session;
@@ -176,6 +176,10 @@ export class Admission {
     });
     if (immediate === null) {
       connection.hold();
+      const maxCheckMillis = this.#deps.authenticator().maxCheckMillis(request);
+      if (maxCheckMillis !== null) {
+        connection.dueAfter(maxCheckMillis);
+      }
     } else {
       act(immediate);
     }

@@ -7,6 +7,8 @@ import type { ConnectionType, PermissionOptions } from "./user-options.ts";
 export interface OidcIssuerOptions extends OidcKeySource {
   /** A token's `aud` claim must contain one of these. */
   readonly audiences: readonly string[];
+  /** Where the fetched keys are saved. Null selects a directory in `store_dir`, if that is set. */
+  readonly cacheDirectory: string | null;
   /** The first rule that matches applies. */
   readonly rules: readonly OidcRule[];
 }
@@ -43,8 +45,8 @@ export interface OidcRule {
   readonly allowedConnectionTypes: readonly ConnectionType[];
 }
 
-/** Matches `{{claim}}` in a subject, and captures the claim's name. */
-export const claimPlaceholder: RegExp = /\{\{([^{}()\s]+)\}\}/g;
+/** Matches `{{claim}}` in a subject and captures the claim's name, or `{{key(claim)}}`, whose name is the second capture. */
+export const claimPlaceholder: RegExp = /\{\{(?:([^{}()\s]+)|key\(([^{}()\s]+)\))\}\}/g;
 
 /** Returns why keys must not be fetched from this URL, or null. */
 export function providerUrlError(text: string): string | null {

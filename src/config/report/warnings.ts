@@ -32,6 +32,7 @@ const looks: readonly (readonly [
   ["accounts authorization leafnodes oidc operator system_account", ofAccounts],
   ["authorization accounts", ofUsers],
   ["oidc accounts authorization", ofOidc],
+  ["websocket ws", ofCookies],
   ["rate_limit accounts leafnodes operator", ofRateLimits],
   ["jetstream store_dir max_payload", ofSizes],
   ["jetstream", ofDomain],
@@ -172,6 +173,18 @@ function* ruleMistakes(rule: OidcRule, options: Options): Iterable<string> {
     .find((subject) => subject.search(claimPlaceholder) >= 0);
   if (literal !== undefined) {
     yield `inherits the default permission ${goQuote(literal)}, which is matched literally: claims are replaced only in a rule's own permissions`;
+  }
+}
+
+/** A browser sends its cookies whichever site opens the WebSocket, unless their SameSite attribute forbids it. */
+function* ofCookies({ websocket }: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
+  if (websocket === null || websocket.allowedOrigins.length > 0 || websocket.sameOrigin) {
+    return;
+  }
+  const cookie = websocket.tokenCookie ?? websocket.passwordCookie ?? websocket.jwtCookie;
+  if (cookie !== null) {
+    const reason = `any web site can log in with a visitor's cookie ${goQuote(cookie)}: set allowed_origins or same_origin`;
+    yield [nodeOf(entries, "websocket ws"), reason];
   }
 }
 

@@ -28,6 +28,7 @@ const issuerKeys: BlockKeys<OidcIssuerOptions> = {
   jwks_url: field("jwksUrl", stringOf),
   jwks_file: field("jwksFile", stringOf),
   ca_file: field("caFile", stringOf),
+  cache_dir: field("cacheDirectory", stringOf),
   rules: section("rules", (node, diagnostics) =>
     itemsOf(node, "a list of rules").flatMap(
       (item) => diagnostics.guard(() => decodeRule(item, diagnostics)) ?? [],
@@ -81,11 +82,11 @@ export function decodeOidc(
 
 function decodeIssuer(node: ConfigNode, diagnostics: Diagnostics): OidcIssuerOptions {
   const empty = { issuer: "", audiences: [], jwksUrl: null, jwksFile: null, caFile: null };
-  return readBlock(node, issuerKeys, { ...empty, rules: [] }, diagnostics);
+  return readBlock(node, issuerKeys, { ...empty, cacheDirectory: null, rules: [] }, diagnostics);
 }
 
 function issuerError(options: OidcIssuerOptions): string | null {
-  const { issuer, audiences, jwksUrl, jwksFile, caFile, rules } = options;
+  const { issuer, audiences, jwksUrl, jwksFile, caFile, cacheDirectory, rules } = options;
   if (issuer === "") {
     return 'an oidc entry requires "issuer"';
   }
@@ -94,6 +95,9 @@ function issuerError(options: OidcIssuerOptions): string | null {
   }
   if (rules.length === 0) {
     return 'an oidc entry requires "rules": without a matching rule, every token is rejected';
+  }
+  if (cacheDirectory === "" || (cacheDirectory !== null && jwksFile !== null)) {
+    return 'oidc "cache_dir" must name a directory, and cannot be combined with "jwks_file"';
   }
   if (jwksFile !== null) {
     return jwksUrl === null && caFile === null
@@ -182,7 +186,7 @@ function decodeTemplates(node: ConfigNode, diagnostics: Diagnostics): Permission
 function templateError(subject: string): string | null {
   const marked = subject.replaceAll("\0", "").replace(claimPlaceholder, "\0");
   if (marked.includes("{{") || marked.includes("}}")) {
-    return "has a malformed placeholder: write {{claim}}, without spaces or parentheses";
+    return "has a malformed placeholder: write {{claim}} or {{key(claim)}}, without spaces";
   }
   return marked.split(/[.\s]/).some((token) => token.indexOf("\0") !== token.lastIndexOf("\0"))
     ? "has two placeholders in one token: separate them with a dot"

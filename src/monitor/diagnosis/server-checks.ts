@@ -190,7 +190,8 @@ export function checkOidcIssuer({
         error === null
           ? `its key set is empty, so ${effect}`
           : `its keys cannot be loaded, so ${effect}: ${error}`,
-      advice: `check that the provider is reachable from this server, and the issuer's entry in the oidc block; the server retries automatically${keys === 0 ? "" : ", but a restart discards the cached keys"}`,
+      advice:
+        "check that the provider is reachable from this server, and the issuer's entry in the oidc block; the server retries automatically",
     },
   ];
 }

@@ -107,6 +107,18 @@ export function* gradualHealthz(view: ServerView, options: HealthzOptions): Grad
   };
 }
 
+/** Only the complete check fails. The narrower ones serve as liveness and readiness probes, and other logins still work. */
+function issuersWithoutKeys(view: ServerView, options: HealthzOptions): Problem[] {
+  const { isServerOnly, isEnabledOnly, isMetaOnly, account } = options;
+  const isComplete = !(isServerOnly || isEnabledOnly || isMetaOnly) && account === "";
+  return (isComplete ? view.oidcIssuers() : [])
+    .filter(({ keys, isLoading }) => keys === 0 && !isLoading)
+    .map(({ issuer }) => ({
+      type: "CONNECTION",
+      error: `OIDC issuer '${issuer}' has no keys, so its tokens cannot be checked`,
+    }));
+}
+
 function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health> {
   const { account, stream, consumer } = options;
   const misuse = (what: string, checked: string): Health =>
@@ -136,6 +148,10 @@ function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health
     return unhealthy(options, serviceUnavailable, unavailable, [
       { type: "CONNECTION", error: expiry },
     ]);
+  }
+  const keyless = issuersWithoutKeys(view, options);
+  if (keyless.length > 0) {
+    return unhealthy(options, serviceUnavailable, unavailable, keyless);
   }
   return options.isServerOnly ? well : yield* jetStreamHealth(view, options);
 }

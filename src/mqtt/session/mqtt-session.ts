@@ -92,6 +92,7 @@ const closeReasons: readonly (readonly [ClosedReason, ReasonCode])[] = [
   [closedReason.maxSubscriptionsExceeded, reasonCode.quotaExceeded],
   [closedReason.serverShutdown, reasonCode.serverShuttingDown],
   [closedReason.storageUnavailable, reasonCode.serverUnavailable],
+  [closedReason.loginUnavailable, reasonCode.serverUnavailable],
   [closedReason.kicked, reasonCode.administrativeAction],
 ];
 

@@ -88,3 +88,17 @@ test("config check warns that leaf nodes escape an inherited rate limit", () => 
   expect(findings(`${limited}\n${ownUsers}`, "warning")).not.toContain(warning);
   expect(findings(`${rule(limited)}\n${leafPort}`, "warning")).not.toContain(warning);
 });
+
+test.each(["token_cookie", "pass_cookie", "jwt_cookie"])(
+  "config check warns about a %s that every origin may use",
+  (key) => {
+    const warnings = (more: string): string =>
+      findings(
+        `${oidc("")}\nwebsocket { port: 8080, no_tls: true, ${key}: login\n${more} }`,
+        "warning",
+      );
+    expect(warnings("")).toContain("set allowed_origins");
+    expect(warnings('allowed_origins: ["https://shop.example"]')).not.toContain("allowed_origins");
+    expect(warnings("same_origin: true")).not.toContain("allowed_origins");
+  },
+);

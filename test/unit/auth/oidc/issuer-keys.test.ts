@@ -120,7 +120,9 @@ describe("an outage of the provider", () => {
     for (let minute = 0; minute < 10; minute++) {
       await rig.pass(minuteMillis);
     }
-    expect(rig.host.log.complaints).toEqual([expect.stringContaining("its tokens are rejected")]);
+    expect(rig.host.log.complaints).toEqual([
+      expect.stringContaining("its tokens cannot be checked"),
+    ]);
     rig.intercept = () => null;
     await rig.pass(30_000);
     expect(rig.issuer.requests).toHaveLength(2);
@@ -141,13 +143,94 @@ describe("an outage of the provider", () => {
   });
 });
 
+describe("after a restart", () => {
+  const cached = 'cache_dir: "/keys"';
+
+  async function restarted(change: (rig: OidcRig) => unknown): Promise<OidcRig> {
+    const rig = await new OidcRig().load("{}", cached);
+    await rig.loadConfig("");
+    await change(rig);
+    rig.intercept = down;
+    return await rig.load("{}", cached);
+  }
+
+  test("during an outage, the keys in cache_dir are used", async () => {
+    using rig = await restarted(() => undefined);
+    expect(await rig.outcome()).toBe("accepted");
+    expect(await rig.outcome(rig.issuer.token({}, {}, new SigningKey("first")))).toContain(
+      "rejected",
+    );
+    expect(await rig.outcome(rig.issuer.token({}, {}, new SigningKey("new")))).toContain(
+      "cannot be checked yet",
+    );
+  });
+
+  test.each<[string, (rig: OidcRig) => unknown]>([
+    ["seven days old", (rig) => rig.pass(8 * 24 * 60 * minuteMillis)],
+    ["damaged", ({ host: { disk } }) => disk.writeText(`/keys/${disk.list("/keys")[0]}`, "{")],
+  ])("saved keys are ignored if they are %s", async (reason, change) => {
+    using rig = await restarted(change);
+    expect(await rig.outcome()).toContain("cannot be checked yet");
+    expect(rig.host.log.complaints).toContainEqual(expect.stringContaining(reason));
+  });
+
+  test("a saved key that the provider has withdrawn is never accepted", async () => {
+    using rig = await new OidcRig().load("{}", cached);
+    const old = rig.issuer.token();
+    await rig.loadConfig("");
+    rig.issuer.keys = [new SigningKey("new")];
+    const slow = Promise.withResolvers<null>();
+    rig.intercept = (url) => slow.promise.then(() => rig.issuer.respond(url));
+    await rig.load("{}", cached);
+    const waiting = rig.outcome(old);
+    slow.resolve(null);
+    expect(await waiting).toContain("rejected: it names an unknown key");
+  });
+
+  test("the keys of another issuer are not used", async () => {
+    using rig = await restarted((before) => {
+      before.issuer.url = "https://other.example";
+    });
+    expect(await rig.outcome()).toContain("cannot be checked yet");
+  });
+});
+
+test("a cache_dir that cannot be written is logged once, and logins work", async () => {
+  using rig = new OidcRig();
+  rig.host.disk.writeText("/file", "");
+  await rig.load("{}", 'cache_dir: "/file/keys"');
+  await rig.pass(5 * minuteMillis);
+  expect(await rig.outcome()).toBe("accepted");
+  expect(rig.host.log.complaints).toEqual([expect.stringContaining("Cannot save the OIDC keys")]);
+});
+
+test("a login stops waiting for a provider that does not respond", async () => {
+  using rig = new OidcRig();
+  rig.intercept = () => new Promise<never>(() => undefined);
+  await rig.load();
+  const waiting = rig.outcome();
+  await rig.pass(11_000);
+  expect(await waiting).toContain("cannot be checked yet");
+});
+
+test.each([
+  [["sign", "verify"], "accepted"],
+  [["verify", "encrypt", "wrapKey"], "accepted"],
+  [["encrypt"], "unknown key"],
+])("a key with the key_ops %j gives: %s", async (operations, outcome) => {
+  using rig = new OidcRig();
+  rig.intercept = () => json({ keys: [{ ...rig.issuer.keys[0]?.jwk, key_ops: operations }] });
+  await rig.load("{}", 'jwks_url: "https://cdn.example.com/keys"');
+  expect(await rig.outcome()).toContain(outcome);
+});
+
 test("a token that expires while it waits for the keys is rejected", async () => {
   using rig = new OidcRig();
   const slow = Promise.withResolvers<HttpClientResponse>();
   rig.intercept = () => slow.promise;
   await rig.load("{}", 'jwks_url: "https://cdn.example.com/keys"');
-  const waiting = rig.outcome();
-  await rig.pass(61 * minuteMillis);
+  const waiting = rig.outcome(rig.issuer.token({ exp: rig.issuer.nowMillis() / 1000 + 5 }));
+  await rig.pass(6000);
   slow.resolve({ status: 200, body: rig.issuer.jwks });
   expect(await waiting).toContain("it expired");
 });

@@ -27,6 +27,9 @@ test.each<[string, Claims, boolean]>([
   ['"kubernetes.io": { namespace: shop }', pod, true],
   ['"kubernetes.io": { namespace: other }', pod, false],
   ['"https://example.com/roles": admin', { "https://example.com/roles": ["admin"] }, true],
+  ["roles: admin", { roles: { admin: { org: "shop" } } }, true],
+  ["roles: admin", { roles: { admin: false, other: "admin" } }, false],
+  ["roles: constructor", { roles: {} }, false],
   ["constructor.name: Object", {}, false],
   ["verified: true", { verified: true }, true],
   ["verified: true", { verified: "true" }, false],
@@ -42,7 +45,34 @@ test.each<[string, Claims, boolean]>([
   expect(await logIn(`match: { ${match} }`, claims)).toEqual(expected);
 });
 
+test.each<[string, Claims, string | null]>([
+  ["client_id: nats", { aud: undefined, client_id: "nats" }, null],
+  ["client_id: [nats, web]", { aud: undefined, client_id: "web" }, 'its client_id is "web"'],
+  ["client_id: nats", { aud: "other", client_id: "nats" }, 'its audience is "other"'],
+  ["client_id: nats", { aud: [], client_id: "nats" }, "its audience is []"],
+  ["sub: ann", { aud: undefined, client_id: "nats" }, 'does not name "client_id"'],
+])(
+  "client_id replaces only a missing audience, and only by choice: match { %s }, %j",
+  async (match, claims, reason) => {
+    const expected = reason === null ? expect.any(Object) : expect.stringContaining(reason);
+    expect(await logIn(`match: { ${match} }`, claims)).toEqual(expected);
+  },
+);
+
 describe("a placeholder", () => {
+  test.each([
+    ["4f1c-9a_B", "4f1c-9a_B", "4f1c-9a_B"],
+    ["ann@example.com", "ann=40example=2Ecom", "ann@example%2Ecom"],
+    ["auth0|4:2/é", "auth0=7C4=3A2=2F=C3=A9", "auth0|4:2/é"],
+    ["a=2Eb", "a=3D2Eb", "a=2Eb"],
+  ])("with key() encodes %j for a bucket, beside the plain form", async (sub, key, plain) => {
+    expect(
+      await logIn('permissions: { publish: "$KV.b.{{key(sub)}}.{{sub}}" }', { sub }),
+    ).toMatchObject({
+      permissions: { publish: { allow: [`$KV.b.${key}.${plain}`] } },
+    });
+  });
+
   test.each<[unknown, string[]]>([
     ["auth0|a-b_c:d@e", ["a.auth0|a-b_c:d@e.z"]],
     ["józef", ["a.józef.z"]],
