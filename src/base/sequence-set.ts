@@ -141,6 +141,18 @@ export class SequenceSet {
     this.#hint = 0;
   }
 
+  /** Returns an independent set with the same members. */
+  copy(): SequenceSet {
+    const set = new SequenceSet();
+    set.#size = this.#size;
+    set.#pieces = this.#pieces.map((piece) => ({
+      ...piece,
+      runs: piece.runs?.slice() ?? null,
+      bits: piece.bits?.slice() ?? null,
+    }));
+    return set;
+  }
+
   /** Counts the members from `first` to `last` inclusive. */
   countBetween(first: number, last: number): number {
     let count = 0;

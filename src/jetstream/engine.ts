@@ -32,6 +32,7 @@ import { ArchiveCatalog } from "./store/tier/archive-catalog.ts";
 import type { TieredStorage } from "./store/tier/tiered-storage.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
 import type { RecorderOf } from "./stream/stream-deps.ts";
+import { uploadBeforeStop } from "./stream/tier/final-uploads.ts";
 
 /** Recovery yields to other work after this long, so that monitoring requests are still served. */
 const recoverySliceMillis = 20;
@@ -235,6 +236,15 @@ export class Engine {
     const isOwn = ({ location, replica }: FoundStream): boolean =>
       location.account !== replicaFiles && replica?.isShared !== true;
     return this.#cluster?.found(found) ?? found.filter(isOwn);
+  }
+
+  /** Called before `stop`. Returns null if no tiered stream has anything to upload. */
+  uploadBacklogs(): Promise<void> | null {
+    const streams = [...this.#accounts.values()].flatMap((account) => [...account.streams()]);
+    return uploadBeforeStop(
+      streams.flatMap(({ stream }) => stream?.tiering ?? []),
+      this.#deps,
+    );
   }
 
   /** Stops the consumers, makes all writes durable and closes the files. */

@@ -235,6 +235,10 @@ export class JetStreamService implements Service {
       if (importing !== null) {
         await importing;
       }
+      const uploading = engine.uploadBacklogs();
+      if (uploading !== null) {
+        await uploading;
+      }
       await engine.stop();
     } catch (failure) {
       log.error(`JetStream did not shut down cleanly: ${messageOf(failure)}`);

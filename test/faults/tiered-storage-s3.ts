@@ -147,7 +147,7 @@ class Scenario implements AsyncDisposable {
     this.#servers = ports.map(([client, route], at) => {
       const path = join(directory, `${name}-${at}`);
       const cluster = `cluster { name: C, listen: "127.0.0.1:${route}", routes: [${routes}] }`;
-      const tier = `url: "s3://bucket/${name}", endpoint: "${endpoint}", region: us-east-1, max_upload_delay: "1s", cache_size: 8MB`;
+      const tier = `url: "s3://bucket/${name}", endpoint: "${endpoint}", region: us-east-1, max_upload_delay: "1s", deletion_delay: "0s", cache_size: 8MB`;
       const login = `access_key_id: "${keys.accessKeyId}", secret_access_key: "${keys.secretAccessKey}"`;
       writeFileSync(
         `${path}.conf`,

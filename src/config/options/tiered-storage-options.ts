@@ -7,6 +7,8 @@ export interface TieredStorageOptions extends BucketSettings {
   readonly cacheBytes: number;
   /** The longest time that a message waits for its upload, which bounds what a restore from the bucket loses. */
   readonly maxUploadDelayMillis: number;
+  /** How long an object stays in the bucket after its last use, so that an earlier copy of the store directory still works. */
+  readonly deletionDelayMillis: number;
   /** The limit on the size of all streams' objects. Null means no limit. */
   readonly maxRemoteBytes: number | null;
 }
@@ -28,6 +30,7 @@ export const defaultTieredStorageOptions: TieredStorageOptions = {
   kmsKeyId: null,
   cacheBytes: 256 * 1024 * 1024,
   maxUploadDelayMillis: 5 * 60 * 1000,
+  deletionDelayMillis: 48 * 3600 * 1000,
   maxRemoteBytes: null,
 };
 

@@ -92,6 +92,13 @@ const keys: BlockKeys<Reading> = {
     }
     return millis;
   }),
+  deletion_delay: field("deletionDelayMillis", (node) => {
+    const millis = exactDurationOf(node);
+    if (millis < 0) {
+      throw new WrongType(node, wrongValue(node, 'a duration like "48h", or "0s"'));
+    }
+    return millis;
+  }),
   max_remote_bytes: field("maxRemoteBytes", (node) => {
     const size = sizeOf(node);
     return size < 0 ? null : size;

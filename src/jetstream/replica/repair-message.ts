@@ -63,7 +63,12 @@ export interface Compared {
   readonly inventory: Inventory | null;
 }
 
-export type RepairMessage = Fetch | Fetched | Compare | Compared;
+/** Asks the leader of a tiered stream to upload its backlog now. An earlier release ignores it. */
+export interface Upload {
+  readonly kind: "upload";
+}
+
+export type RepairMessage = Fetch | Fetched | Compare | Compared | Upload;
 
 const prefixBytes = 8;
 const prefixByte = 0xff;
@@ -120,6 +125,7 @@ const inventoryShape: Shape = {
 
 const shapes: ReadonlyMap<unknown, Shape> = new Map<RepairMessage["kind"], Shape>([
   ["fetch", { wanted: isRuns }],
+  ["upload", {}],
   [
     "fetched",
     {

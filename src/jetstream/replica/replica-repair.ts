@@ -14,6 +14,7 @@ import {
   isRepairMessage,
   type RepairContext,
 } from "./repair-message.ts";
+import { ReplicaTierPeers } from "./tier-peers.ts";
 
 /** A snapshot can contain changes after its index. The replica is not compared until the log has had time to bring them. */
 const settleTicks = 3;
@@ -30,6 +31,7 @@ export class ReplicaRepair {
   readonly #context: RepairContext;
   readonly #lost: LostMessageRepair;
   readonly #comparison: DigestComparison;
+  readonly #tierPeers: ReplicaTierPeers;
   #settleTicks = 0;
 
   constructor(replica: RepairedReplica, integrity: StoreIntegrity) {
@@ -56,6 +58,13 @@ export class ReplicaRepair {
     };
     this.#lost = new LostMessageRepair(this.#context);
     this.#comparison = new DigestComparison(this.#context);
+    this.#tierPeers = new ReplicaTierPeers(
+      this.#context,
+      () => replica.group?.leaderlessTicks === 0,
+    );
+    if (stream.store.tier !== undefined) {
+      stream.store.tier.peers = this.#tierPeers;
+    }
   }
 
   /** False while the store may hold messages whose removal was lost to damage. */
@@ -103,6 +112,9 @@ export class ReplicaRepair {
       this.#context.send(from, this.#lost.answer(message.wanted));
     } else if (message?.kind === "fetched") {
       this.#lost.take(from, message);
+      this.#tierPeers.take(from, message);
+    } else if (message?.kind === "upload") {
+      this.#replica.stream.tiering?.uploadNow();
     } else if (message?.kind === "compare" && position !== null) {
       this.#comparison.answer(from, message, position);
     } else if (message?.kind === "compared") {

@@ -45,6 +45,16 @@ export function* checkTier(
       advice: "check the bandwidth to the object store; a restore would lack these messages",
     };
   }
+  if (status.deletionProblem !== null) {
+    yield {
+      ...about(stream),
+      check: "tier_unavailable",
+      severity: "warning",
+      problem: `the bucket refuses to delete ${plural(status.pendingDeletions, "unused object")}: ${status.deletionProblem}`,
+      advice:
+        "allow deletions, or wait until the retention lock ends; until then, erased messages stay in the bucket",
+    };
+  }
   if (reads.error !== null) {
     yield {
       ...about(stream),

@@ -53,6 +53,8 @@ export class SimulatedObjectStore {
   isDown = false;
   /** If positive, one in this many requests has a random one of `objectFaults`. */
   faultOneIn = 0;
+  /** Called for each entry of a listing, with the listed prefix. If it returns true, the entry is left out. */
+  hidesEntry: (key: string, prefix: string) => boolean = () => false;
   /** Called as each request is sent. A fault that it returns is injected. */
   onRequest: (request: ObjectRequest) => ObjectFault | null = () => null;
   readonly #time: Timers;
@@ -193,14 +195,15 @@ export class SimulatedObjectStore {
     };
     const matching = this.keys().filter((key) => key.startsWith(prefix));
     const entries = [...new Set(matching.map(entryOf))].filter((entry) => entry > (after ?? ""));
-    const page = entries.slice(0, this.pageSize);
+    const whole = entries.slice(0, this.pageSize);
+    const page = whole.filter((entry) => !this.hidesEntry(entry, prefix));
     return {
       objects: page.flatMap((key) => {
         const size = this.objects.get(key)?.length;
         return size === undefined ? [] : [{ key: key.slice(skipped), size }];
       }),
       prefixes: page.filter((key) => !this.objects.has(key)).map((key) => key.slice(skipped)),
-      next: entries.length > page.length ? (page.at(-1) ?? null) : null,
+      next: entries.length > whole.length ? (whole.at(-1) ?? null) : null,
     };
   }
 }

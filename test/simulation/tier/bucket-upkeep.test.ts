@@ -1,6 +1,7 @@
 // The bucket holds a current manifest of each tiered stream, and nothing that no stream needs.
 
 import { describe, expect, test } from "bun:test";
+import { copyDirectory } from "./store-copy.ts";
 import { bodyOf, numbers, TierWorld, tierOptions } from "./tier-world.ts";
 
 function untilEmpty(world: TierWorld): Promise<void> {
@@ -61,8 +62,8 @@ describe.each([1, 3])("with %i replicas", (replicas) => {
       await world.api("STREAM.PURGE.S");
       world.bucket.faultOneIn = 0;
       await world.cluster.pause(6000);
-      await world.until("only a root is left", () => world.bucket.objects.size === 1, 100_000);
-      expect(world.bucket.keys()[0]).toContain("/root-");
+      await world.until("only two files are left", () => world.bucket.objects.size === 2, 100_000);
+      expect(world.bucket.keys().join()).toMatch(/\/present,.*\/root-/);
     }));
 });
 
@@ -147,22 +148,6 @@ test("an upload rewrites one page of the manifest, however many objects there ar
   });
 });
 
-/** Copies the files of the server. The result crashes the server and puts them back. */
-function copyDirectory({ cluster }: TierWorld): () => void {
-  const copy = [...cluster.machine(0).disk.files()].map(
-    ([path, bytes]) => [path, bytes.slice()] as const,
-  );
-  return () => {
-    cluster.wipe(0);
-    const { disk } = cluster.machine(0);
-    for (const [path, bytes] of copy) {
-      disk.makeDirectory(path.slice(0, path.lastIndexOf("/")));
-      using file = disk.openFile(path, "create");
-      file.write(bytes, 0, bytes.length, 0);
-    }
-  };
-}
-
 test("a server that starts from an old copy of its directory deletes no newer object", async () => {
   const world = TierWorld.of(1);
   const { cluster } = world;
@@ -197,7 +182,7 @@ test.each([
     await cluster.play(async () => {
       await world.create();
       await world.publish(5);
-      await cluster.stop(0);
+      cluster.kill(0);
       const putBack = copyDirectory(world);
       const isHeldBack = ({ method, key }: { method: string; key: string }): boolean =>
         isEarly && method === "put" && key.includes("/manifests/");
@@ -205,7 +190,7 @@ test.each([
       cluster.start(0);
       await world.api("STREAM.INFO.S");
       await world.publish(5);
-      await world.untilRemote(1);
+      await world.until("all is uploaded", () => world.tiers[0]?.uploadedSequence === 10);
       await cluster.pause(2000);
       const original = new Map(world.objectKeys.map((key) => [key, bucket.objects.get(key)]));
       putBack();

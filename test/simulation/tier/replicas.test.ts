@@ -159,16 +159,10 @@ test("a replica whose server has another encryption key keeps its local copy", a
   await cluster.play(async () => {
     await world.create({ num_replicas: 3 });
     await lead(cluster, 0, "S");
-    await cluster.stop(2);
-    await lead(cluster, 1, "S");
-    // A rotation that server 2 misses.
-    for (const at of [0, 1]) {
-      await cluster.stop(at);
-      const rotated = { key: "other", previousKey: "shared" };
-      cluster.start(at, { jetStream: { ...cluster.options(at).jetStream, ...rotated } });
-    }
-    await lead(cluster, 0, "S");
-    cluster.start(2);
+    await world.until("the archive exists", () => world.tiers[0]?.archive !== null);
+    cluster.wipe(2);
+    cluster.start(2, { jetStream: { ...cluster.options(2).jetStream, key: "other" } });
+    await cluster.pause(5000);
     await world.publish(100);
     await world.until("the leader has no local copy", () => world.tiers[0]?.localBytes === 0);
     await lead(cluster, 2, "S");
@@ -310,7 +304,8 @@ test("if all replicas lose their catalogs, the objects and the other messages ar
     await world.api("STREAM.DELETE.S");
     await cluster.pause(5000);
     await world.api("STREAM.TIER.RESTORE.S");
-    await world.api("STREAM.INFO.S");
+    await world.untilRemote(3);
+    await cluster.pause(5000);
     await world.expectMessages(numbers(2, 90));
   });
 });

@@ -26,7 +26,8 @@ describe.each([1, 3])("with %i replicas", (replicas) => {
       await world.api("STREAM.MSG.DELETE.S", { seq: 15, no_erase: true });
       await world.api("STREAM.MSG.DELETE.S", { seq: 30, no_erase: true });
       await world.update({ description: "changed" });
-      await world.cluster.pause(3000);
+      // By then, the index file of the purged object is deleted.
+      await world.cluster.pause(15_000);
       const before = JSON.parse(await world.api("STREAM.INFO.S"));
       const indexes = world.tiers[0]?.objects.map(({ indexSize }) => indexSize);
       await loseAll(world);

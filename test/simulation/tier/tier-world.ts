@@ -16,7 +16,12 @@ import { StreamCluster } from "../streams/stream-cluster.ts";
 type JetStreamOptions = Partial<Options["jetStream"]>;
 
 export function tierOptions(change: Partial<TieredStorageOptions> = {}): JetStreamOptions {
-  const bucket = { bucket: "bucket", prefix: "p/", maxUploadDelayMillis: 1000 };
+  const bucket = {
+    bucket: "bucket",
+    prefix: "p/",
+    maxUploadDelayMillis: 1000,
+    deletionDelayMillis: 0,
+  };
   return { tieredStorage: { ...defaultTieredStorageOptions, ...bucket, ...change } };
 }
 

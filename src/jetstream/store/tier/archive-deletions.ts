@@ -10,7 +10,7 @@ import { readWhole, replaceFileNow } from "../../../storage/file/atomic-file.ts"
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { decode, encode, flag, list, record, text } from "../../codec.ts";
 import { RetryTimer } from "../../retry-timer.ts";
-import { ArchiveSweeper, firstSweepMillis } from "./archive-sweeper.ts";
+import { ArchiveSweeper, firstSweepMillis, maxSweepMillis } from "./archive-sweeper.ts";
 import { BucketRequests } from "./bucket-requests.ts";
 import type { ManifestLocation } from "./manifest.ts";
 import type { StreamName } from "./tiered-storage.ts";
@@ -53,8 +53,9 @@ export class ArchiveDeletions implements Disposable {
   readonly #timers: Map<string, Disposable> = new Map();
   /** Each entry has at most one sweep here. */
   readonly #due: (() => Promise<void>)[] = [];
+  /** Why each entry's latest sweep has failed, by owner. */
+  readonly #problems: Map<string, string> = new Map();
   #running = 0;
-  #problem: string | null = null;
   #isDisposed = false;
 
   constructor(deps: LogDeps, directory: string, bucket: ObjectStore | null) {
@@ -64,8 +65,8 @@ export class ArchiveDeletions implements Disposable {
   }
 
   get status(): DeletionStatus {
-    const problem =
-      this.#requests === null ? "this server has no tiered_storage block" : this.#problem;
+    const [failure = null] = this.#problems.values();
+    const problem = this.#requests === null ? "this server has no tiered_storage block" : failure;
     return { streams: this.#entries.size, problem: this.#entries.size === 0 ? null : problem };
   }
 
@@ -179,18 +180,25 @@ export class ArchiveDeletions implements Disposable {
     const { timers, log } = this.#deps;
     const { owner, directory } = entry;
     const sweeper = new ArchiveSweeper(requests, entry);
-    const problem = await sweeper.deleteOwner().then(() => null, messageOrRethrow);
+    const result = await sweeper.deleteOwner().catch(messageOrRethrow);
+    const problem = typeof result === "string" ? result : (result?.reason ?? null);
     if (this.#isDisposed) {
       return;
     }
-    if (problem !== null) {
-      if (this.#problem === null) {
-        log.warn(
-          `JetStream cannot yet delete ${directory} from the bucket, and keeps trying: ${problem}`,
-        );
-      }
+    if (problem !== null && this.#problems.size === 0) {
+      log.warn(
+        `JetStream cannot yet delete ${directory} from the bucket, and keeps trying: ${problem}`,
+      );
+    }
+    problem === null ? this.#problems.delete(owner) : this.#problems.set(owner, problem);
+    if (typeof result === "string") {
       retry.again(() => this.#enqueue(entry, retry, pauseMillis));
       this.#timers.set(owner, retry);
+    } else if (result !== null) {
+      // A retention lock lasts for days, so a refusal is not repeated as quickly as a failure.
+      const again = (): void =>
+        this.#enqueue(entry, retry, Math.min(2 * pauseMillis, maxSweepMillis));
+      this.#timers.set(owner, timers.after(pauseMillis, again));
     } else if (pauseMillis <= lastSweepMillis) {
       retry.succeeded();
       const again = (): void => this.#enqueue(entry, retry, 2 * pauseMillis);
@@ -200,7 +208,6 @@ export class ArchiveDeletions implements Disposable {
       this.#entries.delete(owner);
       this.#save();
     }
-    this.#problem = problem;
   }
 
   #save(): string | null {

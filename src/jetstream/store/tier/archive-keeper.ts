@@ -1,41 +1,46 @@
 // Keeps a stream's manifest in the bucket up to date, and deletes the objects and manifest files that are no longer needed. It runs
-// next to the uploader, for one epoch. A round takes the store's object list, writes the pages that changed, waits for the store's
-// sync, writes a root, and only then deletes what that root does not list.
+// next to the uploader, for one epoch. A round takes the newest state whose messages are all uploaded, writes the pages that changed,
+// waits for the store's sync, writes a root, and only then deletes what that root neither lists nor keeps as retired.
 
+import { assert } from "../../../base/assert.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Log } from "../../../ports/log.ts";
 import type { Timers } from "../../../ports/timers.ts";
-import type { Sealer } from "../../../storage/crypto/sealing.ts";
 import { RetryTimer } from "../../retry-timer.ts";
 import type { MessageStore } from "../message-store.ts";
-import { ArchiveSweeper, firstSweepMillis, isNewer, uploaderOf } from "./archive-sweeper.ts";
-import { BucketError, BucketRequests, inParallel } from "./bucket-requests.ts";
+import { registerOwners } from "./archive-owners.ts";
+import { ArchiveSweeper, firstSweepMillis, maxSweepMillis, uploaderOf } from "./archive-sweeper.ts";
+import { readFormerManifest, readMissedManifest, type TakeoverDeps } from "./archive-takeover.ts";
 import {
-  epochOfFile,
-  type ManifestPage,
-  type ManifestRoot,
-  type ManifestSummary,
-  ManifestWriter,
-  ownerPrefix,
-  readPage,
-  summaryOf,
-  withRoot,
-} from "./manifest.ts";
-import { positionOf } from "./remote-messages.ts";
-import type { Archive, RemoteObject } from "./store-tier.ts";
+  type ArchivedState,
+  captureState,
+  isOnlyAppendedTo,
+  messagesIn,
+  pageOf,
+  summaryOfState,
+} from "./archived-state.ts";
+import { BucketError, BucketRequests } from "./bucket-requests.ts";
+import { epochOfFile, type ManifestSummary, ManifestWriter, ownerPrefix } from "./manifest.ts";
+import { ObjectLedger } from "./object-ledger.ts";
+import type { Archive, RemoteObject, StoreTier } from "./store-tier.ts";
 import { objectsPrefix, type TieredStorage } from "./tiered-storage.ts";
 
 export interface ArchiveKeeperDeps {
   readonly tieredStorage: TieredStorage;
   readonly store: MessageStore;
+  readonly tier: StoreTier;
   /** Its epoch is committed and synced, and belongs to this uploader. */
   readonly archive: Archive;
   /** The stream's current configuration, in its on-disk format. */
   readonly description: () => Uint8Array;
   /** The stream's positions in its mirror or sources after its last message. Null if it has none, or does not know them yet. */
   readonly origins: () => Uint8Array | null;
+  /** Whether a state may end at any message, although the oldest messages have been removed since, or have not. */
+  readonly mayEndAnywhere: (isHeadRemoved: boolean) => boolean;
+  /** Whether a replica still has the messages of the stream's newest object. */
+  readonly hasNewestObject: () => Promise<boolean>;
   readonly timers: Timers;
   readonly clock: Clock;
   readonly log: Log;
@@ -46,8 +51,14 @@ export interface ArchiveKeeperDeps {
    * of the two runs on a copy of the store directory, and the stream must continue with a new owner.
    */
   readonly onDiverged: () => void;
-  /** Called once, when the bucket is known to hold this store's objects and no newer manifest of its owner. */
+  /** Called once, when the bucket is known to be the stream's, and to hold no newer manifest of its owner. */
   readonly onTakenOver: () => void;
+  /** Called after each root. */
+  readonly onPublished: () => void;
+  /** Called with the store's objects that a listing did not show. */
+  readonly onUnlisted: (objects: readonly RemoteObject[]) => void;
+  /** Called with an exception that is not a failure of the bucket. */
+  readonly onBroken: (error: unknown) => void;
 }
 
 interface WrittenPage {
@@ -62,42 +73,61 @@ interface Written {
   readonly key: string;
   readonly summary: ManifestSummary;
   readonly pages: readonly WrittenPage[];
+  /** The keys of all its pages, including those of retired objects. */
+  readonly pageKeys: readonly string[];
 }
 
 const maxPageObjects = 256;
-/** A page gets no further object once it lists this many ranges of removed messages. */
-const maxPageRanges = 16_384;
 /** The least time between two rounds after an upload, and after other changes, which retention causes all the time. */
 const uploadIntervalMillis = 1000;
 const changeIntervalMillis = 10_000;
-/** Every sweep also rewrites the root, so a manifest that is much older than this belongs to a stream that is not running. */
-export const maxSweepMillis: number = 3_600_000;
+/** The same while local copies wait for the manifest. */
+const minIntervalMillis = 100;
+/** A sweep collects at most this many outdated manifest files. They pile up in a bucket that refuses deletions. */
+const maxOutdatedFiles = 65_536;
+const noBytes: Uint8Array = new Uint8Array(0);
 
 export class ArchiveKeeper implements Disposable {
   /** Why the last round failed, or null if it succeeded. */
   problem: string | null = null;
+  /** Why the bucket has refused to delete objects that are due, or null. */
+  refusal: string | null = null;
+  /** False once the stream leaves tiered storage, so that unused objects are deleted without a delay. */
+  keepsRetired = true;
+  /** True while tiered storage is disabled, so that the backlog will never be uploaded. */
+  ignoresBacklog = false;
   readonly #deps: ArchiveKeeperDeps;
   readonly #requests: BucketRequests;
   readonly #sweeper: ArchiveSweeper;
+  readonly #ledger: ObjectLedger;
   readonly #retry: RetryTimer;
   readonly #firstLastSequence: number;
   /** Ends the names of this keeper's objects. Servers that start from copies of one store directory have the same owner and epoch. */
   readonly #nameSuffix: string;
   #writer: ManifestWriter | null = null;
   #written: Written | null = null;
-  /** The newest positions that include no message beyond the uploaded ones. A restored stream would skip such a message. */
-  #origins: Uint8Array = new Uint8Array(0);
-  #nextOrigins: { readonly positions: Uint8Array; readonly lastSequence: number } | null = null;
-  /** The names of the objects in `#written`. */
-  readonly #listed: Set<string> = new Set();
-  readonly #uploading: Set<string> = new Set();
-  /** Objects to delete unless the next root lists them. */
-  readonly #suspects: Set<string> = new Set();
+  /** The newest state whose messages are all uploaded. Null until one is known. */
+  #state: ArchivedState | null = null;
+  /** The state that the object in progress completes. */
+  #captured: ArchivedState | null = null;
+  /** Whether `#state` lacks messages that the stream had at the time. */
+  #isInexact = false;
+  /** The newest root of an earlier epoch that has been compared with the store. */
+  #formerRoot = "";
+  /** True if the earlier manifest could not be read, so that any unknown object may be a retired one. */
+  #isFormerUnknown = false;
+  /** `runMillis` of the manifest, minus the monotonic time. */
+  #runOffsetMillis: number;
+  /** The objects whose deletion was refused. Only sweeps and flushes try them again. */
+  readonly #refused: Set<string> = new Set();
   /** The keys of manifest files to delete once this epoch has a root. */
   readonly #outdated: Set<string> = new Set();
-  #flushes: ((isDone: boolean) => void)[] = [];
-  /** The flushes that the running round completes. Null between rounds. */
-  #running: ((isDone: boolean) => void)[] | null = null;
+  /** The keys of the written pages that have vanished from the bucket. */
+  readonly #lostPages: Set<string> = new Set();
+  /** The flush that the next round completes, and the one that the running round does. */
+  #nextFlush: PromiseWithResolvers<boolean> | null = null;
+  #runningFlush: PromiseWithResolvers<boolean> | null = null;
+  #isRunning = false;
   #lastRoundMillis = Number.NEGATIVE_INFINITY;
   #dueMillis = Number.POSITIVE_INFINITY;
   #timer: Disposable | null = null;
@@ -110,18 +140,50 @@ export class ArchiveKeeper implements Disposable {
     this.#deps = deps;
     this.#requests = new BucketRequests(deps.tieredStorage.bucket, deps.timers);
     this.#sweeper = new ArchiveSweeper(this.#requests, deps.archive);
+    this.#ledger = new ObjectLedger(deps.tier);
     this.#retry = new RetryTimer(deps.timers);
     this.#firstLastSequence = deps.store.state.lastSequence;
     this.#nameSuffix = `-${deps.tieredStorage.newId()}`;
+    this.#runOffsetMillis = -deps.clock.monotonicMillis();
+    if (deps.archive.epoch === 1 && deps.tier.uploadedSequence === 0) {
+      this.#state = this.#capture(0, noBytes);
+    }
     this.#sweepAfter(firstSweepMillis);
     this.#schedule(0);
   }
 
-  /** The number of unused objects that may still be in the bucket. Each object in use is either listed or a suspect. */
+  /** The last root that this keeper has written. */
+  get published(): { readonly archive: Archive; readonly summary: ManifestSummary } | null {
+    return this.#written && { archive: this.#deps.archive, summary: this.#written.summary };
+  }
+
+  /** The number of unused objects that may still be in the bucket, apart from the retired ones. */
   get pendingDeletions(): number {
-    const unlisted = this.#suspects.values().filter((name) => !this.#listed.has(name));
-    const known = unlisted.reduce((count) => count + 1, this.#listed.size);
-    return Math.max(0, known - (this.#deps.store.tier?.objects.length ?? 0));
+    return Math.max(0, this.#ledger.pendingDeletions) + this.#refused.size;
+  }
+
+  get retiredObjects(): number {
+    return this.#ledger.retired.size;
+  }
+
+  get hasState(): boolean {
+    return this.#state !== null;
+  }
+
+  /** Whether the manifest cannot do without the backlog, which should therefore be uploaded at once. */
+  get needsBacklog(): boolean {
+    const state = this.#state;
+    return (
+      state === null ||
+      state.lastSequence < this.#deps.tier.uploadedSequence ||
+      this.#isInexact ||
+      this.hasCondemned
+    );
+  }
+
+  /** Whether only the manifest keeps an object with an erased message, or a damaged one, from being deleted. */
+  get hasCondemned(): boolean {
+    return this.#ledger.hasCondemned(this.#state?.objects ?? []);
   }
 
   /** The objects, the configuration or the removed messages have changed. */
@@ -129,36 +191,83 @@ export class ArchiveKeeper implements Disposable {
     this.#schedule(changeIntervalMillis);
   }
 
-  /** `attempt` is unique within the epoch. */
-  objectName(firstSequence: number, attempt: number): string {
-    const { owner, epoch } = this.#deps.archive;
-    return `${owner}-${epoch}-${firstSequence}-${attempt}${this.#nameSuffix}`;
-  }
-
-  /** Must be called before the object is written. */
-  uploading(name: string): void {
-    this.#uploading.add(name);
-  }
-
-  /** The object's change has been applied, or never will be. */
-  settled(name: string): void {
-    this.#uploading.delete(name);
-    this.#suspects.add(name);
-    if (this.#deps.store.tier?.objects.findLast((object) => object.name === name) === undefined) {
-      this.#expectLateWrites();
-    }
+  erased(sequence: number): void {
+    this.#ledger.erased(sequence);
     this.#schedule(uploadIntervalMillis);
   }
 
-  /** Runs a round as soon as possible. Resolves to true if it has deleted all objects that only earlier states of this stream need. */
+  /** The object is damaged, so it is not retired after its replacement. */
+  condemn(object: RemoteObject): void {
+    this.#ledger.condemn(object);
+  }
+
+  /** Starts an upload, and returns its object's name. `attempt` is unique within the epoch. `settled` must follow. */
+  uploading(firstSequence: number, attempt: number): string {
+    const { owner, epoch } = this.#deps.archive;
+    assert(this.#ledger.uploading === null, "an uploader writes one object at a time");
+    this.#ledger.uploading = `${owner}-${epoch}-${firstSequence}-${attempt}${this.#nameSuffix}`;
+    return this.#ledger.uploading;
+  }
+
+  /** Called in the step in which the object in progress has taken the stream's last message. */
+  caughtUp(): void {
+    this.#captured = this.#captureNow();
+  }
+
+  /** The object has been committed, or never will be. `mayExist` is false if no request to write it was sent. */
+  settled(committed: RemoteObject | null, mayExist: boolean): void {
+    const captured = this.#captured;
+    this.#captured = null;
+    if (!mayExist) {
+      this.#ledger.uploading = null;
+    }
+    this.#ledger.settle(committed);
+    if (committed !== null && captured !== null) {
+      this.#state = { ...captured, objects: [...captured.objects, committed] };
+      this.#isInexact = false;
+    } else if (committed !== null) {
+      this.#extendState();
+    } else if (mayExist) {
+      this.#expectLateWrites();
+    }
+    this.#schedule(this.#nextFlush === null ? uploadIntervalMillis : 0);
+  }
+
+  /**
+   * Lets the manifest list the store's present objects although there is a backlog. The stream may never have had that state, so this
+   * is only for what must not wait: an erasure, and an owner's first root.
+   */
+  skipBacklog(): void {
+    this.#takeUploaded();
+    this.#schedule(0);
+  }
+
+  #takeUploaded(): void {
+    const { store, tier } = this.#deps;
+    const last = Math.max(
+      tier.uploadedSequence,
+      store.state.firstSequence - 1,
+      this.#state?.lastSequence ?? 0,
+    );
+    this.#state = this.#capture(last, this.#state?.origins ?? noBytes);
+    this.#isInexact = true;
+  }
+
+  /** Runs a round as soon as possible, if that lets the manifest cover this sequence. */
+  publishSoon(sequence: number): void {
+    if ((this.#state?.lastSequence ?? 0) >= sequence) {
+      this.#schedule(minIntervalMillis);
+    }
+  }
+
+  /** Runs a round as soon as possible. Resolves to true when a root is written and all objects that are due, or hold erased messages, are deleted. */
   flush(): Promise<boolean> {
     if (this.#isDisposed) {
       return Promise.resolve(false);
     }
-    const { promise, resolve } = Promise.withResolvers<boolean>();
-    this.#flushes.push(resolve);
+    this.#nextFlush ??= Promise.withResolvers();
     this.#schedule(0);
-    return promise;
+    return this.#nextFlush.promise;
   }
 
   [Symbol.dispose](): void {
@@ -166,8 +275,61 @@ export class ArchiveKeeper implements Disposable {
     for (const resource of [this.#requests, this.#retry, this.#timer, this.#sweepTimer]) {
       resource?.[Symbol.dispose]();
     }
-    for (const resolve of [...(this.#running ?? []), ...this.#flushes]) {
-      resolve(false);
+    this.#runningFlush?.resolve(false);
+    this.#nextFlush?.resolve(false);
+  }
+
+  // --- states
+
+  get #runMillis(): number {
+    return Math.floor(this.#deps.clock.monotonicMillis() + this.#runOffsetMillis);
+  }
+
+  get #delayMillis(): number {
+    return this.keepsRetired ? this.#deps.tieredStorage.settings.deletionDelayMillis : 0;
+  }
+
+  get #listsInUse(): readonly (readonly RemoteObject[])[] {
+    return [this.#state?.objects ?? [], this.#captured?.objects ?? []];
+  }
+
+  #capture(lastSequence: number, origins: Uint8Array): ArchivedState {
+    const { store, description } = this.#deps;
+    return captureState(store, lastSequence, { description: description(), origins });
+  }
+
+  /** Returns null while other replicas are asked for damaged messages, which the state would declare removed. */
+  #captureNow(): ArchivedState | null {
+    const { store, origins } = this.#deps;
+    return (store.integrity?.awaited.size ?? 0) > 0
+      ? null
+      : this.#capture(store.state.lastSequence, origins() ?? this.#state?.origins ?? noBytes);
+  }
+
+  /** Takes the stream's present state if it has no backlog. */
+  #refreshState(): void {
+    const { store, tier } = this.#deps;
+    const hasBacklog = store.nextPresent(tier.uploadedSequence + 1) <= store.state.lastSequence;
+    const current = hasBacklog || this.#captured !== null ? null : this.#captureNow();
+    if (current !== null) {
+      this.#state = current;
+      this.#isInexact = false;
+    } else if (this.ignoresBacklog && this.#captured === null) {
+      this.#takeUploaded();
+    }
+  }
+
+  /** While a large backlog is uploaded, the manifest of a stream that only grows follows each object. */
+  #extendState(): void {
+    const { store, tier, mayEndAnywhere } = this.#deps;
+    const state = this.#state;
+    if (
+      state !== null &&
+      state.lastSequence < tier.uploadedSequence &&
+      mayEndAnywhere(state.messages > 0 && store.state.firstSequence > state.firstSequence) &&
+      isOnlyAppendedTo(state, store)
+    ) {
+      this.#state = this.#capture(tier.uploadedSequence, state.origins);
     }
   }
 
@@ -175,21 +337,25 @@ export class ArchiveKeeper implements Disposable {
 
   /** Requests a round, at least `intervalMillis` after the start of the last one. */
   #schedule(intervalMillis: number): void {
-    const { clock, tieredStorage } = this.#deps;
-    const interval = Math.min(intervalMillis, tieredStorage.settings.maxUploadDelayMillis);
-    const dueMillis = this.#lastRoundMillis + interval;
+    const { settings } = this.#deps.tieredStorage;
+    this.#scheduleAt(
+      this.#lastRoundMillis + Math.min(intervalMillis, settings.maxUploadDelayMillis),
+    );
+  }
+
+  #scheduleAt(dueMillis: number): void {
     if (dueMillis < this.#dueMillis) {
       this.#dueMillis = dueMillis;
-      this.#arm(clock.monotonicMillis());
+      this.#arm();
     }
   }
 
-  #arm(nowMillis: number): void {
+  #arm(): void {
     this.#timer?.[Symbol.dispose]();
-    const isBusy = this.#running !== null || this.#retry.isWaiting || this.#isDisposed;
+    const isBusy = this.#isRunning || this.#retry.isWaiting || this.#isDisposed;
     if (!isBusy && this.#dueMillis < Number.POSITIVE_INFINITY) {
-      const delay = Math.max(0, this.#dueMillis - nowMillis);
-      this.#timer = this.#deps.timers.after(delay, () => void this.#run());
+      const delay = Math.max(0, this.#dueMillis - this.#deps.clock.monotonicMillis());
+      this.#timer = this.#deps.timers.after(Math.min(delay, maxSweepMillis), () => this.#start());
     }
   }
 
@@ -211,124 +377,139 @@ export class ArchiveKeeper implements Disposable {
     }
   }
 
+  #start(): void {
+    this.#run().catch((error: unknown) => this.#isDisposed || this.#deps.onBroken(error));
+  }
+
   async #run(): Promise<void> {
     const { clock, log, name } = this.#deps;
-    const flushes = this.#flushes;
-    [this.#running, this.#flushes] = [flushes, []];
+    const flush = this.#nextFlush;
+    [this.#runningFlush, this.#nextFlush, this.#isRunning] = [flush, null, true];
     this.#lastRoundMillis = clock.monotonicMillis();
     this.#dueMillis = Number.POSITIVE_INFINITY;
     const isSweep = this.#isSweepDue;
     this.#isSweepDue = false;
-    const problem = await this.#round(isSweep).then(() => null, messageOrRethrow);
-    this.#running = null;
+    const result = await this.#round(isSweep).catch(messageOrRethrow);
+    const problem = typeof result === "string" ? result : null;
+    [this.#runningFlush, this.#isRunning] = [null, false];
     if (this.#isDisposed) {
       return;
     }
     if (problem === null) {
       this.#retry.succeeded();
-      this.#arm(clock.monotonicMillis());
+      const expiry = this.#ledger.retired.oldestMillis + this.#delayMillis - this.#runOffsetMillis;
+      this.#scheduleAt(Math.max(expiry + 1, this.#lastRoundMillis + changeIntervalMillis));
+      this.#arm();
     } else {
       this.#isSweepDue ||= isSweep;
       this.#expectLateWrites();
-      this.#retry.again(() => void this.#run());
+      this.#retry.again(() => this.#start());
     }
     if (problem !== null && this.problem === null) {
       log.warn(`JetStream stream '${name}' cannot update its manifest in the bucket: ${problem}`);
     }
     this.problem = problem;
-    for (const resolve of flushes) {
-      resolve(problem === null);
+    if (flush !== null && result === false) {
+      // The flush ends with the round that follows the upload of the backlog.
+      void this.#laterFlush().then(flush.resolve);
+    } else {
+      flush?.resolve(problem === null && this.#refused.size === 0);
     }
+  }
+
+  #laterFlush(): Promise<boolean> {
+    this.#nextFlush ??= Promise.withResolvers();
+    return this.#nextFlush.promise;
   }
 
   // --- one round
 
-  async #round(isSweep: boolean): Promise<void> {
-    const { tieredStorage, archive, store } = this.#deps;
-    const writer = this.#writer ?? (await this.#takeOver(tieredStorage.sealerOf(archive, "none")));
+  /** Resolves to false if the manifest still lacks a root, or lists a condemned object, because there is a backlog. */
+  async #round(isSweep: boolean): Promise<boolean> {
+    const writer = this.#writer ?? (await this.#takeOver());
     this.#writer = writer;
+    // While reads are refused, each round would otherwise leave its pages behind.
+    if (this.problem !== null) {
+      await this.#checkOwnRoot();
+    }
     if (isSweep) {
       await this.#findLeftovers(writer);
     }
-    // These are read in one step: a suspect that is not uploading is either in this list or unused.
-    const objects = [...(store.tier?.objects ?? [])];
-    const suspects = [...this.#suspects].filter((name) => !this.#uploading.has(name));
-    const summary = this.#summaryOf(objects);
-    const pages = await this.#writePages(writer, objects);
-    const former = this.#written;
-    const isSame =
-      former !== null &&
-      pages.length === former.pages.length &&
-      pages.every((page, at) => page === former.pages[at]) &&
-      summary.lastSequence === former.summary.lastSequence &&
-      summary.firstSequence === former.summary.firstSequence &&
-      equalBytes(summary.origins, former.summary.origins) &&
-      equalBytes(summary.description, former.summary.description);
-    await this.#synced();
-    // A root whose write failed may exist nevertheless, so it must be superseded before its pages and objects are deleted.
-    const isNeeded = !isSame || isSweep || this.problem !== null;
-    const dropped = isNeeded ? await this.#writeRoot(writer, summary, pages) : [];
-    const settled = [...suspects, ...dropped];
-    await this.#deleteOutdated();
-    await this.#sweeper.deleteUnshared(settled.filter((name) => !this.#listed.has(name)));
-    for (const name of settled) {
-      this.#suspects.delete(name);
+    const ledger = this.#ledger;
+    if (isSweep || this.#runningFlush !== null) {
+      for (const name of this.#refused) {
+        ledger.suspects.add(name);
+      }
+      this.#refused.clear();
     }
+    this.#refreshState();
+    const state = this.#state;
+    if (state === null) {
+      this.#isSweepDue ||= isSweep;
+      return false;
+    }
+    // These are read in one step with the state: an object that is due is in no root from now on.
+    const due = ledger.review(this.#listsInUse, this.#runMillis, this.#delayMillis);
+    const isComplete = !this.#listsInUse.some((objects) => ledger.hasCondemned(objects));
+    const isFirst = this.#written === null;
+    await this.#publish(writer, state, isSweep);
+    if (isFirst || isSweep) {
+      const uploaders = state.objects.flatMap(({ name }) => uploaderOf(name)?.owner ?? []);
+      await registerOwners(this.#requests, this.#deps.archive, new Set(uploaders));
+    }
+    this.#deps.onPublished();
+    await this.#delete(due);
+    return isComplete;
   }
 
-  /** Checks that the manifest in the bucket describes an earlier state of this store. */
-  async #takeOver(sealer: Sealer): Promise<ManifestWriter> {
-    const { archive, store, onTakenOver } = this.#deps;
-    let hasRoot = true;
-    const isBehind = await withRoot(this.#requests, archive, async (root) => {
-      hasRoot = root !== null;
-      if (root === null || root.epoch >= archive.epoch) {
-        return root !== null;
-      }
-      const { origins, lastSequence } = summaryOf(root, sealer);
-      this.#origins = origins;
-      return lastSequence > this.#firstLastSequence || (await this.#listsNewer(root, sealer));
-    }).catch((failure: unknown) => {
-      // The next root replaces one that is damaged or has lost a page.
-      if (failure instanceof BucketError && ["damaged", "missing"].includes(failure.code)) {
-        return false;
-      }
-      throw failure;
-    });
-    if (isBehind) {
+  get #takeoverDeps(): TakeoverDeps {
+    const { tieredStorage, archive, store } = this.#deps;
+    const sealer = tieredStorage.sealerOf(archive, "none");
+    return {
+      requests: this.#requests,
+      archive,
+      sealer,
+      store,
+      lastSequence: this.#firstLastSequence,
+    };
+  }
+
+  /** Continues from the manifest in the bucket, which must describe an earlier state of this store. */
+  async #takeOver(): Promise<ManifestWriter> {
+    const { archive, tier, tieredStorage, clock, hasNewestObject, onTakenOver } = this.#deps;
+    const deps = this.#takeoverDeps;
+    const former = await readFormerManifest(deps);
+    if (former.kind === "ahead") {
       throw this.#diverged();
     }
-    // After a start with the wrong url, new objects must not go to a different place than the older ones.
-    const mayBeElsewhere = !hasRoot && (store.tier?.objects.length ?? 0) > 0;
-    if (mayBeElsewhere && (await this.#requests.directories(archive.directory)).length === 0) {
+    // After a start with the wrong url, new objects must not go to a different place than the only copy of the older ones.
+    if (
+      former.kind === "none" &&
+      archive.epoch > 1 &&
+      tier.objects.length > 0 &&
+      (await this.#requests.directories(archive.directory)).length === 0 &&
+      !(await hasNewestObject())
+    ) {
       throw new BucketError(
         "missing",
-        `the stream's earlier objects are not in ${this.#deps.tieredStorage.url}; correct the url, or copy ${archive.directory} there`,
+        `the stream's earlier objects are not in ${tieredStorage.url}; correct the url, or copy ${archive.directory} there`,
       );
+    }
+    this.#isFormerUnknown = former.kind === "unlisted" || former.kind === "damaged";
+    if (former.kind === "found") {
+      this.#formerRoot = former.key;
+      this.#runOffsetMillis = former.runMillis - clock.monotonicMillis();
+      this.#ledger.inherit(former.state.objects, former.retired);
+      this.#state ??= former.state;
     }
     onTakenOver();
-    return new ManifestWriter(this.#requests, archive, sealer);
+    return new ManifestWriter(this.#requests, archive, deps.sealer);
   }
 
-  /** Whether the manifest lists an object that was uploaded after the store's state, and may hold the only copy of its messages. */
-  async #listsNewer({ pageKeys }: ManifestRoot, sealer: Sealer): Promise<boolean> {
-    const { archive, store } = this.#deps;
-    const isUnknown = ({ name, firstSequence, lastSequence }: RemoteObject): boolean => {
-      const { objects = [], uploadedSequence = 0 } = store.tier ?? {};
-      const own = objects[positionOf(objects, firstSequence)];
-      const overlaps = own !== undefined && own.firstSequence <= lastSequence;
-      return (
-        (overlaps && isNewer(name, own.name, archive.owner)) ||
-        store.nextPresent(uploadedSequence + 1) <= Math.min(lastSequence, store.state.lastSequence)
-      );
-    };
-    const read = (key: string): Promise<ManifestPage> => readPage(this.#requests, key, sealer);
-    for await (const { objects } of inParallel(pageKeys, read)) {
-      if (objects.some(isUnknown)) {
-        return true;
-      }
+  async #checkOwnRoot(): Promise<void> {
+    if (this.#written !== null && !(await this.#requests.exists(this.#written.key))) {
+      throw this.#diverged();
     }
-    return false;
   }
 
   #diverged(): BucketError {
@@ -337,76 +518,114 @@ export class ArchiveKeeper implements Disposable {
     return new BucketError("cancelled", "another server has written the manifest");
   }
 
+  /** A listing only adds candidates. What it lacks is looked up by its key. */
   async #findLeftovers(writer: ManifestWriter): Promise<void> {
+    const { archive, tier, onUnlisted } = this.#deps;
+    await this.#findOutdatedFiles(writer);
+    const unlisted = new Map(tier.objects.map((object) => [object.name, object]));
+    const ledger = this.#ledger;
+    await this.#requests.eachName(objectsPrefix(archive), (name) => {
+      const uploader = unlisted.delete(name) || ledger.isKept(name) ? null : uploaderOf(name);
+      const isEarlier = uploader?.owner === archive.owner && uploader.epoch < archive.epoch;
+      if (isEarlier && this.#isFormerUnknown && !ledger.suspects.has(name)) {
+        const span = { firstSequence: 0, lastSequence: this.#firstLastSequence };
+        ledger.retired.add({ name, ...span, retiredMillis: this.#runMillis });
+      } else if (uploader !== null) {
+        // This owner's other objects belong to a newer leader, or to a server that runs on a copy of the store directory.
+        if (isEarlier || uploader.owner !== archive.owner || name.endsWith(this.#nameSuffix)) {
+          ledger.suspects.add(name);
+        }
+      }
+    });
+    onUnlisted([...unlisted.values()]);
+  }
+
+  async #findOutdatedFiles(writer: ManifestWriter): Promise<void> {
     const { archive } = this.#deps;
     const prefix = ownerPrefix(archive);
-    const current = new Set([
-      this.#written?.key,
-      ...(this.#written?.pages ?? []).map(({ key }) => key),
-    ]);
+    const unlisted = new Set(this.#written?.pageKeys);
+    const outdated: string[] = [];
+    let formerRoot = this.#formerRoot;
     await this.#requests.eachName(prefix, (name) => {
       // A server that started at the same time from a copy of the store directory has written it.
       if (writer.isAhead(name)) {
         throw this.#diverged();
       }
-      const epoch = epochOfFile(name);
-      if (epoch !== null && epoch <= archive.epoch && !current.has(`${prefix}${name}`)) {
-        this.#outdated.add(`${prefix}${name}`);
+      const [key, epoch] = [`${prefix}${name}`, epochOfFile(name) ?? Number.POSITIVE_INFINITY];
+      const isCurrent = unlisted.delete(key) || key === this.#written?.key;
+      if (epoch <= archive.epoch && !isCurrent && outdated.length < maxOutdatedFiles) {
+        outdated.push(key);
+      }
+      if (epoch < archive.epoch && name.startsWith("root-") && key > formerRoot) {
+        formerRoot = key;
       }
     });
-    await this.#requests.eachName(objectsPrefix(archive), (name) => {
-      const uploader = this.#listed.has(name) ? null : uploaderOf(name);
-      // This owner's other objects belong to a newer leader, or to a server that runs on a copy of the store directory.
-      if (
-        uploader !== null &&
-        (uploader.owner !== archive.owner ||
-          uploader.epoch < archive.epoch ||
-          name.endsWith(this.#nameSuffix))
-      ) {
-        this.#suspects.add(name);
+    if (formerRoot !== this.#formerRoot) {
+      if ((await readMissedManifest(this.#takeoverDeps, formerRoot)).kind === "ahead") {
+        throw this.#diverged();
       }
-    });
-  }
-
-  #summaryOf(objects: readonly RemoteObject[]): ManifestSummary {
-    const { store, description, clock } = this.#deps;
-    const { firstSequence } = store.state;
-    const lastSequence = Math.max(store.tier?.uploadedSequence ?? 0, firstSequence - 1);
-    return {
-      description: description(),
-      origins: this.#originsUpTo(lastSequence),
-      firstSequence,
-      lastSequence,
-      messages: store.index.countBetween(firstSequence, lastSequence),
-      remoteBytes: store.tier?.remoteBytes ?? 0,
-      lastTimeMicros: objects.at(-1)?.lastTimeMicros ?? 0,
-      writtenMillis: Math.floor(clock.wallMillis()),
-    };
-  }
-
-  #originsUpTo(uploaded: number): Uint8Array {
-    const positions = this.#deps.origins();
-    const current = positions && { positions, lastSequence: this.#deps.store.state.lastSequence };
-    const usable = [current, this.#nextOrigins].find((one) => one && one.lastSequence <= uploaded);
-    this.#origins = usable?.positions ?? this.#origins;
-    if (usable || this.#nextOrigins === null) {
-      this.#nextOrigins = current;
+      this.#formerRoot = formerRoot;
     }
-    return this.#origins;
+    for (const key of unlisted) {
+      if (!(await this.#requests.exists(key))) {
+        this.#lostPages.add(key);
+        this.#ledger.retired.forgetPage(key);
+      }
+    }
+    for (const key of outdated) {
+      this.#outdated.add(key);
+    }
+  }
+
+  /** Writes a root for the state, unless the last one says the same. */
+  async #publish(writer: ManifestWriter, state: ArchivedState, isSweep: boolean): Promise<void> {
+    const summary = summaryOfState(state, Math.floor(this.#deps.clock.wallMillis()));
+    const retiredKeys = await this.#ledger.retired.write(writer, (key) => this.#outdated.add(key));
+    const pages = await this.#writePages(writer, state);
+    const listingKeys = pages.map(({ key }) => key);
+    const pageKeys = [...listingKeys, ...retiredKeys];
+    const former = this.#written;
+    const isSame =
+      former !== null &&
+      pageKeys.length === former.pageKeys.length &&
+      pageKeys.every((key, at) => key === former.pageKeys[at]) &&
+      summary.lastSequence === former.summary.lastSequence &&
+      summary.firstSequence === former.summary.firstSequence &&
+      equalBytes(summary.origins, former.summary.origins) &&
+      equalBytes(summary.description, former.summary.description);
+    await this.#synced();
+    // A root whose write failed may exist nevertheless, so it must be superseded before its pages and objects are deleted.
+    if (isSame && !isSweep && this.problem === null) {
+      return;
+    }
+    await this.#checkOwnRoot();
+    assert(
+      summary.lastSequence >= (former?.summary.lastSequence ?? 0),
+      "a manifest never returns to an earlier state",
+    );
+    const runMillis = this.#runMillis;
+    const root = await writer.writeRoot(summary, listingKeys, { retiredKeys, runMillis });
+    this.#written = { key: root, summary, pages, pageKeys };
+    this.#lostPages.clear();
+    for (const old of former === null ? [] : [former.key, ...former.pageKeys]) {
+      this.#outdated.add(old);
+    }
+    for (const current of pageKeys) {
+      this.#outdated.delete(current);
+    }
   }
 
   /** Reuses each page whose objects and messages are unchanged, and writes new pages for the objects between those. */
-  async #writePages(
-    writer: ManifestWriter,
-    objects: readonly RemoteObject[],
-  ): Promise<readonly WrittenPage[]> {
+  async #writePages(writer: ManifestWriter, state: ArchivedState): Promise<readonly WrittenPage[]> {
+    const { objects } = state;
     const former = new Map(this.#written?.pages.map((page) => [page.objects[0]?.name, page]));
     const reusableAt = (at: number): WrittenPage | null => {
       const page = former.get(objects[at]?.name);
       const isIntact =
         page?.objects.every(({ name }, offset) => objects[at + offset]?.name === name) === true &&
         (page.isFull || at + page.objects.length === objects.length) &&
-        page.messages === this.#messagesIn(page.objects);
+        !this.#lostPages.has(page.key) &&
+        page.messages === messagesIn(state, page.objects);
       return isIntact ? page : null;
     };
     const pages: WrittenPage[] = [];
@@ -417,8 +636,8 @@ export class ArchiveKeeper implements Disposable {
         while (end < objects.length && end - at < maxPageObjects && reusableAt(end) === null) {
           end++;
         }
-        const content = this.#pageOf(objects.slice(at, end));
-        const messages = this.#messagesIn(content.objects);
+        const content = pageOf(state, objects.slice(at, end));
+        const messages = messagesIn(state, content.objects);
         // Only the last page takes further objects.
         const isFull = at + content.objects.length < objects.length;
         page = { key: await writer.writePage(content), objects: content.objects, messages, isFull };
@@ -428,33 +647,6 @@ export class ArchiveKeeper implements Disposable {
       at += page.objects.length;
     }
     return pages;
-  }
-
-  /** Takes as many of the objects as fit into one page. */
-  #pageOf(candidates: readonly RemoteObject[]): ManifestPage {
-    const { store } = this.#deps;
-    const objects: RemoteObject[] = [];
-    const removed: number[] = [];
-    for (const object of candidates) {
-      objects.push(object);
-      let first = store.index.nextAbsent(object.firstSequence);
-      while (first <= object.lastSequence) {
-        const end = Math.min(store.nextPresent(first), object.lastSequence + 1);
-        removed.push(first, end - 1);
-        first = store.index.nextAbsent(end);
-      }
-      if (removed.length >= 2 * maxPageRanges) {
-        break;
-      }
-    }
-    return { objects, removed };
-  }
-
-  #messagesIn(objects: readonly RemoteObject[]): number {
-    return this.#deps.store.index.countBetween(
-      objects[0]?.firstSequence ?? 1,
-      objects.at(-1)?.lastSequence ?? 0,
-    );
   }
 
   /** After a crash, an unsynced change may be undone, and the objects that it dropped are needed again. */
@@ -468,48 +660,31 @@ export class ArchiveKeeper implements Disposable {
     }
   }
 
-  /** Returns the objects that only the previous root listed. */
-  async #writeRoot(
-    writer: ManifestWriter,
-    summary: ManifestSummary,
-    pages: readonly WrittenPage[],
-  ): Promise<readonly string[]> {
-    const former = this.#written;
-    if (former !== null && !(await this.#requests.exists(former.key))) {
-      throw this.#diverged();
+  /** A refused deletion holds up nothing else. The next sweep finds its file again. */
+  async #delete(due: readonly string[]): Promise<void> {
+    const { archive, log, name } = this.#deps;
+    const outdated = [...this.#outdated].sort();
+    for (const kind of ["root-", "page-"]) {
+      const prefix = `${ownerPrefix(archive)}${kind}`;
+      await this.#sweeper.deleteKeys(outdated.filter((key) => key.startsWith(prefix)));
     }
-    const key = await writer.writeRoot(
-      summary,
-      pages.map((page) => page.key),
-    );
-    this.#written = { key, summary, pages };
-    const [before, after] = [new Set(former?.pages), new Set(pages)];
-    const candidates: string[] = [];
-    for (const page of before.difference(after)) {
-      this.#outdated.add(page.key);
-      for (const { name } of page.objects) {
-        this.#listed.delete(name);
-        candidates.push(name);
-      }
-    }
-    for (const page of after.difference(before)) {
-      this.#outdated.delete(page.key);
-      for (const { name } of page.objects) {
-        this.#listed.add(name);
-      }
-    }
-    if (former !== null) {
-      this.#outdated.add(former.key);
-    }
-    const dropped = candidates.filter((name) => !this.#listed.has(name));
-    for (const name of dropped) {
-      this.#suspects.add(name);
-    }
-    return dropped;
-  }
-
-  async #deleteOutdated(): Promise<void> {
-    await this.#sweeper.deleteKeys(this.#outdated);
     this.#outdated.clear();
+    assert(
+      !due.some((one) => this.#ledger.isKept(one)),
+      "no object is deleted while it is in use or retired",
+    );
+    const refused = await this.#sweeper.deleteUnshared(due);
+    for (const one of due) {
+      this.#ledger.suspects.delete(one);
+    }
+    for (const key of refused?.keys ?? []) {
+      this.#refused.add(key.slice(objectsPrefix(archive).length));
+    }
+    if (refused !== null && this.refusal === null) {
+      log.warn(
+        `JetStream stream '${name}': the bucket refuses to delete unused objects, which is tried again later: ${refused.reason}`,
+      );
+    }
+    this.refusal = this.#refused.size === 0 ? null : (refused?.reason ?? this.refusal);
   }
 }

@@ -1,6 +1,7 @@
 // Implements the tier of a file store: applies its changes, tracks which objects still hold messages, and reads remote messages.
 // A store creates it with its first tier change, so that other stores pay nothing for it.
 
+import { assert } from "../../../base/assert.ts";
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import type { SegmentedLog } from "../../../storage/log/segmented-log.ts";
 import type { FileCheckpoints } from "../file-checkpoints.ts";
@@ -55,7 +56,7 @@ export class FileTier {
   /** See `StoreTier.keyProblem`. */
   keyProblem: string | null = null;
   readonly #deps: FileTierDeps;
-  readonly #owner: Pick<StoreTier, "onChanged" | "beforeEviction">;
+  readonly #owner: Pick<StoreTier, "onChanged" | "onErased" | "beforeEviction">;
   readonly #pendingErasures: SequenceSet;
   /** The parts of the stream's bytes that have no local copy, and that are uploaded. */
   #remoteCost = 0;
@@ -71,7 +72,7 @@ export class FileTier {
   constructor(
     deps: FileTierDeps,
     { catalog, remote, saved }: OpenedTier,
-    owner: Pick<StoreTier, "onChanged" | "beforeEviction" | "isCurrentAt"> & {
+    owner: Pick<StoreTier, "onChanged" | "onErased" | "beforeEviction" | "isCurrentAt"> & {
       readonly pendingErasures: SequenceSet;
     },
   ) {
@@ -262,6 +263,7 @@ export class FileTier {
 
   /** Records the erasure of a removed message. */
   onErased(sequence: number): void {
+    this.#owner.onErased(sequence);
     if (this.#mayBeHeld(sequence) && this.#pendingErasures.add(sequence)) {
       this.saving.changed();
       this.#notify();
@@ -370,6 +372,10 @@ export class FileTier {
     const old = [...remote.between(firstSequence, lastSequence)];
     const isNew = old[0]?.name !== object.name;
     const from = Math.min(firstSequence, remote.uploadedSequence + 1);
+    assert(
+      firstSequence <= lastSequence && held.sequenceAt(0) >= firstSequence,
+      "an object's messages are within its range",
+    );
     if (isNew) {
       remote.objects.splice(positionOf(remote.objects, firstSequence), old.length, object);
       remote.indexes.add(object, held);
@@ -511,7 +517,13 @@ export class FileTier {
   }
 
   #evict(count: number): void {
-    const { log } = this.#deps;
+    const { log, index } = this.#deps;
+    const below = log.list.segments[count]?.firstSequence;
+    assert(below !== undefined, "the active segment is never evicted");
+    assert(
+      this.remote.firstUncovered(index, this.remote.firstLocalSequence) >= below,
+      "a message loses its local copy only if an object covers it",
+    );
     this.saving.evicted(log.takeHead(count));
     this.#giveUpLocalBelow(log.list.segments[0]?.firstSequence ?? 0);
   }

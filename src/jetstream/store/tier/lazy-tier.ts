@@ -11,6 +11,7 @@ import type {
   RemoteReadStatus,
   StoreTier,
   TierChange,
+  TierPeers,
 } from "./store-tier.ts";
 import { newTier, type OpenedTier } from "./tier-recovery.ts";
 
@@ -38,6 +39,8 @@ function alwaysCurrent(): boolean {
 
 export class LazyTier implements StoreTier {
   onChanged: () => void = ignore;
+  onErased: (sequence: number) => void = ignore;
+  peers: TierPeers | null = null;
   beforeEviction: (below: number, proceed: () => void) => void = proceedAtOnce;
   isCurrentAt: (millis: number) => boolean = alwaysCurrent;
   readonly pendingErasures: SequenceSet;

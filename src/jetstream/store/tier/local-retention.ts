@@ -98,6 +98,8 @@ export class LocalRetention {
     const due = this.#countDue();
     const { segments } = log.list;
     const allowed = Math.max(this.#grantedBelow, index.state.firstSequence);
+    // The owner has checked the bucket, which says nothing about a later time.
+    this.#grantedBelow = 0;
     const count = segments.slice(1, due + 1).filter((next) => next.firstSequence <= allowed).length;
     const below = segments[due]?.firstSequence ?? 0;
     if (count > 0) {

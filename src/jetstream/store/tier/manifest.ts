@@ -8,7 +8,17 @@
 import { concatBytes, equalBytes, utf8Bytes } from "../../../base/bytes.ts";
 import { crc32c } from "../../../formats/s2-stream.ts";
 import { openedOrNull, type Sealer } from "../../../storage/crypto/sealing.ts";
-import { bytes, type Codec, decode, encode, list, number, record, text } from "../../codec.ts";
+import {
+  appendedList,
+  bytes,
+  type Codec,
+  decode,
+  encode,
+  list,
+  number,
+  record,
+  text,
+} from "../../codec.ts";
 import { BucketError, type BucketRequests } from "./bucket-requests.ts";
 import type { Archive, RemoteObject } from "./store-tier.ts";
 
@@ -35,7 +45,21 @@ export interface ManifestPage {
   readonly removed: readonly number[];
 }
 
-export interface ManifestRoot {
+/** An object that stays in the bucket for a while after its last use. */
+export interface RetiredObject
+  extends Pick<RemoteObject, "name" | "firstSequence" | "lastSequence"> {
+  /** The owner's `runMillis` at the time. */
+  readonly retiredMillis: number;
+}
+
+export interface Retirement {
+  /** The pages that list the retired objects. */
+  readonly retiredKeys: readonly string[];
+  /** The time for which uploaders have run, from an arbitrary start. It is 0 in a root without retired objects. */
+  readonly runMillis: number;
+}
+
+export interface ManifestRoot extends Retirement {
   readonly key: string;
   readonly epoch: number;
   readonly wrappedKey: Uint8Array;
@@ -51,7 +75,20 @@ const fileName = /^(?:root|page)-([0-9]{12})-[0-9]{12}$/;
 /** How often a read starts again because the owner has replaced the root meanwhile. */
 const maxRootReads = 5;
 
-const rootFile = record({ wrappedKey: bytes, pages: list(number), sealed: bytes });
+const noRetirement: Retirement = { retiredKeys: [], runMillis: 0 };
+
+/** `runMillis` and the serial numbers of the pages. Without retired objects it is left out, so earlier releases can read the root. */
+const retirementField: Codec<readonly number[]> = {
+  read: appendedList(number).read,
+  write: (writer, values) => (values.length > 1 ? list(number).write(writer, values) : undefined),
+};
+
+const rootFile = record({
+  wrappedKey: bytes,
+  pages: list(number),
+  sealed: bytes,
+  retirement: retirementField,
+});
 const pageFile = record({ names: list(text(/^[0-9A-Za-z-]+$/)), sealed: bytes });
 
 /** The sealed fields repeat the file's key, so that one file cannot stand in for another. */
@@ -103,6 +140,17 @@ const sealedPage = record({
   removed: ascending,
 });
 
+const sealedRetired = record({
+  key: text(),
+  objects: list(
+    record<Omit<RetiredObject, "name">>({
+      firstSequence: number,
+      lastSequence: number,
+      retiredMillis: number,
+    }),
+  ),
+});
+
 export function manifestsPrefix(directory: string): string {
   return `${directory}manifests/`;
 }
@@ -141,21 +189,28 @@ export class ManifestWriter {
   }
 
   /** Returns the page's key. */
-  async writePage({ objects, removed }: ManifestPage): Promise<string> {
-    const key = this.#nextKey("page");
-    const sealed = this.#sealer.seal(encode(sealedPage, { key, objects, removed }));
-    const names = objects.map(({ name }) => name);
-    await this.#requests.put(key, framed(encode(pageFile, { names, sealed })));
-    return key;
+  writePage({ objects, removed }: ManifestPage): Promise<string> {
+    return this.#writePageFile(objects, (key) => encode(sealedPage, { key, objects, removed }));
+  }
+
+  /** Returns the page's key. */
+  writeRetired(objects: readonly RetiredObject[]): Promise<string> {
+    return this.#writePageFile(objects, (key) => encode(sealedRetired, { key, objects }));
   }
 
   /** Returns the root's key. The pages must come from this writer. */
-  async writeRoot(summary: ManifestSummary, pageKeys: readonly string[]): Promise<string> {
+  async writeRoot(
+    summary: ManifestSummary,
+    pageKeys: readonly string[],
+    { retiredKeys, runMillis }: Retirement = noRetirement,
+  ): Promise<string> {
     const key = this.#nextKey("root");
     const sealed = this.#sealer.seal(encode(sealedRoot, { key, summary }));
-    const pages = pageKeys.map((page) => Number(page.slice(-nameDigits)));
+    const serialOf = (page: string): number => Number(page.slice(-nameDigits));
+    const [pages, retirement] = [pageKeys.map(serialOf), [runMillis, ...retiredKeys.map(serialOf)]];
     const { wrappedKey } = this.#archive;
-    await this.#requests.put(key, framed(encode(rootFile, { wrappedKey, pages, sealed })));
+    const content = encode(rootFile, { wrappedKey, pages, sealed, retirement });
+    await this.#requests.put(key, framed(content));
     return key;
   }
 
@@ -164,6 +219,17 @@ export class ManifestWriter {
     return (
       epochOfFile(name) === this.#archive.epoch && Number(name.slice(-nameDigits)) > this.#serial
     );
+  }
+
+  async #writePageFile(
+    objects: readonly { readonly name: string }[],
+    fieldsOf: (key: string) => Uint8Array,
+  ): Promise<string> {
+    const key = this.#nextKey("page");
+    const sealed = this.#sealer.seal(fieldsOf(key));
+    const names = objects.map(({ name }) => name);
+    await this.#requests.put(key, framed(encode(pageFile, { names, sealed })));
+    return key;
   }
 
   #nextKey(kind: "root" | "page"): string {
@@ -215,13 +281,20 @@ async function readRoot(
   at: ManifestLocation,
 ): Promise<ManifestRoot | null> {
   const key = await currentRootKey(requests, at);
-  if (key === null) {
-    return null;
-  }
+  return key === null ? null : readRootAt(requests, at, key);
+}
+
+/** Rejects with BucketError. */
+export async function readRootAt(
+  requests: BucketRequests,
+  at: ManifestLocation,
+  key: string,
+): Promise<ManifestRoot> {
   const epoch = epochOfFile(key.slice(ownerPrefix(at).length)) ?? 0;
-  const { wrappedKey, pages, sealed } = await readFile(requests, key, rootFile);
-  const pageKeys = pages.map((serial) => fileKey(at, "page", epoch, serial));
-  return { key, epoch, wrappedKey, pageKeys, sealed };
+  const { wrappedKey, pages, sealed, retirement } = await readFile(requests, key, rootFile);
+  const keyOf = (serial: number): string => fileKey(at, "page", epoch, serial);
+  const [pageKeys, retiredKeys] = [pages.map(keyOf), retirement.slice(1).map(keyOf)];
+  return { key, epoch, wrappedKey, pageKeys, sealed, retiredKeys, runMillis: retirement[0] ?? 0 };
 }
 
 /** Throws BucketError. */
@@ -247,6 +320,19 @@ export async function readPage(
     throw damaged(key);
   }
   return { objects: objects.map((object, at) => ({ name: names[at] ?? "", ...object })), removed };
+}
+
+export async function readRetired(
+  requests: BucketRequests,
+  key: string,
+  sealer: Sealer,
+): Promise<readonly RetiredObject[]> {
+  const { names, sealed } = await readFile(requests, key, pageFile);
+  const { objects } = unsealed(key, sealed, sealer, sealedRetired);
+  if (names.length !== objects.length) {
+    throw damaged(key);
+  }
+  return objects.map((object, at) => ({ name: names[at] ?? "", ...object }));
 }
 
 async function readFile<T>(requests: BucketRequests, key: string, codec: Codec<T>): Promise<T> {

@@ -1,6 +1,7 @@
 // Defines how a file store keeps its oldest messages in an object store. The store retains a compact index of them on its own disk,
 // so removals, counts and searches stay synchronous and work during an outage. Only headers and bodies have to be downloaded.
 
+import type { MessageContent } from "../../../storage/log/record.ts";
 import type { SequenceView } from "../store-integrity.ts";
 
 /** Identifies a stream's data in the bucket. It is the same on every replica, apart from the wrapping of its key. */
@@ -65,6 +66,14 @@ export interface RemoteReadStatus {
   readonly damaged: readonly DamagedObject[];
 }
 
+/** The other replicas of a stream. */
+export interface TierPeers {
+  /** Resolves to some of a replica's local messages from `first` on, in order, or to none if no replica has sent that one. */
+  fetch(first: number, last: number): Promise<Iterable<MessageContent & { subject: string }>>;
+  /** Asks the leader to upload the backlog now. Returns false if no leader is known. */
+  requestUpload(): boolean;
+}
+
 export interface StoreTier {
   /** Null until the first "epoch" change. */
   readonly archive: Archive | null;
@@ -92,6 +101,10 @@ export interface StoreTier {
    * for another reason than a store call. Never from within such a call.
    */
   onChanged: () => void;
+  /** Called from within the store call that erases a message. It must not change the store. */
+  onErased: (sequence: number) => void;
+  /** Null unless the stream is replicated. */
+  peers: TierPeers | null;
   /** Called before the local copies below a sequence are deleted. They stay until `proceed` is called. */
   beforeEviction: (below: number, proceed: () => void) => void;
   /**

@@ -19,6 +19,8 @@ export interface TierSettings {
   readonly cacheBytes: number;
   /** The longest time that a message waits for its upload. */
   readonly maxUploadDelayMillis: number;
+  /** How long an object stays in the bucket after its last use. */
+  readonly deletionDelayMillis: number;
   /** The limit on the size of all streams' objects. Null means no limit. */
   readonly maxRemoteBytes: number | null;
 }

@@ -1,18 +1,21 @@
 // Makes one attempt to store a range of a stream's messages as an object: build it over several turns, upload it, verify it, and
 // commit it in the stream's log.
 
+import { assert } from "../../../base/assert.ts";
 import { type RecordRange, recordLayout } from "../../../base/delivery-batch.ts";
 import { type Gradual, overTurns } from "../../../base/gradual.ts";
 import type { TurnWork } from "../../../base/turn-work.ts";
 import { MessageView } from "../../store/message-view.ts";
 import type { ArchiveKeeper } from "../../store/tier/archive-keeper.ts";
 import { ObjectWriter, type WrittenObject } from "../../store/tier/object-format.ts";
-import type { Archive } from "../../store/tier/store-tier.ts";
+import type { Archive, RemoteObject, StoreTier } from "../../store/tier/store-tier.ts";
 import { objectKey, type TieredStorage } from "../../store/tier/tiered-storage.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import { headerTraitsOf } from "../header-traits.ts";
 import type { StreamCore } from "../stream-core.ts";
+import { copyFromPeers } from "./peer-messages.ts";
 import type { UploadTerm } from "./upload-term.ts";
+import type { VerifiedWrites } from "./verified-writes.ts";
 
 /** One step of building an object copies at most this much. */
 const stepBytes = 256 * 1024;
@@ -23,20 +26,25 @@ const rereadMillis = 50;
 
 export interface UploadRange {
   readonly first: number;
+  /** Infinite for a new object that takes messages until it has the stream's last one, or is full. */
   readonly last: number;
   /** The memory to reserve. A new object ends early at this size. */
   readonly bytes: number;
   /** Whether the object replaces the ones in its range, and must therefore hold all of it. */
   readonly isRewrite: boolean;
+  /** The damaged object that it replaces. Its messages are taken from the replicas, not from the bucket. */
+  readonly damaged?: RemoteObject;
 }
 
 export interface UploadDeps {
   readonly stream: StreamCore;
+  readonly tier: StoreTier;
   readonly storage: TieredStorage;
   readonly longWork: TurnWork;
   readonly term: UploadTerm;
   readonly archive: Archive;
   readonly keeper: ArchiveKeeper;
+  readonly writes: VerifiedWrites;
 }
 
 /**
@@ -48,45 +56,49 @@ export async function uploadObject(
   range: UploadRange,
   id: number,
 ): Promise<number | string> {
-  const { stream, storage, term, archive, keeper } = deps;
-  // A crash must not take back a message that an object holds, because its sequence would be used again.
-  await term.after((done) => stream.store.whenSynced(done));
-  const name = keeper.objectName(range.first, id);
+  const { stream, tier, storage, term, archive, keeper } = deps;
+  const obstacle = await deps.writes.obstacle();
+  term.check();
+  if (obstacle !== null) {
+    return obstacle;
+  }
   const slot = await term.hold((granted) => storage.uploads.take(range.bytes, granted));
-  let written: Pick<WrittenObject, "object" | "index">;
+  const name = keeper.uploading(range.first, id);
+  let [mayExist, committed]: [boolean, RemoteObject | null] = [false, null];
   try {
     const built = await build(deps, range, name);
     if (built === null || typeof built === "string") {
       return built ?? 0;
     }
-    keeper.uploading(name);
-    const failure = await put(storage, objectKey(archive, name), built.bytes);
+    const { object, index } = built;
+    assert(
+      range.isRewrite || object.firstSequence > tier.uploadedSequence,
+      "a new object begins after the uploaded messages",
+    );
+    assert(
+      object.lastSequence <= stream.store.state.lastSequence,
+      "an object holds only stored messages",
+    );
+    // A crash must not take back a message that an object holds, because its sequence would be used again.
+    await term.after((done) => stream.store.whenSynced(done));
+    mayExist = true;
+    const failure = await deps.writes.put(objectKey(archive, name), built.bytes);
     term.check();
     if (failure !== null) {
-      keeper.settled(name);
       return failure;
     }
-    written = { object: built.object, index: built.index };
+    slot[Symbol.dispose]();
+    await term.commit({ kind: "tier", change: "object", epoch: archive.epoch, object, index });
+    const isAccepted =
+      tier.archive?.epoch === archive.epoch && tier.uploadedSequence >= object.lastSequence;
+    committed = isAccepted ? object : null;
+    return object.size;
   } finally {
     slot[Symbol.dispose]();
+    if (!term.isOver) {
+      keeper.settled(committed, mayExist);
+    }
   }
-  await term.commit({ kind: "tier", change: "object", epoch: archive.epoch, ...written });
-  keeper.settled(name);
-  return written.object.size;
-}
-
-async function put(
-  { bucket }: TieredStorage,
-  key: string,
-  bytes: Uint8Array,
-): Promise<string | null> {
-  const stored = (await bucket.put(key, bytes)) ?? (await bucket.head(key));
-  if ("failure" in stored) {
-    return stored.reason;
-  }
-  return stored.size === bytes.length
-    ? null
-    : `${key} has ${stored.size} bytes instead of ${bytes.length}`;
 }
 
 async function build(
@@ -101,6 +113,12 @@ async function build(
   // Without a sealer, the writer saves one copy of every block.
   const isPlain = compression === "none" && archive.wrappedKey.length === 0;
   writer.begin(isPlain ? null : storage.sealerOf(archive, compression), range.bytes);
+  const { damaged } = range;
+  const failure =
+    damaged && (await copyFromPeers({ ...deps, formatDeps: storage.formatDeps }, damaged, writer));
+  if (typeof failure === "string") {
+    return failure;
+  }
   for (let fruitless = 0; ; ) {
     const before = writer.messages;
     const isRead = await overTurns(copyMessages(deps, range, writer), longWork);
@@ -124,18 +142,25 @@ async function build(
 
 /** Continues after the writer's last message. Returns false if a message cannot be read now. */
 function* copyMessages(
-  { stream: { store }, term }: UploadDeps,
-  { first, last, isRewrite }: UploadRange,
+  { stream: { store }, term, keeper }: UploadDeps,
+  range: UploadRange,
   writer: ObjectWriter,
 ): Gradual<boolean> {
   const view = new MessageView();
   const records: RecordRange = { layout: recordLayout.file, bytes: view.bytes, start: 0, end: 0 };
-  let next = Math.max(first, writer.lastSequence + 1);
-  while (!term.isOver && (isRewrite || !writer.isFull)) {
+  let next = Math.max(range.first, writer.lastSequence + 1);
+  while (!term.isOver) {
     const sequence = store.nextPresent(next);
-    const isFound = sequence <= last && attemptRead(() => store.read(sequence, view));
-    if (sequence > last || isFound === "unavailable") {
-      return sequence > last;
+    const last = Math.min(range.last, store.state.lastSequence);
+    if (!range.isRewrite && sequence > store.state.lastSequence) {
+      keeper.caughtUp();
+    }
+    if (sequence > last || (writer.isFull && !range.isRewrite)) {
+      break;
+    }
+    const isFound = attemptRead(() => store.read(sequence, view));
+    if (isFound === "unavailable") {
+      return false;
     }
     if (isFound) {
       writer.add(view);
@@ -146,7 +171,10 @@ function* copyMessages(
       }
     }
     next = Math.max(sequence, writer.lastSequence) + 1;
-    yield;
+    // A stream that gets a message in every turn could otherwise never be caught up with.
+    if (store.nextPresent(next) <= last) {
+      yield;
+    }
   }
   return true;
 }

@@ -8,7 +8,9 @@ import type { RemoteBudget } from "../../remote-usage.ts";
 import type { StoreTier } from "../../store/tier/store-tier.ts";
 import type { TieredStorage } from "../../store/tier/tiered-storage.ts";
 import type { TierConfig } from "../config/tier-config.ts";
+import type { Ingest } from "../publish/ingest.ts";
 import type { StreamCore } from "../stream-core.ts";
+import { EvictionGuard } from "./eviction-guard.ts";
 import type { UploadRange } from "./object-upload.ts";
 import type { TierStatus, UploadCounts } from "./tier-status.ts";
 import { backlogOf, noBacklog } from "./upload-plan.ts";
@@ -16,6 +18,8 @@ import { Uploader } from "./uploader.ts";
 
 /** A request to erase a message waits this long for the bucket, which is less than the timeout of the usual clients. */
 const maxErasureWaitMillis = 3000;
+/** A follower that is stopping waits this long for the leader's upload. A leader of an earlier release ignores its request. */
+const maxFollowerWaitMillis = 3000;
 /** Whatever its settings say, a stream keeps local copies in at most this share of the space that the storage limits leave to it. */
 const maxLocalShare = 3 / 4;
 /** That space is measured at this interval, because other streams change it too. Smaller changes than `minSpaceChange` are ignored. */
@@ -23,7 +27,7 @@ const spaceCheckMillis = 1000;
 const minSpaceChange = 1 / 16;
 
 export interface TieringDeps {
-  readonly stream: StreamCore;
+  readonly stream: StreamCore & { readonly ingest: Pick<Ingest, "listenTo"> };
   readonly tier: StoreTier;
   /** Null on a server without `tiered_storage`. It keeps what it has, and uploads nothing. */
   readonly storage: TieredStorage | null;
@@ -50,6 +54,9 @@ export class StreamTiering implements Disposable {
   readonly #counts: UploadCounts = { uploads: 0, uploadedBytes: 0, rewrites: 0, failures: 0 };
   readonly #erasures: Set<AwaitedErasure> = new Set();
   readonly #spaceCheck: Disposable;
+  readonly #guard: EvictionGuard | null;
+  /** Called after each change of the tier while a follower waits for the leader's upload. */
+  #onFollowed: (() => void) | null = null;
   /** Null after an update has disabled tiered storage. */
   #config: TierConfig | null = null;
   /** The settings in force. They are lower than the configured ones while space is short. */
@@ -57,17 +64,27 @@ export class StreamTiering implements Disposable {
   #uploader: Uploader | null = null;
 
   constructor(deps: TieringDeps) {
-    const { tier, stream } = deps;
+    const { tier, stream, storage } = deps;
     this.#deps = deps;
-    this.#spaceCheck = stream.timers.every(spaceCheckMillis, () => this.#checkSpace());
+    this.#guard =
+      storage && new EvictionGuard({ stream, tier, storage, uploader: () => this.#uploader });
+    this.#spaceCheck = stream.timers.every(spaceCheckMillis, () => {
+      this.#checkSpace();
+      // The uploader replaces the objects that readers have found damaged.
+      if (this.#uploader !== null && tier.reads.damaged.length > 0) {
+        this.#uploader.checkSoon();
+      }
+    });
     deps.budget?.setStored(tier.remoteBytes);
     tier.onChanged = stream.guarded(() => {
       deps.budget?.setStored(tier.remoteBytes);
       deps.onLocalBytes();
       this.#uploader?.tierChanged();
       this.#checkErasures();
+      this.#onFollowed?.();
     });
-    tier.beforeEviction = (_below, proceed): void => this.#beforeEviction(proceed);
+    tier.onErased = (sequence): void => this.#uploader?.keeper?.erased(sequence);
+    tier.beforeEviction = (below, proceed): void => this.#beforeEviction(below, proceed);
   }
 
   /** False if tiered storage is disabled and the bucket has no message. An upload may overtake the update that disables it. */
@@ -92,6 +109,7 @@ export class StreamTiering implements Disposable {
         counts: this.#counts,
         isDiverged,
         onProgress: () => this.#checkErasures(),
+        onPublished: () => this.#guard?.wake(),
         onUnused: () => this.stop(),
         onDiverged: () => {
           this.stop();
@@ -111,6 +129,35 @@ export class StreamTiering implements Disposable {
 
   [Symbol.dispose](): void {
     this.#spaceCheck[Symbol.dispose]();
+    this.#guard?.[Symbol.dispose]();
+  }
+
+  /** Called on the leader when a follower is about to stop. */
+  uploadNow(): void {
+    this.#uploader?.uploadNow();
+  }
+
+  /** Called before the server stops. Resolves when the backlog is uploaded or cannot be. Returns null if there is nothing to wait for. */
+  finishUploads(): Promise<void> | null {
+    const { stream, tier, storage } = this.#deps;
+    if (this.#uploader !== null) {
+      // The next leader of a replicated stream uploads what arrives from now on.
+      if (!stream.isReplicated) {
+        stream.ingest.listenTo(stream.accountClient, []);
+      }
+      return this.#uploader.finish();
+    }
+    const { lastSequence } = stream.store.state;
+    const isUploaded = (): boolean =>
+      stream.store.nextPresent(tier.uploadedSequence + 1) > lastSequence;
+    const isTiered = storage !== null && this.#config !== null && tier.archive !== null;
+    if (!isTiered || isUploaded() || tier.peers?.requestUpload() !== true) {
+      return null;
+    }
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timer = stream.timers.after(maxFollowerWaitMillis, resolve);
+    this.#onFollowed = (): void => (isUploaded() ? resolve() : undefined);
+    return promise.then(() => timer[Symbol.dispose]());
   }
 
   /** Called on the leader in every turn in which changes became durable. */
@@ -123,11 +170,13 @@ export class StreamTiering implements Disposable {
     const { messages, bytes, firstTimeMicros } =
       this.#config === null ? noBacklog : backlogOf(stream.store, tier);
     const ageMillis = stream.clock.wallMillis() - firstTimeMicros / microsPerMilli;
+    const keeper = this.#uploader?.keeper;
     const unconfigured = storage === null ? "this server has no tiered_storage block" : null;
     return {
       ...this.#counts,
       isUploading: this.#uploader !== null,
       localBytes: tier.localBytes,
+      indexBytes: tier.indexBytes,
       remoteBytes: tier.remoteBytes,
       objects: tier.objects.length,
       uploadedSequence: tier.uploadedSequence,
@@ -137,8 +186,10 @@ export class StreamTiering implements Disposable {
       pendingErasures: tier.pendingErasures.countBetween(0, tier.uploadedSequence),
       problem: unconfigured ?? this.#uploader?.problem ?? null,
       isAtLimit: this.#uploader?.isAtLimit ?? false,
-      pendingDeletions: this.#uploader?.keeper?.pendingDeletions ?? 0,
-      reads: tier.reads,
+      pendingDeletions: keeper?.pendingDeletions ?? 0,
+      retiredObjects: keeper?.retiredObjects ?? 0,
+      deletionProblem: keeper?.refusal ?? null,
+      reads: { ...tier.reads, damaged: this.#uploader?.check.damaged ?? tier.reads.damaged },
     };
   }
 
@@ -208,11 +259,13 @@ export class StreamTiering implements Disposable {
   }
 
   /** A restart reads message IDs and source positions from the headers of local messages, and from journals for the rest. */
-  #beforeEviction(proceed: () => void): void {
+  #beforeEviction(below: number, proceed: () => void): void {
     const { stream } = this.#deps;
     if (this.#canOpenObjects()) {
-      keepUploadedIds(stream, () =>
-        stream.origins.whenDurable(() => stream.store.whenSynced(proceed)),
+      this.#guard?.whenSafe(below, () =>
+        keepUploadedIds(stream, () =>
+          stream.origins.whenDurable(() => stream.store.whenSynced(proceed)),
+        ),
       );
     }
   }

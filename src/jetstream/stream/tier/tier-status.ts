@@ -19,6 +19,8 @@ export interface TierStatus extends Readonly<UploadCounts> {
   readonly isUploading: boolean;
   /** The bytes of the messages that this replica has on its disk. Uploaded messages count here too while they have a local copy. */
   readonly localBytes: number;
+  /** The size of this replica's index files. */
+  readonly indexBytes: number;
   /** The size and number of the stream's objects. */
   readonly remoteBytes: number;
   readonly objects: number;
@@ -31,6 +33,10 @@ export interface TierStatus extends Readonly<UploadCounts> {
   readonly pendingErasures: number;
   /** Unused objects that may still be in the bucket. Only the uploader knows them. */
   readonly pendingDeletions: number;
+  /** Unused objects that stay in the bucket until `deletion_delay` has passed. Only the uploader knows them. */
+  readonly retiredObjects: number;
+  /** Why the bucket has refused to delete objects, or null. */
+  readonly deletionProblem: string | null;
   /** Why uploads or deletions in the bucket are failing now; null if they are not. */
   readonly problem: string | null;
   /** Whether `problem` is a limit on remote bytes. */
@@ -42,6 +48,7 @@ export interface TierStatus extends Readonly<UploadCounts> {
 export function tierStatusJson(status: TierStatus): Record<string, number | string | undefined> {
   return {
     local_bytes: status.localBytes,
+    index_bytes: status.indexBytes,
     remote_bytes: status.remoteBytes,
     objects: status.objects,
     uploaded_seq: status.uploadedSequence,
@@ -50,8 +57,10 @@ export function tierStatusJson(status: TierStatus): Record<string, number | stri
     lag_seconds: Math.floor(status.lagMillis / 1000),
     pending_erasures: omitEmpty(status.pendingErasures),
     pending_deletions: omitEmpty(status.pendingDeletions),
+    retired_objects: omitEmpty(status.retiredObjects),
     damaged_objects: omitEmpty(status.reads.damaged.length),
     upload_error: status.problem ?? undefined,
+    deletion_error: status.deletionProblem ?? undefined,
     download_error: status.reads.error ?? undefined,
   };
 }

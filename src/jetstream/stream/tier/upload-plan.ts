@@ -17,6 +17,8 @@ import type { TierConfig } from "../config/tier-config.ts";
 
 /** An upload starts when this share of `local_bytes` is waiting, so that it ends before the limit is reached. */
 const localShare = 0.25;
+/** It starts at the latest at this share of an object's limits, so that the object has room for what arrives while it is built. */
+const objectShare = 3 / 4;
 /** Less than this is uploaded only after a delay, however small `local_bytes` is. */
 const minEagerBytes = 64 * 1024;
 const minDelayMillis = 1000;
@@ -52,8 +54,11 @@ export function uploadDelayMillis(
   maxDelayMillis: number,
 ): number {
   const localBytes = maxLocalBytes > 0 ? maxLocalBytes : Number.POSITIVE_INFINITY;
-  const eagerBytes = Math.min(maxObjectBytes, Math.max(minEagerBytes, localBytes * localShare));
-  if (bytes >= eagerBytes || messages >= maxObjectMessages) {
+  const eagerBytes = Math.min(
+    maxObjectBytes * objectShare,
+    Math.max(minEagerBytes, localBytes * localShare),
+  );
+  if (bytes >= eagerBytes || messages >= maxObjectMessages * objectShare) {
     return 0;
   }
   const byAge = maxLocalAgeMicros > 0 ? maxLocalAgeMicros / microsPerMilli : maxDelayMillis;
@@ -61,6 +66,17 @@ export function uploadDelayMillis(
     maxDelayMillis,
     bytes > localBytes ? minDelayMillis : Math.max(minDelayMillis, byAge),
   );
+}
+
+/**
+ * Whether a stream that has only grown may be restored up to any of its messages. An atomic batch must stay whole, and the messages
+ * that a size limit has removed since would be missing. Those that have expired would expire in the restored stream too.
+ */
+export function mayEndAnywhere(config: StreamConfig, isHeadRemoved: boolean): boolean {
+  const isLimited =
+    config.maxBytes > 0 || config.maxMessages > 0 || config.maxMessagesPerSubject > 0;
+  const onlyExpires = config.maxAgeNanos > 0n && !isLimited && !config.allowRollup;
+  return !config.allowAtomic && (!isHeadRemoved || onlyExpires);
 }
 
 /** Returns the first object that ends at or after the sequence. */

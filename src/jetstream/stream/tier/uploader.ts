@@ -1,5 +1,5 @@
-// Uploads a tiered stream's messages while this server is its leader, one object at a time. It also rewrites objects that hold erased
-// messages or waste space. Publishers never wait for it: after a failure it retries, and the messages stay on the local disk.
+// Uploads a tiered stream's messages while this server is its leader, one object at a time. It also rewrites objects that are damaged,
+// hold erased messages or waste space. Publishers never wait for it: after a failure it retries, and the messages stay on the local disk.
 
 import { overTurns } from "../../../base/gradual.ts";
 import { microsPerMilli } from "../../../base/time-units.ts";
@@ -12,16 +12,20 @@ import type { RemoteObject, StoreTier } from "../../store/tier/store-tier.ts";
 import { UnreadableError } from "../../store/unreadable.ts";
 import { encodeStreamDescription } from "../config/stream-config-json.ts";
 import type { TierConfig } from "../config/tier-config.ts";
+import { ObjectCheck } from "./object-check.ts";
 import { type UploadDeps, type UploadRange, uploadObject } from "./object-upload.ts";
+import { hasLocalCopy } from "./peer-messages.ts";
 import type { UploadCounts } from "./tier-status.ts";
 import {
   type Backlog,
   backlogOf,
   findWasteful,
+  mayEndAnywhere,
   objectFrom,
   uploadDelayMillis,
 } from "./upload-plan.ts";
 import { UploadTerm } from "./upload-term.ts";
+import { VerifiedWrites } from "./verified-writes.ts";
 
 /** Changes of the stream are looked at no more often than this. */
 const checkMillis = 100;
@@ -39,6 +43,14 @@ const mergeAfterMillis: number = 60 * 60 * 1000;
 const recordOverheadBytes = 32;
 /** Near a limit on remote bytes, objects are cut to the remaining space, but not below this size. */
 const minCutBytes = 16 * 1024;
+/** A new object has room for twice the backlog and this much more, because messages arrive while it is built. */
+const growthBytes: number = 1024 * 1024;
+/** An erasure waits for the upload of a backlog up to this size, so that the manifest stays a state that the stream had. */
+const maxAwaitedBacklogBytes: number = 128 * 1024 * 1024;
+/** The pause before the replicas are asked again for the messages of a damaged object. */
+const repairPauseMillis = 10_000;
+/** A server that is stopping gives up its backlog after this many failed attempts. */
+const maxFinalFailures = 4;
 
 export interface UploaderDeps extends Pick<UploadDeps, "stream" | "storage" | "longWork"> {
   readonly tier: StoreTier;
@@ -50,6 +62,8 @@ export interface UploaderDeps extends Pick<UploadDeps, "stream" | "storage" | "l
   readonly budget: RemoteBudget | undefined;
   /** Called when the epoch has begun, and after each attempt. */
   readonly onProgress: () => void;
+  /** Called after each root of the manifest. */
+  readonly onPublished: () => void;
   /** Called when tiered storage is disabled and the stream's last object is deleted. */
   readonly onUnused: () => void;
   /** The bucket shows that another copy of this stream writes as the same owner. */
@@ -72,11 +86,10 @@ const never: number = Number.POSITIVE_INFINITY;
 export class Uploader implements Disposable {
   /** The range of the attempt in progress. */
   attempt: UploadRange | null = null;
-  /** No object, committed or not, holds a later message. */
-  exposedSequence: number;
   keeper: ArchiveKeeper | null = null;
   /** Whether a limit on remote bytes keeps the backlog from being uploaded. */
   isAtLimit = false;
+  readonly check: ObjectCheck;
   readonly #deps: UploaderDeps;
   readonly #term: UploadTerm;
   readonly #lanes: readonly Lane[];
@@ -94,20 +107,31 @@ export class Uploader implements Disposable {
   #erasuresFrom = 0;
   #wasteFrom = 0;
   #searchMillis: number;
+  #exposedSequence: number;
+  /** The messages up to this sequence are uploaded without a delay. */
+  #urgentSequence = 0;
+  /** The first sequence of a damaged object that no replica has, and the time at which they are asked again. */
+  #unrepairable = 0;
+  #repairMillis = 0;
+  /** Set while the server is stopping. `failures` is the count at the start. */
+  #finishing: (PromiseWithResolvers<void> & { readonly failures: number }) | null = null;
+  #hasFinished = false;
 
   constructor(deps: UploaderDeps) {
     const { stream } = deps;
     this.#deps = deps;
     this.#term = new UploadTerm(stream);
     // An earlier uploader may have left an object that was never committed.
-    this.exposedSequence = deps.tier.archive === null ? 0 : stream.store.state.lastSequence;
+    this.#exposedSequence = deps.tier.archive === null ? 0 : stream.store.state.lastSequence;
     this.#startMillis = stream.clock.monotonicMillis();
     this.#searchMillis = this.#startMillis + minSearchPauseMillis;
     const works: readonly Lane["work"][] = [
       (upload) => this.#erase(upload),
       (upload) => this.#uploadBacklog(upload),
-      (upload) => this.#compact(upload),
+      (upload) => this.#repair(upload),
+      (upload) => (this.#finishing === null ? this.#compact(upload) : never),
     ];
+    this.check = new ObjectCheck({ ...deps, onDamaged: () => this.checkSoon() });
     const idle = { notBeforeMillis: 0, retryMillis: firstRetryMillis, problem: null };
     this.#lanes = works.map((work) => ({ work, ...idle }));
     this.#run().catch((error: unknown) => this.#term.isOver || stream.halt(error));
@@ -117,6 +141,33 @@ export class Uploader implements Disposable {
   get problem(): string | null {
     const lane = this.#lanes.find(({ problem }) => problem !== null);
     return this.#startProblem ?? lane?.problem ?? this.keeper?.problem ?? null;
+  }
+
+  /** No object, committed or not, holds a later message. */
+  get exposedSequence(): number {
+    const isCopying = this.attempt?.isRewrite === false;
+    return isCopying ? this.#deps.stream.store.state.lastSequence : this.#exposedSequence;
+  }
+
+  /** Uploads the present backlog without waiting for more messages. */
+  uploadNow(): void {
+    this.#urgentSequence = this.#deps.stream.store.state.lastSequence;
+    this.#wake?.();
+  }
+
+  /** Resolves when the backlog and the manifest are in the bucket, or cannot be written. Returns null if that is known already. */
+  finish(): Promise<void> | null {
+    const isStuck = this.#startProblem !== null || (this.#wake === null && this.problem !== null);
+    if (isStuck || this.#term.isOver) {
+      return null;
+    }
+    this.#finishing ??= { ...Promise.withResolvers<void>(), failures: this.#deps.counts.failures };
+    for (const lane of this.#lanes) {
+      lane.notBeforeMillis = 0;
+      lane.retryMillis = firstRetryMillis;
+    }
+    this.uploadNow();
+    return this.#finishing.promise;
   }
 
   /** Called in every turn in which the stream has changed. */
@@ -140,6 +191,8 @@ export class Uploader implements Disposable {
     this.#term.end();
     this.#checkTimer?.[Symbol.dispose]();
     this.keeper?.[Symbol.dispose]();
+    this.check[Symbol.dispose]();
+    this.#finishing?.resolve();
   }
 
   async #run(): Promise<void> {
@@ -147,9 +200,15 @@ export class Uploader implements Disposable {
     const upload = await this.#beginEpoch();
     for (;;) {
       let waitMillis = never;
+      this.#wake = (): void => {
+        waitMillis = 0;
+      };
       for (const lane of this.#lanes) {
-        waitMillis = Math.min(waitMillis, await this.#serve(lane, upload));
+        const laneMillis = await this.#serve(lane, upload);
+        waitMillis = Math.min(waitMillis, laneMillis);
       }
+      this.#checkCondemned(upload);
+      this.#checkFinished(upload);
       if (waitMillis > 0) {
         await term.until((done) => {
           this.#wake = done;
@@ -157,6 +216,38 @@ export class Uploader implements Disposable {
           return waitMillis === never ? undefined : timers.after(Math.ceil(waitMillis), done);
         });
       }
+    }
+  }
+
+  get #isUrgent(): boolean {
+    const { stream, tier } = this.#deps;
+    return stream.store.nextPresent(tier.uploadedSequence + 1) <= this.#urgentSequence;
+  }
+
+  /** Neither an erasure nor the first root waits for a backlog that cannot be uploaded soon. */
+  #checkCondemned({ keeper }: UploadDeps): void {
+    const { stream, tier } = this.#deps;
+    const isStalled =
+      this.isAtLimit ||
+      tier.pendingBytes > maxAwaitedBacklogBytes ||
+      (stream.store.integrity?.awaited.size ?? 0) > 0;
+    if (isStalled && (keeper.hasCondemned || !keeper.hasState)) {
+      keeper.skipBacklog();
+    }
+  }
+
+  #checkFinished({ keeper }: UploadDeps): void {
+    const { stream, tier, counts, config } = this.#deps;
+    const finishing = this.#finishing;
+    if (finishing === null || this.#hasFinished) {
+      return;
+    }
+    const hasBacklog = config() !== null && backlogOf(stream.store, tier).messages > 0;
+    if (this.isAtLimit || counts.failures - finishing.failures >= maxFinalFailures) {
+      finishing.resolve();
+    } else if (!(hasBacklog && (this.#isUrgent || keeper.needsBacklog))) {
+      this.#hasFinished = true;
+      void keeper.flush().then(() => finishing.resolve());
     }
   }
 
@@ -178,25 +269,38 @@ export class Uploader implements Disposable {
       }
       throw failure;
     }
-    const archive = isDiverged ? { ...next, owner: storage.newId() } : next;
+    const archive = isDiverged ? { ...next, owner: storage.forkedOwner(next.owner) } : next;
     await term.commit({ kind: "tier", change: "epoch", archive });
     await term.after((done) => stream.store.whenSynced(done));
     term.check();
     this.#startProblem = null;
     const { store, timers, clock, log } = stream;
-    const takeOver = Promise.withResolvers<void>();
+    const [takeOver, firstRoot] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const keeper = new ArchiveKeeper({
       tieredStorage: storage,
       store,
+      tier,
       archive,
       description: () => encodeStreamDescription(stream),
       origins: () => stream.origins.encoded(),
+      mayEndAnywhere: (isHeadRemoved) => mayEndAnywhere(stream.config, isHeadRemoved),
+      hasNewestObject: async () => {
+        const newest = tier.objects.at(-1);
+        return newest === undefined || (await hasLocalCopy(stream, tier, newest));
+      },
       timers,
       clock,
       log,
       name: `${stream.account} > ${stream.name}`,
       onDiverged,
       onTakenOver: takeOver.resolve,
+      onPublished: () => {
+        firstRoot.resolve();
+        this.#deps.onPublished();
+        this.#wake?.();
+      },
+      onUnlisted: (objects) => this.check.suspect(objects),
+      onBroken: (error) => stream.halt(error),
     });
     this.keeper = keeper;
     this.#deps.onProgress();
@@ -208,23 +312,40 @@ export class Uploader implements Disposable {
     const inherited = tier.objects.at(-1);
     const isShared =
       isDiverged || (inherited && uploaderOf(inherited.name)?.owner !== archive.owner);
-    while (isShared && !(await keeper.flush())) {
-      term.check();
+    if (isShared) {
+      if (!keeper.hasState) {
+        keeper.skipBacklog();
+      }
+      await term.after((done) => void firstRoot.promise.then(done));
     }
-    return { stream, storage, longWork, term, archive, keeper };
+    return {
+      stream,
+      tier,
+      storage,
+      longWork,
+      term,
+      archive,
+      keeper,
+      writes: new VerifiedWrites(storage.bucket),
+    };
   }
 
-  /** Until its first epoch, the stream is an ordinary local one that every server can hold. */
+  /**
+   * Until its first epoch, the stream is an ordinary local one that every server can hold. Likewise, its archive gets a key only when
+   * every server has one.
+   */
   async #untilSupported(): Promise<void> {
-    const { stream, tier, obstacle, config, onUnused } = this.#deps;
-    while (tier.archive === null) {
-      if (config() === null) {
+    const { stream, storage, tier, obstacle, config, onUnused } = this.#deps;
+    const getsKey = (): boolean =>
+      tier.archive?.wrappedKey.length === 0 && storage.keyIds[0] !== "none";
+    while (tier.archive === null || getsKey()) {
+      if (tier.archive === null && config() === null) {
         onUnused();
         this.#term.check();
       }
       this.#startProblem =
         obstacle?.() ??
-        (stream.committer.takesTier
+        (stream.committer.takesTier || tier.archive !== null
           ? null
           : "a replica is down, or runs a release without tiered storage");
       if (this.#startProblem === null) {
@@ -283,11 +404,14 @@ export class Uploader implements Disposable {
   #uploadBacklog(upload: UploadDeps): Promise<number | string> | number {
     const { stream, storage, tier } = this.#deps;
     const config = this.#deps.config();
+    const { keeper } = upload;
+    const backlog = backlogOf(stream.store, tier);
     this.isAtLimit = false;
+    keeper.ignoresBacklog = config === null;
+    keeper.keepsRetired = config !== null || tier.objects.length > 0;
     if (config === null) {
       return tier.objects.length > 0 ? never : this.#leaveBucket(upload);
     }
-    const backlog = backlogOf(stream.store, tier);
     if (backlog.messages === 0) {
       this.#backlogSinceMillis = null;
       return never;
@@ -297,7 +421,7 @@ export class Uploader implements Disposable {
     const oldest = Math.max(backlog.firstTimeMicros / microsPerMilli, this.#caughtUpMillis);
     this.#backlogSinceMillis = Math.min(this.#backlogSinceMillis ?? oldest, now);
     const delay = uploadDelayMillis(backlog, config, storage.settings.maxUploadDelayMillis);
-    if (this.#backlogSinceMillis + delay > now) {
+    if (this.#backlogSinceMillis + delay > now && !this.#isUrgent && !keeper.needsBacklog) {
       return this.#backlogSinceMillis + delay - now;
     }
     return this.#uploadOldest(upload, backlog, now);
@@ -309,7 +433,7 @@ export class Uploader implements Disposable {
     if (isDone && this.#deps.config() === null) {
       this.#deps.onUnused();
     }
-    return isDone ? 0 : (keeper.problem ?? "the manifest was not updated");
+    return isDone ? 0 : (keeper.problem ?? keeper.refusal ?? "the manifest was not updated");
   }
 
   async #uploadOldest(
@@ -328,14 +452,15 @@ export class Uploader implements Disposable {
     }
     const first = Math.max(from, store.state.firstSequence);
     const wanted = Math.min(maxObjectBytes, backlog.bytes + backlog.messages * recordOverheadBytes);
-    const room = budget?.room(storage.settings.maxRemoteBytes) ?? { bytes: wanted, limit: "" };
+    const room = budget?.room(storage.settings.maxRemoteBytes) ?? { bytes: never, limit: "" };
     if (room.bytes < Math.min(wanted, minCutBytes)) {
       this.isAtLimit = true;
       return `uploads are paused at ${room.limit}`;
     }
-    const bytes = Math.min(wanted, room.bytes);
-    using _held = budget?.hold(bytes);
-    const result = await this.#upload(upload, { first, last, bytes, isRewrite: false });
+    const bytes = Math.min(maxObjectBytes, 2 * wanted + growthBytes, room.bytes);
+    using _held = budget?.hold(Math.min(wanted, room.bytes));
+    const range = { first, last: awaited < 0 ? never : last, bytes, isRewrite: false };
+    const result = await this.#upload(upload, range);
     budget?.setStored(tier.remoteBytes);
     const remaining = store.nextPresent(tier.uploadedSequence + 1);
     if (result !== 0 || remaining === oldest) {
@@ -366,6 +491,42 @@ export class Uploader implements Disposable {
     }
   }
 
+  /** Takes the newest object first. Replicas delete their oldest messages first, so if none has an object, none has the earlier ones. */
+  #repair(upload: UploadDeps): Promise<number | string> | number {
+    const now = this.#deps.stream.clock.monotonicMillis();
+    const damaged = this.check.damaged.map(({ object }) => object);
+    this.#unrepairable = now >= this.#repairMillis ? 0 : this.#unrepairable;
+    const newest = damaged.reduce<RemoteObject | null>(
+      (found, one) => (one.firstSequence > (found?.firstSequence ?? 0) ? one : found),
+      null,
+    );
+    if (newest === null) {
+      return never;
+    }
+    return newest.firstSequence === this.#unrepairable
+      ? this.#repairMillis - now
+      : this.#replace(upload, newest);
+  }
+
+  async #replace(upload: UploadDeps, damaged: RemoteObject): Promise<number | string> {
+    const { stream, tier } = this.#deps;
+    const hasCopy = await hasLocalCopy(stream, tier, damaged);
+    this.#term.check();
+    if (!hasCopy) {
+      this.#unrepairable = damaged.firstSequence;
+      this.#repairMillis = stream.clock.monotonicMillis() + repairPauseMillis;
+      return repairPauseMillis;
+    }
+    upload.keeper.condemn(damaged);
+    const result = await this.#rewrite(upload, [damaged], damaged);
+    if (result === 0) {
+      stream.log.notice(
+        `JetStream stream '${stream.account} > ${stream.name}': the messages of the damaged object ${damaged.name} were uploaded again`,
+      );
+    }
+    return result;
+  }
+
   #compact(upload: UploadDeps): Promise<number | string> | number {
     const waitMillis = this.#searchMillis - this.#deps.stream.clock.monotonicMillis();
     return waitMillis > 0 && this.#wasteFrom === 0 ? waitMillis : this.#compactNext(upload);
@@ -386,14 +547,24 @@ export class Uploader implements Disposable {
     return last === undefined ? 0 : this.#rewrite(upload, found);
   }
 
-  async #rewrite(upload: UploadDeps, objects: readonly RemoteObject[]): Promise<number | string> {
+  async #rewrite(
+    upload: UploadDeps,
+    objects: readonly RemoteObject[],
+    damaged?: RemoteObject,
+  ): Promise<number | string> {
     const first = objects[0]?.firstSequence ?? 0;
     const last = objects.at(-1)?.lastSequence ?? 0;
     const bytes = objects.reduce(
       (sum, one) => sum + one.messageBytes + one.messages * recordOverheadBytes,
       0,
     );
-    const result = await this.#upload(upload, { first, last, bytes, isRewrite: true });
+    const result = await this.#upload(upload, {
+      first,
+      last,
+      bytes,
+      isRewrite: true,
+      ...(damaged && { damaged }),
+    });
     const kept = objectFrom(this.#deps.tier.objects, first);
     const isKept = result === 0 && objects.some(({ name }) => name === kept?.name);
     return isKept ? `object ${kept?.name} was not replaced` : result;
@@ -402,7 +573,6 @@ export class Uploader implements Disposable {
   async #upload(upload: UploadDeps, range: UploadRange): Promise<0 | string> {
     const { counts, onProgress } = this.#deps;
     this.attempt = range;
-    this.exposedSequence = Math.max(this.exposedSequence, range.last);
     try {
       const result = await uploadObject(upload, range, ++this.#attempts);
       if (typeof result === "string") {
@@ -415,6 +585,7 @@ export class Uploader implements Disposable {
       }
       return 0;
     } finally {
+      this.#exposedSequence = this.exposedSequence;
       this.attempt = null;
       if (!this.#term.isOver) {
         onProgress();

@@ -203,6 +203,11 @@ export const pointers: readonly Pointer[] = [
     "let many readers finish with a tiny cache",
   ],
   [
+    "jetstream.tiered_storage: deletion_delay",
+    "simulation/tier/last-copy",
+    "an unused object stays for deletion_delay",
+  ],
+  [
     "jetstream.tiered_storage: max_upload_delay",
     "simulation/tier/bucket-upkeep",
     "an upload rewrites one page",

@@ -17,10 +17,12 @@ test("the block names a bucket, and everything else has a default", () => {
     region: "eu-west-1",
     cacheBytes: 2 ** 30,
   });
-  const limits = 'url: "s3://bucket", max_upload_delay: "30s", max_remote_bytes: "2T"';
+  const limits =
+    'url: "s3://bucket", max_upload_delay: "30s", deletion_delay: "1h", max_remote_bytes: "2T"';
   expect(optionsOf(block(limits)).jetStream.tieredStorage).toMatchObject({
     prefix: "",
     maxUploadDelayMillis: 30_000,
+    deletionDelayMillis: 3_600_000,
     maxRemoteBytes: 2 ** 41,
   });
 });
@@ -41,6 +43,7 @@ test.each([
   [`${url}, server_side_encryption: kms`, '"AES256", "aws:kms" or "aws:kms:dsse"'],
   [`${url}, server_side_encryption: AES256, kms_key_id: k`, "without server_side_encryption"],
   [`${url}, server_side_encryption: "aws:kms", kms_key_id: "a b"`, "ARN of a KMS key"],
+  [`${url}, deletion_delay: "-1s"`, "takes a duration like"],
   [`${url}, cache_size: 0`, "a positive size"],
 ])("%s is rejected without quoting a secret", (text, reason) => {
   expect(errorOf(block(text))).toContain(reason);

@@ -1,0 +1,77 @@
+// Lets the tier of a replicated stream reach the other replicas: the leader fetches their local copies of a lost object's messages,
+// and a follower that is about to stop asks the leader to upload the backlog while it still has a quorum.
+
+import type { ReplicaId } from "../../replication/replica-id.ts";
+import type { NewMessage } from "../store/message-store.ts";
+import type { TierPeers } from "../store/tier/store-tier.ts";
+import { readEntry } from "./entry-reader.ts";
+import type { Fetched, RepairContext } from "./repair-message.ts";
+
+/** A replica that has not replied within this time counts as not having the messages. */
+const maxFetchMillis = 2000;
+
+interface Fetching {
+  readonly first: number;
+  readonly silent: Set<ReplicaId>;
+  readonly end: (messages: Iterable<NewMessage>) => void;
+}
+
+export class ReplicaTierPeers implements TierPeers {
+  readonly #context: RepairContext;
+  readonly #hasLeader: () => boolean;
+  /** The uploader and its keeper each wait for at most one reply. */
+  readonly #fetching: Set<Fetching> = new Set();
+
+  constructor(context: RepairContext, hasLeader: () => boolean) {
+    this.#context = context;
+    this.#hasLeader = hasLeader;
+  }
+
+  fetch(first: number, last: number): Promise<Iterable<NewMessage>> {
+    const { stream, peers, send } = this.#context;
+    const { promise, resolve } = Promise.withResolvers<Iterable<NewMessage>>();
+    const silent = new Set(peers());
+    const end = (messages: Iterable<NewMessage>): void => {
+      timer[Symbol.dispose]();
+      this.#fetching.delete(fetching);
+      resolve(messages);
+    };
+    const fetching = { first, silent, end };
+    const timer = stream.timers.after(silent.size === 0 ? 0 : maxFetchMillis, () => end([]));
+    this.#fetching.add(fetching);
+    for (const peer of silent) {
+      send(peer, { kind: "fetch", wanted: [first, last] });
+    }
+    return promise;
+  }
+
+  requestUpload(): boolean {
+    const { peers, send } = this.#context;
+    for (const peer of peers()) {
+      send(peer, { kind: "upload" });
+    }
+    return this.#hasLeader();
+  }
+
+  /** A peer's reply to an earlier request may arrive late. It ends at or before the first message of the present one. */
+  take(peer: ReplicaId, { messages, next }: Fetched): void {
+    for (const { first, silent, end } of this.#fetching) {
+      const [head] = decoded(messages);
+      if (head?.sequence === first) {
+        end(decoded(messages.map((bytes) => bytes.slice())));
+      } else if (next > first && silent.delete(peer) && silent.size === 0) {
+        end([]);
+      }
+    }
+  }
+}
+
+function* decoded(messages: readonly Uint8Array[]): Generator<NewMessage> {
+  for (const bytes of messages) {
+    const entry = readEntry(bytes);
+    if (entry?.kind !== "append" || entry.isUnwanted) {
+      return;
+    }
+    yield entry;
+  }
+}

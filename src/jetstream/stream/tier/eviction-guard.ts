@@ -1,0 +1,186 @@
+// Decides when a replica may delete its local copies of uploaded messages. Each replica checks for itself, just before the deletion,
+// that the manifest covers the messages and that the bucket has their objects.
+
+import { messageOrRethrow } from "../../../base/server-error.ts";
+import type { ArchiveKeeper } from "../../store/tier/archive-keeper.ts";
+import { BucketRequests, inParallel } from "../../store/tier/bucket-requests.ts";
+import { summaryOf, withRoot } from "../../store/tier/manifest.ts";
+import { positionOf } from "../../store/tier/remote-messages.ts";
+import type { Archive, RemoteObject, StoreTier } from "../../store/tier/store-tier.ts";
+import type { TieredStorage } from "../../store/tier/tiered-storage.ts";
+import type { StreamCore } from "../stream-core.ts";
+import { lookUp, type ObjectCheck, type Verdict } from "./object-check.ts";
+
+export interface EvictionGuardDeps {
+  readonly stream: StreamCore;
+  readonly tier: StoreTier;
+  readonly storage: TieredStorage;
+  /** Null unless this server is the stream's uploader. */
+  readonly uploader: () => {
+    readonly keeper: ArchiveKeeper | null;
+    readonly check: ObjectCheck;
+  } | null;
+}
+
+interface Request {
+  readonly below: number;
+  readonly proceed: () => void;
+  readonly startMillis: number;
+  /** The store's `uploadedSequence` when this server first failed to reach the bucket, or null. */
+  unreachableAt: number | null;
+  retryMillis: number;
+  isLogged: boolean;
+}
+
+const firstRetryMillis = 200;
+const maxRetryMillis = 5000;
+/** A wait is logged after this time. A short one is normal, because the manifest follows each upload. */
+const quietMillis = 60_000;
+const unlisted: Verdict = { kind: "damaged", reason: "the manifest does not list them yet" };
+
+export class EvictionGuard implements Disposable {
+  readonly #deps: EvictionGuardDeps;
+  readonly #requests: BucketRequests;
+  #request: Request | null = null;
+  /** Set between two attempts. */
+  #retry: Disposable | null = null;
+  /** The last sequence of the manifest that this replica has read most recently. */
+  #manifest: { readonly owner: string; readonly lastSequence: number } | null = null;
+  #isDisposed = false;
+
+  constructor(deps: EvictionGuardDeps) {
+    this.#deps = deps;
+    this.#requests = new BucketRequests(deps.storage.bucket, deps.stream.timers, 1);
+  }
+
+  /** Calls `proceed` when the messages below a sequence are safe in the bucket. Does nothing while an earlier request is waiting. */
+  whenSafe(below: number, proceed: () => void): void {
+    if (this.#request === null) {
+      const startMillis = this.#deps.stream.clock.monotonicMillis();
+      const progress = { unreachableAt: null, retryMillis: firstRetryMillis, isLogged: false };
+      this.#request = { below, proceed, startMillis, ...progress };
+      this.#attempt(this.#request);
+    }
+  }
+
+  /** Repeats a waiting request now. */
+  wake(): void {
+    if (this.#retry !== null && this.#request !== null) {
+      this.#attempt(this.#request);
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#retry?.[Symbol.dispose]();
+    this.#retry = null;
+    this.#requests[Symbol.dispose]();
+  }
+
+  #attempt(request: Request): void {
+    this.#retry?.[Symbol.dispose]();
+    this.#retry = null;
+    this.#verify(request.below)
+      .then((verdict) => this.#isDisposed || this.#conclude(request, verdict))
+      .catch((error: unknown) => this.#isDisposed || this.#deps.stream.halt(error));
+  }
+
+  #conclude(request: Request, verdict: Verdict): void {
+    const { stream, tier, uploader } = this.#deps;
+    const isCutOff = verdict.kind === "unknown" && uploader() === null;
+    request.unreachableAt = isCutOff ? (request.unreachableAt ?? tier.uploadedSequence) : null;
+    // A follower that alone cannot reach the bucket would fill its disk. The leader still uploads, and guards its own copy.
+    const isLeftToLeader = tier.uploadedSequence > (request.unreachableAt ?? tier.uploadedSequence);
+    if (verdict.kind === "intact" || isLeftToLeader) {
+      this.#request = null;
+      request.proceed();
+      return;
+    }
+    if (!request.isLogged && stream.clock.monotonicMillis() - request.startMillis >= quietMillis) {
+      request.isLogged = true;
+      stream.log.warn(
+        `JetStream stream '${stream.account} > ${stream.name}': uploaded messages stay on the local disk: ${verdict.reason}`,
+      );
+    }
+    this.#retry = stream.timers.after(request.retryMillis, () => this.#attempt(request));
+    request.retryMillis = Math.min(2 * request.retryMillis, maxRetryMillis);
+  }
+
+  async #verify(below: number): Promise<Verdict> {
+    const { stream, tier, uploader } = this.#deps;
+    const { archive, objects } = tier;
+    const first = stream.store.nextPresent(tier.firstLocalSequence);
+    const start = positionOf(objects, first);
+    const needed = objects
+      .slice(start, positionOf(objects, below - 1) + 1)
+      .filter((one) => one.firstSequence < below);
+    const last = needed.at(-1);
+    if (archive === null || last === undefined || first >= below) {
+      return { kind: "intact" };
+    }
+    const [oldest, previous] = start > 0 ? [objects[0], objects[start - 1]] : [];
+    const listed = await this.#checkManifest(archive, Math.min(below - 1, last.lastSequence));
+    const known = uploader()?.check.damaged.find(({ object }) => needed.includes(object));
+    if (listed.kind !== "intact" || known !== undefined) {
+      return known === undefined ? listed : about(known.object, { kind: "damaged", ...known });
+    }
+    for await (const verdict of inParallel(needed, (object) => this.#lookUp(object))) {
+      if (verdict.kind !== "intact") {
+        return verdict;
+      }
+    }
+    return oldest && previous ? this.#checkEarlier(oldest, previous) : { kind: "intact" };
+  }
+
+  /** If the objects without a local copy are missing at both ends, the url may be wrong, and this bucket may not be the last one. */
+  async #checkEarlier(oldest: RemoteObject, newest: RemoteObject): Promise<Verdict> {
+    const verdict = await this.#lookUp(newest);
+    return verdict.kind === "damaged" ? this.#lookUp(oldest) : verdict;
+  }
+
+  async #lookUp(object: RemoteObject): Promise<Verdict> {
+    const verdict = await lookUp(this.#deps, object);
+    if (verdict.kind === "damaged") {
+      this.#deps.uploader()?.check.suspect([object]);
+    }
+    return about(object, verdict);
+  }
+
+  async #checkManifest(archive: Archive, sequence: number): Promise<Verdict> {
+    const uploader = this.#deps.uploader();
+    if (uploader !== null) {
+      const { keeper } = uploader;
+      const problem = keeper?.problem ?? null;
+      if (problem !== null) {
+        return { kind: "unknown", reason: problem };
+      }
+      if ((keeper?.published?.summary.lastSequence ?? 0) >= sequence) {
+        return { kind: "intact" };
+      }
+      keeper?.publishSoon(sequence);
+      return unlisted;
+    }
+    const covers = (): boolean =>
+      this.#manifest?.owner === archive.owner && this.#manifest.lastSequence >= sequence;
+    try {
+      if (!covers()) {
+        const sealer = this.#deps.storage.sealerOf(archive, "none");
+        const summary = await withRoot(
+          this.#requests,
+          archive,
+          (root) => root && summaryOf(root, sealer),
+        );
+        this.#manifest = summary && { owner: archive.owner, lastSequence: summary.lastSequence };
+      }
+    } catch (failure) {
+      return { kind: "unknown", reason: messageOrRethrow(failure) };
+    }
+    return covers() ? { kind: "intact" } : unlisted;
+  }
+}
+
+function about({ name }: RemoteObject, verdict: Verdict): Verdict {
+  return verdict.kind === "intact"
+    ? verdict
+    : { kind: verdict.kind, reason: `object ${name}: ${verdict.reason}` };
+}
