@@ -2,8 +2,10 @@
 // standalone server that suffers no faults. Requests are repeated until they have a definite answer; "not found" is definite.
 
 import { isStatus, type Received } from "../host/simulated-client.ts";
+import { localReplicas } from "../streams/replica-comparison.ts";
 import { succeeded } from "../streams/stored-files.ts";
 import type { StreamCluster } from "../streams/stream-cluster.ts";
+import { StreamHistory } from "./stream-history.ts";
 import type { TierFaults } from "./tier-faults.ts";
 
 export const oracleServer = 3;
@@ -65,6 +67,8 @@ function isDefinite({ error }: ApiResponse): boolean {
 }
 
 export class StreamPair {
+  /** Of the oracle since it was last created. */
+  history: StreamHistory = new StreamHistory();
   readonly #cluster: StreamCluster;
   readonly #faults: TierFaults;
   #consumers = 0;
@@ -94,6 +98,7 @@ export class StreamPair {
   }
 
   async deleteStream(side: Side): Promise<void> {
+    this.history = side === oracleServer ? new StreamHistory() : this.history;
     await this.api(
       side,
       "STREAM.DELETE.S",
@@ -116,7 +121,7 @@ export class StreamPair {
       messages.map(async (one) => ({ one, seq: await this.#store("tiered", one) })),
     );
     stored.sort((one, other) => one.seq - other.seq);
-    const sequences = await Promise.all(stored.map(({ one }) => this.#store(oracleServer, one)));
+    const sequences = await this.#storeInOracle(stored.map(({ one }) => one));
     expectSame(
       "the sequences of a publish",
       stored.map(({ seq }) => seq),
@@ -137,12 +142,13 @@ export class StreamPair {
     const isAcknowledged = reply !== null && succeeded(reply) !== null;
     const isStored = (await this.#store("tiered", next)) > last + 1 || isAcknowledged;
     const stored = isStored ? [plain, next] : [next];
-    await Promise.all(stored.map((one) => this.#store(oracleServer, one)));
+    await this.#storeInOracle(stored);
     await this.compareState();
     return stored;
   }
 
   async compareState(): Promise<void> {
+    this.#recordOracle();
     const request = { deleted_details: true, subjects_filter: ">" };
     const stateOf = async (side: Side): Promise<object> => ({
       ...(await this.succeed(side, "STREAM.INFO.S", request)).state,
@@ -244,6 +250,25 @@ export class StreamPair {
       await Promise.race([complete.promise, this.#cluster.pause(consumerStallMillis)]);
     }
     return deliveries;
+  }
+
+  /** Sends one message at a time, so that the history has the state after each. Returns the sequences. */
+  async #storeInOracle(messages: readonly Publication[]): Promise<readonly number[]> {
+    const sequences: number[] = [];
+    for (const one of messages) {
+      const sequence = await this.#store(oracleServer, one);
+      sequences.push(sequence);
+      this.history.published(sequence, one.subject, one.headers, one.body);
+      this.#recordOracle();
+    }
+    return sequences;
+  }
+
+  #recordOracle(): void {
+    const oracle = localReplicas(this.#cluster, "S").get(oracleServer);
+    if (oracle !== undefined) {
+      this.history.record(oracle.store);
+    }
   }
 
   /** Returns the message's sequence. */

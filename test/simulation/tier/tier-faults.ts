@@ -1,6 +1,7 @@
 // Injects the faults of a tiered storage simulation, and counts those that really occurred. Each fault ends with all servers
 // running, the network healed and the bucket reachable.
 
+import type { Options } from "../../../src/config/options/options.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 import {
   type ObjectFault,
@@ -28,7 +29,11 @@ export class TierFaults {
   steps = 0;
   /** No request that has been sent so far takes effect after this time. */
   lateUntilMillis = 0;
+  /** The names of the objects that `vanish` has deleted. */
+  readonly vanished: string[] = [];
   readonly #cluster: StreamCluster;
+  /** The keys of the servers whose key has been rotated. */
+  readonly #keys: Map<number, Pick<Options["jetStream"], "key" | "previousKey">> = new Map();
   readonly #random: SimulatedRandom;
   readonly #counts: Counts;
   /** With slow syncs, the bucket can get ahead of the disk. */
@@ -85,7 +90,13 @@ export class TierFaults {
   /** Starts a random fault in the background, unless one is running. */
   begin(): void {
     const crashes = [this.#crashAtStep, this.#crashAtStep, this.#crashAfterRequest, this.#restart];
-    const anywhere = [...crashes, this.#outage, this.#unreliableBucket, this.#unreliableBucket];
+    const anywhere = [
+      ...crashes,
+      this.#outage,
+      this.#unreliableBucket,
+      this.#unreliableBucket,
+      this.#shortListings,
+    ];
     const inCluster = [
       ...Array.from({ length: 6 }, () => this.#partition),
       this.#blackout,
@@ -144,8 +155,68 @@ export class TierFaults {
   start(at: number): void {
     this.note(`start ${at}`);
     this.disruptions++;
-    this.#cluster.start(at);
+    const { jetStream } = this.#cluster.options(at);
+    this.#cluster.start(at, { jetStream: { ...jetStream, ...this.#keys.get(at) } });
     this.#watchDisk(at);
+  }
+
+  /** Each server completes both restarts of the rotation before the next one begins. */
+  async rotateKey(previousKey: string, key: string): Promise<void> {
+    await this.untilOver();
+    this.count("key rotation");
+    for (const at of this.servers) {
+      for (const keys of [
+        { key, previousKey },
+        { key, previousKey: null },
+      ]) {
+        await untilHealthy(this.#cluster, this.servers);
+        this.#keys.set(at, keys);
+        await this.restart(at);
+      }
+    }
+    await untilHealthy(this.#cluster, this.servers);
+  }
+
+  /** Deletes an object from the bucket whose messages every replica still has. Returns false if there is none. */
+  vanish(): boolean {
+    const tiers = this.replicas.flatMap(([, { store }]) => store.tier ?? []);
+    const firstLocal = Math.max(...tiers.map(({ firstLocalSequence }) => firstLocalSequence));
+    const local =
+      tiers[0]?.objects.filter(({ firstSequence }) => firstSequence >= firstLocal) ?? [];
+    if (local.length > 0) {
+      const { name } = this.#random.pick(local);
+      const { objectStore } = this.#cluster.simulation;
+      this.note(`${name} vanishes`);
+      this.count("vanished object");
+      this.vanished.push(name);
+      objectStore.objects.delete(objectStore.keys(name)[0] ?? "");
+    }
+    return local.length > 0;
+  }
+
+  /** Until the result is disposed of, one in this many entries is missing from the bucket's listings. */
+  shortenListings(oneIn: number): Disposable {
+    const bucket = this.#cluster.simulation.objectStore;
+    this.note("listings are short");
+    bucket.hidesEntry = (): boolean => {
+      const isHidden = this.#random.isOne(oneIn);
+      if (isHidden) {
+        this.count("short listing");
+      }
+      return isHidden;
+    };
+    return {
+      [Symbol.dispose]: (): void => {
+        bucket.hidesEntry = (): boolean => false;
+        this.note("listings are complete");
+      },
+    };
+  }
+
+  async #shortListings(): Promise<void> {
+    using _ = this.shortenListings(1 + this.#random.below(3));
+    await (this.#random.isOne(2) ? this.#crashAtStep() : this.#restart());
+    await this.#cluster.pause(3000);
   }
 
   async #crashAtStep(): Promise<void> {
@@ -176,7 +247,11 @@ export class TierFaults {
   }
 
   async #restart(): Promise<void> {
-    const at = await this.#nextSender("put");
+    await this.restart(await this.#nextSender("put"));
+  }
+
+  /** Stops the server cleanly, and starts it again. */
+  async restart(at: number): Promise<void> {
     this.note(`stop ${at}`);
     this.count("clean stop");
     this.disruptions++;

@@ -1,11 +1,13 @@
 // Runs one seed of the tiered storage simulation: random operations and faults on a tiered stream that is compared with its oracle.
-// After the faults, it checks the bucket, restores the stream on another server, and deletes both copies.
+// After each operation, a copy of the bucket must restore to a state that the oracle had. After the faults, it checks
+// the bucket, restores the stream on another server, and deletes both copies.
 
 import { ObjectIndex } from "../../../src/jetstream/store/tier/object-index.ts";
 import type { StoreTier } from "../../../src/jetstream/store/tier/store-tier.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { untilHealthy } from "../streams/server-health.ts";
 import type { StreamCluster } from "../streams/stream-cluster.ts";
+import { RestoreProbe } from "./restore-probe.ts";
 import { expectSame, oracleServer, StreamPair } from "./stream-pair.ts";
 import { type Counts, type Ending, TierFaults } from "./tier-faults.ts";
 import { TierWorkload } from "./tier-workload.ts";
@@ -24,16 +26,25 @@ export class TierRun {
   readonly #pair: StreamPair;
   readonly #workload: TierWorkload;
   readonly #random: SimulatedRandom;
+  readonly #seed: number;
+  #probe: RestoreProbe | null = null;
+  #key: string | null;
 
   /** The run adds the events that occur to `counts`. */
   constructor(seed: number, counts: Counts = new Map(), servers: 1 | 3 = seed % 3 === 0 ? 3 : 1) {
     const random = new SimulatedRandom(seed + 0x7000_0000);
     const cache = random.isOne(2) ? { cacheBytes: 1 } : {};
-    const options = tierOptions({ maxUploadDelayMillis: uploadDelayMillis, ...cache });
+    const options = tierOptions({
+      maxUploadDelayMillis: uploadDelayMillis,
+      deletionDelayMillis: random.pick([0, 0, 15_000]),
+      ...cache,
+    });
+    this.#seed = seed;
+    this.#key = random.isOne(3) ? "secret" : null;
     this.#random = random;
     this.#world = TierWorld.of(servers, seed, {
       ...options,
-      ...(random.isOne(3) && { key: "secret" }),
+      key: this.#key,
     });
     const { cluster, bucket } = this.#world;
     this.#cluster = cluster;
@@ -62,12 +73,14 @@ export class TierRun {
 
   async run(): Promise<void> {
     const workload = this.#workload;
+    this.#probe = new RestoreProbe(this.#seed, this.#key);
     await this.#cluster.play(async () => {
       await workload.create();
       await workload.publish();
     });
     for (let done = 0; done < operations; done++) {
       await this.#cluster.play(() => this.#operate());
+      await this.#probeBucket();
     }
     await this.#cluster.play(async () => {
       await (workload.isTiered ? null : workload.editTier());
@@ -76,6 +89,7 @@ export class TierRun {
       await this.faults.untilOver();
     });
     await this.#checkBucket();
+    await this.#probeBucket();
     await this.#cluster.play(() => this.#checkRestore());
     await this.#checkDeletion();
   }
@@ -128,15 +142,59 @@ export class TierRun {
       [6, () => this.#cluster.pause(random.below(1500))],
       [1, () => (random.isOne(2) ? workload.recreate() : workload.consume())],
       [faults.servers.length > 1 ? 1 : 0, () => this.#scale()],
-      [workload.replicas > 1 ? 1 : 0, () => faults.wipe()],
+      [workload.replicas > 1 ? 1 : 0, () => this.#untilRepaired().then(() => faults.wipe())],
+      [this.#key === "secret" ? 1 : 0, () => this.#rotateKey()],
+      [1, () => (random.isOne(2) ? this.#loseObject() : workload.stepClock())],
     ];
     await random.pick(
       choices.flatMap(([weight, one]) => Array.from({ length: weight }, () => one)),
     )();
   }
 
-  async #scale(): Promise<void> {
+  async #probeBucket(): Promise<void> {
+    const { faults } = this;
+    const leader = faults.replicas.find(([, { tiering }]) => tiering?.status.isUploading)?.[1];
+    // A deposed leader may still have a stream that was deleted and created again.
+    const isCurrent = leader !== undefined && leader.createdNanos === this.#workload.createdNanos;
+    const copy = isCurrent ? leader.store.tier?.archive?.owner : undefined;
+    const { objects } = this.#world.bucket;
+    if (copy && (await this.#probe?.check(objects, copy, this.#pair.history, faults.vanished))) {
+      faults.count("restore after a step");
+    }
+  }
+
+  async #rotateKey(): Promise<void> {
+    this.#key = "rotated";
+    this.#probe?.rotate(this.#key);
+    await this.faults.rotateKey("secret", this.#key);
+  }
+
+  /** Deletes an object from the bucket while it has local copies, and then lets the stream delete those. */
+  async #loseObject(): Promise<void> {
     await this.faults.untilOver();
+    await this.#workload.editTier({ "midge.tier.local_bytes": "1GB" });
+    await this.#workload.publish();
+    await this.#cluster.pause(2000);
+    this.faults.vanish();
+    await this.#workload.editTier(keepNothing);
+  }
+
+  /** The replicas that are about to go may have the only copy of a vanished object's messages. */
+  async #untilRepaired(): Promise<void> {
+    const { faults } = this;
+    await faults.untilOver();
+    await this.#until(
+      "the vanished objects are replaced",
+      () =>
+        this.#tiers.length > 0 &&
+        this.#tiers.every(
+          ({ objects }) => !objects.some(({ name }) => faults.vanished.includes(name)),
+        ),
+    );
+  }
+
+  async #scale(): Promise<void> {
+    await this.#untilRepaired();
     await untilHealthy(this.#cluster, this.faults.servers);
     await this.#workload.scale();
     this.faults.count(`scaled to ${this.#workload.replicas}`);
@@ -235,7 +293,8 @@ export class TierRun {
       faults.end(at, "power loss");
     }
     faults.note("restore");
-    cluster.start(restoreServer, { cluster: null });
+    const jetStream = { ...cluster.options(restoreServer).jetStream, key: this.#key };
+    cluster.start(restoreServer, { cluster: null, jetStream });
     let status = await pair.succeed(restoreServer, "STREAM.TIER.RESTORE.S", { copy });
     while (status.done !== true) {
       status = await pair.succeed(restoreServer, "STREAM.TIER.RESTORE.S", {
@@ -250,8 +309,11 @@ export class TierRun {
     for (const at of lost) {
       faults.start(at);
     }
-    await pair.deleteStream(restoreServer);
-    await cluster.pause(1000);
+    {
+      using _ = this.#random.isOne(2) ? faults.shortenListings(2) : null;
+      await pair.deleteStream(restoreServer);
+      await cluster.pause(1000 + 10 * this.#world.bucket.latencyMillis);
+    }
     await pair.consume("tiered", {}, all);
   }
 

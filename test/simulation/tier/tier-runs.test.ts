@@ -27,6 +27,11 @@ const expectedEvents = [
   "tier switched on",
   "scaled to 1",
   "restore of a prefix",
+  "restore after a step",
+  "key rotation",
+  "short listing",
+  "vanished object",
+  "clock step",
 ];
 
 async function explained<T>(name: string, run: TierRun, result: Promise<T>): Promise<T> {

@@ -7,6 +7,7 @@ import type { TierFaults } from "./tier-faults.ts";
 import { keepNothing } from "./tier-world.ts";
 
 const noLimits = { max_msgs: -1, max_bytes: -1, max_msgs_per_subject: -1 };
+const dayMillis = 86_400_000;
 const duplicateWindowNanos = 3600e9;
 const filters = ["s.a.0", "s.a.1", "s.b.2", "s.a.*", "s.*.1", "s.b.>", "s.rare", "s.none"];
 export const tierSettings: readonly object[] = [
@@ -28,6 +29,8 @@ interface Stored {
 
 export class TierWorkload {
   replicas: number;
+  /** The creation time of the current tiered stream. */
+  createdNanos = 0n;
   /** The erased messages of the current stream: their sequences, and a text that only their bodies contain. */
   readonly erased: Map<number, string> = new Map();
   readonly #cluster: StreamCluster;
@@ -42,6 +45,8 @@ export class TierWorkload {
   /** The number of messages whose IDs may have left the duplicate window. */
   #forgottenIds = 0;
   #published = 0;
+  /** After a clock step, the timestamps no longer say which messages the two streams have at a time. */
+  #hasStepped = false;
 
   constructor(cluster: StreamCluster, pair: StreamPair, faults: TierFaults) {
     this.#cluster = cluster;
@@ -66,9 +71,12 @@ export class TierWorkload {
     this.#metadata = metadata;
     this.#stored = [];
     this.#forgottenIds = 0;
+    this.#hasStepped = false;
     this.erased.clear();
     this.#note("create", { compression, metadata });
     await this.#configure("CREATE");
+    const times = this.#faults.replicas.map(([, { createdNanos }]) => createdNanos);
+    this.createdNanos = times.sort((one, other) => Number(other - one))[0] ?? 0n;
   }
 
   async recreate(): Promise<void> {
@@ -141,11 +149,44 @@ export class TierWorkload {
     await this.#configure("UPDATE");
   }
 
-  async editTier(): Promise<void> {
+  async editTier(metadata: object = this.#random.pick(tierSettings)): Promise<void> {
     this.#faults.count(this.isTiered ? "tier edited" : "tier switched on");
-    this.#metadata = this.#random.pick(tierSettings);
+    this.#metadata = metadata;
     this.#note("tier", this.#metadata);
     await this.#configure("UPDATE");
+  }
+
+  /**
+   * Publishes while the clock is wrong by two days. After the first step, a restart with a max_age of one day must keep the earlier
+   * messages.
+   */
+  async stepClock(): Promise<void> {
+    const { time } = this.#cluster.simulation;
+    const byMillis = this.#random.pick([-2, -2, 2]) * dayMillis;
+    await this.#faults.untilOver();
+    const { state } = await this.#pair.succeed(oracleServer, "STREAM.INFO.S");
+    this.#note("clock step", { byMillis });
+    this.#faults.count("clock step");
+    time.setWall(byMillis);
+    await this.#cluster.pause(50);
+    await this.publish(5, false);
+    await this.#cluster.pause(this.#random.below(1500));
+    time.setWall(-byMillis);
+    await this.#cluster.pause(50);
+    this.#forgottenIds = this.#stored.length;
+    const after = await this.#pair.succeed(oracleServer, "STREAM.INFO.S");
+    if (
+      !this.#hasStepped &&
+      (after.state?.first_seq ?? 0) <= (state?.last_seq ?? 0) &&
+      state?.last_seq !== 0
+    ) {
+      const aging = { ...this.#tieredConfig, max_age: dayMillis * 1e6 };
+      await this.#pair.succeed("tiered", "STREAM.UPDATE.S", aging);
+      await this.#faults.restart(this.#random.pick(this.#faults.servers));
+      await this.#cluster.pause(1500);
+      await this.#configure("UPDATE");
+    }
+    this.#hasStepped = true;
   }
 
   async scale(): Promise<void> {
@@ -165,7 +206,7 @@ export class TierWorkload {
     const firstSequence = async (side: "tiered" | number): Promise<number> =>
       (await this.#pair.succeed(side, "STREAM.INFO.S")).state?.first_seq ?? 0;
     const before = await firstSequence(oracleServer);
-    if (last > this.#stored.length) {
+    if (last > this.#stored.length || this.#hasStepped) {
       return;
     }
     this.#note("expire", { last, ageMillis });
@@ -189,6 +230,7 @@ export class TierWorkload {
     if (newest !== undefined && newest.sentMillis + ageMillis > time.wallMillis()) {
       throw new Error(`a message before ${first} has expired too early`);
     }
+    this.#pair.history.expiring(this.#stored.length, first);
     await this.#pair.succeed(oracleServer, "STREAM.PURGE.S", { seq: first });
     await this.#pair.compareState();
   }
@@ -265,7 +307,8 @@ export class TierWorkload {
 
   /** A time between two batches, at which both streams had the same messages. */
   #anyTime(): string {
-    return new Date(this.#stored[this.#anySequence() - 1]?.sentMillis ?? 1e12).toISOString();
+    const stored = this.#hasStepped ? undefined : this.#stored[this.#anySequence() - 1];
+    return new Date(stored?.sentMillis ?? 1e12).toISOString();
   }
 
   #anyPurge(): object {
