@@ -68,6 +68,11 @@ export function buildGoClient(): string {
   return build("go-client", "go-client", (output) => ["go", "build", "-o", output, "."]);
 }
 
+/** Returns the path of the program in bench/go-client/growth. */
+export function buildGrowth(): string {
+  return build("growth", "go-client", (output) => ["go", "build", "-o", output, "./growth"]);
+}
+
 /** Returns the path of a program in bench/native. */
 export function buildNative(name: "natsload" | "durable-floor"): string {
   return build(name, "native", (output) => ["cc", "-O2", "-pthread", `${name}.c`, "-o", output]);

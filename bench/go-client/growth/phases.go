@@ -1,0 +1,112 @@
+// Measures one phase of a shape, and has the phases that most shapes share.
+package main
+
+import (
+	"context"
+	"syscall"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// timed reports the duration of some work and the servers' processor time. It returns false if the work exceeds the limit.
+func timed(name string, work func()) (inTime bool) {
+	began, cpuBefore := time.Now(), cpuSeconds()
+	done := make(chan struct{})
+	go func() { work(); close(done) }()
+	select {
+	case <-done:
+		inTime = true
+	case <-time.After(phaseLimit):
+	}
+	report(name+"_s", time.Since(began).Seconds())
+	report(name+"_cpu_s", cpuSeconds()-cpuBefore)
+	return inTime
+}
+
+// phase also reports the longest wait of a client that has nothing to do with the work.
+func phase(name string, work func()) {
+	running, stop := context.WithCancel(ctx)
+	var waits []<-chan time.Duration
+	for _, s := range servers {
+		if s.process != nil && s != frozen {
+			waits = append(waits, bystander(running, s))
+		}
+	}
+	inTime := timed(name, work)
+	stop()
+	var longest time.Duration
+	for _, wait := range waits {
+		longest = max(longest, <-wait)
+	}
+	report(name+"_wait_ms", longest.Milliseconds())
+	if !inTime {
+		fail(name + " exceeded the limit")
+	}
+}
+
+// bystander pings a server every 10 ms while the context lasts, and then yields its longest wait.
+func bystander(running context.Context, s *server) <-chan time.Duration {
+	connection := must(nats.Connect(s.address, nats.NoReconnect(), nats.Timeout(phaseLimit)))
+	result := make(chan time.Duration, 1)
+	go func() {
+		defer connection.Close()
+		bounded, cancel := context.WithTimeout(running, 2*phaseLimit)
+		defer cancel()
+		var longest time.Duration
+		for ; bounded.Err() == nil; time.Sleep(10 * time.Millisecond) {
+			began := time.Now()
+			connection.FlushWithContext(bounded)
+			longest = max(longest, time.Since(began))
+		}
+		result <- longest
+	}()
+	return result
+}
+
+func until(what string, holds func() bool) {
+	for began := time.Now(); !holds(); time.Sleep(50 * time.Millisecond) {
+		if time.Since(began) > phaseLimit+time.Second {
+			fail("gave up waiting until " + what)
+		}
+	}
+}
+
+// rest reports the memory in use once the load has ended.
+func rest() {
+	time.Sleep(3 * time.Second)
+	report("rss_mib", residentMiB())
+}
+
+func idle() {
+	phase("idle", func() { time.Sleep(10 * time.Second) })
+}
+
+// recovery kills a single server and then restarts it cleanly. In a cluster, it kills the stream's leader, and starts it
+// again after the failover.
+// Each phase lasts until a publish to the subject is acknowledged again.
+func recovery(stream, subject string) {
+	report("running_mib", peakMiB())
+	if replicas == 1 {
+		restart(servers[0], "killed", syscall.SIGKILL, subject)
+		restart(servers[0], "clean", syscall.SIGTERM, subject)
+		return
+	}
+	leader := leaderOf(stream)
+	leader.stop(syscall.SIGKILL)
+	phase("failover", func() { awaitPublish(subject) })
+	restart(leader, "killed", syscall.SIGKILL, subject)
+}
+
+func restart(s *server, name string, signal syscall.Signal, subject string) {
+	inTime := timed(name, func() {
+		s.stop(signal)
+		s.start()
+		awaitHealth()
+		awaitPublish(subject)
+	})
+	report(name+"_mib", s.statusMiB("VmHWM"))
+	if !inTime {
+		fail(name + " exceeded the limit")
+	}
+}
