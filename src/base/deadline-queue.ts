@@ -1,10 +1,14 @@
 // Implements a min-heap of numeric IDs ordered by deadline, with lazy deletion. Entries cannot be removed by ID: a callback
 // reports which are still live, and dead entries are skipped and eventually swept. The caller supplies the time.
 
+import type { ByteSource } from "./byte-snapshot.ts";
+import type { Gradual } from "./gradual.ts";
+
 const entryNumbers = 2;
 const fewest = 16;
 /** A queue of up to this many entries is never swept for dead entries. */
 const smallQueue = 1024;
+const loadStepBytes = 1 << 20;
 
 export class DeadlineQueue {
   readonly #counts: (id: number, deadline: number) => boolean;
@@ -95,15 +99,25 @@ export class DeadlineQueue {
     return new Uint8Array(numbers.buffer);
   }
 
-  /** Adds the entries serialized by `dump`. Returns false if the length of the bytes is invalid. */
-  load(bytes: Uint8Array): boolean {
-    if (bytes.length % (8 * entryNumbers) !== 0) {
+  /** Replaces the entries with the `length` bytes of a `dump`. Returns false, and leaves the queue empty, if they are incomplete. */
+  *load(source: ByteSource, length: number): Gradual<boolean> {
+    this.clear();
+    if (length % (8 * entryNumbers) !== 0) {
       return false;
     }
-    const numbers = new Float64Array(bytes.slice().buffer);
-    for (let at = 0; at < numbers.length; at += entryNumbers) {
-      this.add(numbers[at + 1] ?? 0, numbers[at] ?? 0);
+    let capacity = this.#heap.length;
+    while (capacity * 8 < length) {
+      capacity *= 2;
     }
+    const heap = new Float64Array(capacity);
+    for (let at = 0; at < length; at += loadStepBytes) {
+      if (!source.takeInto(new Uint8Array(heap.buffer, at, Math.min(loadStepBytes, length - at)))) {
+        return false;
+      }
+      yield;
+    }
+    this.#heap = heap;
+    this.#size = length / (8 * entryNumbers);
     return true;
   }
 

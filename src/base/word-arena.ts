@@ -1,7 +1,16 @@
 // Allocates many small records of 32-bit words outside the object heap. Records refer to each other by integer reference. Memory
 // is held in pages, with one free list per record size. A record never crosses a page boundary.
 
+import { ArenaSnapshot } from "./arena-snapshot.ts";
 import { assert } from "./assert.ts";
+import {
+  type ByteSnapshot,
+  type ByteSource,
+  joinedSnapshot,
+  numberBytes,
+  takeNumber,
+} from "./byte-snapshot.ts";
+import type { Gradual } from "./gradual.ts";
 
 /** Log2 of the number of words per page. A page is 1 MiB. */
 const pageBits = 18;
@@ -26,6 +35,7 @@ export class WordArena {
   /** The head of the free list for each size. A freed record stores the reference of the next in its first word. */
   readonly #free: Map<number, number> = new Map();
   #freeWords = 0;
+  #snapshot: ArenaSnapshot | null = null;
 
   /** The number of words in live records. */
   get usedWords(): number {
@@ -62,7 +72,13 @@ export class WordArena {
     return freed;
   }
 
+  /** Must be called before words of a record are changed, unless the record was allocated for that change. */
+  willChange(reference: number, size: number): void {
+    this.#snapshot?.preserve(reference >>> pageBits, WordArena.offset(reference), size);
+  }
+
   free(reference: number, size: number): void {
+    this.willChange(reference, size);
     this.wordsOf(reference)[WordArena.offset(reference)] = this.#free.get(size) ?? 0;
     this.#free.set(size, reference);
     this.#freeWords += size;
@@ -81,39 +97,52 @@ export class WordArena {
     this.#end = reservedWords;
   }
 
-  /** Returns the raw pages for `load`, without the free lists. These are views, so write them out before the next change. */
-  dump(): readonly Uint8Array[] {
-    return this.#bytes.map((page, index) =>
-      index === this.#bytes.length - 1 ? page.subarray(0, this.#end * 4) : page,
-    );
+  /** Captures the arena for `load`, without the free lists. It invalidates an earlier snapshot that is still being read. */
+  snapshot(): ByteSnapshot {
+    const head = numberBytes(this.#freeWords, this.#words.length);
+    if (this.#words.length > 1) {
+      this.#snapshot = new ArenaSnapshot(this.#words, this.#end);
+      return joinedSnapshot([head, this.#snapshot]);
+    }
+    // A single page is copied, because it may be replaced by a larger one or reused after `clear`.
+    const page = this.#bytes[0]?.slice(0, this.#end * 4);
+    return joinedSnapshot(page === undefined ? [head] : [head, numberBytes(page.length), page]);
   }
 
-  /** Replaces the contents with pages from `dump`. Returns false if their lengths are invalid. */
-  load(pages: readonly Uint8Array[], freeWords: number): boolean {
+  /** Replaces the contents with a snapshot. Returns false, and leaves the arena empty, if the snapshot is incomplete. */
+  *load(source: ByteSource): Gradual<boolean> {
     this.#dropPages();
     this.clear();
-    for (const [index, page] of pages.entries()) {
-      const isLast = index === pages.length - 1;
-      const isFit = page.length % 4 === 0 && page.length <= pageWords * 4;
-      if (!isFit || (!isLast && page.length < pageWords * 4)) {
+    const [freeWords, count] = [takeNumber(source), takeNumber(source)];
+    if (freeWords === null || count === null) {
+      return false;
+    }
+    for (let index = 0; index < count; index++) {
+      if (!this.#loadPage(source, index, index === count - 1)) {
         this.#dropPages();
         this.clear();
         return false;
       }
-      const words = new Uint32Array(isLast ? capacityFor(page.length / 4, index) : pageWords);
-      new Uint8Array(words.buffer).set(page);
-      this.#addPage(words);
-      this.#end = page.length / 4;
+      yield;
     }
     this.#freeWords = freeWords;
     return true;
   }
 
-  get freeWords(): number {
-    return this.#freeWords;
+  #loadPage(source: ByteSource, index: number, isLast: boolean): boolean {
+    const length = takeNumber(source);
+    if (length === null || length % 4 !== 0 || length > pageWords * 4) {
+      return false;
+    }
+    const words = new Uint32Array(capacityFor(length / 4, index));
+    this.#addPage(words);
+    this.#end = length / 4;
+    const isFit = isLast || this.#end === pageWords;
+    return isFit && source.takeInto(new Uint8Array(words.buffer, 0, length));
   }
 
   #dropPages(): void {
+    this.#snapshot = null;
     this.#words = [];
     this.#bytes = [];
     this.#free.clear();

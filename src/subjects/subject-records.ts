@@ -87,6 +87,7 @@ export class SubjectRecords {
   }
 
   setTerminal(fork: number, leaf: number): void {
+    this.#arena.willChange(fork, forkWords);
     this.#arena.wordsOf(fork)[WordArena.offset(fork) + terminalWord] = leaf;
   }
 
@@ -101,6 +102,7 @@ export class SubjectRecords {
     const roomy = this.#isFull(fork) ? this.#withCapacity(fork, capacityFor(count + 1)) : fork;
     const words = this.#arena.wordsOf(roomy);
     const offset = WordArena.offset(roomy);
+    this.#arena.willChange(roomy, sizeAt(words, offset));
     const children = childrenAt(words, offset);
     words[offset + 1] = (words[offset + 1] ?? 0) + 1;
     if (kindOf(words[offset] ?? 0) === denseKind) {
@@ -125,6 +127,7 @@ export class SubjectRecords {
     const offset = WordArena.offset(fork);
     const children = childrenAt(words, offset);
     const count = countOf(words, offset) - 1;
+    this.#arena.willChange(fork, sizeAt(words, offset));
     words[offset + 1] = (words[offset + 1] ?? 0) - 1;
     if (kindOf(words[offset] ?? 0) === denseKind) {
       words[children + byte] = 0;

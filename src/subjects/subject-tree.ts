@@ -1,6 +1,14 @@
 // Maps literal subjects to their message count and their first and last sequence. It is a radix tree in an arena, so that
 // millions of subjects need no heap objects.
 
+import {
+  type ByteSnapshot,
+  type ByteSource,
+  joinedSnapshot,
+  numberBytes,
+  takeNumber,
+} from "../base/byte-snapshot.ts";
+import type { Gradual } from "../base/gradual.ts";
 import { TextBytes } from "../base/text-bytes.ts";
 import { WordArena } from "../base/word-arena.ts";
 import {
@@ -24,13 +32,6 @@ import { type SubjectVisit, walkAll, walkMatching } from "./subject-walk.ts";
 /** The arena is compacted when less than 1/`sparseShare` of its memory is in use. */
 const sparseShare = 4;
 const smallArenaBytes = 1 << 20;
-
-export interface SubjectTreeDump {
-  readonly root: number;
-  readonly size: number;
-  readonly freeWords: number;
-  readonly pages: readonly Uint8Array[];
-}
 
 /** A handle identifies a subject's entry and is valid until the next insert or remove. Handle 0 means not found. */
 export class SubjectTree {
@@ -127,6 +128,7 @@ export class SubjectTree {
   }
 
   set(handle: number, messages: number, first: number, last: number): void {
+    this.#records.arena.willChange(handle, leafWords);
     writeNumbers(
       this.#records.arena.wordsOf(handle),
       WordArena.offset(handle),
@@ -138,6 +140,7 @@ export class SubjectTree {
 
   /** Sets the flags that mark an entry's first and last sequence as stale. The tree only stores them. */
   setStale(handle: number, isFirstStale: boolean, isLastStale: boolean): void {
+    this.#records.arena.willChange(handle, 1);
     const words = this.#records.arena.wordsOf(handle);
     const at = WordArena.offset(handle);
     const staleFlags = (isFirstStale ? staleFirst : 0) | (isLastStale ? staleLast : 0);
@@ -173,24 +176,19 @@ export class SubjectTree {
     this.#knownEntry = 0;
   }
 
-  /** Returns the raw state for `load`. The pages are views, so write them out before the next change. */
-  dump(): SubjectTreeDump {
-    return {
-      root: this.#root,
-      size: this.#size,
-      freeWords: this.#records.arena.freeWords,
-      pages: this.#records.arena.dump(),
-    };
+  /** Captures the raw state for `load`. */
+  snapshot(): ByteSnapshot {
+    return joinedSnapshot([numberBytes(this.#root, this.#size), this.#records.arena.snapshot()]);
   }
 
-  /** Restores the output of `dump`. Only the page lengths are validated, so the data must be intact. */
-  load(dump: SubjectTreeDump): boolean {
-    this.#knownEntry = 0;
-    if (!this.#records.arena.load(dump.pages, dump.freeWords)) {
+  /** Restores a snapshot into an empty tree. Only the page lengths are validated, so the data must be intact. */
+  *load(source: ByteSource): Gradual<boolean> {
+    const [root, size] = [takeNumber(source), takeNumber(source)];
+    if (root === null || size === null || !(yield* this.#records.arena.load(source))) {
       return false;
     }
-    this.#root = dump.root;
-    this.#size = dump.size;
+    this.#root = root;
+    this.#size = size;
     return true;
   }
 
@@ -242,7 +240,10 @@ export class SubjectTree {
     if (this.#linkRecord === 0) {
       this.#root = record;
     } else {
-      this.#records.arena.wordsOf(this.#linkRecord)[this.#linkWord] = record;
+      const { arena } = this.#records;
+      const link = this.#linkRecord - WordArena.offset(this.#linkRecord) + this.#linkWord;
+      arena.willChange(link, 1);
+      arena.wordsOf(link)[this.#linkWord] = record;
     }
   }
 

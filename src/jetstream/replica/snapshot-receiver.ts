@@ -4,8 +4,8 @@
 
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { attemptRead } from "../store/unreadable.ts";
-import { IdHash } from "../stream/publish/id-hash.ts";
-import { readIds } from "../stream/publish/removed-ids.ts";
+import { IdList } from "../stream/publish/id-list.ts";
+import { idBytesOf } from "../stream/publish/removed-ids.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { AdoptEntry, PurgeEntry } from "../stream/stream-entry.ts";
 import { keepUploadedIds } from "../stream/tier/stream-tiering.ts";
@@ -118,12 +118,12 @@ export class SnapshotReceiver {
 
   #takeIds(body: Uint8Array): void {
     const { duplicates, gone } = this.#stream.ids;
-    const hash = new IdHash();
-    for (const { one, two, three, sequence, timeMicros } of readIds(body)) {
-      hash.set(one, two, three);
-      duplicates.addHashed(hash, sequence, timeMicros);
+    const ids = new IdList([idBytesOf(body)]);
+    const first = ids.sequence;
+    while (!ids.isAtEnd) {
+      ids.moveTo(duplicates);
     }
-    gone?.removedMany();
+    gone?.learned(body, first);
   }
 
   /** The sender has none of the messages from the last described sequence up to this one, and has not called them removed. */

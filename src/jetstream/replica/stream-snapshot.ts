@@ -15,7 +15,7 @@ import type { Archive, RemoteObject } from "../store/tier/store-tier.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
 import { tagsOf } from "../stream/publish/nats-headers.ts";
-import { idsBetween, readIds } from "../stream/publish/removed-ids.ts";
+import { idsFrom } from "../stream/publish/removed-ids.ts";
 import type { Stream } from "../stream/stream.ts";
 import { objectFrom } from "../stream/tier/upload-plan.ts";
 import { entryKind } from "./entry-layout.ts";
@@ -25,6 +25,7 @@ import { runAt } from "./range-inventory.ts";
 /** A piece ends after the message that reaches this size or count. Publishers wait while a piece is built or applied. */
 const maxPieceBytes = 256 * 1024;
 const maxPieceMessages = 500;
+const maxRecordIds = 4096;
 
 export class StreamSnapshot implements SnapshotSource {
   isBroken = false;
@@ -40,6 +41,9 @@ export class StreamSnapshot implements SnapshotSource {
   #next: number;
   /** The last sequence of the objects sent so far. */
   #objectsUpTo = 0;
+  /** The ids of this range of sequences are sent before anything else. */
+  #idsFrom = 0;
+  #idsBelow: number;
   readonly #readNext = (): boolean =>
     this.#stream.store.next(SubjectFilter.all, this.#next, this.#view) &&
     this.#view.sequence <= this.#last;
@@ -55,6 +59,7 @@ export class StreamSnapshot implements SnapshotSource {
     const firstSequence = Math.min(state.firstSequence, firstLost < 0 ? Infinity : firstLost);
     this.#next = firstSequence;
     this.#last = lastSequence;
+    this.#idsBelow = firstSequence;
     const write = (entry: Parameters<EntryWriter["write"]>[0]): Uint8Array =>
       this.#writer.write(entry).slice();
     // A purge would change the `first_seq` that an unused stream reports from 0 to 1.
@@ -66,7 +71,6 @@ export class StreamSnapshot implements SnapshotSource {
       ...(isUnused
         ? []
         : [write({ kind: "purge", filter: "", below: firstSequence, isFew: false })]),
-      ...idsOf(stream, 0, firstSequence),
     ];
     this.#tail = [
       write({ kind: "skip", next: lastSequence + 1 }),
@@ -90,16 +94,18 @@ export class StreamSnapshot implements SnapshotSource {
     this.#add(this.#head);
     this.#head = [];
     let room = maxPieceMessages;
-    for (; this.#next <= this.#last && this.#piece.length < maxPieceBytes && room > 0; room--) {
+    for (; this.#hasMore && this.#piece.length < maxPieceBytes && room > 0; room--) {
       const object = this.#nextObject();
-      if (object === undefined) {
+      if (this.#idsFrom < this.#idsBelow) {
+        this.#addIds(this.#idsFrom, this.#idsBelow);
+      } else if (object === undefined) {
         this.#addMessage();
       } else {
         this.#addObject(object);
         room = 0;
       }
     }
-    if (this.#next > this.#last && this.#piece.length < maxPieceBytes) {
+    if (!this.#hasMore && this.#piece.length < maxPieceBytes) {
       this.#add(this.#tail);
       this.#tail = [];
     }
@@ -108,6 +114,21 @@ export class StreamSnapshot implements SnapshotSource {
 
   close(): void {
     this.#next = this.#last + 1;
+    this.#idsFrom = this.#idsBelow;
+  }
+
+  get #hasMore(): boolean {
+    return this.#next <= this.#last || this.#idsFrom < this.#idsBelow;
+  }
+
+  /** Adds one record with the first ids of this range, and leaves the rest for later calls. */
+  #addIds(from: number, below: number): void {
+    const { bytes, next } = idsFrom(this.#stream.ids.duplicates, from, below, maxRecordIds);
+    this.#idsFrom = next;
+    this.#idsBelow = below;
+    if (bytes.length > 1) {
+      this.#add([concatBytes([Uint8Array.of(snapshotTag, recordKind.ids), bytes])]);
+    }
   }
 
   #add(entries: readonly Uint8Array[]): void {
@@ -156,7 +177,7 @@ export class StreamSnapshot implements SnapshotSource {
     this.#add([this.#writer.write({ kind: "adopt", object, index, removed })]);
     this.#add(runRecords(recordKind.lostRemote, integrity.lost, first, below));
     this.#add(runRecords(recordKind.erased, tier.pendingErasures, first, below));
-    this.#add(idsOf(stream, this.#next, below));
+    this.#addIds(this.#next, below);
     this.#objectsUpTo = below - 1;
     this.#next = Math.max(this.#next, below);
   }
@@ -178,7 +199,12 @@ export class StreamSnapshot implements SnapshotSource {
     }
     const found = isFound ? view.sequence : this.#last + 1;
     if (found > this.#next) {
-      this.#add([...this.#gaps(this.#next, found), ...idsOf(this.#stream, this.#next, found)]);
+      this.#add(this.#gaps(this.#next, found));
+      this.#addIds(this.#next, found);
+    }
+    if (this.#idsFrom < this.#idsBelow) {
+      this.#next = found;
+      return;
     }
     this.#next = found + 1;
     if (isFound) {
@@ -277,12 +303,6 @@ function recordOf(kind: number, numbers: readonly number[], text?: string): Uint
     writer.text(text);
   }
   return writer.bytes.slice();
-}
-
-function idsOf({ ids }: Stream, from: number, below: number): readonly Uint8Array[] {
-  const found = idsBetween(ids.duplicates, from, below);
-  const head = Uint8Array.of(snapshotTag, recordKind.ids);
-  return readIds(found).length === 0 ? [] : [concatBytes([head, found])];
 }
 
 /** Whether the entry holds consumer or source state, which is applied only after all of the snapshot's messages. */

@@ -1,10 +1,18 @@
-// Writes a file store's checkpoint on close and after enough growth of the log. The checkpoint goes to a temporary file along
-// with the write that it describes, and is renamed once that write is durable, so it is never ahead of the log.
+// Writes a file store's checkpoint on close and after enough growth of the log. The state is captured along with the write that it
+// describes, goes to a temporary file over several turns, and is renamed once that write is durable, so it is never ahead of the log.
 
-import { failureOf } from "../../base/server-error.ts";
-import type { DiskFile } from "../../ports/disk.ts";
-import { writeCheckpoint } from "../../storage/log/checkpoint-file.ts";
+import {
+  type ByteSnapshot,
+  joinedSnapshot,
+  numberBytes,
+  takeNumber,
+} from "../../base/byte-snapshot.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import { failureOf, messageOrRethrow } from "../../base/server-error.ts";
+import { ChunkedReader, type ChunkPosition } from "../../storage/file/chunked-file.ts";
+import { CheckpointWriter } from "../../storage/log/checkpoint-file.ts";
 import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
+import type { Segment } from "../../storage/segment/segment.ts";
 import {
   checkpointName,
   type FileStoreContext,
@@ -12,33 +20,66 @@ import {
 } from "./file-store-recovery.ts";
 import type { LostList } from "./lost-list.ts";
 import type { MessageIndex } from "./message-index.ts";
+import type { CheckpointOwner, SectionReader, StoreCheckpoints } from "./store-checkpoints.ts";
 
+/** A checkpoint is due when the log has grown by `checkpointBytes` and by this multiple of the checkpoint's size. */
+const sizeTimes = 8;
 /**
- * A checkpoint is due when the log has grown by `checkpointBytes`, and by this multiple of the index size (capped at
- * `checkpointBytes`).
+ * Small messages make it due earlier, because recovery takes time for each message: after one message for this many bytes of the
+ * checkpoint, but never before the log has grown by 1/`maxAmplification` of its size.
  */
-const indexTimes = 8;
-/** A larger index is written only on close, because writing it would stall the server. */
-const maxIndexBytes = 1 << 27;
+const bytesPerMessage = 512;
+const maxAmplification = 2;
+/** The owner's sections count this many times their size, because they are cheaper to rebuild than the index. */
+const sectionWeight = 4;
+/** A log of this multiple of `checkpointBytes` keeps the dropped segments that its checkpoint needs, up to 1/`keptShare` of its size. */
+const longLogTimes = 4;
+const keptShare = 16;
+/**
+ * A turn writes this much, and `stepBytesPerChange` for each change since the previous turn. That bounds the memory which the index
+ * needs to preserve the captured state.
+ */
+const minStepBytes = 1 << 20;
+const stepBytesPerChange = 2048;
+const maxStepBytes = 1 << 24;
 
 function always(): boolean {
   return true;
 }
 
-export class FileCheckpoints {
+interface Pending {
+  readonly writer: CheckpointWriter;
+  /** The ticket that must be synced before the file is renamed. */
+  readonly ticket: number;
+  /** The number of kept files that this checkpoint does not need. */
+  obsoleteFiles: number;
+  readonly onSaved: (() => void) | undefined;
+}
+
+export class FileCheckpoints implements StoreCheckpoints {
   /** Returns false while the tier's catalog still expects local messages that the store has given up. */
   isTierSaved: () => boolean = always;
+  readonly recoveredSequence: number;
   readonly #context: FileStoreContext;
   readonly #log: SegmentedLog;
   readonly #index: MessageIndex;
   readonly #lost: LostList;
+  #owner: CheckpointOwner | null = null;
+  /** The start of the recovered checkpoint's sections, until the owner has read them. */
+  #sections: ChunkPosition | null;
   /** The bytes written since the last checkpoint, and the log position up to which they were counted. */
   #bytes: number;
   #segment: number;
   #end: number;
-  /** The temporary checkpoint file, and the ticket that must be synced before it is renamed. */
-  #temporary: DiskFile | null = null;
-  #ticket = 0;
+  /** The last sequence of the last checkpoint; 0 if there is no usable one. */
+  #sequence: number;
+  #pending: Pending | null = null;
+  /** Set by `stop`. */
+  #abandoning: Promise<void> | null = null;
+  /** The log's last ticket at the previous step of the pending checkpoint. */
+  #stepTicket = 0;
+  /** Dropped segments, in order, whose files recovery would need to subtract their messages from the checkpoint. */
+  readonly #kept: Segment[] = [];
 
   constructor(context: FileStoreContext, log: SegmentedLog, recovered: RecoveredFileStore) {
     this.#context = context;
@@ -46,8 +87,36 @@ export class FileCheckpoints {
     this.#index = recovered.index;
     this.#lost = recovered.lost;
     this.#bytes = recovered.recoveredBytes;
+    this.#sequence = recovered.resumedSequence;
+    this.#sections = recovered.sections?.position ?? null;
+    this.recoveredSequence = recovered.sections?.lastSequence ?? 0;
     this.#segment = log.active.number;
     this.#end = log.active.end;
+  }
+
+  *readSection(section: number, read: SectionReader): Gradual<boolean> {
+    const { deps, sealer, name } = this.#context;
+    if (this.#sections === null) {
+      return false;
+    }
+    try {
+      using file = deps.disk.openFile(this.#path, "read");
+      const reader = new ChunkedReader(file, deps.checksum, sealer);
+      let length = reader.seek(this.#sections) ? takeNumber(reader) : null;
+      for (let skipped = 0; skipped < section && length !== null; skipped++) {
+        length = (yield* reader.skip(length)) ? takeNumber(reader) : null;
+      }
+      return length !== null && (yield* read(reader, length));
+    } catch (failure) {
+      deps.log.warn(`JetStream: ${name}: cannot read its checkpoint: ${messageOrRethrow(failure)}`);
+      return false;
+    }
+  }
+
+  attach(owner: CheckpointOwner): void {
+    this.#owner = owner;
+    this.#sections = null;
+    this.#repeatRequest();
   }
 
   /** Deletes the checkpoint durably. Throws DiskError. */
@@ -65,48 +134,84 @@ export class FileCheckpoints {
     this.#log.touch(null);
   }
 
+  /** Deletes the file of a dropped segment, or keeps it until the next checkpoint if recovery would otherwise scan a long log. */
+  onDropped(segment: Segment): void {
+    this.#kept.push(segment);
+    const isLong = this.#log.liveBytes >= this.#context.deps.checkpointBytes * longLogTimes;
+    if (!isLong || this.#sequence === 0 || this.#log.isErasing) {
+      this.releaseFiles();
+    }
+  }
+
+  /** Deletes the first `count` kept files with the next sync. */
+  releaseFiles(count: number = this.#kept.length): void {
+    for (const segment of this.#kept.splice(0, count)) {
+      this.#log.deleteLater(segment);
+    }
+    if (this.#pending !== null) {
+      this.#pending.obsoleteFiles = 0;
+    }
+  }
+
   onWritten(): void {
     const { number, end } = this.#log.active;
     this.#bytes += number === this.#segment ? end - this.#end : end;
     this.#segment = number;
     this.#end = end;
-    const { checkpointBytes } = this.#context.deps;
-    if (this.#bytes < checkpointBytes || this.#temporary !== null || !this.#isExact) {
+    if (this.#pending !== null || this.#abandoning !== null || !this.#isDue) {
       return;
     }
-    const { memoryBytes } = this.#index;
-    const wanted = Math.min(memoryBytes, checkpointBytes) * indexTimes;
-    if (memoryBytes <= maxIndexBytes && this.#bytes >= wanted) {
-      this.#writeTemporary();
+    if (this.#isExact) {
+      this.#begin();
+    }
+    if (this.#pending === null && this.#kept.length > 0) {
+      // The log is in the middle of a write, and cannot begin the batch that deletes them.
+      this.#context.deps.timers.endOfTurn(() => this.releaseFiles());
     }
   }
 
   onSynced(): void {
-    const file = this.#temporary;
-    if (file !== null && this.#log.synced >= this.#ticket) {
-      this.#ticket = Number.MAX_SAFE_INTEGER;
-      file.sync((failure) => this.#settle(failure === null));
-    }
+    this.#installIfReady();
+  }
+
+  /** Abandons a pending checkpoint and begins no other, before the log is settled for `close`. */
+  stop(): void {
+    this.#abandoning = this.#pending?.writer.abandon() ?? Promise.resolve();
+    this.#pending = null;
+    this.releaseFiles();
   }
 
   /** Writes the final checkpoint. The log must be fully durable and receive no more changes. */
   async close(): Promise<void> {
-    this.#drop();
+    await this.#abandoning;
     if (this.#log.failure !== null || !this.#isExact || !this.#log.isBegun) {
       return;
     }
-    this.#writeTemporary();
-    const file = this.#temporary;
-    if (file !== null) {
-      const failure = await new Promise((resolve) => file.sync(resolve));
-      this.#settle(failure === null);
+    const pending = this.#capture();
+    if (pending !== null) {
+      this.#settle(pending, await pending.writer.complete());
     }
   }
 
-  /** False while the index counts messages that the files lack. No checkpoint is written then. */
+  get #isDue(): boolean {
+    const { checkpointBytes } = this.#context.deps;
+    if (this.#bytes < checkpointBytes && this.#kept.length === 0) {
+      return false;
+    }
+    const size = this.#index.memoryBytes + (this.#owner?.sectionBytes() ?? 0) * sectionWeight;
+    const messages = this.#index.state.lastSequence - this.#sequence;
+    const isSlow = messages * bytesPerMessage >= size;
+    const wanted = Math.max(checkpointBytes, isSlow ? size / maxAmplification : size * sizeTimes);
+    const keptBytes = this.#kept.reduce((sum, { end }) => sum + end, 0);
+    const maxKeptBytes = Math.min(size * sizeTimes, this.#log.liveBytes / keptShare);
+    return this.#bytes >= wanted || keptBytes > Math.max(size / maxAmplification, maxKeptBytes);
+  }
+
+  /** False while the index counts messages that the files lack, or the owner's sections would be lost. No checkpoint is written then. */
   get #isExact(): boolean {
     const { segments } = this.#log.list;
     return (
+      this.#sections === null &&
       this.isTierSaved() &&
       this.#index.miscounted.size === 0 &&
       !segments.some(({ restored }) => restored)
@@ -117,48 +222,81 @@ export class FileCheckpoints {
     return `${this.#context.directory}/${checkpointName}`;
   }
 
-  #writeTemporary(): void {
-    const checkpoint = this.#log.checkpoint();
-    if (checkpoint === null) {
-      return;
+  /** A request that could not be followed at its time needs another batch. */
+  #repeatRequest(): void {
+    if (this.#bytes === Number.POSITIVE_INFINITY && this.#log.failure === null) {
+      this.#log.touch(null);
     }
-    this.#attempt(() => {
-      const owned = [...this.#index.dump(), this.#lost.dump()];
-      const path = `${this.#path}.tmp`;
-      const { deps, sealer } = this.#context;
-      this.#temporary = writeCheckpoint(deps, path, checkpoint, owned, sealer);
-      this.#ticket = this.#log.written;
-      this.#bytes = 0;
-    });
   }
 
-  #settle(isSynced: boolean): void {
-    const { disk } = this.#context.deps;
-    const file = this.#temporary;
-    if (file === null) {
+  #capture(): Pending | null {
+    const checkpoint = this.#log.checkpoint();
+    if (checkpoint === null) {
+      return null;
+    }
+    const { sections = [], onSaved } = this.#owner?.snapshotSections() ?? {};
+    const owned: (ByteSnapshot | Uint8Array)[] = [this.#index.snapshot(), this.#lost.dump()];
+    for (const section of sections) {
+      owned.push(numberBytes(section.byteLength), section);
+    }
+    const { deps, sealer } = this.#context;
+    const path = `${this.#path}.tmp`;
+    const writer = new CheckpointWriter(deps, path, checkpoint, joinedSnapshot(owned), sealer);
+    this.#bytes = 0;
+    this.#sequence = this.#index.state.lastSequence;
+    return { writer, ticket: this.#log.written, obsoleteFiles: this.#kept.length, onSaved };
+  }
+
+  #begin(): void {
+    const pending = this.#capture();
+    this.#pending = pending;
+    this.#stepTicket = this.#log.written;
+    if (pending !== null) {
+      this.#step(pending);
+    }
+  }
+
+  #step(pending: Pending): void {
+    if (pending !== this.#pending) {
       return;
     }
-    this.#temporary = null;
-    file[Symbol.dispose]();
-    if (isSynced) {
-      this.#attempt(() => {
-        disk.rename(file.path, this.#path);
-        disk.syncDirectory(this.#context.directory, () => undefined);
+    const changes = this.#log.written - this.#stepTicket;
+    this.#stepTicket = this.#log.written;
+    const bytes = Math.min(minStepBytes + changes * stepBytesPerChange, maxStepBytes);
+    if (!pending.writer.write(bytes, () => this.#step(pending))) {
+      this.#installIfReady();
+    }
+  }
+
+  #installIfReady(): void {
+    const pending = this.#pending;
+    if (pending?.writer.isWritten && this.#log.synced >= pending.ticket) {
+      pending.writer.sync((failure) => {
+        if (pending === this.#pending) {
+          this.#pending = null;
+          this.#settle(pending, failure);
+          this.#repeatRequest();
+        }
       });
     }
   }
 
-  #drop(): void {
-    this.#temporary?.[Symbol.dispose]();
-    this.#temporary = null;
-  }
-
   /** Errors are only logged, because a checkpoint merely speeds up startup; without one, the log is scanned. */
-  #attempt(work: () => void): void {
-    const failure = failureOf(work);
-    if (failure !== null) {
-      const { log } = this.#context.deps;
-      log.warn(`JetStream: ${this.#context.name}: cannot write a checkpoint: ${failure.message}`);
+  #settle({ obsoleteFiles, onSaved }: Pending, writeFailure: string | null): void {
+    const { deps, directory, name } = this.#context;
+    const { disk, log } = deps;
+    const failure =
+      writeFailure ??
+      failureOf(() => {
+        disk.rename(`${this.#path}.tmp`, this.#path);
+        disk.syncDirectory(directory, (kept) => kept === null && onSaved?.());
+      })?.message;
+    if (failure !== undefined) {
+      log.warn(`JetStream: ${name}: cannot write a checkpoint: ${failure}`);
+      failureOf(() => disk.remove(`${this.#path}.tmp`));
+    }
+    if (obsoleteFiles > 0 && this.#log.failure === null) {
+      this.releaseFiles(obsoleteFiles);
     }
   }
 }

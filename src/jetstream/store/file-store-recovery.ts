@@ -1,21 +1,24 @@
 // Rebuilds a file store's index, either from its checkpoint and the records after it, or from all records. Messages that should
 // exist but are not found are listed as lost.
 
+import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf, messageOrRethrow } from "../../base/server-error.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
+import type { ChunkPosition } from "../../storage/file/chunked-file.ts";
 import { readCheckpoint } from "../../storage/log/checkpoint-file.ts";
 import { type LogCheckpoint, LogRecovery } from "../../storage/log/log-recovery.ts";
 import type { RecoveryVisitor } from "../../storage/log/log-walk.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
 import { truncateReplayableTail } from "../../storage/log/replayable-tail.ts";
 import { isBefore, type LogPosition, type RewrittenTail } from "../../storage/log-tail.ts";
+import { RecoveryProgress } from "../../storage/recovery-progress.ts";
 import { SegmentList } from "../../storage/segment/segment-list.ts";
 import { SegmentReader } from "../../storage/segment/segment-reader.ts";
 import { LostList, loadLost } from "./lost-list.ts";
 import { type CostKind, messageCost } from "./message-cost.ts";
-import { type IndexedStore, MessageIndex } from "./message-index.ts";
+import { MessageIndex } from "./message-index.ts";
 import { emptyMessage, type LostMessages, messageTag, type NewMessage } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
 import { fillView } from "./record-view.ts";
@@ -29,7 +32,7 @@ import {
   setMessagesAside,
   type TierContext,
 } from "./tier/tier-recovery.ts";
-import { attemptRead } from "./unreadable.ts";
+import { unavailableOrRethrow } from "./unreadable.ts";
 
 export interface FileStoreContext extends TierContext {
   readonly sealer: Sealer | null;
@@ -56,6 +59,10 @@ export interface RecoveredFileStore {
   readonly tail: RewrittenTail | null;
   /** The number of bytes that were scanned, which count towards the next checkpoint. */
   readonly recoveredBytes: number;
+  /** The last sequence of the checkpoint from which recovery continued; 0 if it scanned the whole log. */
+  readonly resumedSequence: number;
+  /** The owner's sections of the checkpoint, if it has any and does not describe more than the log contains. */
+  readonly sections: SavedSections | null;
   /** Messages that reappeared because their tombstones were damaged. They must be removed again. */
   readonly reappeared: readonly number[];
   /** The checkpoint describes more than the log contains. It must be deleted before the log grows past that point again. */
@@ -70,13 +77,21 @@ export interface RecoveredFileStore {
   readonly hasReadIndexes: boolean;
 }
 
+interface SavedSections {
+  readonly position: ChunkPosition;
+  readonly lastSequence: number;
+}
+
 export const checkpointName = "index";
+/** The number of messages that one step of recovery removes or compares. */
+const stepMessages = 1024;
 
 /** The contents of a checkpoint file. */
 interface Known {
   readonly checkpoint: LogCheckpoint;
   readonly index: MessageIndex;
   readonly lost: LostMessages;
+  readonly sections: SavedSections | null;
 }
 
 /** The files of a store, as far as they are read before its log. */
@@ -84,50 +99,55 @@ interface Found {
   readonly context: FileStoreContext;
   readonly tier: OpenedTier | null;
   readonly lost: LostList;
+  readonly progress: RecoveryProgress;
 }
 
 /** Throws DiskError. */
-function recoverFileStore(
+function* recoverFileStore(
   context: FileStoreContext,
-  store: IndexedStore,
   tier: OpenedTier | null,
-): RecoveredFileStore {
-  const { deps, directory, sealer, isReplayable } = context;
-  const end = isReplayable ? truncateReplayableTail(deps, directory, sealer) : null;
-  const stored = readKnown(context, store);
+): Gradual<RecoveredFileStore> {
+  const { deps, directory, sealer, isReplayable, name } = context;
+  const progress = new RecoveryProgress(deps, name.replace("/", " > "));
+  const end = isReplayable ? yield* truncateReplayableTail(deps, directory, sealer) : null;
+  const stored = yield* readKnown(context, progress);
   const known = stored !== null && isWithin(stored.checkpoint, end) ? stored : null;
-  const found = { context, tier, lost: LostList.read(deps, directory) };
-  const resumed = known === null ? null : resume(found, known);
+  const found = { context, tier, lost: LostList.read(deps, directory), progress };
+  const resumed = known === null ? null : yield* resume(found, known);
   if (resumed !== null) {
     return resumed;
   }
-  // The failed attempt modified the checkpoint's index, so read it again for the comparison.
-  const expected = known === null ? null : readKnown(context, store);
-  const recovery = recoveryOf(found, null);
+  // The failed attempt modified the checkpoint's index, so read it again for the comparison, which needs no subjects.
+  stored?.index.keepOnlySequences();
+  const expected = known === null ? null : yield* readKnown(context, progress);
+  expected?.index.keepOnlySequences();
+  const recovery = yield* recoveryOf(found, null);
   const firstRemote = tier?.remote.objects[0]?.firstSequence ?? recovery.firstSequence;
-  const index = new MessageIndex(store, Math.min(recovery.firstSequence, firstRemote));
-  const recovered = finish(found, recovery, index, expected);
+  const index = new MessageIndex(null, Math.min(recovery.firstSequence, firstRemote));
+  const recovered = yield* finish(found, recovery, index, expected);
   const isCheckpointStale = stored !== null && isAhead(stored.checkpoint, recovery.list);
   const hasDamage = recovered.hasDamage || (isCheckpointStale && known !== null);
-  return { ...recovered, isCheckpointStale, hasDamage };
+  const isOfLog = !isCheckpointStale && known?.checkpoint.salt === recovery.list.reader.salt;
+  return { ...recovered, isCheckpointStale, hasDamage, sections: isOfLog ? known.sections : null };
 }
 
 /** Continues from a checkpoint. Returns null if it does not fit the files. */
-function resume(found: Found, known: Known): RecoveredFileStore | null {
-  const { index, checkpoint } = known;
+function* resume(found: Found, known: Known): Gradual<RecoveredFileStore | null> {
+  const { index, checkpoint, sections } = known;
   const { lost, tier } = found;
   // If all messages of the checkpoint have become remote, it needs none of its segments.
   const isRemote = checkpoint.nextSequence <= (tier?.remote.firstLocalSequence ?? 0);
-  const recovery = recoveryOf(found, isRemote ? null : checkpoint);
-  const { firstSequence } = index.state;
+  const recovery = yield* recoveryOf(found, isRemote ? null : checkpoint);
+  const { firstSequence, lastSequence: resumedSequence } = index.state;
   const fits = isRemote ? !isAhead(checkpoint, recovery.list) : recovery.checkpoint !== null;
-  if (!fits || attemptRead(() => applyRemovals(found, recovery, index)) !== true) {
+  if (!fits || !(yield* attemptRemovals(found, recovery, index))) {
     return null;
   }
   const isMoved = index.state.firstSequence !== firstSequence && index.state.messages > 0;
   lost.bytes = known.lost.bytes;
   keepLost(known.lost, recovery, lost);
-  return { ...finish(found, recovery, index, null), isFirstTimeKnown: !isMoved };
+  const recovered = yield* finish(found, recovery, index, null);
+  return { ...recovered, isFirstTimeKnown: !isMoved, resumedSequence, sections };
 }
 
 function isAhead({ segment, offset }: LogCheckpoint, { last }: SegmentList): boolean {
@@ -149,19 +169,34 @@ function isWithin({ segment, offset }: LogCheckpoint, end: LogPosition | null): 
   return end === null || !isBefore(end, { segment, offset });
 }
 
-function readKnown(context: FileStoreContext, store: IndexedStore): Known | null {
+function readKnown(context: FileStoreContext, progress: RecoveryProgress): Gradual<Known | null> {
   const { deps, directory, sealer, firstSequence } = context;
   const path = `${directory}/${checkpointName}`;
-  return readCheckpoint(deps, path, sealer, (checkpoint, owned) => {
-    const index = new MessageIndex(store, Math.max(1, firstSequence));
-    const lost = index.load(owned) ? loadLost(owned) : null;
-    return lost === null ? null : { checkpoint, index, lost };
+  return readCheckpoint(deps, path, sealer, function* (checkpoint, owned) {
+    const index = new MessageIndex(null, Math.max(1, firstSequence));
+    const size = deps.disk.size(path);
+    const loading = index.load(owned);
+    let step = loading.next();
+    for (; step.done !== true; step = loading.next()) {
+      progress.note("loading its checkpoint", owned.position.chunk, size);
+      yield;
+    }
+    const lost = step.value ? loadLost(owned) : null;
+    if (lost === null) {
+      return null;
+    }
+    const { lastSequence } = index.state;
+    const sections = owned.hasMore() ? { position: owned.position, lastSequence } : null;
+    return { checkpoint, index, lost, sections };
   });
 }
 
-function recoveryOf({ context, tier, lost }: Found, checkpoint: LogCheckpoint | null): LogRecovery {
+function* recoveryOf(
+  { context, tier, lost, progress }: Found,
+  checkpoint: LogCheckpoint | null,
+): Gradual<LogRecovery> {
   const { deps, directory, sealer, isRelaxed } = context;
-  return new LogRecovery({
+  const recovery = new LogRecovery({
     deps,
     directory,
     sealer,
@@ -172,31 +207,35 @@ function recoveryOf({ context, tier, lost }: Found, checkpoint: LogCheckpoint | 
     isRelaxed,
     kept: lost.kept,
     isReplicated: context.isReplayable,
+    progress,
   });
+  yield* recovery.gather();
+  return recovery;
 }
 
 /**
  * Replays the scanned records into the index. `expected` is a checkpoint that could not be used as a base, but can reveal losses.
  */
-function finish(
+function* finish(
   { context, tier, lost }: Found,
   recovery: LogRecovery,
   index: MessageIndex,
   expected: Known | null,
-): RecoveredFileStore {
+): Gradual<RecoveredFileStore> {
   const replay = new Replay(index, context.cost);
   const remote = tier?.remote ?? null;
   let firstLocalSequence = remote?.firstLocalSequence ?? 0;
   const { missing } = replay;
   const hasReadIndexes = firstLocalSequence > index.state.lastSequence + 1;
   remote?.appendTo(index, recovery.removedBelow, firstLocalSequence, recovery.removed, missing);
-  index.skipTo(recovery.replay(replay));
+  index.skipTo(yield* recovery.replay(replay));
   if (remote !== null && remote.uploadedSequence > index.state.lastSequence) {
     // The log has lost its end, but the objects have those messages.
     firstLocalSequence = remote.uploadedSequence + 1;
     remote.appendTo(index, recovery.removedBelow, firstLocalSequence, recovery.removed, missing);
   }
-  const reappeared = expected === null ? [] : compare(expected, index, recovery, missing, lost);
+  const reappeared =
+    expected === null ? [] : yield* compare(expected, index, recovery, missing, lost);
   missing.eachRun((first, last) => {
     lost.add(first, last);
     return true;
@@ -211,6 +250,8 @@ function finish(
     wasPurged: recovery.removedBelow > 0,
     tail: recovery.tail,
     recoveredBytes: recovery.walkedBytes,
+    resumedSequence: 0,
+    sections: null,
     reappeared,
     isCheckpointStale: false,
     hasDamage: recovery.damagedBytes > 0 || missing.size > 0,
@@ -221,17 +262,19 @@ function finish(
 }
 
 /** Returns the empty state of a store whose files are unreadable. */
-function nothingRecovered(context: FileStoreContext, store: IndexedStore): RecoveredFileStore {
+function nothingRecovered(context: FileStoreContext): RecoveredFileStore {
   const { deps, sealer } = context;
   const nextSequence = Math.max(1, context.firstSequence);
   return {
-    index: new MessageIndex(store, nextSequence),
+    index: new MessageIndex(null, nextSequence),
     lost: new LostList(),
     list: new SegmentList([], new SegmentReader(deps, sealer, 0n)),
     nextSequence,
     wasPurged: false,
     tail: null,
     recoveredBytes: 0,
+    resumedSequence: 0,
+    sections: null,
     reappeared: [],
     isCheckpointStale: false,
     hasDamage: false,
@@ -241,14 +284,27 @@ function nothingRecovered(context: FileStoreContext, store: IndexedStore): Recov
   };
 }
 
+function* attemptRemovals(
+  found: Found,
+  recovery: LogRecovery,
+  index: MessageIndex,
+): Gradual<boolean> {
+  try {
+    return yield* applyRemovals(found, recovery, index);
+  } catch (failure) {
+    unavailableOrRethrow(failure);
+    return false;
+  }
+}
+
 /**
  * Applies the tombstones after the checkpoint to the messages before it. Returns false if one of those messages is unreadable.
  */
-function applyRemovals(
-  { context: { cost }, tier, lost: { kept } }: Found,
+function* applyRemovals(
+  { context: { cost }, tier, lost: { kept }, progress }: Found,
   recovery: LogRecovery,
   index: MessageIndex,
-): boolean {
+): Gradual<boolean> {
   const remote = tier?.remote ?? null;
   const { state } = index;
   const { removed, removedBelow, list } = recovery;
@@ -256,26 +312,36 @@ function applyRemovals(
     index.clear(removedBelow);
     list.uncountAll();
   }
+  const view = new MessageView();
   let isDone = true;
+  let count = 0;
   const remove = (sequence: number): boolean =>
     remote !== null && sequence < remote.firstLocalSequence
       ? remote.removeFrom(index, sequence)
-      : removeOne(list, index, sequence, cost);
-  const removeRun = (first: number, last: number): boolean => {
+      : removeOne(list, index, sequence, cost, view);
+  function* removeRun(first: number, last: number): Gradual<void> {
     const end = Math.min(last, state.lastSequence);
     for (let at = index.nextPresent(first); isDone && at <= end; at = index.nextPresent(at + 1)) {
       isDone = kept.has(at) || remove(at);
+      count++;
+      if (count % stepMessages === 0) {
+        progress.note("applying its removals", at, state.lastSequence);
+        yield;
+      }
     }
-    return isDone;
-  };
+  }
   for (const { lastSequence } of remote?.between(state.firstSequence, removedBelow - 1) ?? []) {
     const below = Math.min(removedBelow, lastSequence + 1);
     if (kept.countBetween(0, below) > 0 || remote?.removeHeadFrom(index, below) !== true) {
-      removeRun(0, below - 1);
+      yield* removeRun(0, below - 1);
     }
   }
-  removeRun(0, removedBelow - 1);
-  removed.eachRun(removeRun);
+  yield* removeRun(0, removedBelow - 1);
+  for (let first = removed.nextPresent(0); isDone && first >= 0 && first <= state.lastSequence; ) {
+    const end = removed.nextAbsent(first);
+    yield* removeRun(first, end - 1);
+    first = removed.nextPresent(end);
+  }
   return isDone;
 }
 
@@ -284,8 +350,8 @@ function removeOne(
   index: MessageIndex,
   sequence: number,
   kind: CostKind,
+  view: MessageView,
 ): boolean {
-  const view = new MessageView();
   const block = list.blockOf(sequence);
   const at = block?.find(sequence) ?? -1;
   if (block === null || at < 0) {
@@ -353,13 +419,13 @@ class Replay implements RecoveryVisitor {
  * Corrects `missing` using the checkpoint: a message that it lists is missing if it was neither found nor removed later. Returns
  * the messages that were found although the checkpoint lists them as removed.
  */
-function compare(
+function* compare(
   known: Known,
   index: MessageIndex,
   recovery: LogRecovery,
   missing: SequenceSet,
   lost: LostList,
-): readonly number[] {
+): Gradual<readonly number[]> {
   const { index: expected } = known;
   const { firstSequence, lastSequence } = expected.state;
   const { removed, removedBelow } = recovery;
@@ -371,14 +437,21 @@ function compare(
   });
   const walked = index.state.lastSequence;
   let at = expected.nextPresent(removedBelow);
-  for (; at <= lastSequence; at = expected.nextPresent(at + 1)) {
+  for (let count = 1; at <= lastSequence; at = expected.nextPresent(at + 1), count++) {
+    if (count % stepMessages === 0) {
+      yield;
+    }
     if (!index.isPresent(at) && !removed.has(at) && (at > walked || !recovery.isCompacted(at))) {
       missing.add(at);
     }
   }
   const reappeared: number[] = [];
   const end = Math.min(lastSequence, walked);
-  for (at = index.nextPresent(0); at <= end; at = index.nextPresent(at + 1)) {
+  at = index.nextPresent(0);
+  for (let count = 1; at <= end; at = index.nextPresent(at + 1), count++) {
+    if (count % stepMessages === 0) {
+      yield;
+    }
     if (!expected.isPresent(at) && !lost.kept.has(at)) {
       reappeared.push(at);
     }
@@ -409,12 +482,12 @@ export interface RecoveryResult {
 }
 
 /** Like `recoverFileStore`, but returns an empty state and the reason if the files are unreadable. */
-export function attemptRecovery(context: FileStoreContext, store: IndexedStore): RecoveryResult {
+export function* attemptRecovery(context: FileStoreContext): Gradual<RecoveryResult> {
   let tier: OpenedTier | null = null;
   try {
     context.deps.group.redo?.repair(context.directory);
     tier = openTier(context);
-    const recovered = recoverFileStore(context, store, tier);
+    const recovered = yield* recoverFileStore(context, tier);
     if (tier !== null) {
       removeStrayIndexes(context.deps, tier, recovered);
     }
@@ -423,8 +496,8 @@ export function attemptRecovery(context: FileStoreContext, store: IndexedStore):
     const reason = messageOrRethrow(failure);
     const isRebuilt = failure instanceof LostCatalogError && context.isReplayable;
     if (isRebuilt && failureOf(() => setMessagesAside(context, reason)) === null) {
-      return attemptRecovery(context, store);
+      return yield* attemptRecovery(context);
     }
-    return { recovered: nothingRecovered(context, store), tier, failure: reason };
+    return { recovered: nothingRecovered(context), tier, failure: reason };
   }
 }

@@ -9,15 +9,15 @@ import type { Block } from "../../storage/block/block.ts";
 import type { Records } from "../../storage/block/single-record.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
-import { SegmentedLog } from "../../storage/log/segmented-log.ts";
+import { type LogOwner, SegmentedLog } from "../../storage/log/segmented-log.ts";
 import { ReadAhead } from "../../storage/segment/read-ahead.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
 import { FileIntegrity } from "./file-integrity.ts";
-import {
-  attemptRecovery,
-  type FileStoreContext,
-  type RecoveredFileStore,
+import type {
+  FileStoreContext,
+  RecoveredFileStore,
+  RecoveryResult,
 } from "./file-store-recovery.ts";
 import type { LostList } from "./lost-list.ts";
 import { type CostKind, messageCost, runCost } from "./message-cost.ts";
@@ -59,16 +59,16 @@ export class FileStore implements MessageStore {
   readonly firstRemovedAfterCrash: number;
   readonly #readErrors: ReadErrorLog;
   readonly #lost: LostList;
-  readonly #checkpoints: FileCheckpoints;
+  readonly checkpoints: FileCheckpoints;
   readonly #syncs: WaitingSyncs;
   /** A scratch view for internal reads. */
   readonly #own: MessageView = new MessageView();
 
-  /** Unreadable files do not throw; they leave the store in the failed state. */
-  constructor(context: FileStoreContext) {
-    const { recovered, tier, failure } = attemptRecovery(context, this.#search);
+  /** A failed recovery leaves the store in the failed state. */
+  constructor(context: FileStoreContext, { recovered, tier, failure }: RecoveryResult) {
     const { index, lost, list, nextSequence, tail } = recovered;
     this.index = index;
+    index.attach(this.#search);
     this.wasPurged = recovered.wasPurged;
     this.#lost = lost;
     const { deps, directory, sealer, isRelaxed } = context;
@@ -95,33 +95,15 @@ export class FileStore implements MessageStore {
         lastRestNanos,
         tail,
       },
-      {
-        onWritten: () => {
-          this.#checkpoints.onWritten();
-          this.tier.active?.retention.reviewSoon();
-          this.#syncs.advance();
-        },
-        nextPresent: (from) => this.integrity.nextPresent(from),
-        onMissing: (sequence) => this.#lose(sequence),
-        beforeWrite: () => this.integrity.beforeWrite(),
-        onSynced: () => {
-          this.#checkpoints.onSynced();
-          this.#syncs.advance();
-        },
-        onDurable: () => this.onDurable(),
-        onFailed: (reason) => {
-          this.tier.active?.saving.wake();
-          this.onFailed(reason);
-        },
-      },
+      this.#logOwner(),
     );
     this.#syncs = new WaitingSyncs(this.#log, deps.timers);
-    this.#checkpoints = new FileCheckpoints(context, this.#log, recovered);
+    this.checkpoints = new FileCheckpoints(context, this.#log, recovered);
     this.integrity = new FileIntegrity({
       context,
       recovered,
       log: this.#log,
-      checkpoints: this.#checkpoints,
+      checkpoints: this.checkpoints,
       readErrors: this.#readErrors,
       store: this,
       tier: () => this.tier.active,
@@ -136,6 +118,30 @@ export class FileStore implements MessageStore {
     }
   }
 
+  #logOwner(): LogOwner {
+    return {
+      onWritten: () => {
+        this.checkpoints.onWritten();
+        this.tier.active?.retention.reviewSoon();
+        this.#syncs.advance();
+      },
+      nextPresent: (from) => this.integrity.nextPresent(from),
+      onMissing: (sequence) => this.#lose(sequence),
+      onDropped: (segment) => this.checkpoints.onDropped(segment),
+      onErasing: () => this.checkpoints.releaseFiles(),
+      beforeWrite: () => this.integrity.beforeWrite(),
+      onSynced: () => {
+        this.checkpoints.onSynced();
+        this.#syncs.advance();
+      },
+      onDurable: () => this.onDurable(),
+      onFailed: (reason) => {
+        this.tier.active?.saving.wake();
+        this.onFailed(reason);
+      },
+    };
+  }
+
   #openTier(context: FileStoreContext, opened: OpenedTier | null): LazyTier {
     const deps = {
       context,
@@ -143,7 +149,7 @@ export class FileStore implements MessageStore {
       index: this.index,
       lost: this.#lost,
       integrity: this.integrity,
-      checkpoints: this.#checkpoints,
+      checkpoints: this.checkpoints,
       store: this,
       whenLogSynced: (onSynced: () => void): void => {
         this.integrity.save();
@@ -403,7 +409,7 @@ export class FileStore implements MessageStore {
 
   saveShifts(): void {
     if (this.#log.failure === null) {
-      this.#checkpoints.request();
+      this.checkpoints.request();
     }
   }
 
@@ -441,8 +447,9 @@ export class FileStore implements MessageStore {
     if (this.tier.active !== null) {
       await this.tier.active.close();
     }
+    this.checkpoints.stop();
     await this.#log.settle();
-    await this.#checkpoints.close();
+    await this.checkpoints.close();
     this.#log.release();
   }
 

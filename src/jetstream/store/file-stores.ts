@@ -2,6 +2,7 @@
 // and finds them at startup. It has no stream or consumer logic.
 
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { failureOf, messageOrRethrow } from "../../base/server-error.ts";
 import type { Memory } from "../../ports/memory.ts";
 import { directoryName, nameOfDirectory } from "../../storage/asset-names.ts";
@@ -22,6 +23,7 @@ import { makeStorage, type StorageOptions } from "../../storage/make-storage.ts"
 import { RedoLog } from "../../storage/redo/redo-log.ts";
 import { SmallFiles } from "../../storage/small-files.ts";
 import { FileStore } from "./file-store.ts";
+import { attemptRecovery, type FileStoreContext } from "./file-store-recovery.ts";
 import type { MessageStore } from "./message-store.ts";
 import { Scrubber } from "./scrubber.ts";
 import type { StateJournal } from "./state-journal.ts";
@@ -190,11 +192,18 @@ class FileStores implements Stores {
   }
 
   openMessages(location: StreamLocation, options: StreamStoreOptions): MessageStore {
+    return atOnce(this.openMessagesGradually(location, options));
+  }
+
+  *openMessagesGradually(
+    location: StreamLocation,
+    options: StreamStoreOptions,
+  ): Gradual<MessageStore> {
     if (options.storage === "memory") {
       return this.#options.memory.openMessages(location, options);
     }
     const stream = this.#streamDirectory(location);
-    const store = new FileStore({
+    const context: FileStoreContext = {
       deps: this.#deps,
       directory: `${stream}/${messagesDirectory}`,
       name: contextOf(location),
@@ -207,7 +216,8 @@ class FileStores implements Stores {
       tieredStorage: this.#options.tieredStorage ?? null,
       sealers: this.#options.sealers,
       smallFileSealer: () => this.#sealerOf(stream, contextOf(location)),
-    });
+    };
+    const store = new FileStore(context, yield* attemptRecovery(context));
     if (options.isNew === true) {
       store.hold();
       this.#undescribed.set(stream, store);

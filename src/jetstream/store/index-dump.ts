@@ -1,29 +1,35 @@
 // Holds the state of a message index, and serializes the parts of the index as a sequence of opaque byte arrays. The enclosing
 // file's checksums detect damage.
 
-import type { SubjectTreeDump } from "../../subjects/subject-tree.ts";
+import {
+  type ByteSnapshot,
+  type ByteSource,
+  joinedSnapshot,
+  numberBytes,
+  takeNumber,
+} from "../../base/byte-snapshot.ts";
+import type { DeadlineQueue } from "../../base/deadline-queue.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import { SequenceSet } from "../../base/sequence-set.ts";
+import type { SubjectTree } from "../../subjects/subject-tree.ts";
+import type { ClockShifts } from "./clock-shifts.ts";
 import type { StoreState } from "./message-store.ts";
+import type { TimeSpans } from "./time-spans.ts";
 
-export interface IndexDump {
-  readonly state: Uint8Array;
-  readonly deletes: Uint8Array;
-  readonly expiry: Uint8Array;
-  readonly tagged: readonly Uint8Array[];
-  readonly subjects: SubjectTreeDump;
-  /** The time spans and the clock shifts. Empty in the index of an earlier release. */
-  readonly clocks: readonly Uint8Array[];
-}
-
-export interface IndexSource {
-  /** Returns the next `length` bytes, valid until the next call, or null if there are not enough. */
-  take(length: number): Uint8Array | null;
+export interface IndexParts {
+  readonly state: IndexState;
+  deletes: SequenceSet;
+  readonly expiry: DeadlineQueue;
+  tagged: SequenceSet[];
+  readonly times: TimeSpans;
+  readonly shifts: ClockShifts;
+  readonly subjects: SubjectTree;
 }
 
 /** "MIX2", little-endian. */
 const magic = 0x3258494d;
-/** "MIX1", which has no `clocks`. */
+/** "MIX1", which has no time spans and clock shifts. */
 const firstMagic = 0x3158494d;
-const clockParts = 2;
 /** A part with a greater length is invalid. */
 const maxBytes = 2 ** 32;
 
@@ -85,70 +91,54 @@ export class IndexState implements StoreState {
   }
 }
 
-export function writeIndex(parts: IndexDump): readonly Uint8Array[] {
-  const { root, size, freeWords, pages } = parts.subjects;
-  const written: Uint8Array[] = [numbers(magic), parts.state];
-  for (const part of [parts.deletes, parts.expiry, ...parts.tagged, ...parts.clocks]) {
-    written.push(numbers(part.length), part);
+export function snapshotIndex(parts: IndexParts): ByteSnapshot {
+  const { state, deletes, expiry, tagged, times, shifts, subjects } = parts;
+  const pieces: Uint8Array[] = [numberBytes(magic), state.dump()];
+  for (const part of [deletes, expiry, ...tagged, times, shifts]) {
+    const bytes = part.dump();
+    pieces.push(numberBytes(bytes.length), bytes);
   }
-  written.push(numbers(root, size, freeWords, pages.length));
-  for (const page of pages) {
-    written.push(numbers(page.length), page);
-  }
-  return written;
+  return joinedSnapshot([...pieces, subjects.snapshot()]);
 }
 
-/** Returns null if the bytes are truncated or are not a valid index. */
-export function readIndex(source: IndexSource, tagCount: number): IndexDump | null {
+/** Returns false, and leaves the parts in an undefined state, if the bytes are truncated or are not a valid index. */
+export function* loadIndex(source: ByteSource, into: IndexParts): Gradual<boolean> {
   const found = takeNumber(source);
-  if (found !== magic && found !== firstMagic) {
-    return null;
+  const state = found === magic || found === firstMagic ? source.take(IndexState.dumpBytes) : null;
+  const deletes = state !== null && into.state.load(state) ? takeSet(source) : null;
+  const expiryBytes = deletes === null ? null : takeLength(source);
+  if (deletes === null || expiryBytes === null || !(yield* into.expiry.load(source, expiryBytes))) {
+    return false;
   }
-  const state = source.take(IndexState.dumpBytes)?.slice() ?? null;
-  const [deletes, expiry, ...tagged] = takeParts(source, tagCount + 2) ?? [];
-  const clocks = takeParts(source, found === magic ? clockParts : 0);
-  if (state === null || deletes === undefined || expiry === undefined || clocks === null) {
-    return null;
+  const tagged = into.tagged.map(() => takeSet(source));
+  if (!tagged.every((set) => set !== null)) {
+    return false;
   }
-  const subjects = takeSubjects(source);
-  return subjects === null ? null : { state, deletes, expiry, tagged, subjects, clocks };
-}
-
-function takeSubjects(source: IndexSource): SubjectTreeDump | null {
-  const root = takeNumber(source);
-  const size = takeNumber(source);
-  const freeWords = takeNumber(source);
-  const count = takeNumber(source);
-  if (root === null || size === null || freeWords === null || count === null) {
-    return null;
+  into.deletes = deletes;
+  into.tagged = tagged;
+  if (found === firstMagic) {
+    into.times.setUnknown(into.state.firstSequence, into.state.lastSequence);
   }
-  const pages = takeParts(source, count);
-  return pages === null ? null : { root, size, freeWords, pages };
-}
-
-/** Reads `count` byte arrays, each preceded by its length. */
-function takeParts(source: IndexSource, count: number): Uint8Array[] | null {
-  const parts: Uint8Array[] = [];
-  while (parts.length < count) {
-    const length = takeNumber(source);
-    const part = length === null || length > maxBytes ? null : source.take(length);
-    if (part === null) {
-      return null;
+  for (const part of found === magic ? [into.times, into.shifts] : []) {
+    const bytes = takePart(source);
+    if (bytes === null || !part.load(bytes)) {
+      return false;
     }
-    parts.push(part.slice());
   }
-  return parts;
+  return yield* into.subjects.load(source);
 }
 
-function takeNumber(source: IndexSource): number | null {
-  const bytes = source.take(8);
-  if (bytes === null) {
-    return null;
-  }
-  const value = new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0, true);
-  return Number.isSafeInteger(value) && value >= 0 ? value : null;
+function takeSet(source: ByteSource): SequenceSet | null {
+  const bytes = takePart(source);
+  return bytes === null ? null : SequenceSet.load(bytes);
 }
 
-function numbers(...values: readonly number[]): Uint8Array {
-  return new Uint8Array(Float64Array.from(values).buffer);
+function takePart(source: ByteSource): Uint8Array | null {
+  const length = takeLength(source);
+  return (length === null ? null : source.take(length)?.slice()) ?? null;
+}
+
+function takeLength(source: ByteSource): number | null {
+  const length = takeNumber(source);
+  return length === null || length > maxBytes ? null : length;
 }

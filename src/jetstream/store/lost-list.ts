@@ -1,10 +1,10 @@
 // Records which messages a file store has lost. The log alone cannot do that, because its tombstones and rewritten segments do not
 // distinguish a lost message from a removed one. The record is the file `lost` next to the segments.
 
+import type { ByteSource } from "../../base/byte-snapshot.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { readWhole, replaceFileNow } from "../../storage/file/atomic-file.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
-import type { IndexSource } from "./index-dump.ts";
 import type { MessageIndex } from "./message-index.ts";
 import type { LostMessages } from "./message-store.ts";
 
@@ -143,7 +143,7 @@ export class LostList implements LostMessages {
 }
 
 /** Returns null if the bytes were not written by `LostList.dump`. */
-export function loadLost(source: IndexSource): LostMessages | null {
+export function loadLost(source: ByteSource): LostMessages | null {
   const [bytes, count] = numbersOf(source.take(headNumbers * 8)) ?? [];
   if (bytes === undefined || count === undefined || !(count <= maxListed)) {
     return null;

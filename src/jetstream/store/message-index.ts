@@ -2,14 +2,16 @@
 // and the memory store use it. It holds no messages, and asks the store when one must be read.
 
 import { assert } from "../../base/assert.ts";
+import type { ByteSnapshot, ByteSource } from "../../base/byte-snapshot.ts";
 import { DeadlineQueue } from "../../base/deadline-queue.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageContent } from "../../storage/log/record.ts";
 import { SubjectTree } from "../../subjects/subject-tree.ts";
 import { ClockShifts } from "./clock-shifts.ts";
 import { CountCache } from "./count-cache.ts";
-import { type IndexSource, IndexState, readIndex, writeIndex } from "./index-dump.ts";
+import { type IndexParts, IndexState, loadIndex, snapshotIndex } from "./index-dump.ts";
 import {
   messageTag,
   type NewMessage,
@@ -58,7 +60,7 @@ export class MessageIndex implements StoreIndex {
   readonly miscounted: SequenceSet = new SequenceSet();
   readonly times: TimeSpans = new TimeSpans();
   readonly shifts: ClockShifts = new ClockShifts();
-  readonly #store: IndexedStore;
+  #attached: IndexedStore | null;
   #deletes: SequenceSet = new SequenceSet();
   #subjects: SubjectTree = new SubjectTree();
   readonly #key: TextBytes = new TextBytes();
@@ -69,9 +71,19 @@ export class MessageIndex implements StoreIndex {
   /** The messages with each tag, in the order of `tags`. */
   #tagged: SequenceSet[] = tags.map(() => new SequenceSet());
 
-  constructor(store: IndexedStore, firstSequence: number) {
-    this.#store = store;
+  /** Without a store, the index only takes changes, until `attach` is called. */
+  constructor(store: IndexedStore | null, firstSequence: number) {
+    this.#attached = store;
     this.state = new IndexState(firstSequence);
+  }
+
+  attach(store: IndexedStore): void {
+    this.#attached = store;
+  }
+
+  get #store(): IndexedStore {
+    assert(this.#attached !== null, "the index was queried before it had a store");
+    return this.#attached;
   }
 
   get memoryBytes(): number {
@@ -426,53 +438,39 @@ export class MessageIndex implements StoreIndex {
 
   // --- serialization
 
-  /** Serializes the index. The results are views, which must be written before the index changes. */
-  dump(): readonly Uint8Array[] {
-    return writeIndex({
-      state: this.state.dump(),
-      deletes: this.#deletes.dump(),
-      expiry: this.#expiry.dump(),
-      tagged: this.#tagged.map((set) => set.dump()),
-      subjects: this.#subjects.dump(),
-      clocks: [this.times.dump(), this.shifts.dump()],
-    });
+  snapshot(): ByteSnapshot {
+    return snapshotIndex(this.#parts);
   }
 
-  /**
-   * Replaces the index with a serialized one. Returns false, leaving it empty, if the bytes are invalid. The caller verifies
-   * checksums.
-   */
-  load(source: IndexSource): boolean {
-    const parts = readIndex(source, tags.length);
-    const deletes = parts === null ? null : SequenceSet.load(parts.deletes);
-    const tagged = parts?.tagged.map((bytes) => SequenceSet.load(bytes)) ?? [];
-    const sets = tagged.filter((set) => set !== null);
-    this.#expiry.clear();
-    const isLoaded =
-      parts !== null &&
-      deletes !== null &&
-      sets.length === tags.length &&
-      this.state.load(parts.state) &&
-      this.#loadClocks(parts.clocks) &&
-      this.#expiry.load(parts.expiry) &&
-      this.#subjects.load(parts.subjects);
-    if (!isLoaded) {
+  /** Loads a snapshot into a new index. Returns false, leaving it empty, if the bytes are invalid. The caller verifies checksums. */
+  *load(source: ByteSource): Gradual<boolean> {
+    const parts = this.#parts;
+    if (!(yield* loadIndex(source, parts))) {
       this.clear(this.state.lastSequence + 1);
       return false;
     }
-    this.#deletes = deletes;
-    this.#tagged = sets;
-    this.state.deleted = deletes.size;
+    this.#deletes = parts.deletes;
+    this.#tagged = parts.tagged;
+    this.state.deleted = parts.deletes.size;
     this.state.subjects = this.#subjects.size;
     return true;
   }
 
-  #loadClocks([times, shifts]: readonly Uint8Array[]): boolean {
-    if (times === undefined || shifts === undefined) {
-      this.times.setUnknown(this.state.firstSequence, this.state.lastSequence);
-      return true;
-    }
-    return this.times.load(times) && this.shifts.load(shifts);
+  /** Frees the subjects and expiry times. Afterwards, the index can only tell which sequences are present. */
+  keepOnlySequences(): void {
+    this.#subjects.clear();
+    this.#expiry.clear();
+  }
+
+  get #parts(): IndexParts {
+    const { state, times, shifts } = this;
+    const [deletes, expiry, tagged, subjects] = [
+      this.#deletes,
+      this.#expiry,
+      this.#tagged,
+      this.#subjects,
+    ];
+    return { state, deletes, expiry, tagged, times, shifts, subjects };
   }
 
   #tag(first: number, last: number, sum: number): void {

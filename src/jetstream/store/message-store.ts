@@ -7,6 +7,7 @@ import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageContent } from "../../storage/log/record.ts";
 import type { ClockShifts } from "./clock-shifts.ts";
 import type { MessageView } from "./message-view.ts";
+import type { StoreCheckpoints } from "./store-checkpoints.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 import type { StoreTier } from "./tier/store-tier.ts";
@@ -138,6 +139,8 @@ export interface MessageStore {
   readonly integrity?: StoreIntegrity;
   /** Absent for a store in memory. Its `archive` is null unless the stream uses tiered storage. */
   readonly tier?: StoreTier;
+  /** Absent for a store in memory. */
+  readonly checkpoints?: StoreCheckpoints;
 
   // --- writing. Every change gets a ticket, and `written` is the latest one.
   /** The whole run gets one ticket. */

@@ -2,6 +2,7 @@
 // them after a restart. There is one implementation in memory and one on disk. The latter also serves a server's memory streams,
 // whose configurations are not persisted.
 
+import type { Gradual } from "../../base/gradual.ts";
 import type { HistogramView } from "../../base/histogram.ts";
 import type { SyncWaits } from "../../storage/file/sync-gate.ts";
 import type { CostKind } from "./message-cost.ts";
@@ -96,6 +97,11 @@ export interface Stores {
     onDone: OnDone,
   ): void;
   openMessages(location: StreamLocation, options: StreamStoreOptions): MessageStore;
+  /** Like `openMessages`, in steps. Absent for stores in memory. */
+  openMessagesGradually?(
+    location: StreamLocation,
+    options: StreamStoreOptions,
+  ): Gradual<MessageStore>;
   openConsumer(location: StreamLocation, name: string, storage: "file" | "memory"): StateJournal;
   /** Opens the journal of a stream's mirror or source positions. It is deleted with the stream. */
   openOrigins(location: StreamLocation, storage: "file" | "memory"): StateJournal;

@@ -1,17 +1,26 @@
-// Rebuilds a stream's duplicate window and schedules from its stored messages after a restart, and finds the rollups that a crash
-// left unfinished.
+// Rebuilds a stream's duplicate window and schedules after a restart, from the store's checkpoint and the messages stored since, and
+// finds the rollups that a crash left unfinished.
 
-import type { Log } from "../../ports/log.ts";
+import type { ByteSource } from "../../base/byte-snapshot.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
+import { bigNanosPerMicro } from "../../base/time-units.ts";
+import { RecoveryProgress } from "../../storage/recovery-progress.ts";
 import { type MessageStore, messageTag } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
+import { checkpointSection } from "../store/store-checkpoints.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
+import { MessageAges } from "./message-ages.ts";
+import { DuplicateWindow, writtenIdBytes } from "./publish/duplicate-window.ts";
 import { IdHash } from "./publish/id-hash.ts";
+import { encodedId, IdList } from "./publish/id-list.ts";
 import { NatsHeaders, natsHeader } from "./publish/nats-headers.ts";
-import type { RemovedId } from "./publish/removed-ids.ts";
+import { RemovedIds } from "./publish/removed-ids.ts";
 import { mayRollUp } from "./publish/rules/headers.ts";
-import type { ScheduleTable } from "./schedule/schedule-table.ts";
-import type { StoredView } from "./stored-view.ts";
+import { recoverSchedules } from "./schedule/schedule-recovery.ts";
+import { ScheduleTimes, scheduleEntryBytes } from "./schedule/schedule-times.ts";
+import type { StreamDeps } from "./stream-deps.ts";
 import type { PurgeEntry } from "./stream-entry.ts";
 
 /** After a crash, removed IDs and unfinished rollups are searched for among this many of the newest sequences, in this many bytes. */
@@ -19,26 +28,61 @@ const maxSearchedSequences = 65_536;
 const maxSearchedBytes = 32 * 1024 * 1024;
 /** Only the last write can be incomplete. Its messages are assumed to be at most this much older than the stream's last one. */
 const maxLastWriteMicros = 60_000_000;
+/** One step adds this many saved IDs, or reads messages of this total size. A message counts as at least `minMessageBytes`. */
+const stepIds = 4096;
+const stepBytes = 1 << 19;
+const minMessageBytes = 512;
 
-export function recoverInto(
-  store: MessageStore,
-  view: StoredView,
-  schedules: ScheduleTable | null,
-  log: Log,
-): void {
-  const { name } = view.config;
-  const gone = view.gone?.takeRecovered(store.tier?.uploadedSequence) ?? [];
-  if (view.config.duplicateWindowNanos > 0n && !recoverIds(store, view, gone)) {
+export type RecoveryDeps = Pick<
+  StreamDeps,
+  "store" | "config" | "location" | "clock" | "timers" | "log" | "openIds"
+>;
+
+/** The state that a stream keeps in memory besides its store's index. */
+export interface RecoveredStream {
+  readonly duplicates: DuplicateWindow;
+  readonly gone: RemovedIds | null;
+  readonly lastId: string;
+  readonly schedules: ScheduleTimes;
+}
+
+export function* recoverStreamState(deps: RecoveryDeps): Gradual<RecoveredStream> {
+  const { store, config, timers, openIds, log } = deps;
+  const ages = new MessageAges({
+    store,
+    clock: deps.clock,
+    lastSequence: () => store.state.lastSequence,
+    onStep: () => undefined,
+    warn: () => undefined,
+  });
+  const nowMicros = ages.clock.nowMicros();
+  const duplicates = new DuplicateWindow();
+  const gone = openIds === undefined ? null : new RemovedIds(duplicates, timers, openIds);
+  const journaled = gone?.takeRecovered(store.tier?.uploadedSequence) ?? new IdList([]);
+  const ids = new IdRecovery(deps, duplicates, gone, journaled);
+  const windowMicros = Number(config.duplicateWindowNanos / bigNanosPerMicro);
+  const since = ages.lowestTimestampSince(nowMicros - windowMicros + 1);
+  const isComplete = windowMicros === 0 || (yield* ids.run(since));
+  if (!isComplete) {
     log.error(
-      `JetStream stream '${name}': some message IDs cannot be read: duplicates may be stored`,
+      `JetStream stream '${config.name}': some message IDs cannot be read: duplicates may be stored`,
     );
   }
-  if (schedules !== null) {
-    store.index.eachTagged(messageTag.schedule, 1, (sequence) => {
-      schedules.recovered(sequence);
-      return true;
-    });
-  }
+  const schedules = config.allowSchedules
+    ? yield* recoverSchedules(store, nowMicros)
+    : new ScheduleTimes();
+  store.checkpoints?.attach({
+    sectionBytes: () => duplicates.size * writtenIdBytes + schedules.size * scheduleEntryBytes,
+    // An incomplete window is not saved, so that the next start reads the messages again.
+    snapshotSections: () =>
+      isComplete
+        ? {
+            sections: [duplicates.snapshot(), schedules.snapshot()],
+            onSaved: gone?.saving(store.state.lastSequence),
+          }
+        : { sections: [], onSaved: undefined },
+  });
+  return { duplicates, gone, lastId: ids.lastId, schedules };
 }
 
 /**
@@ -83,111 +127,202 @@ export function unfinishedRollups(store: MessageStore, config: StreamConfig): Pu
   return purges;
 }
 
-/** Returns false if a disk read failed. */
-function recoverIds(
-  store: MessageStore,
-  view: StoredView,
-  journaled: readonly RemovedId[],
-): boolean {
-  const headers = new NatsHeaders();
-  const since = view.windowStartMicros;
-  const { lastSequence } = store.state;
-  const hash = new IdHash();
-  const gone = journaled.filter(({ timeMicros }) => timeMicros >= since);
-  const unjournaled: RemovedId[] = [];
-  const searched = attemptRead(() => findUnjournaled(store, gone, since, unjournaled));
-  for (const id of unjournaled) {
-    gone.push(id);
+/** Fills the window in sequence order from three sources: the checkpoint, the journal and the messages after the checkpoint. */
+class IdRecovery {
+  lastId = "";
+  readonly #store: MessageStore;
+  readonly #duplicates: DuplicateWindow;
+  readonly #gone: RemovedIds | null;
+  #journaled: IdList;
+  readonly #progress: RecoveryProgress;
+  readonly #message: MessageView = new MessageView();
+  readonly #headers: NatsHeaders = new NatsHeaders();
+  readonly #id: TextBytes = new TextBytes();
+  readonly #hash: IdHash = new IdHash();
+  /** IDs with an earlier timestamp are outside the window. */
+  #since = 0;
+  /** The IDs of all lower sequences have been added. */
+  #next = 1;
+
+  constructor(
+    deps: RecoveryDeps,
+    duplicates: DuplicateWindow,
+    gone: RemovedIds | null,
+    journaled: IdList,
+  ) {
+    this.#store = deps.store;
+    this.#duplicates = duplicates;
+    this.#gone = gone;
+    this.#journaled = journaled;
+    this.#progress = new RecoveryProgress(
+      deps,
+      `${deps.location.account} > ${deps.location.stream}`,
+    );
   }
-  gone.sort((one, other) => one.sequence - other.sequence);
-  let next = 0;
-  /** Adds the journaled IDs of removed messages below `sequence`, so that the window stays in sequence order. */
-  const addRemovedBelow = (sequence: number): void => {
-    for (let id = gone[next]; id !== undefined && id.sequence < sequence; id = gone[next]) {
-      hash.set(id.one, id.two, id.three);
-      view.duplicates.addHashed(hash, id.sequence, id.timeMicros);
-      next++;
+
+  /** Returns false if a disk read failed. */
+  *run(since: number): Gradual<boolean> {
+    const store = this.#store;
+    const { checkpoints, state, tier } = store;
+    const { lastSequence } = state;
+    this.#since = since;
+    const load = this.#load.bind(this);
+    if (checkpoints && (yield* checkpoints.readSection(checkpointSection.ids, load))) {
+      this.#next = checkpoints.recoveredSequence + 1;
+      this.#gone?.saving(checkpoints.recoveredSequence)();
     }
-  };
-  const message = new MessageView();
-  const addStored = (sequence: number): boolean => {
-    if (!store.read(sequence, message)) {
-      return true;
+    const unjournaled: Uint8Array[] = [];
+    const isSearched = attemptRead(() => this.#findUnjournaled(unjournaled)) !== "unavailable";
+    this.#journaled = this.#journaled.with(unjournaled);
+    const start = attemptRead(() => store.sequenceAt(since));
+    // The journal has the IDs of the messages that exist only in the object store.
+    const firstLocal = tier?.archive ? tier.firstLocalSequence : 0;
+    const isRead = yield* this.#addStored(
+      Math.max(this.#next, start === "unavailable" ? 1 : start, firstLocal),
+    );
+    while (this.#addJournaled(lastSequence + 1, stepIds)) {
+      yield;
     }
-    addRemovedBelow(message.sequence);
-    if (gone[next]?.sequence === message.sequence) {
-      next++;
+    if (!this.#journaled.isAtEnd || unjournaled.length > 0) {
+      // The journal lacks IDs, or has those of messages lost in a crash, whose sequences will be reused.
+      this.#gone?.rewrite();
     }
-    const id = idOf(message, headers);
-    if (message.timeMicros >= since && id !== "") {
-      view.duplicates.add(id, message.sequence, message.timeMicros);
-    }
-    if (message.sequence === lastSequence) {
-      view.lastId.set(id);
+    return (
+      attemptRead(() => this.#readLastId(firstLocal)) !== "unavailable" && isRead && isSearched
+    );
+  }
+
+  *#load(source: ByteSource, byteLength: number): Gradual<boolean> {
+    const last = this.#store.checkpoints?.recoveredSequence ?? 0;
+    const buffer = new Uint8Array(Math.min(byteLength, stepIds * writtenIdBytes));
+    for (let left = byteLength; left > 0; left -= buffer.length, yield) {
+      const bytes = buffer.subarray(0, left);
+      if (!source.takeInto(bytes)) {
+        return false;
+      }
+      const ids = new IdList([bytes]);
+      if (ids.timeMicros >= this.#since) {
+        this.#duplicates.reserve(left / writtenIdBytes);
+      }
+      while (ids.sequence <= last) {
+        this.#next = ids.sequence + 1;
+        ids.moveTo(this.#duplicates, this.#since);
+      }
+      this.#progress.note("loading its message IDs", byteLength - left, byteLength);
     }
     return true;
-  };
-  const start = attemptRead(() => store.sequenceAt(since));
-  // The last message is read regardless of its age, because publishers may name its ID in Nats-Expected-Last-Msg-Id.
-  const from = start === "unavailable" ? 1 : Math.min(start, lastSequence);
-  // The journal has the IDs of the messages that exist only in the object store.
-  const firstLocal = store.tier?.archive ? store.tier.firstLocalSequence : 0;
-  const result = attemptRead(() =>
-    store.index.eachTagged(messageTag.messageId, Math.max(from, firstLocal), addStored),
-  );
-  if (lastSequence < firstLocal && store.isPresent(lastSequence)) {
-    view.lastId.set(view.gone?.uploadedIdOf(lastSequence) ?? "");
   }
-  addRemovedBelow(lastSequence + 1);
-  if (next < gone.length || unjournaled.length > 0) {
-    // The journal lacks IDs, or has those of messages lost in a crash, whose sequences will be reused.
-    view.gone?.removedMany();
-  }
-  return result !== "unavailable" && searched !== "unavailable";
-}
 
-/**
- * The journal is synced up to a second after a removal, so a power failure can keep the removal and lose the ID. The record of the
- * removed message is usually still stored, and has the ID.
- */
-function findUnjournaled(
-  store: MessageStore,
-  journaled: readonly RemovedId[],
-  since: number,
-  found: RemovedId[],
-): void {
-  const { lastSequence } = store.state;
-  const first = Math.max(
-    store.firstRemovedAfterCrash ?? Number.POSITIVE_INFINITY,
-    lastSequence - maxSearchedSequences + 1,
-  );
-  const [message, headers, hash] = [new MessageView(), new NatsHeaders(), new IdHash()];
-  let known = journaled.length - 1;
-  let bytesLeft = maxSearchedBytes;
-  for (let sequence = lastSequence; sequence >= first && bytesLeft > 0; sequence--) {
-    while ((journaled[known]?.sequence ?? 0) > sequence) {
-      known--;
+  /** Returns false if a disk read failed. */
+  *#addStored(first: number): Gradual<boolean> {
+    const { index, state } = this.#store;
+    let from = first;
+    let bytesLeft = 0;
+    const visit = (sequence: number): boolean => {
+      if (this.#addJournaled(sequence, stepIds)) {
+        bytesLeft = 0;
+      } else {
+        bytesLeft -= this.#addMessage(sequence);
+        from = sequence + 1;
+      }
+      return bytesLeft > 0;
+    };
+    while (bytesLeft <= 0) {
+      bytesLeft = stepBytes;
+      if (
+        attemptRead(() => index.eachTagged(messageTag.messageId, from, visit)) === "unavailable"
+      ) {
+        return false;
+      }
+      this.#progress.note("reading its message IDs", from - first, state.lastSequence - first);
+      yield;
     }
-    if (
-      journaled[known]?.sequence === sequence ||
-      store.readRemoved?.(sequence, message) !== true
-    ) {
-      continue;
+    return true;
+  }
+
+  /** Returns the cost of reading the message, in bytes. */
+  #addMessage(sequence: number): number {
+    const message = this.#message;
+    if (!this.#store.read(sequence, message)) {
+      return minMessageBytes;
     }
-    const { timeMicros } = message;
-    if (timeMicros < since) {
+    if (this.#journaled.sequence === sequence) {
+      this.#journaled.advance();
+    }
+    if (message.timeMicros >= this.#since && this.#hashId()) {
+      this.#duplicates.addHashed(this.#hash, sequence, message.timeMicros);
+    }
+    return Math.max(minMessageBytes, message.headerLength + message.bodyLength);
+  }
+
+  /** Adds up to `max` journaled IDs below a sequence. Returns true if more remain. */
+  #addJournaled(below: number, max: number): boolean {
+    const [ids, duplicates] = [this.#journaled, this.#duplicates];
+    for (let left = max; ids.sequence < below; left--) {
+      if (left === 0) {
+        return true;
+      }
+      const [sequence, size] = [ids.sequence, duplicates.size];
+      ids.moveTo(duplicates, this.#since);
+      if (duplicates.size > size) {
+        this.#gone?.unsaved(sequence);
+      }
+    }
+    return false;
+  }
+
+  /** The last message is read regardless of its age, because publishers may name its ID in Nats-Expected-Last-Msg-Id. */
+  #readLastId(firstLocal: number): void {
+    const store = this.#store;
+    const { lastSequence } = store.state;
+    if (lastSequence < firstLocal) {
+      this.lastId = (store.isPresent(lastSequence) && this.#gone?.uploadedIdOf(lastSequence)) || "";
       return;
     }
-    bytesLeft -= message.headerLength + message.bodyLength;
-    const id = idOf(message, headers);
-    if (id !== "") {
-      hash.ofText(id);
-      found.push({ one: hash.one, two: hash.two, three: hash.three, sequence, timeMicros });
+    store.index.eachTagged(messageTag.messageId, lastSequence, () => {
+      this.lastId = store.read(lastSequence, this.#message) && this.#hashId() ? this.#id.text : "";
+      return false;
+    });
+  }
+
+  /**
+   * The journal is synced up to a second after a removal, so a power failure can keep the removal and lose the ID. The record of the
+   * removed message is usually still stored, and has the ID.
+   */
+  #findUnjournaled(found: Uint8Array[]): void {
+    const store = this.#store;
+    const { lastSequence } = store.state;
+    const first = Math.max(
+      store.firstRemovedAfterCrash ?? Number.POSITIVE_INFINITY,
+      lastSequence - maxSearchedSequences + 1,
+      this.#next,
+    );
+    const message = this.#message;
+    let bytesLeft = maxSearchedBytes;
+    for (let sequence = lastSequence; sequence >= first && bytesLeft > 0; sequence--) {
+      if (
+        store.isPresent(sequence) ||
+        this.#journaled.has(sequence) ||
+        store.readRemoved?.(sequence, message) !== true
+      ) {
+        continue;
+      }
+      if (message.timeMicros < this.#since) {
+        break;
+      }
+      bytesLeft -= message.headerLength + message.bodyLength;
+      if (this.#hashId()) {
+        found.push(encodedId(this.#hash, sequence, message.timeMicros));
+      }
     }
   }
-}
 
-function idOf(message: MessageView, headers: NatsHeaders): string {
-  headers.read(message.bytes, message.headerStart, message.headerLength);
-  return headers.text(natsHeader.messageId);
+  /** Hashes the ID of the message that was just read. Returns false if it has none. */
+  #hashId(): boolean {
+    const [message, id] = [this.#message, this.#id];
+    this.#headers.read(message.bytes, message.headerStart, message.headerLength);
+    this.#headers.locate(natsHeader.messageId, id);
+    this.#hash.ofBytes(id.bytes, id.start, id.length);
+    return id.length > 0;
+  }
 }

@@ -275,7 +275,7 @@ export class Removal {
   }
 
   #notify(sequence: number, subject: TextBytes): void {
-    this.schedules?.removed(sequence, subject.text);
+    this.schedules?.removed(sequence);
     for (const group of this.#groups.matchingBytes(subject)) {
       this.#notifyGroup(group, sequence);
     }

@@ -12,16 +12,17 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { MessageAges } from "./message-ages.ts";
-import { DuplicateWindow } from "./publish/duplicate-window.ts";
+import type { DuplicateWindow } from "./publish/duplicate-window.ts";
 import type { IdHash } from "./publish/id-hash.ts";
-import { RemovedIds } from "./publish/removed-ids.ts";
+import type { RemovedIds } from "./publish/removed-ids.ts";
+import type { RecoveredStream } from "./recovery.ts";
 import type { StreamDeps } from "./stream-deps.ts";
 import type { RetentionView } from "./stream-view.ts";
 
 /** How often a follower that receives no entries drops expired ids. */
 const idleSweepMillis = 30_000;
 
-type StoredViewDeps = Pick<StreamDeps, "store" | "config" | "timers" | "openIds">;
+type StoredViewDeps = Pick<StreamDeps, "store" | "config" | "timers">;
 
 export class StoredView implements RetentionView {
   /** Only apply.ts sets this field and the configuration. */
@@ -31,7 +32,7 @@ export class StoredView implements RetentionView {
   readonly addedBytesInFlight = 0;
   readonly proposedSubjects: Iterable<string> = [];
   #windowMicros = 0;
-  readonly duplicates: DuplicateWindow = new DuplicateWindow();
+  readonly duplicates: DuplicateWindow;
   /** Persists the IDs of removed messages. If null, those IDs are lost on restart. */
   readonly gone: RemovedIds | null;
   readonly #store: MessageStore;
@@ -41,9 +42,15 @@ export class StoredView implements RetentionView {
   readonly #key: TextBytes = new TextBytes();
   #sweep: Disposable | null = null;
 
-  constructor({ store, config, timers, openIds }: StoredViewDeps, ages: MessageAges) {
+  constructor(
+    { store, config, timers }: StoredViewDeps,
+    ages: MessageAges,
+    recovered: RecoveredStream,
+  ) {
     this.#store = store;
-    this.gone = openIds === undefined ? null : new RemovedIds(this.duplicates, timers, openIds);
+    this.duplicates = recovered.duplicates;
+    this.gone = recovered.gone;
+    this.lastId.set(recovered.lastId);
     this.#ages = ages;
     this.#timers = timers;
     this.#config = config;
@@ -89,11 +96,6 @@ export class StoredView implements RetentionView {
 
   get bytes(): number {
     return this.#store.state.bytes;
-  }
-
-  /** Messages with an earlier timestamp are outside the duplicate window. */
-  get windowStartMicros(): number {
-    return this.#ages.lowestTimestampSince(this.#sinceMicros);
   }
 
   /** Messages that were stored before this time are outside the duplicate window. */

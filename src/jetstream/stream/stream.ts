@@ -2,6 +2,7 @@
 // on the JetStream API, and changes only through apply.ts.
 
 import { assert } from "../../base/assert.ts";
+import { atOnce } from "../../base/gradual.ts";
 import { haltReason, traceUnlessFatal } from "../../base/input-guard.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import type { Step } from "../../base/turn-work.ts";
@@ -37,11 +38,12 @@ import { Publishing } from "./publish/publishing.ts";
 import { purgeEntryOf } from "./purge-plan.ts";
 import { DirectGet } from "./read/direct-get.ts";
 import { type ReadGate, unreplicatedGate } from "./read/read-gate.ts";
-import { recoverInto, unfinishedRollups } from "./recovery.ts";
+import { type RecoveredStream, recoverStreamState, unfinishedRollups } from "./recovery.ts";
 import { Removal } from "./removal.ts";
 import { purgeRequested, removeRequested } from "./requested-removals.ts";
 import { Retention } from "./retention.ts";
 import { ScheduleTable } from "./schedule/schedule-table.ts";
+import type { ScheduleTimes } from "./schedule/schedule-times.ts";
 import { Origins } from "./source/source-origins.ts";
 import { StoredView } from "./stored-view.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
@@ -90,6 +92,7 @@ export class Stream implements StreamCore {
   readonly publishing: Publishing;
   readonly #queue: AckQueue;
   readonly #expiry: Expiry;
+  readonly #scheduleTimes: ScheduleTimes;
   readonly ingest: Ingest;
   readonly direct: DirectGet;
   readonly #changes: GradualChanges;
@@ -108,7 +111,7 @@ export class Stream implements StreamCore {
   #hasFinishedRollups = false;
 
   /** Recovers the stored state. The stream accepts no messages until `start` is called. */
-  constructor(deps: StreamDeps) {
+  constructor(deps: StreamDeps, recovered: RecoveredStream = atOnce(recoverStreamState(deps))) {
     const { config, store, tieredStorage: storage = null, tierObstacle: obstacle } = deps;
     const timers = this.#guardedTimers(deps.timers);
     const longWork = { add: (step: Step): void => deps.longWork.add(this.guarded(step)) };
@@ -130,7 +133,7 @@ export class Stream implements StreamCore {
     this.#followed = config;
     this.#tierDeps = { storage, obstacle, longWork: deps.longWork };
     this.ages = this.#makeAges();
-    const view = new StoredView(deps, this.ages);
+    const view = new StoredView(deps, this.ages, recovered);
     const visibility = new Visibility(store.state.lastSequence);
     this.#view = view;
     this.#visibility = visibility;
@@ -159,7 +162,6 @@ export class Stream implements StreamCore {
       config,
       onUnreadable: () => this.#later.retry(),
     });
-    const storeMarker = (draft: MessageDraft): unknown => this.publishing.storeFromOrigin(draft);
     this.#expiry = new Expiry({
       store,
       held: this.held,
@@ -169,7 +171,7 @@ export class Stream implements StreamCore {
       longWork,
       committer,
       commit,
-      storeMarker,
+      storeMarker: (draft: MessageDraft): unknown => this.publishing.storeFromOrigin(draft),
     });
     this.#queue = new AckQueue(deps.accountClient, config.name, deps.settings.domain);
     this.publishing = new Publishing({
@@ -182,6 +184,7 @@ export class Stream implements StreamCore {
     this.publishing.configure(config, deps.random);
     this.ingest = new Ingest(this.publishing);
     this.direct = new DirectGet(this, this.#queue);
+    this.#scheduleTimes = recovered.schedules;
     this.#recover(longWork);
   }
 
@@ -202,7 +205,6 @@ export class Stream implements StreamCore {
     this.#openSchedules();
     store.onDurable = (): void => this.#onDurable();
     store.onFailed = (reason): void => this.#onFailed(reason);
-    recoverInto(store, this.#view, this.schedules, this.log);
     this.#configureTiering();
   }
 
@@ -579,7 +581,7 @@ export class Stream implements StreamCore {
   /** An update cannot disallow schedules again, so the table stays once it exists. */
   #openSchedules(): void {
     if (this.config.allowSchedules && this.schedules === null) {
-      this.#removal.schedules = new ScheduleTable(this);
+      this.#removal.schedules = new ScheduleTable(this, this.#scheduleTimes);
       if (this.#isRunning) {
         this.#removal.schedules.start();
       }

@@ -5,7 +5,8 @@
 //    | magic, 8 bytes  | length (u32)  | bytes  | checksum (u64) | ... | length 0 is the end |
 //    +-----------------+---------------+--------+----------------+-----+---------------------+
 
-import { concatBytes } from "../../base/bytes.ts";
+import type { ByteSource } from "../../base/byte-snapshot.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import { openedOrNull, type Sealer } from "../crypto/sealing.ts";
 import { checksumBytes } from "../log/record.ts";
@@ -69,7 +70,7 @@ export class ChunkedWriter {
     const used = whole.length - checksumBytes;
     const view = new DataView(whole.buffer, whole.byteOffset);
     view.setUint32(0, used - lengthBytes, true);
-    view.setBigUint64(used, this.#checksum.of(whole.subarray(0, used)), true);
+    view.setBigUint64(used, this.#checksum.ofLong(whole.subarray(0, used)), true);
     this.#file.write(whole, 0, whole.length, this.#offset);
     this.#offset += whole.length;
     this.#used = lengthBytes;
@@ -88,12 +89,22 @@ export class ChunkedWriter {
   }
 }
 
-export class ChunkedReader {
+/** The file offset of a chunk, and an offset in its content. */
+export interface ChunkPosition {
+  readonly chunk: number;
+  readonly at: number;
+}
+
+export class ChunkedReader implements ByteSource {
   readonly #file: DiskFile;
   readonly #checksum: RecordChecksum;
   readonly #sealer: Sealer | null;
   #chunk: Uint8Array = new Uint8Array(0);
+  /** Holds the current chunk as it is stored, and is reused for the next one. */
+  #buffer: Uint8Array = new Uint8Array(0);
   #at = 0;
+  /** The file offsets of the current chunk and of the next one. */
+  #chunkOffset = magicBytes;
   #offset = magicBytes;
 
   /** Throws DiskError. */
@@ -115,21 +126,52 @@ export class ChunkedReader {
       this.#at += length;
       return taken;
     }
-    return this.#gather(length);
+    // A sealed file can hold more than its size, so the length cannot be checked in advance.
+    const taken = new Uint8Array(length);
+    return this.takeInto(taken) ? taken : null;
   }
 
-  #gather(length: number): Uint8Array | null {
-    const parts: Uint8Array[] = [];
-    for (let missing = length; missing > 0; ) {
-      if (this.#at === this.#chunk.length && !this.#readChunk()) {
-        return null;
+  takeInto(into: Uint8Array): boolean {
+    for (let filled = 0; filled < into.length; ) {
+      if (!this.hasMore()) {
+        return false;
       }
-      const count = Math.min(missing, this.#chunk.length - this.#at);
-      parts.push(this.#chunk.subarray(this.#at, this.#at + count));
+      const count = Math.min(into.length - filled, this.#chunk.length - this.#at);
+      into.set(this.#chunk.subarray(this.#at, this.#at + count), filled);
       this.#at += count;
-      missing -= count;
+      filled += count;
     }
-    return concatBytes(parts);
+    return true;
+  }
+
+  /** Returns false if the next `length` bytes are missing or damaged. */
+  *skip(length: number): Gradual<boolean> {
+    for (let left = length; left > 0; yield) {
+      if (!this.hasMore()) {
+        return false;
+      }
+      const count = Math.min(left, this.#chunk.length - this.#at);
+      this.#at += count;
+      left -= count;
+    }
+    return true;
+  }
+
+  /** Returns whether at least one more byte can be read. */
+  hasMore(): boolean {
+    return this.#at < this.#chunk.length || this.#readChunk();
+  }
+
+  get position(): ChunkPosition {
+    return { chunk: this.#chunkOffset, at: this.#at };
+  }
+
+  /** Continues at the `position` of another reader of the same file. Returns false if that chunk is damaged. */
+  seek({ chunk, at }: ChunkPosition): boolean {
+    this.#offset = chunk;
+    const isRead = this.#readChunk() && at <= this.#chunk.length;
+    this.#at = isRead ? at : this.#chunk.length;
+    return isRead;
   }
 
   /** Returns false at the end of the file or at a damaged chunk. */
@@ -143,18 +185,22 @@ export class ChunkedReader {
     if (length === 0 || length > maxSealedBytes) {
       return false;
     }
-    const whole = new Uint8Array(lengthBytes + length + checksumBytes);
+    const wholeBytes = lengthBytes + length + checksumBytes;
+    if (this.#buffer.length < wholeBytes) {
+      this.#buffer = new Uint8Array(wholeBytes);
+    }
+    const whole = this.#buffer.subarray(0, wholeBytes);
     const count = this.#file.read(whole, 0, whole.length, this.#offset);
     const end = lengthBytes + length;
-    const sum = this.#checksum.of(whole.subarray(0, end));
+    const sum = this.#checksum.ofLong(whole.subarray(0, end));
     if (count < whole.length || new DataView(whole.buffer).getBigUint64(end, true) !== sum) {
       return false;
     }
-    // This copies the sealer's output, so bytes taken from this chunk stay valid until the next `take`.
     const content = openedOrNull(this.#sealer, whole.subarray(lengthBytes, end));
     if (content === null) {
       return false;
     }
+    this.#chunkOffset = this.#offset;
     this.#offset += whole.length;
     this.#chunk = content;
     this.#at = 0;

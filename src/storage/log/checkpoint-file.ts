@@ -1,7 +1,10 @@
 // Reads and writes a log's checkpoint, which speeds up recovery. It holds the state of the log and of its owner up to a position.
 // The file is disposable: without it, recovery scans the whole log.
 
+import { type ByteSnapshot, joinedSnapshot } from "../../base/byte-snapshot.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
+import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import { ChunkedReader, ChunkedWriter } from "../file/chunked-file.ts";
@@ -16,37 +19,167 @@ const pairNumbers = 2;
 /** A higher row count is treated as corruption, because that many rows would be read. */
 const maxCount = 1 << 26;
 
-/** Writes the checkpoint without syncing it, and returns the open file. Throws DiskError. */
-export function writeCheckpoint(
-  deps: LogDeps,
-  path: string,
-  checkpoint: LogCheckpoint,
-  owned: readonly Uint8Array[],
-  sealer: Sealer | null,
-): DiskFile {
-  const { disk, checksum } = deps;
-  const file = disk.openFile(path, "create");
-  const head = encode(checkpoint);
-  const total = owned.reduce((sum, part) => sum + part.length, head.length);
-  const writer = new ChunkedWriter(file, checksum, total, sealer);
-  writer.write(head);
-  for (const part of owned) {
-    writer.write(part);
+/** A sync is started after this many bytes, and awaited before the next one, so that syncs of the log never wait for much more. */
+const maxUnsyncedBytes = 1 << 24;
+
+/** Writes a checkpoint in steps. No method throws; a disk error is the result of the final sync. */
+export class CheckpointWriter {
+  /** True once there is nothing more to write. */
+  isWritten = false;
+  readonly #deps: LogDeps;
+  readonly #content: ByteSnapshot;
+  readonly #parts: Iterator<Uint8Array>;
+  #file: DiskFile | null = null;
+  #chunks: ChunkedWriter | null = null;
+  /** The unwritten rest of the current part. */
+  #part: Uint8Array = new Uint8Array(0);
+  #unsyncedBytes = 0;
+  #isSyncing = false;
+  #afterSync: (() => void) | null = null;
+  #isEnding = false;
+  #failure: string | null = null;
+
+  /** Takes ownership of `owned`, the owner's part of the checkpoint. */
+  constructor(
+    deps: LogDeps,
+    path: string,
+    checkpoint: LogCheckpoint,
+    owned: ByteSnapshot,
+    sealer: Sealer | null,
+  ) {
+    this.#deps = deps;
+    this.#content = joinedSnapshot([encode(checkpoint), owned]);
+    this.#parts = this.#content.parts()[Symbol.iterator]();
+    this.#attempt(() => {
+      this.#file = deps.disk.openFile(path, "create");
+      this.#chunks = new ChunkedWriter(this.#file, deps.checksum, this.#content.byteLength, sealer);
+    });
   }
-  writer.end();
-  return file;
+
+  /** Writes up to `maxBytes`. If more is left, returns true and calls `onReady` in a later turn. */
+  write(maxBytes: number, onReady: () => void): boolean {
+    this.#attempt(() => this.#writeSome(maxBytes));
+    if (this.isWritten) {
+      return false;
+    }
+    if (this.#unsyncedBytes < maxUnsyncedBytes) {
+      this.#deps.timers.endOfTurn(onReady);
+    } else {
+      this.#whenIdle(() => {
+        this.#startSync();
+        this.#deps.timers.endOfTurn(onReady);
+      });
+    }
+    return true;
+  }
+
+  /** Syncs and closes the written file. Only the first call has an effect. */
+  sync(onDone: (failure: string | null) => void): void {
+    if (this.#isEnding) {
+      return;
+    }
+    this.#isEnding = true;
+    this.#whenIdle(() => {
+      this.#startSync();
+      this.#whenIdle(() => {
+        this.#close();
+        onDone(this.#failure);
+      });
+    });
+  }
+
+  /** Writes the rest at once and syncs it. Resolves to the reason for a failure, or null. */
+  complete(): Promise<string | null> {
+    this.#attempt(() => this.#writeSome(Number.POSITIVE_INFINITY));
+    return new Promise((resolve) => this.sync(resolve));
+  }
+
+  /** Closes the file. No earlier callback is called afterwards, except an `onReady` that is already scheduled. */
+  abandon(): Promise<void> {
+    this.#endWriting();
+    return new Promise((resolve) =>
+      this.#whenIdle(() => {
+        this.#close();
+        resolve();
+      }),
+    );
+  }
+
+  #writeSome(maxBytes: number): void {
+    for (let left = maxBytes; left > 0 && !this.isWritten; ) {
+      if (this.#part.length === 0) {
+        this.#nextPart();
+      }
+      const count = Math.min(left, this.#part.length);
+      this.#chunks?.write(this.#part.subarray(0, count));
+      this.#part = this.#part.subarray(count);
+      this.#unsyncedBytes += count;
+      left -= count;
+    }
+  }
+
+  #nextPart(): void {
+    const next = this.#parts.next();
+    if (next.done === true) {
+      this.#chunks?.end();
+      this.#endWriting();
+    } else {
+      this.#part = next.value;
+    }
+  }
+
+  #endWriting(): void {
+    this.isWritten = true;
+    this.#content[Symbol.dispose]();
+  }
+
+  #startSync(): void {
+    this.#unsyncedBytes = 0;
+    if (this.#file === null || this.#failure !== null) {
+      return;
+    }
+    this.#isSyncing = true;
+    this.#file.sync((failure) => {
+      const next = this.#afterSync;
+      this.#failure ??= failure?.message ?? null;
+      this.#isSyncing = false;
+      this.#afterSync = null;
+      next?.();
+    });
+  }
+
+  /** Runs the action once no sync is in progress. It replaces an action that is still waiting. */
+  #whenIdle(action: () => void): void {
+    if (this.#isSyncing) {
+      this.#afterSync = action;
+    } else {
+      action();
+    }
+  }
+
+  #close(): void {
+    this.#file?.[Symbol.dispose]();
+    this.#file = null;
+  }
+
+  #attempt(work: () => void): void {
+    this.#failure ??= failureOf(work)?.message ?? null;
+    if (this.#failure !== null) {
+      this.#endWriting();
+    }
+  }
 }
 
 /**
  * Reads the checkpoint and returns the result of `use`, which reads the owner's part. Returns null if the file is missing or
  * damaged. Throws DiskError.
  */
-export function readCheckpoint<T>(
+export function* readCheckpoint<T>(
   deps: LogDeps,
   path: string,
   sealer: Sealer | null,
-  use: (checkpoint: LogCheckpoint, owned: ChunkedReader) => T | null,
-): T | null {
+  use: (checkpoint: LogCheckpoint, owned: ChunkedReader) => Gradual<T | null>,
+): Gradual<T | null> {
   const { disk, checksum } = deps;
   if (!disk.exists(path)) {
     return null;
@@ -54,7 +187,7 @@ export function readCheckpoint<T>(
   using file = disk.openFile(path, "read");
   const reader = new ChunkedReader(file, checksum, sealer);
   const checkpoint = decode(reader);
-  return checkpoint === null ? null : use(checkpoint, reader);
+  return checkpoint === null ? null : yield* use(checkpoint, reader);
 }
 
 function encode(checkpoint: LogCheckpoint): Uint8Array {

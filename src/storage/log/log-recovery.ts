@@ -1,14 +1,16 @@
 // Recovers a log from disk: finds its segments, the real end of the last one, the live messages and any damage. It truncates only
 // an unacknowledged tail, and never deletes damaged data.
 
+import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import { type LogPosition, markAt, type RewrittenTail, rewriteTail } from "../log-tail.ts";
+import type { RecoveryProgress } from "../recovery-progress.ts";
 import { headerOf, Segment } from "../segment/segment.ts";
 import { decodeFooter } from "../segment/segment-footer.ts";
 import { headerBytes } from "../segment/segment-header.ts";
 import { SegmentList } from "../segment/segment-list.ts";
-import { SegmentReader } from "../segment/segment-reader.ts";
+import { type RecordVisit, SegmentReader } from "../segment/segment-reader.ts";
 import { SegmentTable, TableBuilder } from "../segment/segment-table.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { type FoundSegment, findSalt, findSegments } from "./log-files.ts";
@@ -66,6 +68,7 @@ export interface RecoveryOptions extends Pick<WalkRules, "kept" | "isReplicated"
   readonly firstSequence: number;
   /** True if writes are acknowledged without waiting for a sync. */
   readonly isRelaxed: boolean;
+  readonly progress: RecoveryProgress;
 }
 
 export class LogRecovery {
@@ -85,7 +88,7 @@ export class LogRecovery {
   /** The part of the log that may not be on disk; null if all of it is. */
   tail: RewrittenTail | null = null;
 
-  /** Throws DiskError. */
+  /** Finds the segments. `gather` must be called next. Throws DiskError. */
   constructor(options: RecoveryOptions) {
     this.#options = options;
     const { deps, directory, sealer, checkpoint } = options;
@@ -96,11 +99,6 @@ export class LogRecovery {
     this.firstSequence = found[0]?.header?.firstSequence ?? options.firstSequence;
     this.checkpoint = checkpoint !== null && this.#fits(checkpoint, found) ? checkpoint : null;
     this.#makeSegments(found, this.checkpoint);
-    this.#gather();
-    if (options.head !== null) {
-      const { removed, firstSequence } = options.head;
-      this.#removals.addAll(removed, firstSequence > options.firstSequence ? firstSequence : 0);
-    }
   }
 
   get removed(): SequenceSet {
@@ -120,20 +118,22 @@ export class LogRecovery {
   }
 
   /** Passes the live messages to the visitor, and returns the next sequence. Throws DiskError. */
-  replay(visitor: RecoveryVisitor): number {
+  *replay(visitor: RecoveryVisitor): Gradual<number> {
     const firstLocal = this.#options.head?.firstLocalSequence ?? 0;
     const start = Math.max(this.checkpoint?.nextSequence ?? this.firstSequence, firstLocal);
     const { removed, below } = this.#removals;
     const { kept, isReplicated } = this.#options;
     const rules = { removed, removedBelow: below, kept, isReplicated };
     const walk = new LogWalk(this.#reader, rules, start, visitor);
+    const total = this.#walked.reduce((sum, { segment, from }) => sum + segment.end - from, 0);
     for (const { segment, from } of this.#walked) {
+      this.#options.progress.note("scanning its messages", this.walkedBytes, total);
       if (from === headerBytes) {
         walk.enter(segment);
       } else {
         walk.resume(segment);
       }
-      this.#reader.walk(this.#reader.bytes(segment, from, segment.end), 0, walk);
+      yield* this.#reader.scan(segment, from, segment.end, walk);
       this.walkedBytes += segment.end - from;
     }
     walk.end();
@@ -210,12 +210,14 @@ export class LogRecovery {
     }
   }
 
-  /** Collects all tombstones before the replay, so that removed messages never reach the visitor. */
-  #gather(): void {
-    for (const { segment, from } of this.#walked) {
+  /** Collects all tombstones before the replay, so that removed messages never reach the visitor. Throws DiskError. */
+  *gather(): Gradual<void> {
+    const { head, progress } = this.#options;
+    for (const [index, { segment, from }] of this.#walked.entries()) {
+      progress.note("reading its removals", index, this.#walked.length);
       const isLast = segment === this.list.last;
       if (isLast) {
-        this.#recoverTail(segment, from);
+        yield* this.#recoverTail(segment, from);
       }
       const footer = isLast || from > headerBytes ? null : this.#reader.footer(segment);
       if (footer !== null) {
@@ -224,14 +226,22 @@ export class LogRecovery {
         segment.end = footer.table.end;
         this.#reader.keepTable(segment, footer.table);
       } else {
-        this.#walkTombstones(segment, from);
+        yield* this.#walkTombstones(segment, from);
       }
       this.#removals.addAll(segment.removed, segment.removedBelow);
+      yield;
+    }
+    if (head !== null) {
+      const { removed, firstSequence } = head;
+      this.#removals.addAll(
+        removed,
+        firstSequence > this.#options.firstSequence ? firstSequence : 0,
+      );
     }
   }
 
   /** Scans a segment without a footer for its tombstones, and builds its block table. */
-  #walkTombstones(segment: Segment, from: number): void {
+  *#walkTombstones(segment: Segment, from: number): Gradual<void> {
     const own = new Removals();
     const { checkpoint } = this.#options;
     const isKnown = from > headerBytes && checkpoint !== null;
@@ -243,12 +253,12 @@ export class LogRecovery {
     if (isKnown) {
       own.addAll(checkpoint.removed, checkpoint.removedBelow);
     }
-    this.#reader.walk(this.#reader.bytes(segment, from, segment.end), 0, {
+    const note: RecordVisit = (bytes, view, at) => own.note(bytes, view, at);
+    yield* this.#reader.scan(segment, from, segment.end, {
+      moved: (origin) => builder.moved(origin),
       record: (bytes, view, at) => {
         builder.record(bytes, view, at);
-        this.#reader.each(bytes, view, at, (inner, innerView, offset) =>
-          own.note(inner, innerView, offset),
-        );
+        this.#reader.each(bytes, view, at, note);
       },
       damaged: (bytes, view, at) => builder.damaged(bytes, view, at),
     });
@@ -263,13 +273,12 @@ export class LogRecovery {
   }
 
   /** Truncates the last segment at the start of any unfinished write. */
-  #recoverTail(segment: Segment, from: number): void {
+  *#recoverTail(segment: Segment, from: number): Gradual<void> {
     const inspector = new TailInspector(segment.number, this.#reader, this.#options, from);
     const { deps } = this.#options;
-    const bytes = this.#reader.bytes(segment, from, segment.end);
-    const good = this.#reader.walk(bytes, 0, inspector);
-    const cut = inspector.cut(bytes, deps.checksum);
-    const end = cut < 0 ? from + good : cut;
+    const scanned = yield* this.#reader.scan(segment, from, segment.end, inspector);
+    const cut = inspector.cut(scanned.rest, deps.checksum);
+    const end = cut < 0 ? scanned.end : cut;
     if (cut >= 0) {
       deps.log.warn(
         `JetStream: ${segment.path}: truncating the last ${segment.end - cut} bytes, which were never acknowledged`,
@@ -407,7 +416,7 @@ class Removals {
 }
 
 interface DamagedStretch extends ByteRange {
-  /** The start of the unfinished atomic batch that precedes this range, or -1 if there is none. */
+  /** The file offset of the unfinished atomic batch that precedes this range, or -1 if there is none. */
   readonly openStart: number;
 }
 
@@ -419,8 +428,11 @@ class TailInspector implements RecordVisitor {
   readonly #segment: number;
   readonly #reader: SegmentReader;
   readonly #openTag: number;
-  /** The file offset of the scanned bytes. */
-  readonly #origin: number;
+  /** The file offsets of the start of the scan, of the bytes being visited, and of the current record or frame. */
+  readonly #start: number;
+  #origin: number;
+  #outer = 0;
+  readonly #visitInner: RecordVisit = (bytes, view, at) => this.#inner(bytes, view, at);
   readonly #damaged: DamagedStretch[] = [];
   /** The position in the last sync marker, or null if there is none. */
   mark: LogPosition | null = null;
@@ -429,7 +441,7 @@ class TailInspector implements RecordVisitor {
   /** The mode in the last sync marker, or the log's current mode until one is found. */
   #isRelaxed: boolean;
   #openStart = -1;
-  /** The start of an atomic batch that is interrupted by damage, and the start of that damage; -1 if there is none. */
+  /** The file offsets of an atomic batch that is interrupted by damage, and of that damage; -1 if there is none. */
   #brokenStart = -1;
   #brokenAt = -1;
 
@@ -444,49 +456,51 @@ class TailInspector implements RecordVisitor {
     this.#segment = segment;
     this.#reader = reader;
     this.#openTag = rules.openTag;
+    this.#start = origin;
     this.#origin = origin;
     this.#durablePosition = origin;
   }
 
+  moved(origin: number): void {
+    this.#origin = origin;
+  }
+
   record(bytes: Uint8Array, view: DataView, at: number): void {
-    const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, offset) =>
-      this.#inner(inner, innerView, offset, at),
-    );
-    if (!isOpen) {
+    this.#outer = this.#origin + at;
+    if (!this.#reader.each(bytes, view, at, this.#visitInner)) {
       this.damaged(bytes, view, at, at + view.getUint32(at, true));
     }
   }
 
   damaged(_bytes: Uint8Array, _view: DataView, from: number, to: number): void {
-    this.#damaged.push({ from, to, openStart: this.#openStart });
+    const origin = this.#origin;
+    this.#damaged.push({ from: origin + from, to: origin + to, openStart: this.#openStart });
     if (this.#openStart >= 0) {
       this.#brokenStart = this.#openStart;
-      this.#brokenAt = from;
+      this.#brokenAt = origin + from;
     }
     this.#openStart = -1;
   }
 
-  /** Returns the file offset at which to truncate, or -1 to keep the whole file. `bytes` are the scanned bytes. */
-  cut(bytes: Uint8Array, checksum: RecordChecksum): number {
+  /** Returns the file offset at which to truncate, or -1 to keep the whole file. `rest` is the end of the scanned bytes. */
+  cut(rest: Uint8Array, checksum: RecordChecksum): number {
+    const origin = this.#origin;
+    const isUnwritten = (stretch: ByteRange): boolean => {
+      const [from, to] = [stretch.from - origin, stretch.to - origin];
+      const isWhole = (): boolean =>
+        checksum.isSoundButLength(rest.subarray(from, to), this.#reader.salt, recordOverhead);
+      // A frame before `rest` has a valid checksum, so it was written completely although it cannot be opened.
+      return from >= 0 && isTorn(rest, { from, to }, origin, recordOverhead, isWhole);
+    };
     const torn = this.#isRelaxed
       ? undefined
-      : this.#damaged.find(
-          (stretch) =>
-            stretch.from + this.#origin >= this.#durablePosition &&
-            isTorn(bytes, stretch, this.#origin, recordOverhead, () =>
-              checksum.isSoundButLength(
-                bytes.subarray(stretch.from, stretch.to),
-                this.#reader.salt,
-                recordOverhead,
-              ),
-            ),
-        );
+      : this.#damaged.find((one) => one.from >= this.#durablePosition && isUnwritten(one));
     const own = this.#isBroken ? this.#brokenStart : this.#openStart;
     const open = torn === undefined ? own : torn.openStart;
     if (open >= 0) {
-      return this.#origin + open;
+      return open;
     }
-    return torn === undefined ? -1 : this.#origin + torn.from;
+    return torn === undefined ? -1 : torn.from;
   }
 
   /**
@@ -494,17 +508,17 @@ class TailInspector implements RecordVisitor {
    * end.
    */
   get #isBroken(): boolean {
-    const isOld = this.#brokenAt + this.#origin < this.#durablePosition;
+    const isOld = this.#brokenAt < this.#durablePosition;
     return this.#brokenStart >= 0 && this.#isRelaxed && !isOld;
   }
 
-  #inner(bytes: Uint8Array, view: DataView, at: number, outer: number): void {
+  #inner(bytes: Uint8Array, view: DataView, at: number): void {
     const kind = bytes[at + fieldOffset.kind];
     const tags = bytes[at + fieldOffset.tags] ?? 0;
     const mark = markAt(bytes, view, at);
     if (mark !== null) {
       this.mark = mark;
-      this.#durablePosition = mark.segment === this.#segment ? mark.offset : this.#origin;
+      this.#durablePosition = mark.segment === this.#segment ? mark.offset : this.#start;
       this.#isRelaxed = (tags & relaxedMark) !== 0;
     } else if (kind === recordKind.message || kind === recordKind.erased) {
       const isOpen = (tags & this.#openTag) !== 0;
@@ -512,7 +526,7 @@ class TailInspector implements RecordVisitor {
         this.#openStart = -1;
       } else if (this.#openStart < 0) {
         // Start at the interrupted batch; otherwise truncation would leave it at the end of the log.
-        this.#openStart = this.#isBroken ? this.#brokenStart : outer;
+        this.#openStart = this.#isBroken ? this.#brokenStart : this.#outer;
       }
       this.#brokenStart = -1;
     }

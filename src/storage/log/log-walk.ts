@@ -3,7 +3,7 @@
 
 import type { SequenceSet } from "../../base/sequence-set.ts";
 import type { Segment } from "../segment/segment.ts";
-import type { SegmentReader } from "../segment/segment-reader.ts";
+import type { RecordVisit, SegmentReader } from "../segment/segment-reader.ts";
 import {
   fieldOffset,
   maxSkippedSequences,
@@ -49,6 +49,7 @@ export class LogWalk implements RecordVisitor {
   #pendingSequence = 0;
   #mayBeChange = false;
   #isPendingMessage = false;
+  readonly #visitInner: RecordVisit = (bytes, view, at) => this.#inner(bytes, view, at);
   damagedBytes = 0;
 
   constructor(reader: SegmentReader, rules: WalkRules, next: number, visitor: RecoveryVisitor) {
@@ -95,10 +96,7 @@ export class LogWalk implements RecordVisitor {
   }
 
   record(bytes: Uint8Array, view: DataView, at: number): void {
-    const isOpen = this.#reader.each(bytes, view, at, (inner, innerView, offset) => {
-      this.#inner(inner, innerView, offset);
-    });
-    if (!isOpen) {
+    if (!this.#reader.each(bytes, view, at, this.#visitInner)) {
       // A frame's header holds its last sequence.
       this.#pendingBytes += view.getUint32(at, true);
       this.#account(readUint64(view, at + fieldOffset.timeMicros));

@@ -6,6 +6,8 @@ import type { RecordChecksum } from "./record-checksum.ts";
 import { endOfWritten } from "./torn.ts";
 
 export interface RecordVisitor {
+  /** In a scan of a file, reports the file offset of the bytes that the following calls refer to. */
+  moved?(origin: number): void;
   /** Reports a valid record at `at`. */
   record(bytes: Uint8Array, view: DataView, at: number): void;
   /** Reports that bytes[from, to) hold no valid record. `to` is the start of the next valid record, or the end of the data. */

@@ -1,6 +1,7 @@
 // Truncates the unsynced tail of a log whose missing messages can be replayed from the Raft log. After the durable position, such
 // a log must end at the first gap; otherwise the later records would suggest that nothing is missing.
 
+import type { Gradual } from "../../base/gradual.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import { type LogPosition, markAt } from "../log-tail.ts";
 import { Segment } from "../segment/segment.ts";
@@ -19,11 +20,11 @@ interface WalkedSegment {
 }
 
 /** Returns the position at which the log was truncated, or null if it was not. Throws DiskError. */
-export function truncateReplayableTail(
+export function* truncateReplayableTail(
   deps: LogDeps,
   directory: string,
   sealer: Sealer | null,
-): LogPosition | null {
+): Gradual<LogPosition | null> {
   const found = deps.assets.mayBeUnsynced ? findSegments(deps, directory) : [];
   const salt = findSalt(deps, found);
   if (salt === null) {
@@ -33,7 +34,7 @@ export function truncateReplayableTail(
   const walked: WalkedSegment[] = [];
   let durable: LogPosition | null = null;
   for (let at = found.length - 1; at >= 0 && !isBehind(found[at], durable); at--) {
-    const segment = walk(reader, found[at], found[at + 1]);
+    const segment = yield* walk(reader, found[at], found[at + 1]);
     walked.unshift(segment);
     durable ??= segment.mark;
   }
@@ -56,11 +57,11 @@ function isBehind(file: FoundSegment | undefined, durable: LogPosition | null): 
   return file === undefined || (durable !== null && file.lastNumber < durable.segment);
 }
 
-function walk(
+function* walk(
   reader: SegmentReader,
   file: FoundSegment | undefined,
   next: FoundSegment | undefined,
-): WalkedSegment {
+): Gradual<WalkedSegment> {
   if (file === undefined || file.header === null) {
     return { mark: null, damaged: [0] };
   }
@@ -74,11 +75,22 @@ function walk(
   let mark: LogPosition | null = null;
   // Exclude the footer, which is disposable and never synced.
   const known = next?.header?.previousEnd ?? 0;
-  const scanned = reader.bytes(segment, 0, known > 0 ? Math.min(known, size) : size);
+  let origin = 0;
   const visit: RecordVisit = (bytes, view, at) => {
     mark = markAt(bytes, view, at) ?? mark;
   };
-  const end = reader.walkOpened(scanned, headerBytes, visit, (from) => damaged.push(from));
+  const { end } = yield* reader.scan(
+    segment,
+    headerBytes,
+    known > 0 ? Math.min(known, size) : size,
+    {
+      moved: (offset) => {
+        origin = offset;
+      },
+      record: (bytes, view, at) => reader.each(bytes, view, at, visit),
+      damaged: (_bytes, _view, from) => damaged.push(origin + from),
+    },
+  );
   if (end < known) {
     damaged.push(end);
   }

@@ -32,6 +32,10 @@ export interface LogOwner {
   nextPresent(from: number): number;
   /** Reports that a message that has not been removed is missing from its segment. */
   onMissing(sequence: number): void;
+  /** Reports that a leading segment has left the log. The owner must pass it to `deleteLater`, now or later, in this order. */
+  onDropped(segment: Segment): void;
+  /** Reports that the files of dropped segments must be deleted now, because they may hold a message that is being erased. */
+  onErasing(): void;
   /** Called before a batch is written. Throws DiskError. */
   beforeWrite(): void;
   /** Called when `synced` has advanced. */
@@ -170,7 +174,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.#sync.canShare(this.#active.path) &&
       !this.#sync.isBehind &&
       !this.#active.isCompacted &&
-      !this.#isErasing
+      !this.isErasing
     );
   }
 
@@ -284,6 +288,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   /** Overwrites a removed message on disk once its removal is durable. */
   erase(sequence: number): void {
     this.#erasedAtMillis = this.#deps.clock.monotonicMillis();
+    this.#owner.onErasing();
     this.#leaveRedoLog();
     this.#erasing.want(sequence);
   }
@@ -293,6 +298,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     if (this.#erasing.blockWith(sequence) !== null) {
       this.touch(null);
       this.erase(sequence);
+    } else if (sequence < this.firstSequence) {
+      this.#owner.onErasing();
     }
   }
 
@@ -422,15 +429,23 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   // --- dropping
 
-  /** Drops the leading segments without live messages. Their files are deleted once the removals are durable. */
+  /** Drops the leading segments without live messages. */
   dropHead(): void {
     if (this.remote === null) {
       for (const segment of this.list.takeEmptyHead()) {
         this.#forget(segment);
-        this.#sync.removeLater(segment.path, this.written);
+        this.#owner.onDropped(segment);
       }
     }
     this.list.evictBelow(this.firstSequence);
+  }
+
+  /** Deletes the file of a dropped segment once the changes so far are durable. */
+  deleteLater(segment: Segment): void {
+    if (!this.#hasBatch && this.failure === null) {
+      this.touch(null);
+    }
+    this.#sync.removeLater(segment.path, this.written);
   }
 
   /** Takes leading segments out of the log, whatever they hold. Their files stay until `deleteFiles` is called. */
@@ -476,7 +491,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     );
   }
 
-  get #isErasing(): boolean {
+  get isErasing(): boolean {
     if (this.#erasedAtMillis === Number.NEGATIVE_INFINITY) {
       return false;
     }

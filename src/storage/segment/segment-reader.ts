@@ -2,6 +2,7 @@
 // logged, and are never returned.
 
 import { concatBytes } from "../../base/bytes.ts";
+import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { Block, blockBytes } from "../block/block.ts";
 import type { BlockBuffers } from "../block/block-buffers.ts";
 import { maxSingleReadBytes, type Records } from "../block/single-record.ts";
@@ -28,6 +29,16 @@ export type RecordVisit = (bytes: Uint8Array, view: DataView, at: number) => voi
 const triedSequences = 256;
 /** The number of bytes read from the end of a file to find its footer. Most footers fit. */
 const footerGuess = 16 * 1024;
+
+/** A scan reads this many bytes per step. */
+const scanStepBytes = 128 * 1024;
+
+export interface ScanEnd {
+  /** The file offset from which only zeros follow. */
+  readonly end: number;
+  /** The bytes from the first invalid record on. All damaged ranges refer to them. */
+  readonly rest: Uint8Array;
+}
 
 export class SegmentReader {
   readonly #deps: LogDeps;
@@ -215,6 +226,33 @@ export class SegmentReader {
     );
   }
 
+  /** Like `walk` for a range of a file. Up to the first invalid record, it reads in steps and into one buffer. Throws DiskError. */
+  *scan(segment: Segment, from: number, to: number, visitor: RecordVisitor): Gradual<ScanEnd> {
+    const { files, checksum } = this.#deps;
+    let bytes = new Uint8Array(Math.min(scanStepBytes, Math.max(0, to - from)));
+    let origin = from;
+    while (origin < to) {
+      const view = new DataView(bytes.buffer);
+      const count = files.read(segment.path, bytes, 0, Math.min(bytes.length, to - origin), origin);
+      const valid = checksum.check(bytes, view, 0, count, this.salt);
+      if (valid > 0) {
+        visitor.moved?.(origin);
+        visitEach(bytes, view, valid, visitor);
+        origin += valid;
+        yield;
+        continue;
+      }
+      const length = count < recordOverhead ? 0 : view.getUint32(0, true);
+      if (length <= bytes.length || length > to - origin) {
+        break;
+      }
+      bytes = new Uint8Array(length + scanStepBytes);
+    }
+    const rest = origin < to ? this.bytes(segment, origin, to) : bytes.subarray(0, 0);
+    visitor.moved?.(origin);
+    return { end: origin + this.walk(rest, 0, visitor), rest };
+  }
+
   /** Like `walk`, but visits the records inside sealed frames. `onDamaged` gets the start of each invalid range. */
   walkOpened(
     bytes: Uint8Array,
@@ -328,9 +366,15 @@ export class SegmentReader {
   /** Builds the block table of a segment without a footer by scanning it. Throws DiskError. */
   #walkedTable(segment: Segment): SegmentTable {
     const builder = new TableBuilder(new SegmentTable(), segment.firstSequence, headerBytes);
-    this.walk(this.bytes(segment, headerBytes, segment.end), 0, builder);
+    atOnce(this.scan(segment, headerBytes, segment.end, builder));
     builder.table.end = segment.end;
     return builder.table;
+  }
+}
+
+function visitEach(bytes: Uint8Array, view: DataView, end: number, visitor: RecordVisitor): void {
+  for (let at = 0; at < end; at += view.getUint32(at, true)) {
+    visitor.record(bytes, view, at);
   }
 }
 

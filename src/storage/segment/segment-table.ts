@@ -80,12 +80,16 @@ export class TableBuilder implements RecordVisitor {
   /** The lowest sequence that the next message can have. */
   #next: number;
   /** The file offset of the scanned bytes. */
-  readonly #origin: number;
+  #origin: number;
   #blockStart = -1;
 
   constructor(table: SegmentTable, next: number, origin: number) {
     this.table = table;
     this.#next = next;
+    this.#origin = origin;
+  }
+
+  moved(origin: number): void {
     this.#origin = origin;
   }
 

@@ -1,6 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { DeadlineQueue } from "../../../src/base/deadline-queue.ts";
+import { atOnce } from "../../../src/base/gradual.ts";
+import { BytesSource } from "../../support/byte-snapshots.ts";
 
 function filled(entries: readonly (readonly [number, number])[]): {
   queue: DeadlineQueue;
@@ -56,7 +58,8 @@ describe("a queue of deadlines", () => {
             .map(([id]) => id);
           expect(queue.due(now, 1000)).toEqual(expected);
           const again = new DeadlineQueue((id) => alive.has(id));
-          expect(again.load(queue.dump())).toBe(true);
+          const dump = queue.dump();
+          expect(atOnce(again.load(new BytesSource(dump), dump.length))).toBe(true);
           expect(again.due(now, 1000)).toEqual(expected);
         },
       ),
@@ -87,6 +90,6 @@ describe("a queue of deadlines", () => {
   });
 
   test("rejects bytes that are not a valid dump", () => {
-    expect(filled([]).queue.load(new Uint8Array(15))).toBe(false);
+    expect(atOnce(filled([]).queue.load(new BytesSource(new Uint8Array(15)), 15))).toBe(false);
   });
 });

@@ -1,8 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { atOnce } from "../../../src/base/gradual.ts";
 import { matches } from "../../../src/subjects/overlap.ts";
 import { SubjectTree } from "../../../src/subjects/subject-tree.ts";
 import type { SubjectVisit } from "../../../src/subjects/subject-walk.ts";
+import { BytesSource, bytesOf } from "../../support/byte-snapshots.ts";
 import { scaled } from "../../support/seeds.ts";
 
 type Entry = readonly [string, number];
@@ -138,11 +140,44 @@ describe("a tree of subjects", () => {
           expect(tree.find(subject) !== 0).toBe(plain.has(subject));
         }
         const loaded = new SubjectTree();
-        expect(loaded.load(tree.dump())).toBe(true);
+        expect(atOnce(loaded.load(new BytesSource(bytesOf(tree.snapshot()))))).toBe(true);
         expect(allOf(loaded)).toEqual(sorted(plain));
       }),
       { numRuns: scaled(150) },
     );
+  });
+
+  test("a snapshot has the state of its moment, although the tree changes while it is read", () => {
+    const tree = new SubjectTree();
+    const subjectOf = (n: number): string =>
+      `orders.${Math.imul(n, 0x9e3779b1) >>> 0}.${"x".repeat(n % 40)}`;
+    let next = 0;
+    const change = (): void => {
+      for (const end = next + 4000; next < end; next++) {
+        tree.set(tree.insert(subjectOf(next)), next + 1, next, next);
+        tree.setStale(tree.insert(subjectOf(next >>> 1)), true, false);
+        tree.set(tree.insert(subjectOf(Math.floor(next / 3))), next, next, next);
+        tree.insert(subjectOf(next >>> 2).slice(0, 10 + (next % 6)));
+        tree.remove(subjectOf(Math.floor(next * 0.9) & ~3));
+        tree.remove(subjectOf(next >>> 3).slice(0, 10 + (next % 5)));
+      }
+    };
+    const contentOf = (one: SubjectTree): string => {
+      const lines: string[] = [];
+      one.each(
+        (entry, { text }) =>
+          lines.push(`${text} ${one.first(entry)} ${one.isFirstStale(entry)}`) > 0,
+      );
+      return lines.join("\n");
+    };
+    while (tree.memoryBytes < 3 << 20) {
+      change();
+    }
+    const expected = contentOf(tree);
+    const loaded = new SubjectTree();
+    expect(atOnce(loaded.load(new BytesSource(bytesOf(tree.snapshot(), change))))).toBe(true);
+    expect(contentOf(loaded) === expected).toBe(true);
+    expect(contentOf(tree) === expected).toBe(false);
   });
 
   test("matches according to the wildcard rules, each subject once and in order", () => {

@@ -1,49 +1,83 @@
 // Maps the message IDs in the duplicate window to their sequences. It keeps a 96-bit hash of each ID in typed arrays, which the
 // garbage collector does not scan. The caller decides when an entry is too old.
 //
-//   entries   Numbered 1, 2, 3 ... in order of arrival, in ring buffers with one array per column.
+//   entries   Numbered 1, 2, 3 ... in order of arrival, in pages that are added and dropped whole.
 //   index     Each bucket points to its newest entry, and each entry to the next older one. A chain ends at the first
 //             expired entry, so expiry does not touch the index.
 //
-// After the columns grow, a larger index is built next to the current one, a few entries per insertion. The fields that a lookup
+// When the index has become too small or too large, another one is built next to it, a few entries per insertion. The fields that a lookup
 // reads are adjacent, because in a large window every separate access is a CPU cache miss.
 
+import { assert } from "../../../base/assert.ts";
+import type { ByteSnapshot } from "../../../base/byte-snapshot.ts";
 import { IdHash } from "./id-hash.ts";
 
 /** The size of an ID as `write` encodes it: three hash words (u32), then the sequence and the time in microseconds (f64). */
 export const writtenIdBytes = 28;
 
-/** The most IDs kept. Beyond this, the oldest are dropped before they expire. */
-export const maxRememberedIds: number = 2 ** 23;
+/** Links have 31 bits. A window of this size needs 72 GiB of memory. */
+const maxRememberedIds: number = 2 ** 31 - 1;
+/** The index does not grow beyond this capacity; its chains get longer instead. */
+const maxIndexedIds: number = 2 ** 28;
 
 const firstCapacity = 32;
-/** The columns shrink when fewer than 1/`sparseShare` of their entries are in use, and few enough to be copied in one turn. */
+const pageBits = 12;
+const pageEntries = 1 << pageBits;
+const positionMask = pageEntries - 1;
+/** Memory is freed when less than 1/`sparseShare` of it is in use. Up to `maxRebuiltIds` are then copied in one turn. */
 const sparseShare = 8;
 const maxRebuiltIds = 32_768;
-const entryBytes = 44;
+const entryBytes = 36;
 /** An entry has three hash words and two links to the next older entry: one for the current index and one for the next. */
 const wordsPerEntry = 5;
 const linkWord = 3;
 /** The number of entries added to the new index with each insertion. */
 const rehashBatchSize = 4;
-/** Shared by all empty windows. */
-const noInts: Int32Array = new Int32Array(0);
-const noDoubles: Float64Array = new Float64Array(0);
 /** A link holds the low 31 bits of an entry's number. The top bit is set to distinguish it from an empty link. */
 const numberMask = 0x7fffffff;
 const present: number = ~numberMask;
+
+class IdPage {
+  /** Holds `wordsPerEntry` words for each entry. */
+  readonly words: Int32Array;
+  /** Holds the sequence and the time of each entry. */
+  readonly numbers: Float64Array;
+  readonly capacity: number;
+  /** True if a snapshot may refer to the page, which must then not be reused. */
+  isShared = false;
+
+  constructor(capacity: number) {
+    this.words = new Int32Array(capacity * wordsPerEntry);
+    this.numbers = new Float64Array(capacity * 2);
+    this.capacity = capacity;
+  }
+
+  write(position: number, into: DataView, at: number): void {
+    const { words, numbers } = this;
+    const id = position * wordsPerEntry;
+    into.setInt32(at, words[id] ?? 0, true);
+    into.setInt32(at + 4, words[id + 1] ?? 0, true);
+    into.setInt32(at + 8, words[id + 2] ?? 0, true);
+    into.setFloat64(at + 12, numbers[position * 2] ?? 0, true);
+    into.setFloat64(at + 20, numbers[position * 2 + 1] ?? 0, true);
+  }
+}
+
+const noPage: IdPage = new IdPage(0);
 
 /** A hash index with two buckets per entry, so that collisions are rare. */
 class IdIndex {
   /** The link to the newest entry of each bucket, or 0 if it is empty. */
   readonly buckets: Int32Array;
   readonly mask: number;
+  readonly capacity: number;
   /** Which word of an entry holds this index's link to the next entry. */
   readonly nextWord: number;
 
   constructor(capacity: number, nextWord: number) {
     this.buckets = new Int32Array(capacity * 2);
     this.mask = capacity * 2 - 1;
+    this.capacity = capacity;
     this.nextWord = nextWord;
   }
 
@@ -60,18 +94,19 @@ const noIndex: IdIndex = new IdIndex(0, linkWord);
 
 export class DuplicateWindow {
   readonly #hash: IdHash = new IdHash();
-  /** Holds `wordsPerEntry` words for each entry. */
-  #ids: Int32Array = noInts;
-  #sequences: Float64Array = noDoubles;
-  #times: Float64Array = noDoubles;
-  /** An entry's position in the columns is its number ANDed with this mask. */
-  #mask = -1;
+  /** All pages are full-sized unless there is only one. */
+  #pages: IdPage[] = [];
+  /** The page that was dropped last. */
+  #spare: IdPage | null = null;
+  /** The numbers of the first entry that the pages can hold, and of the first beyond them. */
+  #base = 1;
+  #limit = 1;
   #oldest = 1;
   /** The number that the next entry will get. */
   #next = 1;
   #index: IdIndex = noIndex;
-  /** The larger index under construction. It contains the entries below #nextToRehash. */
-  #wider: IdIndex | null = null;
+  /** The index under construction. It contains the entries below #nextToRehash. */
+  #resized: IdIndex | null = null;
   #nextToRehash = 0;
   #highestSequence = 0;
   /** False after a replica learned an id late, from a replayed log or a snapshot. */
@@ -88,11 +123,17 @@ export class DuplicateWindow {
 
   /** The sequence of the oldest entry, or Infinity if the window is empty. */
   get oldestSequence(): number {
-    return this.size === 0 ? Number.POSITIVE_INFINITY : this.#sequenceOf(this.#oldest);
+    return this.size === 0 ? Number.POSITIVE_INFINITY : this.sequenceOf(this.#oldest);
   }
 
   get memoryBytes(): number {
-    return this.#times.length * entryBytes;
+    const buckets = this.#index.buckets.byteLength + (this.#resized?.buckets.byteLength ?? 0);
+    return (this.#limit - this.#base) * entryBytes + buckets;
+  }
+
+  /** The highest sequence that was added since the window was last empty, or 0. */
+  get newestSequence(): number {
+    return this.#highestSequence;
   }
 
   /** The time of the entry that `find` last returned. */
@@ -108,15 +149,15 @@ export class DuplicateWindow {
   }
 
   findHashed({ one, two, three }: IdHash): number {
-    const ids = this.#ids;
     const { buckets, nextWord, mask } = this.#index;
     let link = buckets[one & mask] ?? 0;
     for (let entry = this.#linkedEntry(link); entry !== 0; entry = this.#linkedEntry(link)) {
-      const position = entry & this.#mask;
+      const { words: ids, numbers } = this.#pageOf(entry);
+      const position = this.#positionOf(entry);
       const at = position * wordsPerEntry;
       if (ids[at] === one && ids[at + 1] === two && ids[at + 2] === three) {
-        this.foundMicros = this.#times[position] ?? 0;
-        return this.#sequences[position] ?? 0;
+        this.foundMicros = numbers[position * 2 + 1] ?? 0;
+        return numbers[position * 2] ?? 0;
       }
       link = ids[at + nextWord] ?? 0;
     }
@@ -137,35 +178,44 @@ export class DuplicateWindow {
       this.#isSorted = false;
     }
     const { one, two, three } = hash;
-    if (this.size >= maxRememberedIds) {
-      this.#oldest += 1;
-    }
-    if (this.size > this.#mask) {
-      this.#grow();
-    }
     const entry = this.#next;
-    const position = entry & this.#mask;
+    if (entry === this.#limit) {
+      this.#extend();
+    }
+    if (this.size >= this.#index.capacity && this.#resized === null) {
+      this.#resizeIndex(this.size + 1);
+    }
+    const { words, numbers } = this.#pageOf(entry);
+    const position = this.#positionOf(entry);
     const at = position * wordsPerEntry;
-    this.#ids[at] = one;
-    this.#ids[at + 1] = two;
-    this.#ids[at + 2] = three;
-    this.#sequences[position] = sequence;
-    this.#times[position] = timeMicros;
-    this.#index.add(this.#ids, position, entry);
+    words[at] = one;
+    words[at + 1] = two;
+    words[at + 2] = three;
+    numbers[position * 2] = sequence;
+    numbers[position * 2 + 1] = timeMicros;
+    this.#index.add(words, position, entry);
     this.#next += 1;
-    if (this.#wider !== null) {
-      this.#rehash(this.#wider);
+    if (this.#resized !== null) {
+      this.#rehash(this.#resized);
+    }
+  }
+
+  /** Sizes the index of an empty window for this many IDs, which saves growing it. */
+  reserve(count: number): void {
+    if (this.size === 0) {
+      this.clear();
+      this.#resizeIndex(count);
     }
   }
 
   /** Returns the entry number for a sequence, or 0 if the message had no ID or has left the window. */
   entryOf(sequence: number): number {
     this.#sort();
-    if (this.size === 0 || sequence < this.#sequenceOf(this.#oldest)) {
+    if (this.size === 0 || sequence < this.sequenceOf(this.#oldest)) {
       return 0;
     }
     const entry = this.entryFrom(sequence);
-    return entry < this.#next && this.#sequenceOf(entry) === sequence ? entry : 0;
+    return entry < this.#next && this.sequenceOf(entry) === sequence ? entry : 0;
   }
 
   /** Returns the first entry at or after this sequence, or one past the newest entry if there is none. */
@@ -175,7 +225,7 @@ export class DuplicateWindow {
     let high = this.#next;
     while (low < high) {
       const middle = low + Math.floor((high - low) / 2);
-      if (this.#sequenceOf(middle) < sequence) {
+      if (this.sequenceOf(middle) < sequence) {
         low = middle + 1;
       } else {
         high = middle;
@@ -185,12 +235,32 @@ export class DuplicateWindow {
   }
 
   write(entry: number, into: DataView, at: number): void {
-    const id = (entry & this.#mask) * wordsPerEntry;
-    into.setInt32(at, this.#ids[id] ?? 0, true);
-    into.setInt32(at + 4, this.#ids[id + 1] ?? 0, true);
-    into.setInt32(at + 8, this.#ids[id + 2] ?? 0, true);
-    into.setFloat64(at + 12, this.#sequenceOf(entry), true);
-    into.setFloat64(at + 20, this.#timeOf(entry), true);
+    this.#pageOf(entry).write(this.#positionOf(entry), into, at);
+  }
+
+  /** Serializes the IDs in sequence order, as `write` does. Entries never change, so nothing is copied in advance. */
+  snapshot(): ByteSnapshot {
+    this.#sort();
+    const pages = [...this.#pages];
+    const [first, end] = [this.#oldest - this.#base, this.#next - this.#base];
+    for (const page of pages) {
+      page.isShared = true;
+    }
+    function* parts(): Iterable<Uint8Array> {
+      const view = new DataView(
+        new ArrayBuffer(Math.min(end - first, pageEntries) * writtenIdBytes),
+      );
+      for (let from = first; from < end; ) {
+        const page = pages[from >>> pageBits] ?? noPage;
+        const count = Math.min(end - from, pageEntries - (from & positionMask));
+        for (let index = 0; index < count; index++) {
+          page.write((from & positionMask) + index, view, index * writtenIdBytes);
+        }
+        yield new Uint8Array(view.buffer, 0, count * writtenIdBytes);
+        from += count;
+      }
+    }
+    return { byteLength: this.size * writtenIdBytes, parts, [Symbol.dispose]: () => undefined };
   }
 
   /** Drops the leading entries that are older than `since` and below the sequence `below`, and frees memory if few remain. */
@@ -198,22 +268,33 @@ export class DuplicateWindow {
     while (this.oldestSequence < below && this.#timeOf(this.#oldest) < since) {
       this.#oldest += 1;
     }
-    if (this.size === 0 && this.#next > 1) {
+    while (this.#oldest - this.#base >= pageEntries) {
+      const page = this.#pages.shift();
+      this.#spare = page?.isShared === false ? page : null;
+      this.#base += pageEntries;
+    }
+    const { size } = this;
+    const capacity = Math.max(this.#index.capacity, this.#pages[0]?.capacity ?? 0);
+    if (size === 0 && this.#next > 1) {
       this.clear();
-    } else if (this.size <= maxRebuiltIds && this.size * sparseShare < this.#mask - firstCapacity) {
-      this.#rebuild();
+    } else if (size * sparseShare < capacity - firstCapacity) {
+      if (size <= maxRebuiltIds) {
+        this.#rebuild();
+      } else if (this.#resized === null) {
+        this.#resizeIndex(size * 2);
+      }
     }
   }
 
   clear(): void {
-    this.#ids = noInts;
-    this.#sequences = noDoubles;
-    this.#times = noDoubles;
-    this.#mask = -1;
+    this.#pages = [];
+    this.#spare = null;
+    this.#base = 1;
+    this.#limit = 1;
     this.#oldest = 1;
     this.#next = 1;
     this.#index = noIndex;
-    this.#wider = null;
+    this.#resized = null;
     this.#highestSequence = 0;
     this.#isSorted = true;
   }
@@ -225,19 +306,22 @@ export class DuplicateWindow {
     }
   }
 
-  /** Copies the entries, in sequence order, into columns of the smallest size. This renumbers them. */
+  /** Copies the entries, in sequence order, into as little memory as possible. This renumbers them. */
   #rebuild(): void {
-    const [ids, sequences, times] = [this.#ids, this.#sequences, this.#times];
-    const positions = Array.from(
-      { length: this.size },
-      (_, at) => (this.#oldest + at) & this.#mask,
-    );
-    positions.sort((one, other) => (sequences[one] ?? 0) - (sequences[other] ?? 0));
+    const [pages, first] = [this.#pages, this.#oldest - this.#base];
+    const numberAt = (offset: number, field: number): number =>
+      pages[offset >>> pageBits]?.numbers[(offset & positionMask) * 2 + field] ?? 0;
+    const offsets = new Uint32Array(this.size).map((_, at) => first + at);
+    if (!this.#isSorted) {
+      offsets.sort((one, other) => numberAt(one, 0) - numberAt(other, 0));
+    }
     this.clear();
-    for (const position of positions) {
-      const at = position * wordsPerEntry;
-      this.#hash.set(ids[at] ?? 0, ids[at + 1] ?? 0, ids[at + 2] ?? 0);
-      this.addHashed(this.#hash, sequences[position] ?? 0, times[position] ?? 0);
+    this.#resizeIndex(offsets.length);
+    for (const offset of offsets) {
+      const { words } = pages[offset >>> pageBits] ?? noPage;
+      const at = (offset & positionMask) * wordsPerEntry;
+      this.#hash.set(words[at] ?? 0, words[at + 1] ?? 0, words[at + 2] ?? 0);
+      this.addHashed(this.#hash, numberAt(offset, 0), numberAt(offset, 1));
     }
     this.#isSorted = true;
   }
@@ -251,54 +335,64 @@ export class DuplicateWindow {
     return age < this.size ? this.#oldest + age : 0;
   }
 
-  #sequenceOf(entry: number): number {
-    return this.#sequences[entry & this.#mask] ?? 0;
+  sequenceOf(entry: number): number {
+    return this.#pageOf(entry).numbers[this.#positionOf(entry) * 2] ?? 0;
   }
 
   #timeOf(entry: number): number {
-    return this.#times[entry & this.#mask] ?? 0;
+    return this.#pageOf(entry).numbers[this.#positionOf(entry) * 2 + 1] ?? 0;
   }
 
-  #grow(): void {
-    const capacity = this.#mask < 0 ? firstCapacity : (this.#mask + 1) * 2;
-    const from = this.#oldest & this.#mask;
-    const to = this.#oldest & (capacity - 1);
-    const words = new Int32Array(capacity * wordsPerEntry);
-    this.#ids = moved(words, this.#ids, from * wordsPerEntry, to * wordsPerEntry);
-    this.#sequences = moved(new Float64Array(capacity), this.#sequences, from, to);
-    this.#times = moved(new Float64Array(capacity), this.#times, from, to);
-    if (this.#mask < 0) {
+  #pageOf(entry: number): IdPage {
+    return this.#pages[(entry - this.#base) >>> pageBits] ?? noPage;
+  }
+
+  #positionOf(entry: number): number {
+    return (entry - this.#base) & positionMask;
+  }
+
+  /** Doubles a small only page, or adds a page. */
+  #extend(): void {
+    const last = this.#pages.at(-1) ?? noPage;
+    if (last.capacity === pageEntries) {
+      assert(this.size + pageEntries < maxRememberedIds, "the duplicate window is full");
+      this.#pages.push(this.#spare ?? new IdPage(pageEntries));
+      this.#spare = null;
+      this.#limit += pageEntries;
+      return;
+    }
+    const page = new IdPage(Math.max(firstCapacity, last.capacity * 2));
+    page.words.set(last.words);
+    page.numbers.set(last.numbers);
+    this.#pages = [page];
+    this.#limit = this.#base + page.capacity;
+  }
+
+  /** Begins an index with space for this many IDs. */
+  #resizeIndex(count: number): void {
+    let capacity = firstCapacity;
+    while (capacity < Math.min(count, maxIndexedIds)) {
+      capacity *= 2;
+    }
+    if (this.#index === noIndex) {
       this.#index = new IdIndex(capacity, linkWord);
-    } else {
+    } else if (capacity !== this.#index.capacity) {
       const otherWord = this.#index.nextWord === linkWord ? linkWord + 1 : linkWord;
-      this.#wider = new IdIndex(capacity, otherWord);
+      this.#resized = new IdIndex(capacity, otherWord);
       this.#nextToRehash = this.#oldest;
     }
-    this.#mask = capacity - 1;
   }
 
-  #rehash(wider: IdIndex): void {
+  #rehash(resized: IdIndex): void {
     this.#nextToRehash = Math.max(this.#nextToRehash, this.#oldest);
     const until = Math.min(this.#nextToRehash + rehashBatchSize, this.#next);
     for (; this.#nextToRehash < until; this.#nextToRehash++) {
-      wider.add(this.#ids, this.#nextToRehash & this.#mask, this.#nextToRehash);
+      const entry = this.#nextToRehash;
+      resized.add(this.#pageOf(entry).words, this.#positionOf(entry), entry);
     }
     if (this.#nextToRehash === this.#next) {
-      this.#index = wider;
-      this.#wider = null;
+      this.#index = resized;
+      this.#resized = null;
     }
   }
-}
-
-/** Copies a full ring buffer into one of twice the size. The oldest element moves from position `from` to position `to`. */
-function moved<Column extends Int32Array | Float64Array>(
-  wider: Column,
-  column: Column,
-  from: number,
-  to: number,
-): Column {
-  const ahead = column.length - from;
-  wider.set(column.subarray(from), to);
-  wider.set(column.subarray(0, from), (to + ahead) % wider.length);
-  return wider;
 }

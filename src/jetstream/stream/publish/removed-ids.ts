@@ -1,5 +1,5 @@
-// Keeps the message ids of the duplicate window in a journal when their messages are removed. After a restart, the other ids are
-// read from the messages. Changes are written at the end of the turn and synced within a second.
+// Keeps the message ids of the duplicate window in a journal when their messages are removed. After a restart, the other ids come
+// from the store's checkpoint or from the messages. Changes are written at the end of the turn and synced within a second.
 //
 // A replica needs more, because a power cut can keep the removal of a message and lose its id. Before the Raft log drops entries,
 // the replica writes a checkpoint with all ids that those entries added. From then on every id is in a checkpoint or in the log.
@@ -16,16 +16,18 @@ import { TicketQueue } from "../../../base/ticket-queue.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import { type DuplicateWindow, writtenIdBytes } from "./duplicate-window.ts";
+import { IdList } from "./id-list.ts";
 
 const version = 1;
-/** When the journal is rewritten, at most this many of the newest IDs are kept. */
-const maxKeptIds = 65_536;
-/** The same limit for the IDs of uploaded messages, which are counted separately. */
-const maxUploadedIds: number = 2 ** 21;
+/** A rewritten journal keeps this many of the newest IDs even if the store's checkpoint has them, because that file is disposable. */
+const minKeptIds = 65_536;
+/** The same number for the IDs of uploaded messages, which are counted separately. */
+const minUploadedIds: number = 2 ** 21;
 const lastIdVersion = 2;
 const lastIdAt = 9;
-const maxChangeBytes: number = maxKeptIds * writtenIdBytes * 2;
-/** The journal is rewritten when it has this many more ids than one and a half times the duplicate window. */
+/** A larger buffer for the changes of a turn is not kept. */
+const keptChangeBytes = 1 << 20;
+/** The journal is rewritten when it has this many more ids than one and a half times those that it must keep. */
 const maxExpiredIds = 2048;
 /** The same margin once the window is empty, when a rewrite costs little and no later one may follow. */
 const maxIdleIds = 256;
@@ -36,14 +38,6 @@ const timeAt = 20;
 
 /** Opens the journal. Returns null if it does not exist and `isWanted` is false. */
 export type OpenIds = (isWanted: boolean) => StateJournal | null;
-
-export interface RemovedId {
-  readonly one: number;
-  readonly two: number;
-  readonly three: number;
-  readonly sequence: number;
-  readonly timeMicros: number;
-}
 
 export class RemovedIds {
   /** The Raft index of the last checkpoint in the journal, or 0 if there is none. */
@@ -56,8 +50,15 @@ export class RemovedIds {
   /** The IDs of the messages removed in this turn. */
   #change: DataView<ArrayBuffer> = idsView(0);
   #count = 0;
-  /** True if the whole journal must be rewritten, for example after a bulk removal. */
+  /** True if the whole journal must be rewritten. */
   #isStale = false;
+  /** True after a bulk removal, until all ids are in the journal. */
+  #isBehind = false;
+  /** The ids of all lower sequences are in the journal or in the store's checkpoint. */
+  #journaledBelow = 0;
+  /** The store's checkpoint has the ids of all lower sequences, and the one that is being written has those below `#saving`. */
+  #savedBelow = 0;
+  #saving: { below: number } = { below: 0 };
   #snapshotBytes = 0;
   #timer: Disposable | null = null;
   /** The ids of all lower sequences are in a checkpoint. */
@@ -77,29 +78,51 @@ export class RemovedIds {
     this.#journal = open(false);
   }
 
-  /** Returns the journaled IDs in sequence order, without duplicates. `uploadedSequence` is 0 unless the stream is tiered. */
-  takeRecovered(uploadedSequence = 0): readonly RemovedId[] {
+  /** Returns the journaled IDs. `uploadedSequence` is 0 unless the stream is tiered. */
+  takeRecovered(uploadedSequence = 0): IdList {
     this.#uploadedBelow = uploadedSequence > 0 ? uploadedSequence + 1 : 0;
     const recovered = this.#journal?.takeRecovered() ?? null;
     this.#snapshotBytes = recovered?.snapshot.length ?? 0;
-    const found: Map<number, RemovedId> = new Map();
-    for (const bytes of recovered === null ? [] : [recovered.snapshot, ...recovered.changes]) {
-      this.#lastId =
-        bytes[0] === lastIdVersion && bytes.length >= lastIdAt ? bytes.slice() : this.#lastId;
-      for (const id of readIds(bytes)) {
-        found.set(id.sequence, id);
-      }
-    }
+    const records = recovered === null ? [] : [recovered.snapshot, ...recovered.changes];
+    const lastId = records.findLast((one) => one[0] === lastIdVersion && one.length >= lastIdAt);
+    this.#lastId = lastId?.slice() ?? null;
+    const found = new IdList(records.map(idBytesOf));
     // A checkpoint holds only the ids added since the one before, so any unreadable record invalidates it.
     this.#isStale = this.#journal?.isDamaged === true;
-    this.checkpointIndex = this.#isStale ? 0 : (found.get(markerSequence)?.timeMicros ?? 0);
-    found.delete(markerSequence);
-    return [...found.values()].sort((one, other) => one.sequence - other.sequence);
+    const hasMarker = found.sequence === markerSequence;
+    this.checkpointIndex = hasMarker && !this.#isStale ? found.timeMicros : 0;
+    if (hasMarker) {
+      found.advance();
+    }
+    return found;
+  }
+
+  /** Reports that a checkpoint of the store has captured the ids up to this sequence. The result is called when that is durable. */
+  saving(lastSequence: number): () => void {
+    const saving = { below: lastSequence + 1 };
+    this.#saving = saving;
+    return () => {
+      this.#savedBelow = saving === this.#saving ? saving.below : this.#savedBelow;
+    };
+  }
+
+  /** Reports that the store's checkpoint lacks the id of this sequence. */
+  unsaved(sequence: number): void {
+    this.#savedBelow = Math.min(this.#savedBelow, sequence);
+    this.#saving.below = Math.min(this.#saving.below, sequence);
+  }
+
+  /** Records ids that a snapshot from another replica has added to the window, as `idsFrom` encodes them. */
+  learned(change: Uint8Array, firstSequence: number): void {
+    this.unsaved(firstSequence);
+    this.#append(change);
+    this.#settleSoon();
   }
 
   /** Records the ID of a removed message. */
   removed(sequence: number): void {
-    const entry = this.#checkpointedBelow > 0 ? 0 : this.#duplicates.entryOf(sequence);
+    const isKept = this.#checkpointedBelow > 0 || sequence < this.#journaledBelow;
+    const entry = isKept ? 0 : this.#duplicates.entryOf(sequence);
     if (entry === 0) {
       return;
     }
@@ -116,8 +139,16 @@ export class RemovedIds {
     this.#count++;
   }
 
-  /** Schedules a rewrite of the journal after a bulk removal. */
+  /** After a bulk removal, schedules a write of all ids that the journal lacks. */
   removedMany(): void {
+    if (this.#duplicates.size > 0 && this.#checkpointedBelow === 0) {
+      this.#isBehind = true;
+      this.#settleSoon();
+    }
+  }
+
+  /** Schedules a rewrite of the journal, which is incomplete or has ids that are no longer valid. */
+  rewrite(): void {
     if (this.#duplicates.size > 0 || this.#journal !== null) {
       this.#isStale = true;
       this.#settleSoon();
@@ -136,7 +167,7 @@ export class RemovedIds {
    * called if the journal fails: the missing checkpoint then shows at the next start.
    */
   checkpoint(index: number, lastSequence: number, onDone: (checkpointIndex: number) => void): void {
-    const ids = idsBetween(this.#duplicates, this.#checkpointedBelow, lastSequence + 1);
+    const ids = this.#idsToKeep(this.#checkpointedBelow, lastSequence + 1, minKeptIds);
     this.#checkpointedBelow = lastSequence + 1;
     if (ids.length > 1 || this.#isStale) {
       this.checkpointIndex = index;
@@ -150,7 +181,7 @@ export class RemovedIds {
   /** Makes the ids up to `uploadedSequence` durable, and the id of the last message if that is uploaded. */
   keepUploaded(uploadedSequence: number, lastId: string, onDone: () => void): void {
     const below = uploadedSequence + 1;
-    const ids = idsBetween(this.#duplicates, this.#keptBelow, below, maxUploadedIds);
+    const ids = this.#idsToKeep(this.#keptBelow, below, minUploadedIds);
     this.#uploadedBelow = below;
     this.#keptBelow = below;
     if (ids.length > 1) {
@@ -200,16 +231,12 @@ export class RemovedIds {
     }
     this.#append(new Uint8Array(this.#change.buffer, 0, 1 + this.#count * writtenIdBytes));
     this.#count = 0;
-    this.#change = this.#change.byteLength > maxChangeBytes ? idsView(0) : this.#change;
+    this.#change = this.#change.byteLength > keptChangeBytes ? idsView(0) : this.#change;
     this.#settleSoon();
   }
 
   #append(change: Uint8Array): void {
     this.#journal ??= this.#open(true);
-    // A rewrite would not shorten the journal of a tiered stream; `#isOversized` bounds that one.
-    if (this.#uploadedBelow === 0 && (this.#journal?.changeBytes ?? 0) > maxChangeBytes) {
-      this.#isStale = true;
-    }
     if (!this.#isStale) {
       this.#journal?.append(change);
     }
@@ -231,9 +258,18 @@ export class RemovedIds {
 
   #settle(): void {
     this.#write();
+    const all = Number.POSITIVE_INFINITY;
+    if (this.#isBehind) {
+      const ids = this.#idsToKeep(this.#journaledBelow, all, minKeptIds);
+      this.#isBehind = false;
+      this.#journaledBelow = this.#duplicates.newestSequence + 1;
+      if (ids.length > 1) {
+        this.#append(ids);
+      }
+    }
     if (this.#isStale || this.#isOversized) {
-      const uploaded = idsBetween(this.#duplicates, 0, this.#uploadedBelow, maxUploadedIds);
-      const local = idsBetween(this.#duplicates, this.#uploadedBelow, Number.POSITIVE_INFINITY);
+      const uploaded = this.#idsToKeep(0, this.#uploadedBelow, minUploadedIds);
+      const local = this.#idsToKeep(this.#uploadedBelow, all, minKeptIds);
       const snapshot = this.#marked(concatBytes([uploaded, local.subarray(1)]));
       this.#isStale = false;
       this.#snapshotBytes = snapshot.length;
@@ -248,8 +284,26 @@ export class RemovedIds {
 
   get #isOversized(): boolean {
     const ids = (this.#snapshotBytes + (this.#journal?.changeBytes ?? 0)) / writtenIdBytes;
-    const { size } = this.#duplicates;
-    return ids > (size === 0 ? maxIdleIds : size * 1.5 + maxExpiredIds);
+    if (this.#duplicates.size === 0 || ids <= maxExpiredIds) {
+      return this.#duplicates.size === 0 && ids > maxIdleIds;
+    }
+    const uploaded = this.#entriesToKeep(0, this.#uploadedBelow, minUploadedIds);
+    const local = this.#entriesToKeep(this.#uploadedBelow, Number.POSITIVE_INFINITY, minKeptIds);
+    return ids > (uploaded.count + local.count) * 1.5 + maxExpiredIds;
+  }
+
+  /** Selects the entries in a range of sequences that the store's checkpoint lacks, and at least the newest `min`. */
+  #entriesToKeep(from: number, below: number, min: number): { first: number; count: number } {
+    const duplicates = this.#duplicates;
+    const end = duplicates.entryFrom(below);
+    const unsaved = Math.min(duplicates.entryFrom(this.#savedBelow), end - min);
+    const first = Math.max(duplicates.entryFrom(from), unsaved);
+    return { first, count: Math.max(0, end - first) };
+  }
+
+  #idsToKeep(from: number, below: number, min: number): Uint8Array {
+    const { first, count } = this.#entriesToKeep(from, below, min);
+    return encodedIds(this.#duplicates, first, count);
   }
 
   #marked(ids: Uint8Array): Uint8Array {
@@ -263,18 +317,23 @@ export class RemovedIds {
   }
 }
 
-/** Encodes the IDs of the messages in this sequence range, limited to the newest `max`. */
-export function idsBetween(
+/** Encodes the first `max` IDs in a range of sequences, and returns them with the sequence at which to continue. */
+export function idsFrom(
   duplicates: DuplicateWindow,
   from: number,
   below: number,
-  max: number = maxKeptIds,
-): Uint8Array {
-  const [first, last] = [duplicates.entryFrom(from), duplicates.entryFrom(below) - 1];
-  const count = Math.min(Math.max(last - first + 1, 0), max);
+  max: number,
+): { readonly bytes: Uint8Array; readonly next: number } {
+  const first = duplicates.entryFrom(from);
+  const count = Math.max(0, duplicates.entryFrom(below) - first);
+  const next = count > max ? duplicates.sequenceOf(first + max) : below;
+  return { bytes: encodedIds(duplicates, first, Math.min(count, max)), next };
+}
+
+function encodedIds(duplicates: DuplicateWindow, first: number, count: number): Uint8Array {
   const view = idsView(count);
   for (let index = 0; index < count; index++) {
-    duplicates.write(last - count + 1 + index, view, 1 + index * writtenIdBytes);
+    duplicates.write(first + index, view, 1 + index * writtenIdBytes);
   }
   return new Uint8Array(view.buffer);
 }
@@ -286,18 +345,7 @@ function idsView(count: number): DataView<ArrayBuffer> {
   return view;
 }
 
-export function readIds(bytes: Uint8Array): readonly RemovedId[] {
-  const ids: RemovedId[] = [];
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const end = bytes[0] === version ? bytes.length : 0;
-  for (let at = 1; at + writtenIdBytes <= end; at += writtenIdBytes) {
-    ids.push({
-      one: view.getInt32(at, true),
-      two: view.getInt32(at + 4, true),
-      three: view.getInt32(at + 8, true),
-      sequence: view.getFloat64(at + 12, true),
-      timeMicros: view.getFloat64(at + timeAt, true),
-    });
-  }
-  return ids;
+/** Returns the IDs in a snapshot or change without the version byte, or no bytes if it holds something else. */
+export function idBytesOf(record: Uint8Array): Uint8Array {
+  return record.subarray(1, record[0] === version ? record.length : 1);
 }

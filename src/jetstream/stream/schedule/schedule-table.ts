@@ -2,22 +2,25 @@
 // message on its source subject. The stream is the only persistent record of schedules; this table indexes them by time.
 
 import { readableText } from "../../../base/byte-text.ts";
-import { DeadlineQueue } from "../../../base/deadline-queue.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { parseGoTime } from "../../../formats/go-time.ts";
 import { withHeader, withoutHeaders } from "../../../protocol/headers.ts";
-import { RetryTimer } from "../../retry-timer.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
+import { unknownDue } from "./schedule-recovery.ts";
 import { endsSchedule, isSpec, readSchedule } from "./schedule-rules.ts";
 import { firingText, nextFiring, type ScheduleSpec } from "./schedule-spec.ts";
+import type { ScheduleTimes } from "./schedule-times.ts";
 
 /** The most schedules fired at once, which takes a few milliseconds. The rest follow immediately. */
 const fireBatchSize = 100;
+/** Verifying a recovered schedule counts as this fraction of a firing. */
+const verifyShare = 1 / 8;
 /** The most schedules checked in one turn after a purge. */
 const seekBatchSize = 1000;
 /** The longest timer, because the wall clock may be adjusted in the meantime. */
@@ -28,195 +31,149 @@ const retryMicros = 5_000_000;
 const ownHeaders = new Set(["Nats-Msg-Id", "Nats-TTL", "Nats-Rollup"]);
 const ownHeaderPrefixes = ["Nats-Schedule", "Nats-Expected-"];
 
-interface Waiting {
-  readonly subject: string;
-  /** The time at which the schedule is due. */
-  readonly nanos: bigint;
-  /** The time of the next attempt. After a failure it is later than `nanos`. */
-  readonly atMicros: number;
-}
-
 export class ScheduleTable {
+  readonly times: ScheduleTimes;
   readonly #core: StreamCore;
   readonly #view: MessageView = new MessageView();
   readonly #headers: NatsHeaders = new NatsHeaders();
   readonly #draft: MessageDraft = new MessageDraft();
-  readonly #waiting: Map<number, Waiting> = new Map();
-  /** The sequence of the schedule on each subject. */
-  readonly #sequences: Map<string, number> = new Map();
-  readonly #queue: DeadlineQueue;
-  #recovered: number[] = [];
-  /** The schedules that remain to be checked after a purge, or null if no check is running. */
-  #sought: MapIterator<[string, number]> | null = null;
-  /** Retries recovery after a disk read has failed. */
-  readonly #retry: RetryTimer;
+  readonly #key: TextBytes = new TextBytes();
+  /** The sequence from which schedules remain to be checked after a purge, or 0 if no check is running. */
+  #sought = 0;
   #timer: Disposable | null = null;
-  #wakesAtMicros = 0;
+  #wakesAtMicros = Number.POSITIVE_INFINITY;
   #isStarted = false;
 
-  constructor(core: StreamCore) {
+  constructor(core: StreamCore, times: ScheduleTimes) {
     this.#core = core;
-    this.#retry = new RetryTimer(core.timers);
-    this.#queue = new DeadlineQueue(
-      (sequence, deadline) => this.#waiting.get(sequence)?.atMicros === deadline,
-    );
-  }
-
-  /** The number of pending schedules. */
-  get size(): number {
-    return this.#waiting.size;
+    this.times = times;
   }
 
   // --- stream events
 
   stored(draft: MessageDraft): void {
-    const { headers, subject } = draft;
+    const { headers } = draft;
     if ((draft.tags & messageTag.schedule) !== 0) {
-      this.#add(draft.sequence, subject, readSchedule(headers), this.#timeOf(draft));
-    } else if (!headers.hasValue(natsHeader.scheduler)) {
+      // Its rollup has removed any earlier schedule on the subject.
+      this.#add(draft);
+    } else if (this.times.size > 0 && !headers.hasValue(natsHeader.scheduler)) {
       // Any other message on the subject replaces the schedule.
-      this.#forgetSubject(subject);
+      this.times.remove(this.#scheduleOn(draft.subject));
     }
     const next = headers.text(natsHeader.scheduleNext);
     if (next === endsSchedule) {
-      this.#forgetSubject(draft.purgesSchedule);
+      this.times.remove(this.#scheduleOn(draft.purgesSchedule));
     } else if (next !== "") {
-      this.#renew(headers.text(natsHeader.scheduler), parseGoTime(next));
+      const nanos = parseGoTime(next);
+      if (nanos !== null) {
+        this.#await(this.#scheduleOn(headers.text(natsHeader.scheduler)), microsFrom(nanos));
+      }
     }
-    this.#arm();
   }
 
-  /** The message is read in `start`. */
-  recovered(sequence: number): void {
-    this.#recovered.push(sequence);
-  }
-
-  removed(sequence: number, subject: string): void {
-    if (this.#sequences.get(subject) === sequence) {
-      this.#forgetSubject(subject);
-    }
+  removed(sequence: number): void {
+    this.times.remove(sequence);
   }
 
   /** Drops purged schedules, only to bound the size of the table. Any that remain are detected when they become due. */
   purged(): void {
-    if (this.#sought === null) {
-      this.#sought = this.#sequences.entries();
-      this.#findRemoved(this.#sought);
+    if (this.#sought === 0) {
+      this.#sought = 1;
+      this.#findRemoved();
     }
   }
 
-  #findRemoved(sought: MapIterator<[string, number]>): void {
+  #findRemoved(): void {
     const { store, timers } = this.#core;
-    for (let left = seekBatchSize; this.#waiting.size > store.state.messages; left--) {
+    for (let left = seekBatchSize; this.times.size > store.state.messages; left--) {
       if (left === 0) {
-        timers.endOfTurn(() => this.#findRemoved(sought));
+        timers.endOfTurn(() => this.#findRemoved());
         return;
       }
-      const next = sought.next();
-      if (next.done === true) {
+      const sequence = this.times.firstFrom(this.#sought);
+      if (sequence === 0) {
         break;
       }
-      const [subject, sequence] = next.value;
-      if (attemptRead(() => store.subjectTotals(subject)?.last === sequence) === false) {
-        this.#forgetSubject(subject);
+      this.#sought = sequence + 1;
+      if (!store.isPresent(sequence)) {
+        this.times.remove(sequence);
       }
     }
-    this.#sought = null;
+    this.#sought = 0;
+  }
+
+  /** A schedule rolls up its subject, so it is the subject's first message. Returns 0 if there is none or the disk fails. */
+  #scheduleOn(subject: string): number {
+    const first = attemptRead(() => this.#core.store.firstAbove(this.#key.set(subject), 0));
+    return first === "unavailable" ? 0 : first;
   }
 
   // --- lifecycle
 
   start(): void {
     this.#isStarted = true;
-    const recovered = this.#recovered;
-    this.#recovered = [];
-    for (const sequence of recovered) {
-      if (attemptRead(() => this.#recover(sequence)) === "unavailable") {
-        this.#recovered.push(sequence);
-      }
-    }
-    if (this.#recovered.length > 0) {
-      this.#retry.again(() => this.start());
-    }
-    this.#arm();
+    this.#wakeAt(this.times.earliestMicros);
   }
 
   stop(): void {
     this.#isStarted = false;
-    this.#retry[Symbol.dispose]();
     this.#sleep();
   }
 
-  #recover(sequence: number): void {
-    if (!this.#read(sequence)) {
-      return;
+  /** Returns the due time of a recovered schedule, or null if it has ended. Throws UnreadableError. */
+  #verified(sequence: number, due: number, now: bigint): number | null {
+    if (!this.#readCurrent(sequence)) {
+      return null;
     }
     const { subject, timeNanos } = this.#view;
-    if (this.#core.store.subjectTotals(subject)?.last !== sequence) {
-      return;
+    const spec = readSchedule(this.#headers);
+    if (!isSpec(spec)) {
+      return null;
     }
-    const reading = readSchedule(this.#headers);
-    const target = this.#headers.text(natsHeader.scheduleTarget);
-    this.#add(sequence, subject, reading, timeNanos);
-    if (isSpec(reading) && reading.kind !== "at") {
-      // The last message that the schedule published gives its next firing time.
-      const last = this.#core.store.subjectTotals(target)?.last ?? 0;
-      if (
-        last > sequence &&
-        this.#read(last) &&
-        this.#headers.text(natsHeader.scheduler) === subject
-      ) {
-        this.#renew(subject, parseGoTime(this.#headers.text(natsHeader.scheduleNext)));
-      }
+    if (spec.kind === "at") {
+      return microsFrom(spec.nanos);
     }
+    const published = this.#publishedNext(sequence, subject);
+    if (due !== unknownDue) {
+      return Math.max(-due, published === null ? 0 : microsFrom(published));
+    }
+    const nanos = published ?? nextFiring(spec, timeNanos, now);
+    return nanos === null ? null : microsFrom(nanos);
+  }
+
+  /** Returns the next firing time from the last message on the target of the schedule that was just read, if it published that. */
+  #publishedNext(sequence: number, subject: string): bigint | null {
+    const headers = this.#headers;
+    const last = this.#core.store.subjectTotals(headers.text(natsHeader.scheduleTarget))?.last ?? 0;
+    return last > sequence && this.#read(last) && headers.text(natsHeader.scheduler) === subject
+      ? parseGoTime(headers.text(natsHeader.scheduleNext))
+      : null;
   }
 
   // --- timers
 
-  #add(
-    sequence: number,
-    subject: string,
-    reading: ReturnType<typeof readSchedule>,
-    lastNanos: bigint,
-  ): void {
-    this.#forgetSubject(subject);
-    const nanos = isSpec(reading) ? nextFiring(reading, lastNanos, this.#now()) : null;
+  #add(draft: MessageDraft): void {
+    const spec = readSchedule(draft.headers);
+    const nanos = isSpec(spec) ? nextFiring(spec, this.#timeOf(draft), this.#now()) : null;
     if (nanos !== null) {
-      this.#sequences.set(subject, sequence);
-      this.#await(sequence, subject, nanos, microsFrom(nanos));
+      const due = microsFrom(nanos);
+      this.times.add(draft.sequence, due, due);
+      this.#wakeAt(due);
     }
   }
 
-  #renew(subject: string, nanos: bigint | null): void {
-    const sequence = this.#sequences.get(subject);
-    if (sequence !== undefined && nanos !== null) {
-      this.#queue.noteDead();
-      this.#await(sequence, subject, nanos, microsFrom(nanos));
-    }
+  #await(sequence: number, dueMicros: number, attemptMicros = dueMicros): void {
+    this.times.update(sequence, attemptMicros, dueMicros);
+    this.#wakeAt(attemptMicros);
   }
 
-  #await(sequence: number, subject: string, nanos: bigint, atMicros: number): void {
-    this.#waiting.set(sequence, { subject, nanos, atMicros });
-    this.#queue.add(sequence, atMicros);
-  }
-
-  #forgetSubject(subject: string): void {
-    const sequence = this.#sequences.get(subject);
-    if (sequence !== undefined) {
-      this.#sequences.delete(subject);
-      this.#waiting.delete(sequence);
-      this.#queue.noteDead();
-    }
-  }
-
-  #arm(): void {
-    const next = this.#isStarted ? this.#queue.next() : 0;
-    if (next === 0 || (this.#timer !== null && this.#wakesAtMicros <= next)) {
+  #wakeAt(micros: number): void {
+    if (!this.#isStarted || micros >= this.#wakesAtMicros) {
       return;
     }
     this.#sleep();
-    const wait = Math.ceil((next - microsFrom(this.#now())) / 1000);
-    this.#wakesAtMicros = next;
+    const wait = Math.ceil((micros - microsFrom(this.#now())) / 1000);
+    this.#wakesAtMicros = micros;
     this.#timer = this.#core.timers.after(Math.min(Math.max(wait, 1), maxSleepMillis), () =>
       this.#wake(),
     );
@@ -225,50 +182,61 @@ export class ScheduleTable {
   #sleep(): void {
     this.#timer?.[Symbol.dispose]();
     this.#timer = null;
+    this.#wakesAtMicros = Number.POSITIVE_INFINITY;
   }
 
   #wake(): void {
-    this.#timer = null;
     const now = this.#now();
-    if (this.#core.failure === null) {
-      const due = [...this.#queue.due(microsFrom(now), fireBatchSize)];
-      for (const sequence of due.sort((a, b) => a - b)) {
-        this.#fire(sequence, now);
+    const nowMicros = microsFrom(now);
+    // No timer is set until the batch is done.
+    this.#wakesAtMicros = 0;
+    for (let left = fireBatchSize; left > 0 && this.#isStarted && this.#core.failure === null; ) {
+      const sequence = this.times.firstAttempt(nowMicros);
+      const due = this.times.dueOf(sequence);
+      if (due === null) {
+        break;
       }
+      // Storing a firing advances the schedule. After any failure, this delay keeps it from firing in a tight loop.
+      this.#await(sequence, due, nowMicros + retryMicros);
+      attemptRead(() =>
+        due < 0 ? this.#verify(sequence, due, now) : this.#fire(sequence, due, now),
+      );
+      left -= due < 0 ? verifyShare : 1;
     }
-    this.#arm();
+    this.#sleep();
+    if (this.#core.failure === null) {
+      this.#wakeAt(this.times.earliestMicros);
+    }
   }
 
   // --- firing
 
-  #fire(sequence: number, now: bigint): void {
-    const waiting = this.#waiting.get(sequence);
-    if (waiting === undefined) {
-      return;
+  #verify(sequence: number, due: number, now: bigint): void {
+    const verified = this.#verified(sequence, due, now);
+    if (verified === null) {
+      this.times.remove(sequence);
+    } else {
+      this.#await(sequence, verified);
     }
-    const draft = attemptRead(() => (this.#read(sequence) ? this.#drafted(waiting, now) : null));
-    if (draft === "unavailable") {
-      this.#await(sequence, waiting.subject, waiting.nanos, microsFrom(now) + retryMicros);
-      return;
-    }
+  }
+
+  #fire(sequence: number, dueMicros: number, now: bigint): void {
+    const subject = this.#read(sequence) ? this.#view.subject : null;
+    const draft = subject === null ? null : this.#drafted(subject, dueMicros, now);
     if (draft === null) {
-      this.#forgetSubject(waiting.subject);
+      this.times.remove(sequence);
       return;
     }
     const refusal = this.#core.publishing.storeFromOrigin(draft);
     if (refusal !== null) {
       this.#core.log.warn(
-        `JetStream: the schedule on ${waiting.subject} of stream ${this.#core.name} could not publish: ${refusal.description}`,
+        `JetStream: the schedule on ${subject} of stream ${this.#core.name} could not publish: ${refusal.description}`,
       );
-    }
-    if (this.#waiting.get(sequence) === waiting) {
-      // Storing did not advance the schedule, so delay the next attempt to keep it from firing in a tight loop.
-      this.#await(sequence, waiting.subject, waiting.nanos, microsFrom(now) + retryMicros);
     }
   }
 
   /** Builds the message to publish for the schedule that was just read. Returns null if the schedule is no longer valid. */
-  #drafted(waiting: Waiting, now: bigint): MessageDraft | null {
+  #drafted(subject: string, dueMicros: number, now: bigint): MessageDraft | null {
     const headers = this.#headers;
     const spec = readSchedule(headers);
     const target = headers.text(natsHeader.scheduleTarget);
@@ -278,7 +246,7 @@ export class ScheduleTable {
     if (!isSpec(spec) || target === "") {
       return null;
     }
-    const next = nextText(spec, waiting.nanos, now);
+    const next = nextText(spec, BigInt(dueMicros) * bigNanosPerMicro, now);
     if (next === null) {
       return null;
     }
@@ -287,7 +255,7 @@ export class ScheduleTable {
       return null;
     }
     let block = withoutHeaders(this.#view.headers, isOwnHeader);
-    block = withHeader(block, "Nats-Scheduler", readableText(waiting.subject));
+    block = withHeader(block, "Nats-Scheduler", readableText(subject));
     block = withHeader(block, "Nats-Schedule-Next", next);
     block = ttl === "" ? block : withHeader(block, "Nats-TTL", ttl);
     block = rollup === "" ? block : withHeader(block, "Nats-Rollup", rollup);
@@ -297,6 +265,18 @@ export class ScheduleTable {
     draft.setHeaders(block);
     draft.setBody(this.#view.body.slice());
     return draft;
+  }
+
+  /** Like `#read`, but returns false if a later message on its subject has replaced the schedule. */
+  #readCurrent(sequence: number): boolean {
+    if (!this.#read(sequence)) {
+      return false;
+    }
+    const last = this.#core.store.subjectTotals(this.#view.subject)?.last ?? sequence;
+    return (
+      last === sequence ||
+      (this.#read(last) && this.#headers.hasValue(natsHeader.scheduler) && this.#read(sequence))
+    );
   }
 
   /** Reads a message into #view and #headers. Throws UnreadableError. */
@@ -331,7 +311,7 @@ function isOwnHeader(key: string): boolean {
   return ownHeaders.has(key) || ownHeaderPrefixes.some((prefix) => key.startsWith(prefix));
 }
 
-/** Rounds up, so that a schedule never fires early. */
+/** Rounds up, so that a schedule never fires early. The result is positive. */
 function microsFrom(nanos: bigint): number {
-  return Number((nanos + bigNanosPerMicro - 1n) / bigNanosPerMicro);
+  return Math.max(1, Number((nanos + bigNanosPerMicro - 1n) / bigNanosPerMicro));
 }

@@ -1,11 +1,12 @@
 import { describe, expect, test } from "bun:test";
+import { atOnce } from "../../../../src/base/gradual.ts";
 import { TextBytes } from "../../../../src/base/text-bytes.ts";
-import type { IndexSource } from "../../../../src/jetstream/store/index-dump.ts";
 import { type IndexedStore, MessageIndex } from "../../../../src/jetstream/store/message-index.ts";
 import { messageTag } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
+import { BytesSource, bytesOf } from "../../../support/byte-snapshots.ts";
 
 /** Like a file store, it keeps no links between the messages of a subject, so the index must query it. */
 class Listed implements IndexedStore {
@@ -62,34 +63,8 @@ class Listed implements IndexedStore {
 }
 
 /** Reads a serialized index from a byte array. */
-class IndexBytes implements IndexSource {
-  readonly #bytes: Uint8Array;
-  #at = 0;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
-  }
-
-  take(length: number): Uint8Array | null {
-    const end = this.#at + length;
-    if (end > this.#bytes.length) {
-      return null;
-    }
-    const taken = this.#bytes.subarray(this.#at, end);
-    this.#at = end;
-    return taken;
-  }
-}
-
 function dumped(index: MessageIndex): Uint8Array {
-  const parts = index.dump();
-  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
+  return bytesOf(index.snapshot());
 }
 
 describe("the index of a store without per-subject links", () => {
@@ -162,7 +137,7 @@ describe("an index on disk", () => {
   test("is the same when it is loaded", () => {
     const { index } = filled();
     const other = new Listed();
-    expect(other.index.load(new IndexBytes(dumped(index)))).toBe(true);
+    expect(atOnce(other.index.load(new BytesSource(dumped(index))))).toBe(true);
     expect({ ...other.index.state }).toEqual({ ...index.state });
     expect(dumped(other.index)).toEqual(dumped(index));
     expect(other.index.totals("s.5")?.messages).toBe(index.totals("s.5")?.messages ?? -1);
@@ -181,7 +156,7 @@ describe("an index on disk", () => {
     const bytes = dumped(filled().index);
     for (let length = 0; length < bytes.length; length += 997) {
       const { index } = new Listed();
-      expect(index.load(new IndexBytes(bytes.subarray(0, length)))).toBe(false);
+      expect(atOnce(index.load(new BytesSource(bytes.subarray(0, length))))).toBe(false);
       expect(index.state.messages).toBe(0);
       expect(index.state.subjects).toBe(0);
     }

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import {
-  DuplicateWindow,
-  maxRememberedIds,
-} from "../../../../../src/jetstream/stream/publish/duplicate-window.ts";
+import { DuplicateWindow } from "../../../../../src/jetstream/stream/publish/duplicate-window.ts";
+import { IdHash } from "../../../../../src/jetstream/stream/publish/id-hash.ts";
+import { IdList } from "../../../../../src/jetstream/stream/publish/id-list.ts";
+import { bytesOf } from "../../../../support/byte-snapshots.ts";
 
 function knownSince(window: DuplicateWindow, id: string, since: number): number {
   const found = window.find(id);
@@ -63,8 +63,39 @@ test("the window behaves like a plain map while entries are added and expire", (
   expect(window.size).toBeLessThan(3001);
 });
 
-test("the number of remembered ids is limited", () => {
-  expect(maxRememberedIds).toBe(8_388_608);
+test("no id is forgotten early, however many there are", () => {
+  const [window, hash] = [new DuplicateWindow(), new IdHash()];
+  const count = 2 ** 23 + 10;
+  for (let sequence = 1; sequence <= count; sequence++) {
+    hash.set(sequence, 0, 0);
+    window.addHashed(hash, sequence, sequence);
+  }
+  hash.set(1, 0, 0);
+  expect([window.size, window.findHashed(hash)]).toEqual([count, 1]);
+  expect(window.memoryBytes / count).toBeLessThan(64);
+});
+
+test("a snapshot has the ids of its moment, while the window slides over several pages", () => {
+  const window = new DuplicateWindow();
+  let last = 0;
+  const slide = (count: number): void => {
+    for (const end = last + count; last < end; ) {
+      window.add(`m${++last}`, last, last);
+      window.forgetBefore(last - 9999);
+    }
+  };
+  slide(25_000);
+  const loaded = new DuplicateWindow();
+  for (const ids = new IdList([bytesOf(window.snapshot(), () => slide(9000))]); !ids.isAtEnd; ) {
+    ids.moveTo(loaded);
+  }
+  const sequences = Array.from({ length: 10_000 }, (_, at) => 15_001 + at);
+  expect(loaded.size).toBe(10_000);
+  expect(sequences.map((sequence) => loaded.find(`m${sequence}`))).toEqual(sequences);
+  expect([window.find(`m${last - 10_000}`), window.find(`m${last - 9999}`)]).toEqual([
+    0,
+    last - 9999,
+  ]);
 });
 
 test("ids that a replica learns late or twice are found by their sequence, once each", () => {

@@ -254,7 +254,7 @@ test("very many schedules that were purged are forgotten over several turns", ()
   for (let at = 0; at < 2500; at++) {
     rig.publish(`s.later.${at}`, headers);
   }
-  const left = (): number => rig.stream.schedules?.size ?? 0;
+  const left = (): number => rig.stream.schedules?.times.size ?? 0;
   expect(left()).toBe(2500);
   rig.stream.purge({ filter: "", sequence: 0, keep: 0 }, () => undefined);
   expect(left()).toBe(1500);
