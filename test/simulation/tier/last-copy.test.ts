@@ -275,6 +275,16 @@ test.each([
   }),
 );
 
+test("failing deletions neither keep local copies nor pile up roots", () =>
+  play(1, {}, async (world) => {
+    const { cluster, bucket } = world;
+    bucket.onRequest = ({ method }) => (method === "delete" ? "unavailable" : null);
+    await fill(world, 2);
+    const roots = bucket.keys("/root-").length;
+    await cluster.pause(60_000);
+    expect(bucket.keys("/root-").length).toBeLessThanOrEqual(roots + 2);
+  }));
+
 describe("a bucket that refuses deletions", () => {
   const lock = ({ method }: ObjectRequest): ObjectFault | null =>
     method === "delete" ? "denied" : null;

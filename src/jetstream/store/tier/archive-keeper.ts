@@ -134,6 +134,9 @@ export class ArchiveKeeper implements Disposable {
   #sweepTimer: Disposable | null = null;
   #sweepMillis = firstSweepMillis;
   #isSweepDue = true;
+  /** Set by a sweep, and by a root whose write has failed: that root may exist, and must be superseded before its files are deleted. */
+  #isRootDue = true;
+  #isRegistrationDue = true;
   #isDisposed = false;
 
   constructor(deps: ArchiveKeeperDeps) {
@@ -387,9 +390,7 @@ export class ArchiveKeeper implements Disposable {
     [this.#runningFlush, this.#nextFlush, this.#isRunning] = [flush, null, true];
     this.#lastRoundMillis = clock.monotonicMillis();
     this.#dueMillis = Number.POSITIVE_INFINITY;
-    const isSweep = this.#isSweepDue;
-    this.#isSweepDue = false;
-    const result = await this.#round(isSweep).catch(messageOrRethrow);
+    const result = await this.#round().catch(messageOrRethrow);
     const problem = typeof result === "string" ? result : null;
     [this.#runningFlush, this.#isRunning] = [null, false];
     if (this.#isDisposed) {
@@ -401,7 +402,6 @@ export class ArchiveKeeper implements Disposable {
       this.#scheduleAt(Math.max(expiry + 1, this.#lastRoundMillis + changeIntervalMillis));
       this.#arm();
     } else {
-      this.#isSweepDue ||= isSweep;
       this.#expectLateWrites();
       this.#retry.again(() => this.#start());
     }
@@ -425,15 +425,17 @@ export class ArchiveKeeper implements Disposable {
   // --- one round
 
   /** Resolves to false if the manifest still lacks a root, or lists a condemned object, because there is a backlog. */
-  async #round(isSweep: boolean): Promise<boolean> {
+  async #round(): Promise<boolean> {
     const writer = this.#writer ?? (await this.#takeOver());
     this.#writer = writer;
     // While reads are refused, each round would otherwise leave its pages behind.
     if (this.problem !== null) {
       await this.#checkOwnRoot();
     }
+    const isSweep = this.#isSweepDue;
     if (isSweep) {
       await this.#findLeftovers(writer);
+      [this.#isSweepDue, this.#isRootDue, this.#isRegistrationDue] = [false, true, true];
     }
     const ledger = this.#ledger;
     if (isSweep || this.#runningFlush !== null) {
@@ -445,17 +447,16 @@ export class ArchiveKeeper implements Disposable {
     this.#refreshState();
     const state = this.#state;
     if (state === null) {
-      this.#isSweepDue ||= isSweep;
       return false;
     }
     // These are read in one step with the state: an object that is due is in no root from now on.
     const due = ledger.review(this.#listsInUse, this.#runMillis, this.#delayMillis);
     const isComplete = !this.#listsInUse.some((objects) => ledger.hasCondemned(objects));
-    const isFirst = this.#written === null;
-    await this.#publish(writer, state, isSweep);
-    if (isFirst || isSweep) {
+    await this.#publish(writer, state);
+    if (this.#isRegistrationDue) {
       const uploaders = state.objects.flatMap(({ name }) => uploaderOf(name)?.owner ?? []);
       await registerOwners(this.#requests, this.#deps.archive, new Set(uploaders));
+      this.#isRegistrationDue = false;
     }
     this.#deps.onPublished();
     await this.#delete(due);
@@ -578,7 +579,7 @@ export class ArchiveKeeper implements Disposable {
   }
 
   /** Writes a root for the state, unless the last one says the same. */
-  async #publish(writer: ManifestWriter, state: ArchivedState, isSweep: boolean): Promise<void> {
+  async #publish(writer: ManifestWriter, state: ArchivedState): Promise<void> {
     const summary = summaryOfState(state, Math.floor(this.#deps.clock.wallMillis()));
     const retiredKeys = await this.#ledger.retired.write(writer, (key) => this.#outdated.add(key));
     const pages = await this.#writePages(writer, state);
@@ -594,8 +595,7 @@ export class ArchiveKeeper implements Disposable {
       equalBytes(summary.origins, former.summary.origins) &&
       equalBytes(summary.description, former.summary.description);
     await this.#synced();
-    // A root whose write failed may exist nevertheless, so it must be superseded before its pages and objects are deleted.
-    if (isSame && !isSweep && this.problem === null) {
+    if (isSame && !this.#isRootDue) {
       return;
     }
     await this.#checkOwnRoot();
@@ -604,8 +604,10 @@ export class ArchiveKeeper implements Disposable {
       "a manifest never returns to an earlier state",
     );
     const runMillis = this.#runMillis;
+    this.#isRootDue = true;
     const root = await writer.writeRoot(summary, listingKeys, { retiredKeys, runMillis });
     this.#written = { key: root, summary, pages, pageKeys };
+    this.#isRootDue = false;
     this.#lostPages.clear();
     for (const old of former === null ? [] : [former.key, ...former.pageKeys]) {
       this.#outdated.add(old);

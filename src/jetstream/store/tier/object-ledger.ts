@@ -1,7 +1,6 @@
 // Tracks what becomes of each object of one uploader's stream. An object is in use while the store or the newest archived state lists
 // it, is then retired for `deletion_delay`, and is finally deleted. One that may hold an erased message is never retired.
 
-import { assert } from "../../../base/assert.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import type { SequenceView } from "../store-integrity.ts";
 import type { RetiredObject } from "./manifest.ts";
@@ -107,11 +106,14 @@ export class ObjectLedger {
     const inUse = new Set<string>();
     for (const objects of [this.#tier.objects, ...lists]) {
       for (const { name } of objects) {
-        assert(!this.retired.has(name), "no object is both in use and retired");
         inUse.add(name);
       }
     }
     this.#use(this.#tier.objects);
+    // The store uses a dropped object again if it finds that the object's messages were lost, not removed.
+    if (this.#tier.objects.some(({ name }) => this.retired.has(name))) {
+      this.retired.take(({ name }) => inUse.has(name));
+    }
     for (const { name, firstSequence, lastSequence } of this.#used.values()) {
       if (inUse.has(name)) {
         continue;

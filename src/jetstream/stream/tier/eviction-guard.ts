@@ -150,15 +150,11 @@ export class EvictionGuard implements Disposable {
     const uploader = this.#deps.uploader();
     if (uploader !== null) {
       const { keeper } = uploader;
-      const problem = keeper?.problem ?? null;
-      if (problem !== null) {
-        return { kind: "unknown", reason: problem };
-      }
       if ((keeper?.published?.summary.lastSequence ?? 0) >= sequence) {
         return { kind: "intact" };
       }
       keeper?.publishSoon(sequence);
-      return unlisted;
+      return keeper?.problem ? { kind: "unknown", reason: keeper.problem } : unlisted;
     }
     const covers = (): boolean =>
       this.#manifest?.owner === archive.owner && this.#manifest.lastSequence >= sequence;
