@@ -109,6 +109,13 @@ export class Dialler implements Disposable {
     }
   }
 
+  /** Stops dialling, and passes a connection to the plan. */
+  adopt(socket: Socket, to: DialUrl): SocketHandlers {
+    this.stop();
+    this.#openedMillis = this.#deps.clock.monotonicMillis();
+    return this.#plan.open(socket, to);
+  }
+
   /** Cancels the attempt or wait in progress. An open connection is not affected. */
   stop(): void {
     this.#pending?.[Symbol.dispose]();
@@ -141,9 +148,7 @@ export class Dialler implements Disposable {
       { host, port, timeoutMillis, ...(ip === undefined ? {} : { ip }) },
       (socket) => {
         this.#pending = null;
-        this.stop();
-        this.#openedMillis = clock.monotonicMillis();
-        return this.#plan.open(socket, to);
+        return this.adopt(socket, to);
       },
       (error) => {
         this.#pending = null;

@@ -57,6 +57,7 @@ export class Gateways implements GatewayGossip, Disposable {
       dials: {
         ...host,
         options: () => server.options,
+        silentPeers: server.broker.silentPeers,
         networkFor: (cluster, configured) =>
           meshDialler(host, server.tls, {
             kind: "gateway",
@@ -156,6 +157,10 @@ export class Gateways implements GatewayGossip, Disposable {
   }
 
   /** Stops accepting and dialling. Open connections end with the broker. */
+  stopAccepting(): void {
+    this.#listener.stop();
+  }
+
   [Symbol.dispose](): void {
     this.#listener.stop();
     this.mesh[Symbol.dispose]();

@@ -1,6 +1,7 @@
 // Represents another cluster of the supercluster: its configured and learned addresses, and the one outbound gateway to it, which
 // is redialled whenever it closes.
 
+import type { SilentPeers } from "../../broker/connection/silent-peers.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
 import type { Options } from "../../config/options/options.ts";
@@ -17,6 +18,7 @@ import {
   steadyRetryMillis,
 } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
+import { SilentFailover } from "../silent-failover.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
 const dialTimeoutMillis = 1000;
@@ -27,6 +29,7 @@ export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
   /** Each cluster may be dialled with different certificates. */
   networkFor(cluster: string, configured: readonly LinkUrl[]): DiallerDeps["network"];
   readonly log: Log;
+  readonly silentPeers: SilentPeers;
   readonly options: () => Options;
   open(cluster: RemoteCluster, socket: Socket, to: LinkUrl): SocketHandlers;
 }
@@ -49,6 +52,7 @@ export class RemoteCluster implements Disposable {
   readonly #deps: ClusterDialDeps;
   readonly #owner: ClusterOwner;
   readonly #dialler: Dialler;
+  readonly #failover: SilentFailover;
   /** In the order in which they are dialled. */
   #urls: readonly LinkUrl[];
   #wasConnected = false;
@@ -80,6 +84,13 @@ export class RemoteCluster implements Disposable {
         failed: (to, error, round) => this.#failed(to, round, dialError(to, error)),
       },
     );
+    this.#failover = new SilentFailover({
+      ...deps,
+      network,
+      link: () => this.session,
+      addresses: () => this.#urls,
+      open: (socket, to) => this.#dialler.adopt(socket, to),
+    });
   }
 
   get isConfigured(): boolean {
@@ -126,6 +137,7 @@ export class RemoteCluster implements Disposable {
 
   [Symbol.dispose](): void {
     this.#dialler[Symbol.dispose]();
+    this.#failover[Symbol.dispose]();
   }
 
   #report(what: string, to: LinkUrl, round: number, why: string, level: "notice" | "error"): void {

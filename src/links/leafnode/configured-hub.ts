@@ -28,6 +28,7 @@ import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
 import { throughProxy } from "../proxy-tunnel.ts";
+import { SilentFailover } from "../silent-failover.ts";
 import { type DialledContext, DialledLeafnode, gateFirstInfo } from "./dialled-leafnode.ts";
 import type { LeafnodeDeps } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
@@ -75,6 +76,7 @@ export class ConfiguredHub implements Disposable {
   readonly #deps: HubDeps;
   readonly #security: DialSecurity;
   readonly #dialler: Dialler;
+  readonly #failover: SilentFailover;
   /** The configured URLs and those advertised by the hub. The one in use, or tried last, is first. */
   #urls: readonly LinkUrl[];
   #session: DialledLeafnode | null = null;
@@ -114,6 +116,15 @@ export class ConfiguredHub implements Disposable {
         failed: (to, error, tries) => this.#reportFailure(to, error, tries),
       },
     );
+    this.#failover = new SilentFailover({
+      timers: deps.timers,
+      network,
+      silentPeers: deps.sessions.broker.silentPeers,
+      log: deps.sessions.log,
+      link: () => this.#session,
+      addresses: () => this.#urls,
+      open: (socket, to) => this.#dialler.adopt(socket, to),
+    });
   }
 
   get remote(): LeafnodeRemote {
@@ -163,6 +174,7 @@ export class ConfiguredHub implements Disposable {
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     this.#dialler[Symbol.dispose]();
+    this.#failover[Symbol.dispose]();
   }
 
   /** Stops dialling and closes the link. */

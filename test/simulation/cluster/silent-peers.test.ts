@@ -1,6 +1,7 @@
 // Tests that queue groups avoid a server that has stopped answering, on each kind of link, and that a slow server is not avoided.
 
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
+import type { Server } from "../../../src/server/server.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 const routed = (more = ""): string =>
@@ -78,4 +79,49 @@ test("a server with a round-trip time of a second is not silent", async () => {
   servers.delay(3, 480);
   await servers.run(10_000);
   expect(changes).toEqual([]);
+});
+
+const remoteGateways = `{ name: far, urls: [nats://${ip(1)}:7222, nats://${ip(2)}:7222] }`;
+const farCluster = `cluster { name: far, port: 6222, routes: [nats://${ip(1)}:6222] }`;
+
+describe.each([
+  [
+    "a gateway",
+    `gateway { name: near, port: 7222, gateways: [${remoteGateways}] }`,
+    `${farCluster}\ngateway { name: far, port: 7222 }`,
+  ],
+  [
+    "a leaf node",
+    `leafnodes { remotes: [{ url: "nats://${ip(1)}:7422" }] }`,
+    `${farCluster}\n${hub}`,
+  ],
+])("%s whose server is silent", (_name, near, far) => {
+  const linkedTo = ({ gateways: { mesh }, leafnodes }: Server): string | undefined =>
+    [...mesh.outbound, ...leafnodes.leafnodes.dialled][0]?.remoteName;
+
+  test("moves to another server of that cluster", async () => {
+    const { servers, publish } = await started([near, far, far]);
+    const silent = linkedTo(servers.at(0)) === "s1" ? 1 : 2;
+    for (const other of [0, 3 - silent]) {
+      servers.simulation.network.cut(ip(silent), ip(other));
+    }
+    await servers.run(4500);
+    expect(await publish()).toEqual(silent === 1 ? [0, 40] : [40, 0]);
+  });
+
+  test("keeps its messages if the whole cluster is unreachable for a while", async () => {
+    const { servers } = await started([near, far, far]);
+    let received = 0;
+    servers.client(1).subscribe("news", () => received++);
+    const publisher = servers.client(0);
+    await servers.run(100);
+    for (const other of [1, 2]) {
+      servers.simulation.network.cut(ip(0), ip(other));
+    }
+    publisher.publish("news", "");
+    await servers.run(8000);
+    servers.simulation.network.healAll();
+    await servers.run(500);
+    expect(received).toBe(1);
+  });
 });

@@ -90,6 +90,13 @@ export class SimulatedFlow {
     return isHeld;
   }
 
+  /** Drops the segments that a cut holds back, as a reset empties the send queue. Later segments are sent as usual. */
+  discardHeld(): void {
+    if (this.abandonIfHeld()) {
+      this.#segments.length = 0;
+    }
+  }
+
   /** Retransmits the held segments after the link is restored. */
   goOn(): void {
     this.#held?.[Symbol.dispose]();

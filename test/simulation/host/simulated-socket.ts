@@ -138,6 +138,7 @@ export class SimulatedSocket implements Socket {
 
   terminate(): void {
     if (!this.#isClosed) {
+      this.#flow.discardHeld();
       this.#send((peer) => peer.#reset());
       this.#close(undefined);
     }
