@@ -93,6 +93,14 @@ groups:
           summary: "{{ $labels.server_id }}: objects of tiered streams are missing or corrupt"
           description: Run midge doctor to find them, and restore them from a version or a copy of the bucket.
 
+      - alert: MidgeTieredStreamForked
+        expr: sum by (job, server_id) (midge_diagnostics{check="tier_forked"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server_id }}: the bucket has another history of a tiered stream"
+          description: Run midge doctor to find the other copy. Restore it, or release it if it is not needed.
+
       - alert: MidgeConsumerStuck
         expr: sum by (job, server_id) (midge_diagnostics{check=~"consumer_stalled|consumer_idle|consumer_offline|keys_blocked|key_stuck|key_order_limit"}) > 0
         for: 5m

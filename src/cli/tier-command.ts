@@ -1,10 +1,10 @@
-// Implements the `tier` command, which lists the streams in the bucket of tiered storage, restores one, or releases a copy. A running
+// Implements the `tier` command, which lists the streams in the bucket of tiered storage, restores them, or releases a copy. A running
 // server does the work, for the account that the command logs in to.
 
 import { utf8Bytes } from "../base/bytes.ts";
 import { plural } from "../base/plural.ts";
 import { messageOf } from "../base/server-error.ts";
-import { requestApi } from "../client/api-request.ts";
+import { apiErrorCode, requestApi } from "../client/api-request.ts";
 import { protocolWord } from "../client/client-connection.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
@@ -19,22 +19,28 @@ import {
 } from "./client-login.ts";
 
 const usage = `Usage: PROGRAM tier list [--json]
-       PROGRAM tier restore STREAM [--copy ID] [--replicas N] [--no-placement] [--skip-damaged]
+       PROGRAM tier restore STREAM [--copy ID | --latest] [--as NAME] [--subjects LIST] [OPTIONS]
+       PROGRAM tier restore --all [--latest] [OPTIONS]
        PROGRAM tier release STREAM --copy ID [--force]
 
-list shows the account's streams in the bucket of the server's tiered_storage block. restore creates a stream from the
-bucket, up to its last upload, without downloading its messages. release permanently deletes a copy whose servers no
-longer exist, and the objects that no other copy uses.
+list shows the account's streams in the bucket of the server's tiered_storage block. restore creates a stream and its
+durable consumers from the bucket, up to its last upload, without downloading its messages. release permanently deletes a
+copy whose servers no longer exist, and the objects that no other copy uses.
 
+        --all                restore every stream in the bucket that the account does not have
         --copy ID            the copy, as shown by list; restore needs it only if there are several
+        --latest             of several copies, restore the one that was updated last
+        --as NAME            give the restored stream another name
+        --subjects LIST      give it other subjects, separated by commas
+        --no-consumers       restore without the durable consumers
         --replicas N         instead of the stream's former number of replicas
         --no-placement       ignore the stream's former cluster and tags
         --skip-damaged       restore without the messages of missing or damaged objects
         --force              release a copy even if it was updated in the last two hours
 ${loginUsage}`;
 
-/** The server repeats a request to a stalled bucket for up to a minute. */
-const timeoutMillis = 120_000;
+/** The server repeats a request to a stalled bucket for about three minutes. */
+const timeoutMillis = 240_000;
 /** After this long without a reply, the command checks that the server knows the request at all, and waits as long for that. */
 const probeMillis = 6000;
 
@@ -43,8 +49,8 @@ const flagsOf: Readonly<
 > = {
   list: [[], ["json"]],
   restore: [
-    ["copy", "replicas"],
-    ["no-placement", "skip-damaged"],
+    ["copy", "as", "subjects", "replicas"],
+    ["all", "latest", "no-consumers", "no-placement", "skip-damaged"],
   ],
   release: [["copy"], ["force"]],
 };
@@ -55,8 +61,19 @@ interface Command {
   readonly flags: ReadonlyMap<string, string>;
 }
 
-/** Sends a request below the API's prefix, and rejects with the server's error. */
+/** Sends a request below the API's prefix. Rejects with a Refusal, or with another error if the server is unreachable. */
 type Ask = (subject: string, body: object) => Promise<Fields>;
+type Print = (text: string) => void;
+
+/** A request about one stream has failed. */
+class Refusal extends Error {
+  readonly errCode: number;
+
+  constructor(message: string, errCode = 0) {
+    super(message);
+    this.errCode = errCode;
+  }
+}
 
 /** Returns the exit code. */
 export async function tierCommand(
@@ -90,15 +107,23 @@ function parseCommand(args: readonly string[]): Command | null {
     if (parsed?.words[0] === action) {
       const [, stream = "", ...rest] = parsed.words;
       const flags = new Map(parsed.flags);
+      const isAboutAll = action === "list" || flags.has("all");
       const isValid =
         rest.length === 0 &&
-        (action === "list" ? stream === "" : protocolWord.test(stream) && !/[.*>]/.test(stream)) &&
+        (isAboutAll
+          ? stream === "" && !["copy", "as", "subjects"].some((flag) => flags.has(flag))
+          : isStreamName(stream) && isStreamName(flags.get("as") ?? stream)) &&
+        !(flags.has("copy") && flags.has("latest")) &&
         (action !== "release" || flags.has("copy")) &&
         /^[1-9]$/.test(flags.get("replicas") ?? "1");
       return isValid ? { action, stream, flags } : null;
     }
   }
   return null;
+}
+
+function isStreamName(name: string): boolean {
+  return protocolWord.test(name) && !/[.*>]/.test(name);
 }
 
 function askerOf({ client, prefix }: Login, { timers }: Host): Ask {
@@ -111,7 +136,7 @@ function askerOf({ client, prefix }: Login, { timers }: Host): Ask {
     const unknown = Promise.withResolvers<never>();
     // A server rejects a malformed request without asking the bucket. An older release ignores it.
     const probe = async (): Promise<void> => {
-      const malformed = { ...request, payload: utf8Bytes("?"), timeoutMillis: probeMillis };
+      const malformed = { ...request, payload: utf8Bytes("{"), timeoutMillis: probeMillis };
       if (!(await client.request(malformed)).ok) {
         unknown.reject(new Error("no reply: the server may run a release without tiered storage"));
       }
@@ -119,26 +144,43 @@ function askerOf({ client, prefix }: Login, { timers }: Host): Ask {
     using _timer = timers.after(probeMillis, () => void probe());
     const reply = await Promise.race([requestApi(client, request), unknown.promise]);
     if (!reply.ok) {
-      throw new Error(reply.refusal.description);
+      const { description, code } = reply.refusal;
+      throw code === null ? new Error(description) : new Refusal(description, code);
     }
     return new Fields(reply.value);
   };
 }
 
-async function list({ flags }: Command, ask: Ask, { print }: CommandOutput): Promise<void> {
-  const copies: JsonObject[] = [];
+interface Listing {
+  readonly url: string;
+  readonly copies: readonly JsonObject[];
+  readonly byName: ReadonlyMap<string, readonly Fields[]>;
+}
+
+async function listCopies(ask: Ask): Promise<Listing> {
+  const pages: (readonly JsonObject[])[] = [];
   let page: Fields | null = null;
   do {
     page = await ask("STREAM.TIER.LIST", { after: page?.string("next", "") });
-    copies.push(...page.array("streams").filter(isJsonObject));
+    pages.push(page.array("streams").filter(isJsonObject));
   } while (page.string("next", "") !== "");
+  const copies = pages.flat();
+  const byName = Map.groupBy(
+    copies.map((copy) => new Fields(copy)),
+    (copy) => copy.string("name", ""),
+  );
+  return { url: printable(page.string("url", "")), copies, byName };
+}
+
+async function list({ flags }: Command, ask: Ask, { print }: CommandOutput): Promise<void> {
+  const { url, copies, byName } = await listCopies(ask);
   if (flags.has("json")) {
     print(copies.map((copy) => `${JSON.stringify(copy)}\n`).join(""));
   } else if (copies.length === 0) {
-    print(`${printable(page.string("url", ""))} has no streams of this account\n`);
+    print(`${url} has no streams of this account\n`);
   } else {
     const head = ["STREAM", "COPY", "UPDATED", "MESSAGES", "SIZE", "LAST SEQUENCE", "LAST MESSAGE"];
-    print(table([head, ...copies.map((copy) => rowOf(new Fields(copy)))]));
+    print(table([head, ...[...byName.values()].flat().map(rowOf)]));
   }
 }
 
@@ -151,7 +193,7 @@ function rowOf(copy: Fields): readonly string[] {
     String(copy.number("messages", 0)),
     friendlyBytes(copy.number("remote_bytes", 0)),
     String(copy.number("last_seq", 0)),
-    time("last_ts"),
+    time("last_ts") + (copy.boolean("superseded", false) ? "  (superseded)" : ""),
   ];
   return [...identity, ...(error === "" ? details : [error])].map(printable);
 }
@@ -169,17 +211,100 @@ function table(rows: readonly (readonly string[])[]): string {
   return rows.map((row) => `${line(row).trimEnd()}\n`).join("");
 }
 
-async function restore(
-  { stream, flags }: Command,
+async function restore(command: Command, ask: Ask, { print }: CommandOutput): Promise<void> {
+  const { stream, flags } = command;
+  if (flags.has("all")) {
+    await restoreAll(command, ask, print);
+  } else {
+    const copies = flags.has("latest") ? (await listCopies(ask)).byName.get(stream) : undefined;
+    await restoreOne(command, flags.get("copy") ?? latestOf(copies ?? []), ask, print);
+  }
+  print("an original copy keeps its objects in the bucket until it is released\n");
+}
+
+/** A stream that fails does not stop the others, and one that is restored already is skipped, so the command can be repeated. */
+async function restoreAll({ flags }: Command, ask: Ask, print: Print): Promise<void> {
+  const { byName, url } = await listCopies(ask);
+  if (byName.size === 0) {
+    throw new Error(`${url} has no streams of this account`);
+  }
+  const failed: string[] = [];
+  for (const [stream, copies] of byName) {
+    try {
+      await restoreMissing({ action: "restore", stream, flags }, copies, ask, print);
+    } catch (failure) {
+      if (!(failure instanceof Refusal)) {
+        throw failure;
+      }
+      failed.push(stream);
+      print(`${printable(`cannot restore ${stream}: ${failure.message}`)}\n`);
+    }
+  }
+  if (failed.length > 0) {
+    throw new Error(
+      `${failed.length} of ${byName.size} streams are not restored: ${failed.join(", ")}`,
+    );
+  }
+}
+
+async function restoreMissing(
+  command: Command,
+  copies: readonly Fields[],
   ask: Ask,
-  { print }: CommandOutput,
+  print: Print,
 ): Promise<void> {
-  const subject = `STREAM.TIER.RESTORE.${stream}`;
+  const { stream, flags } = command;
+  if (!isStreamName(stream)) {
+    throw new Refusal("that is not a valid name");
+  }
+  const running = await ask(`STREAM.INFO.${stream}`, {}).catch((failure: unknown) => {
+    if (failure instanceof Refusal && failure.errCode === apiErrorCode.noStream) {
+      return null;
+    }
+    throw failure;
+  });
+  const candidates = copies.filter((copy) => !copy.boolean("superseded", false));
+  if (running !== null) {
+    const created = running.string("created", "");
+    if (candidates.some((copy) => copy.string("created", "") !== created)) {
+      throw new Refusal("a stream of this name was created again; delete it, or restore with --as");
+    }
+    print(`${printable(stream)} exists already\n`);
+  } else if (candidates.length > 1 && !flags.has("latest")) {
+    throw new Refusal("the bucket has several copies; restore it with --copy, or use --latest");
+  } else {
+    await restoreOne(command, latestOf(candidates), ask, print);
+  }
+}
+
+/** Returns the ID of the copy that was updated last. An unreadable copy may be that one, so it takes precedence and fails the restore. */
+function latestOf(copies: readonly Fields[]): string | undefined {
+  // The server omits the trailing zeros of a time's fraction.
+  const order = (copy: Fields): string => copy.string("updated", "unknown").replace("Z", "");
+  const sorted = copies.toSorted((one, other) => (order(one) < order(other) ? -1 : 1));
+  return sorted.at(-1)?.string("copy", "");
+}
+
+async function restoreOne(
+  { stream, flags }: Command,
+  copy: string | undefined,
+  ask: Ask,
+  print: Print,
+): Promise<void> {
+  const name = flags.get("as") ?? stream;
+  const subject = `STREAM.TIER.RESTORE.${name}`;
+  // An older server rejects the fields that it does not know, so they are sent only if they are used.
   let status = await ask(subject, {
-    copy: flags.get("copy"),
+    copy,
+    from: name === stream ? undefined : stream,
+    subjects: flags.get("subjects")?.split(","),
+    no_consumers: flags.has("no-consumers") || undefined,
     num_replicas: Number(flags.get("replicas") ?? 0),
     no_placement: flags.has("no-placement"),
     skip_damaged: flags.has("skip-damaged"),
+  }).catch((failure: unknown) => {
+    const isOverlap = failure instanceof Refusal && failure.errCode === apiErrorCode.subjectOverlap;
+    throw isOverlap ? new Refusal(`${failure.message}; choose others with --subjects`) : failure;
   });
   while (!status.boolean("done", false)) {
     print(
@@ -190,13 +315,19 @@ async function restore(
   for (const key of status.strings("skipped")) {
     print(`skipped ${printable(key)}\n`);
   }
-  const state = new Fields((await ask(`STREAM.INFO.${stream}`, {})).object("state") ?? {});
+  const state = new Fields((await ask(`STREAM.INFO.${name}`, {})).object("state") ?? {});
   const skipped = status.number("skipped_objects", 0);
   const loss = skipped === 0 ? "" : `, without ${plural(skipped, "damaged object")}`;
+  const content = `${plural(status.number("consumers", 0), "consumer")}, ${plural(state.number("messages", 0), "message")} up to sequence ${state.number("last_seq", 0)}`;
   print(
-    `restored ${stream} as copy ${printable(status.string("restore", ""))}: ${plural(state.number("messages", 0), "message")} up to sequence ${state.number("last_seq", 0)}${loss}\n`,
+    `${printable(`restored ${name} as copy ${status.string("restore", "")}: ${content}${loss}`)}\n`,
   );
-  print("the original copy keeps its objects in the bucket until it is released\n");
+  const refusal = status.string("write_error", "");
+  if (refusal !== "") {
+    print(
+      `the bucket is read-only: new messages stay local, and a running original may delete objects that this stream needs (${printable(refusal)})\n`,
+    );
+  }
 }
 
 async function release(

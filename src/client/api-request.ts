@@ -11,6 +11,8 @@ export const apiErrorCode = {
   noConsumer: 10_014,
   noMessage: 10_037,
   notEnabled: 10_039,
+  noStream: 10_059,
+  subjectOverlap: 10_065,
 } as const;
 
 export interface ApiFailure {

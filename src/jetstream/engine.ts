@@ -460,6 +460,7 @@ export class Engine {
         this.account(account)?.stream(stream)?.access.config ??
         null,
       assignments: () => this.#cluster?.assignments ?? null,
+      archives: () => this.context.archives ?? null,
       tierObstacle: () =>
         this.#cluster?.assignments.isCurrent === false
           ? "this server has not caught up with the meta group"

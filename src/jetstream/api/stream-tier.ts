@@ -6,13 +6,12 @@ import { messageOrRethrow } from "../../base/server-error.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
-import { flag, integer, plainText, shape } from "../../formats/json-kinds.ts";
+import { flag, integer, listOf, plainText, shape, subjectText } from "../../formats/json-kinds.ts";
 import { apiErrors } from "../api-error.ts";
+import { restoreFromBucket } from "../assets/bucket-restore.ts";
 import type { ArchiveCatalog, RestoreJob, StreamCopy } from "../store/tier/archive-catalog.ts";
-import { type RestoreProgress, restoreArchive } from "../store/tier/archive-restore.ts";
+import { noProgress } from "../store/tier/archive-restore.ts";
 import { maxSweepMillis } from "../store/tier/archive-sweeper.ts";
-import type { BucketRequests } from "../store/tier/bucket-requests.ts";
-import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { StreamRestore } from "./api-context.ts";
 import { isStreamSupported } from "./server-support.ts";
@@ -27,6 +26,10 @@ const listKind = shape("server.JSApiStreamTierListRequest", { after: plainText }
 const releaseKind = shape("server.JSApiStreamTierReleaseRequest", { copy: plainText, force: flag });
 const restoreKind = shape("server.JSApiStreamTierRestoreRequest", {
   copy: plainText,
+  /** The name of the stream in the bucket, if the restored stream gets another one. */
+  from: subjectText,
+  subjects: listOf(subjectText),
+  no_consumers: flag,
   num_replicas: integer,
   no_placement: flag,
   skip_damaged: flag,
@@ -53,7 +56,7 @@ export function restoreTieredStream(call: ApiCall): void {
   const location = { account: call.account.name, stream: call.token(3) };
   withArchives(call, call.decodeOptional(restoreKind), async (archives, wanted) => {
     if (wanted.restore === "") {
-      const copy = chosenCopy(call, await archives.copiesOf(location), wanted.copy);
+      const copy = await chosenCopy(call, archives, wanted.from || location.stream, wanted.copy);
       if (copy !== null) {
         beginRestore(call, archives, copy, wanted);
       }
@@ -72,11 +75,10 @@ export function restoreTieredStream(call: ApiCall): void {
 
 /** `STREAM.TIER.RELEASE.<stream>`. If the account has a stream of this name, its leader executes the request. */
 export function releaseTieredStream(call: ApiCall): void {
-  const location = { account: call.account.name, stream: call.token(3) };
   withArchives(call, call.decode(releaseKind), async (archives, { copy: id, force }) => {
     const copy =
       call.check(id !== "", apiErrors.badRequest) &&
-      chosenCopy(call, await archives.copiesOf(location), id);
+      (await chosenCopy(call, archives, call.token(3), id));
     if (!copy) {
       return;
     }
@@ -105,15 +107,15 @@ function timeJson(micros: number): string {
   return goTime(BigInt(micros) * bigNanosPerMicro);
 }
 
-function copyJson({ stream, owner, summary }: StreamCopy): object {
+function copyJson({ stream, owner, summary, description, isSuperseded }: StreamCopy): object {
   const identity = { name: readableText(stream), copy: owner };
   if (typeof summary === "string") {
     return { ...identity, error: summary };
   }
-  const description = decodeStreamDescription(summary.description);
   return {
     ...identity,
-    created: description.ok ? goTime(description.value.createdNanos) : undefined,
+    superseded: isSuperseded || undefined,
+    created: description === null ? undefined : goTime(description.createdNanos),
     updated: timeJson(summary.writtenMillis * microsPerMilli),
     messages: summary.messages,
     remote_bytes: summary.remoteBytes,
@@ -123,9 +125,16 @@ function copyJson({ stream, owner, summary }: StreamCopy): object {
   };
 }
 
-/** Replies with an error and returns null unless exactly one copy has this ID. An empty ID matches every copy. */
-function chosenCopy(call: ApiCall, copies: readonly StreamCopy[], id: string): StreamCopy | null {
-  const [copy, ...others] = copies.filter(({ owner }) => id === "" || owner === id);
+/** Replies with an error and returns null unless exactly one copy has this ID. An empty ID matches every copy that is not superseded. */
+async function chosenCopy(
+  call: ApiCall,
+  archives: ArchiveCatalog,
+  stream: string,
+  id: string,
+): Promise<StreamCopy | null> {
+  const hasId = ({ owner }: StreamCopy): boolean => owner === id;
+  const copies = await archives.copiesOf({ account: call.account.name, stream }, hasId);
+  const [copy, ...others] = copies.filter((one) => (id === "" ? !one.isSuperseded : hasId(one)));
   if (copy === undefined) {
     const what = copies.length === 0 ? "stream of this name" : "copy of the stream with this ID";
     call.refuse({ ...apiErrors.streamNotFound, description: `the bucket has no ${what}` });
@@ -173,10 +182,8 @@ function beginRestore(
   wanted: RestoreRequest,
 ): void {
   const { context, account } = call;
-  const { summary, stream } = source;
-  const description =
-    typeof summary === "string" ? null : decodeStreamDescription(summary.description);
-  if (!description?.ok || description.value.config.name !== stream) {
+  const { summary, description } = source;
+  if (description === null) {
     const isUnreadable = typeof summary === "string";
     call.refuse(
       apiErrors.streamRestore(
@@ -185,10 +192,12 @@ function beginRestore(
     );
     return;
   }
-  const stored = description.value.config;
+  const stored = description.config;
   const isClustered = Boolean(context.cluster);
   const config = {
     ...stored,
+    name: call.token(3),
+    subjects: wanted.subjects.length > 0 ? wanted.subjects : stored.subjects,
     replicas: wanted.num_replicas || (isClustered ? stored.replicas : 1),
     placement: isClustered && !wanted.no_placement ? stored.placement : null,
   };
@@ -197,70 +206,24 @@ function beginRestore(
   }
   const onReady = call.afterChange<StreamRestore>((restore) => {
     const owner = archives.tieredStorage.newId();
-    const progress = { objects: 0, restoredObjects: 0, skippedKeys: [], skippedObjects: 0 };
-    restore.createdNanos = description.value.createdNanos;
-    const ended = runRestore(call, archives, {
+    const progress = noProgress();
+    const ended = restoreFromBucket({
+      archives,
+      log: context.log,
+      account: account.name,
       source,
       owner,
+      description: { ...description, config },
       restore,
       progress,
       skipsDamaged: wanted.skip_damaged,
+      skipsConsumers: wanted.no_consumers,
     });
-    const job = { account: account.name, stream, progress, ended };
+    const job = { account: account.name, stream: config.name, progress, ended };
     archives.addRestore(owner, job);
     report(call, owner, job);
   });
   context.catalog.restore(changeOf(call, config, false), onReady);
-}
-
-interface RestorePlan {
-  readonly source: StreamCopy;
-  readonly owner: string;
-  readonly restore: StreamRestore;
-  readonly progress: RestoreProgress;
-  readonly skipsDamaged: boolean;
-}
-
-/** Resolves to the reason for a failure, after which nothing is left of the restore, or to null. */
-async function runRestore(
-  { context, account }: ApiCall,
-  archives: ArchiveCatalog,
-  plan: RestorePlan,
-): Promise<string | null> {
-  const { tieredStorage, deletions } = archives;
-  const { source, owner, restore, progress } = plan;
-  const where = `'${account.name} > ${readableText(source.stream)}'`;
-  context.log.notice(
-    `Starting restore for stream ${where} from ${tieredStorage.url}/${source.directory}`,
-  );
-  const refusal = (): string | null => restore.refusal()?.description ?? null;
-  const { store } = restore;
-  const fill = async (requests: BucketRequests): Promise<void> => {
-    const summary = await restoreArchive({ ...plan, tieredStorage, requests, store, refusal });
-    restore.origins = summary.origins;
-  };
-  restore.onPersisted = (): string | null => deletions.cancel(owner);
-  restore.onRemoved = (): void => deletions.confirm(owner);
-  const failure =
-    deletions.prepare(
-      { directory: source.directory, owner },
-      { account: account.name, stream: source.stream },
-    ) ??
-    (await archives.run(fill).then(() => null, messageOrRethrow)) ??
-    (await new Promise<string | null>((resolve) => {
-      restore.finish((error) => resolve(error?.description ?? null));
-    }));
-  if (failure === null) {
-    const skipped =
-      progress.skippedObjects === 0
-        ? ""
-        : `, without ${progress.skippedObjects} missing or damaged objects`;
-    context.log.notice(`Completed restore for stream ${where}${skipped}`);
-  } else {
-    context.log.warn(`Restore failed for stream ${where}: ${failure}`);
-    restore.abandon();
-  }
-  return failure;
 }
 
 function report(call: ApiCall, id: string, { progress, ended }: RestoreJob): void {
@@ -272,6 +235,8 @@ function report(call: ApiCall, id: string, { progress, ended }: RestoreJob): voi
       restored_objects: progress.restoredObjects,
       skipped_objects: omitEmpty(progress.skippedObjects),
       skipped: omitEmpty(progress.skippedKeys),
+      consumers: progress.consumers,
+      write_error: progress.writeRefusal ?? undefined,
     });
   const timer = call.context.timers.after(restoreReplyMillis, () => answer(false));
   void ended.then((failure) => {

@@ -207,13 +207,17 @@ export class AccountConsumers implements ConsumerChanges {
     return snapshot;
   }
 
-  /** Restores a consumer from a backup. It is validated like a new one, and resumes from its saved state. */
+  /**
+   * Restores a consumer from a backup. It is validated like a new one, and resumes from its saved state. `replicas` is the stream's
+   * replica count after the restore.
+   */
   restore(
     { name, config: wanted, createdNanos, state }: RestoredConsumer,
+    replicas: number,
     onDone: OnApiDone,
   ): void {
     const { clock } = this.#deps.accountDeps;
-    const { config: stream } = this.#deps.stream;
+    const stream = { ...this.#deps.stream.config, replicas };
     const filled = withConsumerDefaults(wanted, stream, this.#limits(), false);
     const refusal = filled.ok
       ? (checkConsumerConfig(filled.value, stream, this.#limits()) ??

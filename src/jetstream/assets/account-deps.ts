@@ -7,6 +7,7 @@ import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { ServerResources } from "../resources.ts";
 import type { Stores, StreamLocation } from "../store/stores.ts";
+import type { ArchiveCatalog } from "../store/tier/archive-catalog.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { Assignments } from "../stream/read/read-gate.ts";
 import type { RecorderOf, StreamDeps } from "../stream/stream-deps.ts";
@@ -42,6 +43,8 @@ export interface AccountDeps
   configOf(account: string, stream: string): StreamConfig | null;
   /** Returns null on a standalone server. */
   readonly assignments: () => Assignments | null;
+  /** Returns null on a server without `tiered_storage`. */
+  readonly archives: () => ArchiveCatalog | null;
   /** Returns a unique ID of 22 letters and digits. */
   newId(): string;
   /** Returns a hash of the name as eight letters and digits. */

@@ -161,7 +161,7 @@ export class AccountRestore implements StreamRestore {
       if (consumer === undefined) {
         this.#start(local, onDone);
       } else {
-        local.consumerSet.restore(consumer, (error) =>
+        local.consumerSet.restore(consumer, this.#options.tierReplicas, (error) =>
           error === null ? restoreNext() : this.#fail(local, error, onDone),
         );
       }

@@ -113,6 +113,7 @@ export class StreamHost {
         onFailed: (reason) => deps.onFailed({ ...location, consumer: "", reason }),
         onRejected: (cause) => this.#account.rejections.note(cause, config.name),
         onBatchAbandoned: (batch, reason) => advisories.batchAbandoned(config.name, batch, reason),
+        onUploading: () => ({ archives: deps.archives, consumers: () => local.consumers() }),
       },
       settings: settings.stream,
       entries: deps.recorderOf({ ...location, name: config.name, config, createdNanos, store }),

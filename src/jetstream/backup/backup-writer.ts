@@ -6,8 +6,7 @@ import { utf8Bytes } from "../../base/bytes.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { S2StreamWriter } from "../../formats/s2-stream.ts";
 import { unreadableNow } from "../api-error.ts";
-import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
-import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
+import type { SavableConsumer } from "../consumer/state/consumer-backup.ts";
 import { readNext } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -19,12 +18,7 @@ import { consumerRecordJson } from "./consumer-record.ts";
 
 interface BackedUpStream {
   readonly access: StreamAccess;
-  consumers(): Iterable<BackedUpConsumer>;
-}
-
-interface BackedUpConsumer extends ConsumerDescription {
-  readonly offlineReason: string;
-  backup(lastSequence: number): ConsumerBackup;
+  consumers(): Iterable<SavableConsumer>;
 }
 
 const noName: Uint8Array = new Uint8Array(0);
@@ -37,7 +31,7 @@ export class BackupWriter {
   readonly #ready: ByteQueue = new ByteQueue();
   readonly #out: S2StreamWriter = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()));
   readonly #view: MessageView = new MessageView();
-  readonly #consumers: BackedUpConsumer[];
+  readonly #consumers: SavableConsumer[];
   #next = 0;
   #hasEnded = false;
 
@@ -81,7 +75,7 @@ export class BackupWriter {
     }
   }
 
-  #writeConsumer(consumer: BackedUpConsumer): void {
+  #writeConsumer(consumer: SavableConsumer): void {
     const { name, config } = consumer;
     const state = consumer.backup(this.#lastSequence);
     // The configuration of an ephemeral consumer may have no name.

@@ -8,10 +8,12 @@ import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
+import type { SavableConsumer } from "../consumer/state/consumer-backup.ts";
 import type { RemoteBudget } from "../remote-usage.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { StateJournal } from "../store/state-journal.ts";
 import type { StreamLocation } from "../store/stores.ts";
+import type { ArchiveCatalog } from "../store/tier/archive-catalog.ts";
 import type { TieredStorage } from "../store/tier/tiered-storage.ts";
 import type { CommitTarget, Committer, EntryLog } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
@@ -44,6 +46,8 @@ export interface StreamEvents {
   onRejected?(cause: RejectionCause | null): void;
   /** Called when a batch is abandoned. The reason is "timeout", "large", "incomplete" or "unsupported". */
   onBatchAbandoned(batchId: string, reason: string): void;
+  /** Called when this server begins to upload for a tiered stream. If omitted, no consumers are saved in the bucket. */
+  onUploading?(): RestoreSupport;
 }
 
 /** The numbers of open batches across all streams of the server. */
@@ -95,6 +99,13 @@ export const defaultStreamSettings: StreamSettings = {
 export type RecorderOf = (
   stream: Pick<StreamAccess, "account" | "name" | "config" | "createdNanos" | "store">,
 ) => EntryLog | null;
+
+/** What the leader of a tiered stream needs to save its consumers, and to find the stream's other copies. */
+export interface RestoreSupport {
+  consumers(): Iterable<SavableConsumer>;
+  /** Returns null on a server without `tiered_storage`. */
+  archives(): ArchiveCatalog | null;
+}
 
 export interface StreamDeps {
   readonly location: StreamLocation;

@@ -32,6 +32,7 @@ export const checkNames = [
   "tier_lagging",
   "tier_damaged",
   "tier_ignored",
+  "tier_forked",
   "replica_down",
   "replica_lagging",
   "replica_damaged",

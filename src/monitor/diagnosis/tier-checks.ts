@@ -9,6 +9,7 @@ import type { DeletionStatus } from "../../jetstream/store/tier/archive-deletion
 import { remoteOnlyCount } from "../../jetstream/store/tier/store-tier.ts";
 import type { StreamConfig } from "../../jetstream/stream/config/stream-config.ts";
 import { ignoredTierReason } from "../../jetstream/stream/config/tier-config.ts";
+import { otherCopyAdvice } from "../../jetstream/stream/tier/copy-watch.ts";
 import type { TierStatus } from "../../jetstream/stream/tier/tier-status.ts";
 import type { Finding } from "./diagnostic.ts";
 import { about, type StreamName } from "./stream-checks.ts";
@@ -53,6 +54,15 @@ export function* checkTier(
       problem: `the bucket refuses to delete ${plural(status.pendingDeletions, "unused object")}: ${status.deletionProblem}`,
       advice:
         "allow deletions, or wait until the retention lock ends; until then, erased messages stay in the bucket",
+    };
+  }
+  for (const copy of status.otherCopies.slice(0, maxNamedObjects)) {
+    yield {
+      ...about(stream),
+      check: "tier_forked",
+      severity: "warning",
+      problem: copy.problem,
+      advice: otherCopyAdvice,
     };
   }
   if (reads.error !== null) {

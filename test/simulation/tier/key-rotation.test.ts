@@ -82,3 +82,21 @@ test("an unreadable bucket is a warning of /healthz", () =>
     await world.refusal("STREAM.MSG.GET.S", { seq: 1 });
     expect(await monitored(world, "/healthz")).toMatch(/"ok","warnings".*download failed/);
   }));
+
+test("every server stays readable while a key is added to one after another", async () => {
+  const world = TierWorld.of(3);
+  await world.cluster.play(async () => {
+    await world.create({ num_replicas: 3 });
+    await fill(world, 1, 3);
+    for (const at of [0, 1, 2]) {
+      await restart(world, at, onlyNew);
+      await lead(world.cluster, 0, "S");
+      await world.publish(10);
+      await world.cluster.pause(3000);
+      expect(world.tiers.map(({ keyProblem }) => keyProblem)).toEqual([null, null, null]);
+    }
+    await world.untilRemote(3);
+    expect(world.objectsWith("<message 40>")).toEqual([]);
+    await world.expectMessages(numbers(1, 40));
+  });
+});

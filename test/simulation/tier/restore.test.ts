@@ -201,7 +201,8 @@ test("a damaged index fails the restore and leaves nothing, unless it may be ski
     world.bucket.corrupt(key, -20);
     expect(await tier(world, "restore S")).toContain("with the sequences 11 to 20, is damaged");
     await world.cluster.pause(1000);
-    expect(world.bucket.keys()).toEqual(before);
+    // The list of owners stays as long as the archive.
+    expect(world.bucket.keys().filter((one) => !one.endsWith("/owners"))).toEqual(before);
     expect(await tier(world, "restore S --skip-damaged")).toContain("without 1 damaged object");
     await world.expectMessages([...numbers(1, 10), ...numbers(21, 30)]);
   }));

@@ -3,6 +3,7 @@
 
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import type { MessageStore } from "../../store/message-store.ts";
+import type { ConsumerDescription } from "../config/consumer-config-json.ts";
 import { ConsumerLedger } from "./consumer-ledger.ts";
 import { type StateClock, snapshotOf } from "./consumer-state.ts";
 
@@ -24,6 +25,12 @@ export interface ConsumerBackup {
   readonly redelivered: ReadonlyMap<number, number>;
   /** For a consumer with ordering per key. Members above `deliveredStream` are ignored, because the consumer finds them again. */
   readonly heldBack?: SequenceSet;
+}
+
+export interface SavableConsumer extends ConsumerDescription {
+  readonly offlineReason: string;
+  /** With `maxListed`, the lists of the result are truncated to that length. */
+  backup(lastSequence: number, maxListed?: number): ConsumerBackup;
 }
 
 /** What the restore of a consumer with ordering per key needs. */

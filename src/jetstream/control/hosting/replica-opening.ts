@@ -12,8 +12,13 @@ import type { MetaStream } from "../../meta-group/meta-entry.ts";
 import { readEntry } from "../../replica/entry-reader.ts";
 import { readProgress, type SavedProgress } from "../../replica/replicated-stream.ts";
 import { memoryStreamFiles, replicaFiles, type StreamLocation } from "../../store/stores.ts";
-import { encodeStreamDescription } from "../../stream/config/stream-config-json.ts";
+import {
+  encodeStreamDescription,
+  type StreamDescription,
+} from "../../stream/config/stream-config-json.ts";
+import { tierConfigOf } from "../../stream/config/tier-config.ts";
 import { descriptionOf } from "../cluster-streams.ts";
+import { takeOverFromBucket } from "./bucket-takeover.ts";
 import type { Replica, ReplicaRegistry, Replicated } from "./replica-registry.ts";
 
 /** Holds the progress file of each replica that has a Raft group. */
@@ -25,12 +30,30 @@ export function createStandalone(
   account: AccountAssets,
   stream: MetaStream,
 ): void {
-  const { markers } = registry.deps;
   const wanted = descriptionOf(stream);
   if (wanted === null) {
     return;
   }
   const replica = registry.add(id, account, stream.name, { kind: "opening" });
+  const create = (): void => createEmpty(registry, replica, stream, wanted);
+  // Any replica but the first would have got the stream's files from its predecessor, unless they are lost.
+  if (tierConfigOf(wanted.config) === null || stream.initialMembers.includes(id)) {
+    create();
+  } else {
+    takeOverFromBucket(registry, replica, wanted, create).catch((error: unknown) =>
+      registry.fail(replica, `halted by an internal error: ${traceUnlessFatal(error)}`),
+    );
+  }
+}
+
+function createEmpty(
+  registry: ReplicaRegistry,
+  replica: Replica,
+  stream: MetaStream,
+  wanted: StreamDescription,
+): void {
+  const { markers } = registry.deps;
+  const { id, account } = replica;
   if (!stream.isInMemory) {
     markers.begin(replica.location, { id, isShared: false });
   }

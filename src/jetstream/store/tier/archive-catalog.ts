@@ -3,20 +3,27 @@
 
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import type { Timers } from "../../../ports/timers.ts";
-import { SealError } from "../../../storage/crypto/sealing.ts";
+import {
+  decodeStreamDescription,
+  type StreamDescription,
+} from "../../stream/config/stream-config-json.ts";
 import type { StreamLocation } from "../stores.ts";
 import type { ArchiveDeletions } from "./archive-deletions.ts";
 import type { RestoreProgress } from "./archive-restore.ts";
 import { BucketError, BucketRequests, inParallel } from "./bucket-requests.ts";
 import {
   type ManifestLocation,
+  type ManifestRoot,
   type ManifestSummary,
   manifestsPrefix,
   summaryOf,
   withRoot,
 } from "./manifest.ts";
+import type { Archive } from "./store-tier.ts";
 import {
   accountPrefix,
+  isForkOf,
+  isSuccessorOf,
   nameOfSegment,
   streamPrefix,
   type TieredStorage,
@@ -24,10 +31,19 @@ import {
 
 /** One owner's manifest. A stream has several if it was restored, or was created again after its servers were lost. */
 export interface StreamCopy extends ManifestLocation {
+  /** A stream that was restored under another name stays in the directory of its source. */
   readonly stream: string;
   /** Or the reason why it cannot be read. */
   readonly summary: ManifestSummary | string;
+  /** Null if the summary, or the configuration in it, cannot be read. */
+  readonly description: StreamDescription | null;
+  /** The archive's key, in the form that has opened the summary. */
+  readonly wrappedKey: Uint8Array;
+  /** Whether another copy has continued this one after the loss of its server. */
+  readonly isSuperseded: boolean;
 }
+
+type Opened = Pick<StreamCopy, "summary" | "wrappedKey">;
 
 export interface CopyPage {
   readonly copies: readonly StreamCopy[];
@@ -42,6 +58,10 @@ export interface RestoreJob extends StreamLocation {
 }
 
 const maxTasks = 64;
+/** Servers look for other histories and lost copies of this many streams at a time, which leaves tasks for the API. */
+const maxSearches = 8;
+/** A client waits for these tasks and nothing repeats them, so their requests outlast about 20 seconds of errors. */
+const maxPatientAttempts = 15;
 const streamsPerPage = 64;
 /** How long the result of a restore is kept for its client. */
 const resultMillis = 60_000;
@@ -54,12 +74,18 @@ export class ArchiveCatalog implements Disposable {
   /** By the restored stream's owner. */
   readonly #restores: Map<string, RestoreJob> = new Map();
   readonly #expiries: Set<Disposable> = new Set();
+  /** Each search waits for the previous one of its lane. */
+  readonly #searches: Promise<unknown>[] = [];
   #isDisposed = false;
 
   constructor(tieredStorage: TieredStorage, deletions: ArchiveDeletions, timers: Timers) {
     this.tieredStorage = tieredStorage;
     this.deletions = deletions;
     this.#timers = timers;
+  }
+
+  get isDisposed(): boolean {
+    return this.#isDisposed;
   }
 
   /** Runs a task that ends when JetStream stops. Rejects with BucketError if there are too many. */
@@ -70,7 +96,11 @@ export class ArchiveCatalog implements Disposable {
         "the server cannot take further requests for the bucket now",
       );
     }
-    using requests = new BucketRequests(this.tieredStorage.bucket, this.#timers);
+    using requests = new BucketRequests(
+      this.tieredStorage.bucket,
+      this.#timers,
+      maxPatientAttempts,
+    );
     this.#tasks.add(requests);
     try {
       return await task(requests);
@@ -86,15 +116,59 @@ export class ArchiveCatalog implements Disposable {
       const rest = segments.filter((segment) => segment > after).sort();
       const page = rest.slice(0, streamsPerPage);
       const find = (segment: string): Promise<readonly StreamCopy[]> =>
-        this.#copiesOf(requests, { account, stream: nameOfSegment(segment) });
+        this.#copiesUnder(requests, { account, stream: nameOfSegment(segment) });
       const copies = (await Array.fromAsync(inParallel(page, find))).flat();
       return { copies, next: rest.length > page.length ? (page.at(-1) ?? null) : null };
     });
   }
 
-  /** Rejects with BucketError. */
-  copiesOf(location: StreamLocation): Promise<readonly StreamCopy[]> {
-    return this.run((requests) => this.#copiesOf(requests, location));
+  /**
+   * Searches the stream's own directory. Unless `isSought` accepts a copy there, it also searches the account's other directories for
+   * copies that were restored under this name. Rejects with BucketError.
+   */
+  copiesOf(
+    { account, stream }: StreamLocation,
+    isSought: (copy: StreamCopy) => boolean,
+  ): Promise<readonly StreamCopy[]> {
+    return this.run(async (requests) => {
+      const find = async (name: string): Promise<readonly StreamCopy[]> =>
+        (await this.#copiesUnder(requests, { account, stream: name })).filter(
+          (copy) => copy.stream === stream,
+        );
+      const near = await find(stream);
+      if (near.some(isSought)) {
+        return near;
+      }
+      const names = (await requests.directories(accountPrefix(account))).map(nameOfSegment);
+      const others = names.filter((name) => name !== stream);
+      return [near, ...(await Array.fromAsync(inParallel(others, find)))].flat();
+    });
+  }
+
+  /** Returns the forks of a running stream, and the earlier streams of its name that have messages. Rejects with BucketError. */
+  otherHistories(location: StreamLocation, own: Archive): Promise<readonly StreamCopy[]> {
+    const { stream } = location;
+    const isEarlier = (copy: StreamCopy): boolean =>
+      copy.stream === stream && (typeof copy.summary === "string" || copy.summary.messages > 0);
+    const search = async (requests: BucketRequests): Promise<readonly StreamCopy[]> => {
+      const isFork = (owner: string): boolean => isForkOf(own.owner, owner);
+      const found = [await this.#copiesIn(requests, stream, own.directory, isFork)];
+      for (const directory of await archivesUnder(requests, location)) {
+        if (directory !== own.directory) {
+          found.push((await this.#copiesIn(requests, stream, directory)).filter(isEarlier));
+        }
+      }
+      return found.flat();
+    };
+    return this.inTurn(() => this.run(search));
+  }
+
+  /** Runs work that the server begins by itself, for a few streams at a time. */
+  inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const before = this.#searches.length < maxSearches ? undefined : this.#searches.shift();
+    const result = Promise.resolve(before).then(work);
+    this.#searches.push(result.catch(() => undefined));
+    return result;
   }
 
   addRestore(owner: string, job: RestoreJob): void {
@@ -122,45 +196,95 @@ export class ArchiveCatalog implements Disposable {
     }
   }
 
-  async #copiesOf(
-    requests: BucketRequests,
-    location: StreamLocation,
-  ): Promise<readonly StreamCopy[]> {
-    const prefix = streamPrefix(location);
-    const copies: StreamCopy[] = [];
-    for (const id of await requests.directories(prefix)) {
-      const directory = `${prefix}${id}/`;
-      for (const owner of await requests.directories(manifestsPrefix(directory))) {
-        // The manifest of a restore in progress, or of a deletion that has not reached the bucket, is not a copy to restore.
-        const summary = this.deletions.has(owner)
-          ? null
-          : await this.#summaryAt(requests, { directory, owner });
-        if (summary !== null) {
-          copies.push({ stream: location.stream, directory, owner, summary });
-        }
-      }
+  async #copiesUnder(requests: BucketRequests, location: StreamLocation): Promise<StreamCopy[]> {
+    const copies: StreamCopy[][] = [];
+    for (const directory of await archivesUnder(requests, location)) {
+      copies.push(await this.#copiesIn(requests, location.stream, directory));
     }
-    return copies;
+    return copies.flat();
   }
 
-  async #summaryAt(
+  /** `stream` is the name under which the archive is stored. */
+  async #copiesIn(
     requests: BucketRequests,
-    at: ManifestLocation,
-  ): Promise<ManifestSummary | string | null> {
-    try {
-      return await withRoot(
-        requests,
-        at,
-        (root) => root && summaryOf(root, this.tieredStorage.sealerOf({ ...at, ...root }, "none")),
-      );
-    } catch (failure) {
-      if (
-        failure instanceof SealError ||
-        (failure instanceof BucketError && failure.code === "damaged")
-      ) {
-        return messageOrRethrow(failure);
+    stream: string,
+    directory: string,
+    isWanted: (owner: string) => boolean = () => true,
+  ): Promise<StreamCopy[]> {
+    const roots = new Map<string, ManifestRoot | string>();
+    for (const owner of await requests.directories(manifestsPrefix(directory))) {
+      // The manifest of a restore in progress, or of a deletion that has not reached the bucket, is not a copy to restore.
+      const isCopy = isWanted(owner) && !this.deletions.has(owner);
+      const root = isCopy ? await rootAt(requests, { directory, owner }) : null;
+      if (root !== null) {
+        roots.set(owner, root);
       }
-      throw failure;
     }
+    const keys = [...roots.values()].flatMap((root) =>
+      typeof root === "string" ? [] : [root.wrappedKey],
+    );
+    const opened = [...roots].map(([owner, root]) => ({
+      owner,
+      ...this.#open(directory, root, keys),
+    }));
+    const writtenMillis = ({ summary }: Opened): number =>
+      typeof summary === "string" ? Number.NaN : summary.writtenMillis;
+    return opened.map((copy) => {
+      const { summary } = copy;
+      const decoded =
+        typeof summary === "string" ? null : decodeStreamDescription(summary.description);
+      const description = decoded?.ok ? decoded.value : null;
+      const isSuperseded = opened.some(
+        (other) =>
+          isSuccessorOf(other.owner, copy.owner) && writtenMillis(other) >= writtenMillis(copy),
+      );
+      return {
+        ...copy,
+        directory,
+        stream: description?.config.name ?? stream,
+        description,
+        isSuperseded,
+      };
+    });
+  }
+
+  /** The owners of an archive share its data key, so a copy that has missed a key rotation opens with the root of one that has not. */
+  #open(directory: string, root: ManifestRoot | string, keys: readonly Uint8Array[]): Opened {
+    if (typeof root === "string") {
+      return { summary: root, wrappedKey: new Uint8Array(0) };
+    }
+    let reason = "";
+    for (const wrappedKey of [root.wrappedKey, ...keys]) {
+      try {
+        const sealer = this.tieredStorage.sealerOf({ directory, wrappedKey }, "none");
+        return { summary: summaryOf(root, sealer), wrappedKey };
+      } catch (failure) {
+        reason ||= messageOrRethrow(failure);
+      }
+    }
+    return { summary: reason, wrappedKey: root.wrappedKey };
+  }
+}
+
+async function archivesUnder(
+  requests: BucketRequests,
+  location: StreamLocation,
+): Promise<readonly string[]> {
+  const prefix = streamPrefix(location);
+  return (await requests.directories(prefix)).map((id) => `${prefix}${id}/`);
+}
+
+/** Returns the reason if the root is damaged, and null if the owner has none. */
+async function rootAt(
+  requests: BucketRequests,
+  at: ManifestLocation,
+): Promise<ManifestRoot | string | null> {
+  try {
+    return await withRoot(requests, at, (root) => root);
+  } catch (failure) {
+    if (failure instanceof BucketError && failure.code === "damaged") {
+      return failure.message;
+    }
+    throw failure;
   }
 }

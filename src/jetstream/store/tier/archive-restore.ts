@@ -4,6 +4,7 @@
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import { SealError, type Sealer } from "../../../storage/crypto/sealing.ts";
 import type { MessageStore } from "../message-store.ts";
+import { registerOwners } from "./archive-owners.ts";
 import { BucketError, type BucketRequests, inParallel } from "./bucket-requests.ts";
 import {
   type ManifestLocation,
@@ -25,12 +26,22 @@ export interface RestoreProgress {
   /** The keys of the missing or damaged objects that were left out, up to `maxListedSkips`, and their number. */
   readonly skippedKeys: string[];
   skippedObjects: number;
+  consumers: number;
+  /** Why the bucket did not let the restored stream claim its objects, or null. */
+  writeRefusal: string | null;
+}
+
+export function noProgress(): RestoreProgress {
+  const counts = { objects: 0, restoredObjects: 0, skippedObjects: 0, consumers: 0 };
+  return { ...counts, skippedKeys: [], writeRefusal: null };
 }
 
 export interface ArchiveRestoreDeps {
   readonly tieredStorage: TieredStorage;
   readonly requests: BucketRequests;
-  readonly source: ManifestLocation;
+  readonly source: ManifestLocation & Pick<Archive, "wrappedKey">;
+  /** The restored stream's configuration, in its on-disk format. */
+  readonly description: Uint8Array;
   /** The ID of the restored stream. */
   readonly owner: string;
   readonly store: MessageStore;
@@ -112,27 +123,47 @@ function synced(store: MessageStore): Promise<void> {
 async function claimObjects(
   deps: ArchiveRestoreDeps,
 ): Promise<{ readonly archive: Archive; readonly manifest: Manifest }> {
-  const { requests, source, owner } = deps;
+  const { source, owner, progress } = deps;
   let claimed = await readManifest(deps);
   for (let epoch = 1; epoch <= maxClaims; epoch++) {
     const archive = { directory: source.directory, owner, epoch, wrappedKey: claimed.wrappedKey };
-    const writer = new ManifestWriter(requests, archive, claimed.sealer);
-    const keys = await Array.fromAsync(inParallel(claimed.pages, (page) => writer.writePage(page)));
-    await writer.writeRoot(claimed.summary, keys);
+    progress.writeRefusal = await writeClaim(deps, archive, claimed);
+    if (progress.writeRefusal !== null) {
+      return { archive, manifest: claimed };
+    }
     const current = await readManifest(deps);
-    const names = new Set(claimed.pages.flatMap(({ objects }) => objects.map(({ name }) => name)));
-    const { lastSequence } = claimed.summary;
-    // A running source may have uploaded more since, which the restore does without.
-    const pages = current.pages.map(({ objects, removed }) => ({
-      objects: objects.filter(({ firstSequence }) => firstSequence <= lastSequence),
-      removed,
-    }));
-    if (pages.every(({ objects }) => objects.every(({ name }) => names.has(name)))) {
-      return { archive, manifest: { ...claimed, pages } };
+    // Each of the two is a state that the stream had. A mixture of them would not be.
+    const [before, after] = [namesIn(claimed), namesIn(current)];
+    if (after.isSubsetOf(before) || before.isSubsetOf(after)) {
+      return { archive, manifest: after.isSubsetOf(before) ? current : claimed };
     }
     claimed = current;
   }
   throw new BucketError("unreachable", "the stream keeps rewriting its objects: try again later");
+}
+
+function namesIn({ pages }: Manifest): ReadonlySet<string> {
+  return new Set(pages.flatMap(({ objects }) => objects.map(({ name }) => name)));
+}
+
+/** Returns the reason if the bucket does not let this server write. The stream then claims its objects as soon as it may. */
+async function writeClaim(
+  { requests, source, description }: ArchiveRestoreDeps,
+  archive: Archive,
+  { sealer, summary, pages }: Manifest,
+): Promise<string | null> {
+  const writer = new ManifestWriter(requests, archive, sealer);
+  try {
+    const keys = await Array.fromAsync(inParallel(pages, (page) => writer.writePage(page)));
+    await writer.writeRoot({ ...summary, description }, keys);
+    await registerOwners(requests, archive, [source.owner]);
+    return null;
+  } catch (failure) {
+    if (failure instanceof BucketError && failure.code === "rejected") {
+      return failure.message;
+    }
+    throw failure;
+  }
 }
 
 function readManifest({ tieredStorage, requests, source }: ArchiveRestoreDeps): Promise<Manifest> {
@@ -140,11 +171,12 @@ function readManifest({ tieredStorage, requests, source }: ArchiveRestoreDeps): 
     if (root === null) {
       throw new BucketError("cancelled", "the stream was deleted from the bucket");
     }
-    const { wrappedKey, pageKeys } = root;
+    // An archive's data key never changes, but an archive without one may get one.
+    const { wrappedKey } = source.wrappedKey.length > 0 ? source : root;
     const sealer = tieredStorage.sealerOf({ ...source, wrappedKey }, "none");
     const summary = summaryOf(root, sealer);
     const pages = await Array.fromAsync(
-      inParallel(pageKeys, (key) => readPage(requests, key, sealer)),
+      inParallel(root.pageKeys, (key) => readPage(requests, key, sealer)),
     );
     return { wrappedKey, sealer, summary, pages };
   });

@@ -34,7 +34,7 @@ export interface TieredStorageDeps {
 }
 
 const idBytes = 8;
-/** The IDs of owners that have diverged from one another begin with the same digits. */
+/** The IDs of owners that have diverged from one another begin with the same digits. A successor's begins with the rest. */
 const lineageDigits = 8;
 const noKey = new Uint8Array(0);
 
@@ -94,6 +94,11 @@ export class TieredStorage {
     return owner.slice(0, lineageDigits) + this.newId().slice(lineageDigits);
   }
 
+  /** Returns the ID under which a stream continues from a copy whose server is lost. See `isSuccessorOf`. */
+  succeedingOwner(owner: string): string {
+    return owner.slice(lineageDigits) + this.newId().slice(lineageDigits);
+  }
+
   /**
    * Returns the sealer of an archive's data. It opens whatever was sealed for this archive, with or without compression, and also
    * before the archive had a key. Throws SealError if the server cannot unwrap the key.
@@ -113,6 +118,11 @@ export class TieredStorage {
 /** Whether two owners of an archive were once the same. A restored copy is not a fork of its source. */
 export function isForkOf(owner: string, other: string): boolean {
   return owner !== other && other.startsWith(owner.slice(0, lineageDigits));
+}
+
+/** Whether an owner has continued the other one's stream after the loss of its server. */
+export function isSuccessorOf(owner: string, other: string): boolean {
+  return owner !== other && owner.startsWith(other.slice(lineageDigits));
 }
 
 export function accountPrefix(account: string): string {

@@ -10,6 +10,8 @@ import type { TieredStorage } from "../../store/tier/tiered-storage.ts";
 import type { TierConfig } from "../config/tier-config.ts";
 import type { Ingest } from "../publish/ingest.ts";
 import type { StreamCore } from "../stream-core.ts";
+import { ConsumerSaver } from "./consumer-saver.ts";
+import { CopyWatch } from "./copy-watch.ts";
 import { EvictionGuard } from "./eviction-guard.ts";
 import type { UploadRange } from "./object-upload.ts";
 import type { TierStatus, UploadCounts } from "./tier-status.ts";
@@ -62,6 +64,9 @@ export class StreamTiering implements Disposable {
   /** The settings in force. They are lower than the configured ones while space is short. */
   #limits: TierConfig | null = null;
   #uploader: Uploader | null = null;
+  /** These two run as long as the uploader. */
+  #consumers: ConsumerSaver | null = null;
+  #copies: CopyWatch | null = null;
 
   constructor(deps: TieringDeps) {
     const { tier, stream, storage } = deps;
@@ -70,6 +75,8 @@ export class StreamTiering implements Disposable {
       storage && new EvictionGuard({ stream, tier, storage, uploader: () => this.#uploader });
     this.#spaceCheck = stream.timers.every(spaceCheckMillis, () => {
       this.#checkSpace();
+      this.#consumers?.tick();
+      this.#copies?.tick();
       // The uploader replaces the objects that readers have found damaged.
       if (this.#uploader !== null && tier.reads.damaged.length > 0) {
         this.#uploader.checkSoon();
@@ -100,7 +107,19 @@ export class StreamTiering implements Disposable {
 
   /** Starts uploading, unless this server already does. */
   start(isDiverged = false): void {
-    const { storage } = this.#deps;
+    const { stream, storage, longWork } = this.#deps;
+    const support = this.#uploader === null ? stream.events.onUploading?.() : undefined;
+    if (storage !== null && support !== undefined) {
+      const { consumers, archives } = support;
+      this.#copies = new CopyWatch(stream, archives);
+      this.#consumers = new ConsumerSaver({
+        stream,
+        storage,
+        longWork,
+        consumers,
+        published: () => this.#uploader?.keeper?.published ?? null,
+      });
+    }
     if (storage !== null) {
       this.#uploader ??= new Uploader({
         ...this.#deps,
@@ -112,6 +131,9 @@ export class StreamTiering implements Disposable {
         onPublished: () => this.#guard?.wake(),
         onUnused: () => this.stop(),
         onDiverged: () => {
+          stream.log.warn(
+            `JetStream stream '${stream.account} > ${stream.name}': its copy in the bucket has changes that this server lacks, so it continues as a new copy`,
+          );
           this.stop();
           this.start(true);
         },
@@ -120,8 +142,10 @@ export class StreamTiering implements Disposable {
   }
 
   stop(): void {
-    this.#uploader?.[Symbol.dispose]();
-    this.#uploader = null;
+    for (const part of [this.#uploader, this.#consumers, this.#copies]) {
+      part?.[Symbol.dispose]();
+    }
+    [this.#uploader, this.#consumers, this.#copies] = [null, null, null];
     for (const { conclude } of this.#erasures) {
       conclude(false);
     }
@@ -145,7 +169,7 @@ export class StreamTiering implements Disposable {
       if (!stream.isReplicated) {
         stream.ingest.listenTo(stream.accountClient, []);
       }
-      return this.#uploader.finish();
+      return this.#uploader.finish()?.then(() => this.#consumers?.flush()) ?? null;
     }
     const { lastSequence } = stream.store.state;
     const isUploaded = (): boolean =>
@@ -184,8 +208,9 @@ export class StreamTiering implements Disposable {
       lagBytes: bytes,
       lagMillis: firstTimeMicros === 0 ? 0 : Math.max(0, Math.round(ageMillis)),
       pendingErasures: tier.pendingErasures.countBetween(0, tier.uploadedSequence),
-      problem: unconfigured ?? this.#uploader?.problem ?? null,
+      problem: unconfigured ?? this.#uploader?.problem ?? this.#consumers?.problem ?? null,
       isAtLimit: this.#uploader?.isAtLimit ?? false,
+      otherCopies: this.#copies?.found ?? [],
       pendingDeletions: keeper?.pendingDeletions ?? 0,
       retiredObjects: keeper?.retiredObjects ?? 0,
       deletionProblem: keeper?.refusal ?? null,

@@ -4,6 +4,7 @@
 import { omitEmpty } from "../../../formats/go-json.ts";
 import type { RemoteReadStatus } from "../../store/tier/store-tier.ts";
 import { tierStatusPrefix } from "../config/tier-config.ts";
+import type { OtherCopy } from "./copy-watch.ts";
 
 /** Counted since the stream was opened on this server. */
 export interface UploadCounts {
@@ -42,6 +43,8 @@ export interface TierStatus extends Readonly<UploadCounts> {
   /** Whether `problem` is a limit on remote bytes. */
   readonly isAtLimit: boolean;
   readonly reads: RemoteReadStatus;
+  /** The copies in the bucket that hold another history of the stream. Only the uploader knows them. */
+  readonly otherCopies: readonly OtherCopy[];
 }
 
 /** Errors and pending work are omitted while there are none. */
@@ -59,6 +62,7 @@ export function tierStatusJson(status: TierStatus): Record<string, number | stri
     pending_deletions: omitEmpty(status.pendingDeletions),
     retired_objects: omitEmpty(status.retiredObjects),
     damaged_objects: omitEmpty(status.reads.damaged.length),
+    other_copies: omitEmpty(status.otherCopies.map(({ owner }) => owner).join(",")),
     upload_error: status.problem ?? undefined,
     deletion_error: status.deletionProblem ?? undefined,
     download_error: status.reads.error ?? undefined,

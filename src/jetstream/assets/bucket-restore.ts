@@ -1,0 +1,114 @@
+// Turns a copy in the bucket into a running stream with its durable consumers. The `tier` command uses it, and so does a server that
+// takes over an unreplicated stream whose files are lost.
+
+import { readableText } from "../../base/byte-text.ts";
+import { plural } from "../../base/plural.ts";
+import { messageOrRethrow } from "../../base/server-error.ts";
+import type { Log } from "../../ports/log.ts";
+import type { StreamRestore } from "../api/api-context.ts";
+import { BackupError } from "../backup/backup-error.ts";
+import { readConsumerRecord } from "../backup/consumer-record.ts";
+import type { RestoredConsumer } from "../backup/restored-messages.ts";
+import type { ArchiveCatalog, StreamCopy } from "../store/tier/archive-catalog.ts";
+import { type RestoreProgress, restoreArchive } from "../store/tier/archive-restore.ts";
+import { BucketError, type BucketRequests } from "../store/tier/bucket-requests.ts";
+import { readConsumers, type SavedConsumer } from "../store/tier/consumer-files.ts";
+import {
+  encodeStreamDescription,
+  type StreamDescription,
+} from "../stream/config/stream-config-json.ts";
+
+export interface BucketRestore {
+  readonly archives: ArchiveCatalog;
+  readonly log: Log;
+  readonly account: string;
+  readonly source: StreamCopy;
+  /** The ID of the restored stream. */
+  readonly owner: string;
+  /** The restored stream's configuration, which may have another name than the source's. */
+  readonly description: StreamDescription;
+  readonly restore: StreamRestore;
+  readonly progress: RestoreProgress;
+  readonly skipsDamaged: boolean;
+  readonly skipsConsumers: boolean;
+}
+
+/** Resolves to the reason for a failure, after which nothing is left of the restore, or to null. */
+export async function restoreFromBucket(plan: BucketRestore): Promise<string | null> {
+  const { archives, log, account, source, owner, description, restore, progress } = plan;
+  const { tieredStorage, deletions } = archives;
+  const stream = description.config.name;
+  const where = `'${account} > ${readableText(stream)}'`;
+  log.notice(`Starting restore for stream ${where} from ${tieredStorage.url}/${source.directory}`);
+  restore.createdNanos = description.createdNanos;
+  restore.onPersisted = (): string | null => deletions.cancel(owner);
+  restore.onRemoved = (): void => deletions.confirm(owner);
+  const failure =
+    deletions.prepare({ directory: source.directory, owner }, { account, stream }) ??
+    (await archives.run((requests) => fill(plan, requests)).then(() => null, messageOrRethrow)) ??
+    (await new Promise<string | null>((resolve) => {
+      restore.finish((error) => resolve(error?.description ?? null));
+    }));
+  if (failure !== null) {
+    log.warn(`Restore failed for stream ${where}: ${failure}`);
+    restore.abandon();
+    return failure;
+  }
+  const { consumers, skippedObjects, writeRefusal } = progress;
+  const skipped =
+    skippedObjects === 0 ? "" : `, without ${skippedObjects} missing or damaged objects`;
+  log.notice(
+    `Completed restore for stream ${where} with ${plural(consumers, "consumer")}${skipped}`,
+  );
+  if (writeRefusal !== null) {
+    log.warn(
+      `JetStream stream ${where} was restored without write access to the bucket, so its source may delete objects that it needs: ${writeRefusal}`,
+    );
+  }
+  return null;
+}
+
+async function fill(plan: BucketRestore, requests: BucketRequests): Promise<void> {
+  const { archives, source, description, restore, progress } = plan;
+  const { tieredStorage } = archives;
+  // Positions are saved after the root that they fit, so they are read before it.
+  const saved = plan.skipsConsumers
+    ? []
+    : await readConsumers(requests, source, tieredStorage.sealerOf(source, "none"));
+  const { origins, lastSequence } = await restoreArchive({
+    ...plan,
+    tieredStorage,
+    requests,
+    store: restore.store,
+    description: encodeStreamDescription(description),
+    refusal: () => restore.refusal()?.description ?? null,
+  });
+  restore.origins = origins;
+  for (const one of saved) {
+    restore.addConsumer(restoredConsumer(one, lastSequence, description.config.replicas));
+  }
+  progress.consumers = saved.length;
+}
+
+/** The stream reuses the sequences after `lastSequence`, so a position must not be beyond it. Throws BucketError. */
+function restoredConsumer(
+  { name, created, record }: SavedConsumer,
+  lastSequence: number,
+  replicas: number,
+): RestoredConsumer {
+  try {
+    const { config, state } = readConsumerRecord(readableText(name), record);
+    return {
+      name,
+      createdNanos: BigInt(created),
+      config: config.replicas > replicas ? { ...config, replicas: 0 } : config,
+      state: {
+        ...state,
+        deliveredStream: Math.min(state.deliveredStream, lastSequence),
+        floorStream: Math.min(state.floorStream, lastSequence),
+      },
+    };
+  } catch (failure) {
+    throw failure instanceof BackupError ? new BucketError("damaged", failure.message) : failure;
+  }
+}

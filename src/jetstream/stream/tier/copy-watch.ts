@@ -1,0 +1,82 @@
+// Finds the copies in the bucket that hold another history of a running stream: the other side of a fork, or an earlier stream of
+// the same name. The leader looks once for each owner ID, and repeats that only while it has found some or cannot reach the bucket.
+
+import { plural } from "../../../base/plural.ts";
+import { messageOrRethrow } from "../../../base/server-error.ts";
+import type { ArchiveCatalog, StreamCopy } from "../../store/tier/archive-catalog.ts";
+import type { Archive } from "../../store/tier/store-tier.ts";
+import type { StreamCore } from "../stream-core.ts";
+
+/** The pause before the first look, in which a deleted stream of the same name leaves the bucket. */
+const firstLookMillis = 1000;
+const repeatLookMillis = 30_000;
+
+export interface OtherCopy {
+  readonly owner: string;
+  /** A clause that can follow the stream's name. */
+  readonly problem: string;
+}
+
+export class CopyWatch implements Disposable {
+  found: readonly OtherCopy[] = [];
+  readonly #stream: StreamCore;
+  readonly #archives: () => ArchiveCatalog | null;
+  /** The owner for which the last look found nothing. */
+  #clearOwner = "";
+  #dueMillis: number;
+  #isDisposed = false;
+
+  constructor(stream: StreamCore, archives: () => ArchiveCatalog | null) {
+    this.#stream = stream;
+    this.#archives = archives;
+    this.#dueMillis = stream.clock.monotonicMillis() + firstLookMillis;
+  }
+
+  /** Called about once a second. */
+  tick(): void {
+    const stream = this.#stream;
+    const archive = stream.store.tier?.archive ?? null;
+    const isDue = stream.clock.monotonicMillis() >= this.#dueMillis;
+    if (isDue && archive !== null && archive.owner !== this.#clearOwner) {
+      this.#dueMillis = Number.POSITIVE_INFINITY;
+      this.#look(archive).catch((error: unknown) => stream.halt(error));
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+  }
+
+  async #look(archive: Archive): Promise<void> {
+    const { account, name, clock, log } = this.#stream;
+    const copies = await this.#archives()
+      ?.otherHistories({ account, stream: name }, archive)
+      .catch(messageOrRethrow);
+    this.#dueMillis = clock.monotonicMillis() + repeatLookMillis;
+    if (typeof copies !== "object" || this.#isDisposed) {
+      return;
+    }
+    const known = new Set(this.found.map(({ owner }) => owner));
+    this.found = copies.map((copy) => ({ owner: copy.owner, problem: problemOf(copy, archive) }));
+    for (const { problem } of this.found.filter(({ owner }) => !known.has(owner))) {
+      log.warn(`JetStream stream '${account} > ${name}': ${problem}; ${otherCopyAdvice}`);
+    }
+    if (copies.length === 0) {
+      this.#clearOwner = archive.owner;
+      this.#dueMillis = 0;
+    }
+  }
+}
+
+export const otherCopyAdvice: string =
+  "restore that copy under another name (tier restore --copy --as) or instead of this stream, and release it when it is no longer needed";
+
+function problemOf({ directory, owner, summary }: StreamCopy, own: Archive): string {
+  const content =
+    typeof summary === "string"
+      ? "which this server cannot read"
+      : `with ${plural(summary.messages, "message")} up to sequence ${summary.lastSequence}`;
+  return directory === own.directory
+    ? `it has forked from copy ${owner} in the bucket, ${content}, so their later sequences hold different messages`
+    : `it does not continue the earlier stream of this name in the bucket, copy ${owner}, ${content}`;
+}
