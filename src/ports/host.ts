@@ -47,6 +47,8 @@ export interface Host {
   readonly xxh64: (bytes: Uint8Array) => bigint;
   /** The address space in bytes that a fabric reserves, which is the most memory it can ever use. */
   readonly fabricBytes: number;
+  /** True if invariants are also checked where that is expensive. Only simulations set it. */
+  readonly isAudited?: boolean;
 }
 
 /** Defines the interface for information about the server's process and machine. */

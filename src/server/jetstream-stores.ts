@@ -18,7 +18,16 @@ import { HighwayHash } from "../wasm/highway-hash.ts";
 
 export type StorageHost = Pick<
   Host,
-  "disk" | "clock" | "timers" | "random" | "log" | "checksumModule" | "xxh64" | "ciphers" | "memory"
+  | "disk"
+  | "clock"
+  | "timers"
+  | "random"
+  | "log"
+  | "checksumModule"
+  | "xxh64"
+  | "ciphers"
+  | "memory"
+  | "isAudited"
 >;
 
 export interface StoresDeps {
@@ -36,7 +45,17 @@ export function openClusterStorage(host: Host): LogDeps {
 
 function portsOf(host: StorageHost): Omit<StorageOptions, "syncIntervalMillis" | "wake"> {
   const { disk, clock, timers, random, log, checksumModule, xxh64, memory } = host;
-  return { disk, clock, timers, random, log, checksumModule, xxh64, copyBytes: memory.copy };
+  return {
+    disk,
+    clock,
+    timers,
+    random,
+    log,
+    checksumModule,
+    xxh64,
+    copyBytes: memory.copy,
+    isAudited: host.isAudited === true,
+  };
 }
 
 /**

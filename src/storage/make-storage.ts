@@ -49,7 +49,7 @@ const extraDescriptors = 3;
 const relaxedSyncMillis = 1000;
 
 export interface StorageOptions
-  extends Pick<Host, "disk" | "clock" | "timers" | "random" | "checksumModule"> {
+  extends Pick<Host, "disk" | "clock" | "timers" | "random" | "checksumModule" | "isAudited"> {
   readonly log: Log;
   /** The fastest byte copy that the runtime offers. */
   readonly copyBytes?: CopyBytes;
@@ -86,6 +86,7 @@ export function makeStorage(options: StorageOptions): LogDeps {
     timers,
     random,
     log,
+    isAudited: options.isAudited === true,
     checksum: new RecordChecksum(checksum, options.xxh64),
     copyBytes: options.copyBytes ?? copyBytes,
     directories: new Directories(disk, gate),

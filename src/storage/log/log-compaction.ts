@@ -1,6 +1,7 @@
 // Compacts sparse segments by copying their live records to a new file, in small steps and one rewrite at a time. The new file
 // replaces the old ones atomically, so an unfinished or failed compaction changes nothing.
 
+import { assert, required } from "../../base/assert.ts";
 import { maxOf } from "../../base/lists.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -58,9 +59,12 @@ export interface CompactedLog {
   readonly isErasureAwaited: boolean;
   /** Called when a compaction has ended, or there was nothing to compact. `failed` are the segments that it could not rewrite. */
   onCompacted(failed: readonly Segment[]): void;
+  /** Fails the log after an exception. */
+  failAfter(error: unknown): void;
 }
 
 interface Work {
+  /** Finished segments that are adjacent in the list. There is at least one. */
   readonly sources: readonly Segment[];
   readonly rewriter: SegmentRewriter;
   readonly file: DiskFile;
@@ -171,11 +175,15 @@ export class LogCompaction {
     }
   }
 
-  /** Runs a step. On a disk error, the compaction is abandoned and the old segments stay. */
+  /** Runs a step. On a disk error, the compaction is abandoned and the old segments stay. A bug fails the log. */
   #attempt(work: () => void): void {
-    const failure = failureOf(work);
-    if (failure !== null) {
-      this.#abandon(failure);
+    try {
+      const failure = failureOf(work);
+      if (failure !== null) {
+        this.#abandon(failure);
+      }
+    } catch (error) {
+      this.#log.failAfter(error);
     }
   }
 
@@ -465,7 +473,7 @@ export class LogCompaction {
   }
 
   #finish(work: Work): void {
-    const next = this.#firstSequenceAfter(work.sources.at(-1));
+    const next = this.#successorOf(work).firstSequence;
     work.rewriter.skip(next, work.lastTimeMicros, work.lastRestNanos);
     work.rewriter.finish();
     // The removals of the omitted messages must be durable before their records disappear.
@@ -483,10 +491,12 @@ export class LogCompaction {
     });
   }
 
-  #firstSequenceAfter(segment: Segment | undefined): number {
+  #successorOf({ sources }: Work): Segment {
     const { segments } = this.#log.list;
-    const at = segment === undefined ? -1 : segments.indexOf(segment);
-    return at < 0 ? 0 : (segments[at + 1]?.firstSequence ?? 0);
+    const start = segments.indexOf(required(sources[0], "a compaction has no segment"));
+    const areAdjacent = sources.every((source, at) => source === segments[start + at]);
+    assert(areAdjacent, "the segments of a compaction are not adjacent");
+    return required(segments[start + sources.length], "the active segment cannot be compacted");
   }
 
   /** Replaces the old segments with the new file, once that file and all the removals it reflects are durable. */
@@ -499,6 +509,14 @@ export class LogCompaction {
       this.#schedule(pauseMillis);
       return;
     }
+    assert(
+      work.isSynced && this.#log.synced >= work.ticket,
+      "segments are replaced before the sync",
+    );
+    assert(
+      work.rewriter.lastSequence < this.#successorOf(work).firstSequence,
+      "a rewritten segment overlaps the next one",
+    );
     this.#work = null;
     work.file[Symbol.dispose]();
     files.close(first.path);

@@ -15,6 +15,8 @@ import type { RecordChecksum } from "./record-checksum.ts";
 
 export interface LogDeps extends Pick<Host, "disk" | "clock" | "timers" | "random"> {
   readonly log: Log;
+  /** See `Host.isAudited`. */
+  readonly isAudited: boolean;
   readonly checksum: RecordChecksum;
   readonly copyBytes: CopyBytes;
   readonly directories: Directories;

@@ -3,9 +3,11 @@
 // the message. Before that, a power failure could destroy a message whose removal is lost, or leave a half-overwritten record that
 // looks like part of a torn batch.
 
+import { assert } from "../../base/assert.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { Block } from "../block/block.ts";
 import type { Segment } from "../segment/segment.ts";
+import { headerBytes } from "../segment/segment-header.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
 import type { LogCompaction } from "./log-compaction.ts";
 import type { LogDeps } from "./log-deps.ts";
@@ -196,7 +198,9 @@ export class LogErasing {
   #overwrite(segment: Segment, block: Block, at: number, position: number): void {
     const { reader } = this.#log.list;
     const { checksum, files } = this.#deps;
+    assert(at >= 0 && position >= headerBytes, "a record to erase has no position in its file");
     const length = block.view.getUint32(at, true);
+    assert(at + length <= block.written, "a record is overwritten before it was written");
     eraseMessage(block.bytes, block.view, at);
     checksum.seal(block.bytes, block.view, at, at + length, reader.salt);
     files.file(segment.path).write(block.bytes, at, length, position + at);

@@ -1,6 +1,7 @@
 // Buffers a log's unwritten records in blocks, and seals them into a single write at the end of the turn. It tracks their offsets
 // in the segment; `SegmentedLog` decides when they are written and synced.
 
+import { assert, required } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { Block, blockBytes } from "../block/block.ts";
@@ -8,6 +9,7 @@ import type { Sealer } from "../crypto/sealing.ts";
 import type { RewrittenTail } from "../log-tail.ts";
 import type { Segment } from "../segment/segment.ts";
 import type { SegmentReader } from "../segment/segment-reader.ts";
+import type { SegmentTable } from "../segment/segment-table.ts";
 import type { LogDeps } from "./log-deps.ts";
 import {
   backLimit,
@@ -15,6 +17,7 @@ import {
   fieldOffset,
   type MessageContent,
   maxSkippedSequences,
+  maxSubjectLength,
   messageLength,
   readUint64,
   recordKind,
@@ -59,13 +62,13 @@ export class LogWriter {
   /** The block being filled, or null if the next record starts a new one. */
   #tail: Block | null = null;
   #tailEntry = 0;
-  /** The blocks with unwritten bytes. The tail is the last of them. */
+  /** The blocks with unwritten bytes, in the order of their entries. The tail is the last of them, and only the first has written bytes. */
   #pending: PendingBlock[] = [];
   #markBlock: Block | null = null;
   #markOffset = 0;
   /** The size of the unwritten message records. */
   #pendingBytes = 0;
-  /** The lowest sequence that the next message can have. */
+  /** The lowest sequence that the next message can have. It never decreases. */
   nextSequence: number;
   /** The time of the last message. */
   lastTimeMicros: number;
@@ -96,6 +99,7 @@ export class LogWriter {
 
   /** Switches to another segment. There must be no pending records. */
   moveTo(segment: Segment): void {
+    assert(this.#pending.length === 0, "a segment is finished with unwritten records");
     this.releaseTail();
     this.#tail = null;
     this.#wasPreviousRead = this.#segment.wasRead;
@@ -118,6 +122,17 @@ export class LogWriter {
    * Adds a message and returns its record length. `previous` is the previous sequence on its subject: 0 if none, -1 if unknown.
    */
   message(content: MessageContent, subject: TextBytes, previous: number): number {
+    const { sequence, bodyStart, bodyLength, headerStart, headerLength } = content;
+    assert(
+      sequence >= this.nextSequence && previous < sequence,
+      "messages are appended out of order",
+    );
+    assert(subject.length <= maxSubjectLength, "a subject is too long for its record");
+    assert(bodyStart + bodyLength <= content.bodyBytes.length, "a body ends beyond its buffer");
+    assert(
+      headerLength === 0 || headerStart + headerLength <= content.headerBytes.length,
+      "headers end beyond their buffer",
+    );
     const length = messageLength(content, subject);
     const back = backTo(previous, content.sequence);
     const offset = this.#reserve(length);
@@ -186,12 +201,19 @@ export class LogWriter {
       this.#markBlock = null;
     }
     const parts: Uint8Array[] = [];
+    const table = this.#table;
     let offset = start;
     for (const { block, entry } of this.#pending) {
+      assert(block.written < block.used, "a pending block has nothing to write");
       const part = this.#partOf(block);
       if (block.written === 0) {
-        this.#segment.table?.settle(entry, offset);
+        table.settle(entry, offset);
       }
+      // Readers find the block at the offset in the table.
+      assert(
+        table.offsetOf(entry) + block.written === offset,
+        "a block is not continued where it ends",
+      );
       offset += part.length;
       parts.push(part);
     }
@@ -210,9 +232,7 @@ export class LogWriter {
     this.#pending = [];
     this.#pendingBytes = 0;
     segment.end = end;
-    if (segment.table !== null) {
-      segment.table.end = end;
-    }
+    this.#table.end = end;
     if (this.#sealer !== null) {
       // A sealed frame cannot be extended, so the next record starts a new block.
       this.#tail = null;
@@ -224,6 +244,10 @@ export class LogWriter {
     if (this.#tail !== null && !this.#tail.isPinned) {
       this.#release(this.#tail, this.#tailEntry);
     }
+  }
+
+  get #table(): SegmentTable {
+    return required(this.#segment.table, "the active segment has no block table");
   }
 
   #release(block: Block, entry: number): void {
@@ -266,7 +290,7 @@ export class LogWriter {
     const block = Block.forWriting(length, isBusy, this.#sealer !== null, buffers);
     const segment = this.#segment;
     this.#tail = block;
-    this.#tailEntry = segment.table?.add(this.nextSequence, -1) ?? 0;
+    this.#tailEntry = this.#table.add(this.nextSequence, -1);
     segment.blocks.set(this.#tailEntry, block);
     this.#pending.push({ block, entry: this.#tailEntry });
     return block.reserve(length);

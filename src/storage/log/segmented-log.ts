@@ -1,9 +1,10 @@
 // Presents a series of segments as one log of messages and tombstones, with operations to append, commit and drop. The owner
 // tells the log which messages are live; the log does not interpret them.
 
+import { assert } from "../../base/assert.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
-import { failureOf, type ServerError } from "../../base/server-error.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
+import { failureReasonOf } from "../contained-bug.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import { type Committed, maxWriteDelayMillis } from "../file/group-commit.ts";
 import { maxSharedWriteBytes, type RedoBatch } from "../redo/redo.ts";
@@ -16,10 +17,12 @@ import { SegmentTable } from "../segment/segment-table.ts";
 import { type CompactedLog, LogCompaction, type RemoteHead } from "./log-compaction.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { type ErasingLog, type ErasureResult, LogErasing } from "./log-erasing.ts";
+import { assertAppendable, assertTickets, auditWrite } from "./log-invariants.ts";
 import type { LogCheckpoint } from "./log-recovery.ts";
 import { LogSync } from "./log-sync.ts";
 import { type LogEnd, LogWriter } from "./log-writer.ts";
-import { type MessageContent, recordKind } from "./record.ts";
+import { PendingRemovals } from "./pending-removals.ts";
+import type { MessageContent } from "./record.ts";
 import { WriteAhead } from "./write-ahead.ts";
 
 /** The approximate memory use of a log's objects. */
@@ -82,12 +85,14 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly #ahead: WriteAhead = new WriteAhead();
   readonly #erasing: LogErasing;
   readonly #compaction: LogCompaction;
+  /** The last segment of the list. Its table is always in memory, and its `end` is the offset of the next batch. */
   #active: Segment;
   /** True until the active segment's file is created. */
   #isActiveNew: boolean;
-  /** The previous active segment, until its footer is written. */
+  /** The previous active segment, until its footer is written. It is set only while the active one has no file. */
   #finished: Segment | null = null;
   #begunAtMillis: number;
+  /** True while there is something to write, and thus whenever `written` is above `#flushed`. */
   #hasBatch = false;
   /** True if the active segment must be rewritten, so that the next batch must start a new one. */
   #mustRoll = false;
@@ -95,14 +100,17 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly #removals: PendingRemovals = new PendingRemovals();
   /** The first live sequence, which is stored in the header of each new segment. */
   firstSequence: number;
-  /** The total size of the live records. */
+  /** The total size of the live records of all segments. */
   liveBytes = 0;
-  /** The tickets of the last change that was accepted, reported as durable, and actually synced. */
+  /**
+   * The tickets of the last change that was accepted, written to the file, reported as durable, and synced. None decreases, and
+   * synced <= durable <= #flushed <= written. Only a relaxed log has `durable` above `synced`. While the owner's `onSynced` runs,
+   * `durable` has yet to follow `synced`.
+   */
   written = 0;
+  #flushed = 0;
   durable = 0;
   synced = 0;
-  /** The ticket of the last change that was written to the file. */
-  #flushed = 0;
   failure: string | null = null;
   /** While true, changes are accepted but not written. The owner notifies the group commit when it clears this. */
   isHeld = false;
@@ -151,7 +159,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     // Most replicas are followers, which read little of what they write.
     this.#writer = new LogWriter(deps, reader, sealer, this.#active, context, !this.#isReplayable);
     this.#sync = new LogSync(deps, directory, {
-      onSynced: (ticket) => this.#onSynced(ticket),
+      onSynced: (ticket) => this.#attempt(() => this.#onSynced(ticket)),
       onFailed: (reason) => this.fail(reason),
     });
     this.#sync.setEnd(this.#active.number, this.#active.end, context.tail);
@@ -263,9 +271,9 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** Like `remove`, but writes no tombstone. Used for the oldest messages, which `removeBelow` covers. */
   uncount(sequence: number, length: number): void {
-    this.liveBytes -= length;
     const segment = this.list.segmentOf(sequence);
     if (segment !== null) {
+      this.liveBytes -= length;
       segment.live--;
       segment.liveBytes -= length;
       this.#compaction.note(segment);
@@ -320,7 +328,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   onCompacted(failed: readonly Segment[]): void {
     if (this.failure === null && this.#erasing.isPending) {
-      this.#failWith(failureOf(() => this.#erasing.onCompacted(failed)));
+      this.#attempt(() => this.#erasing.onCompacted(failed));
     }
   }
 
@@ -378,19 +386,25 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   syncWritten(): void {
     if (this.failure === null && !this.#sync.isRunning) {
-      this.#sync.start(this.#flushed);
+      this.#attempt(() => this.#sync.start(this.#flushed));
     }
   }
 
-  /** Fails the log: it accepts no more changes, and none becomes durable. */
+  /** Fails the log: it accepts no more changes, none becomes durable, and no segment is rewritten. */
   fail(reason: string): void {
     if (this.failure === null) {
       this.failure = reason;
       this.#sync.abandon();
       this.#erasing.interrupt();
+      this.#compaction.close();
       this.#deps.group.forget(this);
       this.#owner.onFailed(reason);
     }
+  }
+
+  /** Fails the log after a disk error or a bug in work that no stream's guard covers. */
+  failAfter(error: unknown): void {
+    this.fail(failureReasonOf(error, this.#deps.log, this.directory));
   }
 
   /** Resolves when all changes are durable or the log has failed. */
@@ -412,7 +426,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       await this.#sync.ended();
     }
     if (this.failure === null && !this.#isActiveNew) {
-      this.#failWith(failureOf(() => this.#cutAhead(this.#active)));
+      this.#attempt(() => this.#cutAhead(this.#active));
     }
   }
 
@@ -433,6 +447,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   dropHead(): void {
     if (this.remote === null) {
       for (const segment of this.list.takeEmptyHead()) {
+        // The bytes of lost messages stay counted until their segment goes.
+        this.liveBytes -= segment.liveBytes;
         this.#forget(segment);
         this.#owner.onDropped(segment);
       }
@@ -450,6 +466,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** Takes leading segments out of the log, whatever they hold. Their files stay until `deleteFiles` is called. */
   takeHead(count: number): readonly Segment[] {
+    assert(count < this.list.segments.length, "the active segment cannot leave the log");
     const taken = this.list.takeHead(count);
     for (const segment of taken) {
       this.liveBytes -= segment.liveBytes;
@@ -587,6 +604,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   }
 
   #write(batch?: RedoBatch): void {
+    assertTickets(this, this.#flushed, this.#isRelaxed);
+    assertAppendable(this, this.#sync);
     this.#owner.beforeWrite();
     const active = this.#active;
     this.#removals.write(this.#writer, active);
@@ -606,6 +625,9 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     const { segment, offset } = this.#sync;
     const parts = this.#writer.takeParts(start, { segment, offset, isRelaxed: this.#isRelaxed });
     const end = parts.reduce((sum, part) => sum + part.length, start);
+    if (this.#deps.isAudited) {
+      auditWrite(this, parts, end, this.#deps.checksum);
+    }
     if (this.#isActiveNew) {
       this.#closeFinished();
       this.#sync.makeDirectory();
@@ -684,6 +706,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     if (this.failure !== null) {
       return;
     }
+    assert(this.synced <= ticket && ticket <= this.#flushed, "a sync has ended out of order");
     if (!this.#hasBatch) {
       this.#writer.releaseTail();
     }
@@ -694,9 +717,11 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
     // Write the waiting batch first, so that the disk works while the owner is notified.
     const failure = this.#isRelaxed || willShare ? null : this.#flushNow();
-    this.synced = ticket;
+    this.synced = Math.max(this.synced, ticket);
     this.#owner.onSynced();
-    this.#compaction.onSynced();
+    if (failure === null) {
+      this.#compaction.onSynced();
+    }
     if (ticket > this.durable) {
       this.durable = ticket;
       this.#owner.onDurable();
@@ -719,22 +744,36 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
    */
   #erase(): void {
     const marked = this.#isRelaxed ? this.#sync.marked : this.synced;
-    this.#failWith(failureOf(() => this.#erasing.advance(marked, this.synced)));
+    this.#attempt(() => this.#erasing.advance(marked, this.synced));
     if ((this.#erasing.needsMarker || this.#mustRoll) && !this.#hasBatch) {
       this.#beginBatch();
     }
   }
 
-  /** Writes the pending batch if that is allowed now. */
-  #flushNow(batch?: RedoBatch): ServerError | null {
-    const isDue = this.#hasBatch && this.failure === null && this.#mayWrite;
-    return isDue ? failureOf(() => this.#write(batch)) : null;
+  /** Writes the pending batch if that is allowed now. Returns the reason why the log must fail, or null. */
+  #flushNow(batch?: RedoBatch): string | null {
+    try {
+      if (this.#hasBatch && this.failure === null && this.#mayWrite) {
+        this.#write(batch);
+      }
+      return null;
+    } catch (error) {
+      return failureReasonOf(error, this.#deps.log, this.directory);
+    }
   }
 
-  /** Any disk error fails the log permanently. */
-  #failWith(failure: ServerError | null): void {
-    if (failure !== null) {
-      this.fail(failure.message);
+  #failWith(reason: string | null): void {
+    if (reason !== null) {
+      this.fail(reason);
+    }
+  }
+
+  /** Any disk error or bug fails the log permanently. */
+  #attempt(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.failAfter(error);
     }
   }
 
@@ -746,53 +785,5 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       cache.remove(segment.table);
     }
     files.close(segment.path);
-  }
-}
-
-/**
- * Collects a log's unwritten removals, as ranges of sequences and a new first sequence, and turns them into tombstone records.
- * The log decides when they are written.
- */
-class PendingRemovals {
-  /** Alternating first and last sequences of the ranges. */
-  #runs: number[] = [];
-  #below = 0;
-
-  add(sequence: number): void {
-    const runs = this.#runs;
-    const last = runs.length - 1;
-    if (last > 0 && runs[last] === sequence - 1) {
-      runs[last] = sequence;
-    } else {
-      runs.push(sequence, sequence);
-    }
-  }
-
-  addRange(first: number, last: number): void {
-    this.#runs.push(first, last);
-  }
-
-  addBelow(first: number): void {
-    this.#below = Math.max(this.#below, first);
-  }
-
-  /** Appends the tombstones to the writer and records them in the segment's state. */
-  write(writer: LogWriter, segment: Segment): void {
-    const runs = this.#runs;
-    for (let at = 0; at < runs.length; at += 2) {
-      const first = runs[at] ?? 0;
-      const last = runs[at + 1] ?? 0;
-      if (last >= this.#below) {
-        writer.change(recordKind.removed, first, last);
-        segment.noteRemoved(first, last);
-      }
-    }
-    if (runs.length > 0) {
-      this.#runs = [];
-    }
-    if (this.#below > segment.removedBelow) {
-      writer.change(recordKind.removedBelow, this.#below, 0);
-      segment.removedBelow = this.#below;
-    }
   }
 }

@@ -7,6 +7,7 @@
 //    |  (u32)   | file offset (u64)                  |     (u32)      | last (u64 each) | record (u32)  |
 //    +----------+------------------------------------+----------------+-----------------+---------------+
 
+import { assert } from "../../base/assert.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import {
   checksumBytes,
@@ -51,6 +52,7 @@ export function encodeFooter(
   view.setUint32(at, table.count, true);
   at += 4;
   for (let entry = 0; entry < table.count; entry++) {
+    assert(table.offsetOf(entry) >= 0, "a footer lists a block that was never written");
     writeUint64(view, at, table.firstOf(entry));
     writeUint64(view, at + 8, table.offsetOf(entry));
     at += pairBytes;

@@ -1,6 +1,7 @@
 // Holds a log's segments in order and finds the block that contains a message. The last block found is remembered, so sequential
 // reads need no lookup.
 
+import { assert } from "../../base/assert.ts";
 import { Block } from "../block/block.ts";
 import type { Records } from "../block/single-record.ts";
 import type { Segment } from "./segment.ts";
@@ -13,6 +14,7 @@ const evictionStep = 16;
 const none: readonly Segment[] = [];
 
 export class SegmentList {
+  /** By ascending number. The ranges from `number` to `lastNumber` do not overlap. */
   readonly segments: Segment[];
   readonly reader: SegmentReader;
   /** The block that was read last, and the sequence range that it covers. */
@@ -169,9 +171,8 @@ export class SegmentList {
   replace(sources: readonly Segment[], by: Segment): void {
     const [first] = sources;
     const at = first === undefined ? -1 : this.segments.indexOf(first);
-    if (at >= 0) {
-      this.segments.splice(at, sources.length, by);
-    }
+    assert(at >= 0, "a segment to replace is not in the list");
+    this.segments.splice(at, sources.length, by);
     this.#hint = null;
   }
 

@@ -1,6 +1,7 @@
 // Writes a compacted segment file record by record, in blocks or sealed frames, and builds its block table. The caller selects
 // the records.
 
+import { assert } from "../../base/assert.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import { blockBytes, sealedBlockBytes } from "../block/block.ts";
@@ -54,9 +55,11 @@ export class SegmentRewriter {
   /** Copies a verified message record. */
   message(bytes: Uint8Array, view: DataView, at: number): void {
     const length = view.getUint32(at, true);
+    const sequence = readUint64(view, at + fieldOffset.sequence);
+    assert(sequence >= this.#next, "messages are copied out of order");
+    assert(length >= recordOverhead && at + length <= bytes.length, "a record is copied in part");
     const offset = this.#reserve(length);
     this.#bytes.set(bytes.subarray(at, at + length), offset);
-    const sequence = readUint64(view, at + fieldOffset.sequence);
     const leftOut = Math.min(sequence - this.#next, maxSkippedSequences);
     this.#view.setUint16(offset + fieldOffset.leftOut, leftOut, true);
     this.#next = sequence + 1;

@@ -1,12 +1,30 @@
 // Provides a log for tests that records the lines that need an operator's attention.
 
+import { markFatal } from "../../../src/base/input-guard.ts";
 import { SilentLog } from "../../../src/host/silent-log.ts";
+
+let areAssertionsExpected = false;
+
+/** For a test that breaks an invariant on purpose, until the result is disposed. */
+export function expectAssertions(): Disposable {
+  areAssertionsExpected = true;
+  return {
+    [Symbol.dispose]: (): void => {
+      areAssertionsExpected = false;
+    },
+  };
+}
 
 export class KeepingLog extends SilentLog {
   readonly complaints: string[] = [];
 
-  override error(text?: string): void {
-    this.complaints.push(text ?? "");
+  /** A contained assertion fails the test, which could otherwise take the halted stream for one of its own faults. */
+  override error(text = ""): void {
+    this.complaints.push(text);
+    const isAssertion = /internal error: AssertionError: (?!injected)/.test(text);
+    if (isAssertion && !areAssertionsExpected) {
+      throw markFatal(new Error(text));
+    }
   }
 
   override warn(text?: string): void {

@@ -166,6 +166,7 @@ export class SimulatedHost implements Host {
   readonly memory: Memory = memory;
   readonly fabricModule: WebAssembly.Module = fabricModule();
   readonly checksumModule: WebAssembly.Module = checksumModule();
+  readonly isAudited: boolean = true;
   /** Kept small so that many servers fit in one process. */
   readonly xxh64 = (bytes: Uint8Array): bigint => Bun.hash.xxHash64(bytes);
   readonly fabricBytes: number = 2 ** 28;

@@ -1,7 +1,6 @@
 // Provides several streams, each with a consumer journal, on one simulated disk, and a model of what they have acknowledged.
 
 import { expect } from "bun:test";
-import { SilentLog } from "../../../src/host/silent-log.ts";
 import {
   emptyMessage,
   type MessageStore,
@@ -10,6 +9,7 @@ import {
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { StateJournal } from "../../../src/jetstream/store/state-journal.ts";
 import type { Stores, StreamLocation } from "../../../src/jetstream/store/stores.ts";
+import { KeepingLog } from "../host/keeping-log.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
@@ -135,8 +135,9 @@ export class StagedStream {
 export class RedoStage {
   readonly random: SimulatedRandom;
   readonly streams: StagedStream[];
+  readonly #log: KeepingLog = new KeepingLog();
   /** Warnings and errors. */
-  readonly logged: string[] = [];
+  readonly logged: string[] = this.#log.complaints;
   readonly #variety: StoreVariety;
   time: SimulatedTime = new SimulatedTime();
   disk: SimulatedDisk;
@@ -239,8 +240,7 @@ export class RedoStage {
 
   #openStores(): Stores {
     const { time } = this;
-    const note = (line: string): void => void this.logged.push(line);
-    const log = Object.assign(new SilentLog(), { warn: note, error: note });
+    const log = this.#log;
     const wake = (): void => time.endOfTurn(() => stores.commitTurn());
     const stores = openStores(this.disk, time, this.random, { wake, log, ...this.#variety });
     return stores;

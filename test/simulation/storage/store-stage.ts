@@ -5,7 +5,6 @@ import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { TextBytes } from "../../../src/base/text-bytes.ts";
-import { SilentLog } from "../../../src/host/silent-log.ts";
 import { openFileStores } from "../../../src/jetstream/store/file-stores.ts";
 import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
 import { messageCost } from "../../../src/jetstream/store/message-cost.ts";
@@ -23,6 +22,7 @@ import { attemptRead } from "../../../src/jetstream/store/unreadable.ts";
 import type { Log } from "../../../src/ports/log.ts";
 import type { SealerSource } from "../../../src/storage/crypto/sealing.ts";
 import type { SegmentLimits } from "../../../src/storage/segment/segment-size.ts";
+import { KeepingLog } from "../host/keeping-log.ts";
 import type { SimulatedDisk } from "../host/simulated-disk.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
@@ -70,7 +70,8 @@ export function openStores(
     clock: time,
     timers: time,
     random,
-    log: new SilentLog(),
+    log: new KeepingLog(),
+    isAudited: true,
     checksumModule,
     directory: storeDirectory,
     syncIntervalMillis: 0,

@@ -14,6 +14,11 @@ import { StreamReplica } from "../../../src/jetstream/replica/stream-replica.ts"
 import { FilterGroups } from "../../../src/jetstream/stream/filter-groups.ts";
 import { Ingest } from "../../../src/jetstream/stream/publish/ingest.ts";
 import { checkHealth } from "../../../src/monitor/diagnosis/server-checks.ts";
+import { noBytes } from "../../../src/raft/entry.ts";
+import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
+import { LogSync } from "../../../src/storage/log/log-sync.ts";
+import { SegmentedLog } from "../../../src/storage/log/segmented-log.ts";
+import { expectAssertions } from "../host/keeping-log.ts";
 import { healthOf, untilHealthy } from "./server-health.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
@@ -48,6 +53,8 @@ function failToStore(): void {
 class Stage {
   readonly cluster = new StreamCluster(5, []);
   readonly servers: number;
+  /** The text that the log must show for the halt. */
+  cause = "injected failure";
   readonly #config: object;
 
   constructor(servers: number, config: object) {
@@ -84,9 +91,7 @@ class Stage {
     await cluster.pause(3000);
     const all = await Promise.all(cluster.alive.map((at) => healthOf(cluster, at)));
     expect(all.join()).toContain(health);
-    expect(cluster.alive.flatMap((at) => cluster.complaintsOf(at)).join()).toContain(
-      "injected failure",
-    );
+    expect(cluster.alive.flatMap((at) => cluster.complaintsOf(at)).join()).toContain(this.cause);
     expect((await cluster.client(0).request("BAD.later", "x"))?.body ?? "").not.toMatch(
       /"seq":[1-9]/,
     );
@@ -225,6 +230,63 @@ test.each<[string, number, object, string]>([
     await stage.expectRecovery();
   }),
 );
+
+describe("a broken invariant", () => {
+  test.each([1, 3])("of a log halts its stream at the next write, with %d replicas", (servers) =>
+    play(servers, { num_replicas: servers }, async (stage) => {
+      using _ = expectAssertions();
+      stage.cause = "a batch does not follow the previous one";
+      inject(SegmentedLog.prototype, "append", (log) => {
+        log.active.end -= log.directory.includes("/BAD/") ? 1 : 0;
+        return false;
+      });
+      const reply = await stage.cluster.client(0).request("BAD.poison", "x");
+      // A replicated stream acknowledges what its journals have.
+      expect(reply?.body).toContain(servers === 1 ? haltReason : '"seq":2}');
+      await stage.expectHalted("OTHER");
+      await stage.expectRecovery();
+    }),
+  );
+
+  test.each<[string, (group: ReplicaGroup) => unknown]>([
+    ["index is beyond the log", ({ log, committed }) => log.cut(committed)],
+    [
+      "entries do not continue the stored log",
+      ({ log, term }) => log.append({ index: log.lastIndex + 1, term, kind: 1, bytes: noBytes }),
+    ],
+  ])("of Raft halts that replica alone: %s", (cause, harm) =>
+    play(3, { num_replicas: 3 }, async (stage) => {
+      using _ = expectAssertions();
+      const { cluster } = stage;
+      const appending = spyOn(ReplicaGroup.prototype, "append");
+      await stage.expectReply("BAD.next", "x", '"seq":2}');
+      const leader = appending.mock.contexts[0] as ReplicaGroup;
+      harm(leader);
+      leader.wantFlush();
+      await cluster.pause(10);
+      await stage.expectReply("BAD.next", "x", '{"stream":"BAD","seq":');
+      const halted = cluster.alive.filter((at) => cluster.complaintsOf(at).join().includes(cause));
+      expect([halted.length, leader.error]).toEqual([1, haltReason]);
+      await stage.expectReply("GOOD.next", "x", '"seq":2}');
+      await stage.expectRecovery();
+    }),
+  );
+
+  test("of the shared journal stops the replicas until the journal is open again", () =>
+    play(3, { num_replicas: 3 }, async (stage) => {
+      using _ = expectAssertions();
+      const { cluster } = stage;
+      spyOn(LogSync.prototype, "endsAt").mockReturnValueOnce(false);
+      cluster.client(0).publish("BAD.next", "x");
+      await cluster.pause(100);
+      expect(cluster.alive.flatMap((at) => cluster.complaintsOf(at)).join()).toContain(
+        "the journal was halted by an internal error: AssertionError: a batch does not follow",
+      );
+      await untilHealthy(cluster);
+      await stage.expectReply("BAD.next", "x", '{"stream":"BAD","seq":');
+      await stage.expectReply("GOOD.next", "x", '"seq":2}');
+    }));
+});
 
 test("a memory stream halts like a file stream", () =>
   play(1, { storage: "memory" }, async (stage) => {

@@ -1,8 +1,8 @@
 // Makes the changes of a store's tier durable, in rounds. A round takes the changes so far, waits until the log has synced all that
 // they depend on, writes the new index files, appends to the catalog, and only then deletes the files that have become obsolete.
 
+import { assert } from "../../../base/assert.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
-import { messageOrRethrow } from "../../../base/server-error.ts";
 import { TicketQueue } from "../../../base/ticket-queue.ts";
 import type { RemoteHead } from "../../../storage/log/log-compaction.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
@@ -125,7 +125,7 @@ export class TierSaving implements RemoteHead {
       try {
         await this.#round();
       } catch (failure) {
-        log.fail(messageOrRethrow(failure));
+        log.failAfter(failure);
       }
       this.#notify(this.#saved, true);
     }
@@ -159,6 +159,14 @@ export class TierSaving implements RemoteHead {
     }
     // Segments may only go once their successor is durable.
     const deleted = isLogSynced ? evicted : [];
+    assert(
+      entry.firstLocalSequence >= this.savedFirstLocal,
+      "the first local sequence cannot decrease",
+    );
+    assert(
+      deleted.every(({ lastSequence }) => lastSequence < entry.firstLocalSequence),
+      "a segment would be deleted while its messages are read from it",
+    );
     this.#firstSegment = Math.max(this.#firstSegment, (deleted.at(-1)?.lastNumber ?? -1) + 1);
     await remote.indexes.write(unsaved);
     await catalog.write({ ...entry, firstSegment: this.#firstSegment }, isSnapshot);

@@ -1,0 +1,92 @@
+// Checks what a segmented log relies on when it writes a batch. The assertions take constant time and always run. The audit visits every
+// segment and record, so only simulations run it. It reads no file, and thus does not change their course.
+
+import { assert, required } from "../../base/assert.ts";
+import type { Segment } from "../segment/segment.ts";
+import { headerBytes } from "../segment/segment-header.ts";
+import type { SegmentList } from "../segment/segment-list.ts";
+import type { LogSync } from "./log-sync.ts";
+import { fieldOffset, readUint64, recordKind } from "./record.ts";
+import type { RecordChecksum } from "./record-checksum.ts";
+
+interface CheckedLog {
+  readonly written: number;
+  readonly durable: number;
+  readonly synced: number;
+  readonly list: SegmentList;
+  readonly active: Segment;
+  readonly liveBytes: number;
+  hasFile(segment: Segment): boolean;
+}
+
+export function assertTickets(
+  { written, durable, synced }: CheckedLog,
+  flushed: number,
+  isRelaxed: boolean,
+): void {
+  assert(synced <= flushed && durable <= flushed, "a change is durable before it was written");
+  assert(flushed <= written, "a change was written before it was accepted");
+  assert(isRelaxed || durable <= synced, "a change is durable before it was synced");
+}
+
+/** The offset of the next batch must agree with the one that `sync` has tracked on its own. */
+export function assertAppendable(log: CheckedLog, sync: Pick<LogSync, "endsAt">): void {
+  const { active, list } = log;
+  assert(active === list.last, "the active segment is not the last one");
+  if (log.hasFile(active)) {
+    assert(sync.endsAt(active.number, active.end), "a batch does not follow the previous one");
+  } else {
+    const previous = list.segments.at(-2)?.lastNumber ?? -1;
+    assert(active.number > previous, "a new segment would replace an existing one");
+    assert(active.end === headerBytes, "a new segment already has records");
+  }
+}
+
+/** `parts` are about to be appended to the active segment, which then ends at `end`. */
+export function auditWrite(
+  log: CheckedLog,
+  parts: readonly Uint8Array[],
+  end: number,
+  checksum: RecordChecksum,
+): void {
+  auditSegments(log);
+  auditRecords(log, parts, checksum);
+  const table = required(log.active.table, "the active segment has no block table");
+  for (let entry = 0, previous = headerBytes - 1; entry < table.count; entry++) {
+    const offset = table.offsetOf(entry);
+    assert(previous < offset && offset < end, "the blocks of a segment are out of order");
+    previous = offset;
+  }
+}
+
+function auditSegments({ list: { segments }, liveBytes }: CheckedLog): void {
+  let previous: Segment | null = null;
+  let sum = 0;
+  for (const segment of segments) {
+    assert(segment.number <= segment.lastNumber, "a segment covers no number");
+    assert(previous === null || previous.lastNumber < segment.number, "segments are out of order");
+    sum += segment.liveBytes;
+    previous = segment;
+  }
+  assert(sum === liveBytes, "the live bytes of the log and of its segments differ");
+}
+
+function auditRecords(
+  { active, list }: CheckedLog,
+  parts: readonly Uint8Array[],
+  checksum: RecordChecksum,
+): void {
+  let next = active.firstSequence;
+  for (const part of parts) {
+    const view = new DataView(part.buffer, part.byteOffset, part.length);
+    const good = checksum.check(part, view, 0, part.length, list.reader.salt);
+    assert(good === part.length, "a batch has a record that recovery would reject");
+    for (let at = 0; at < part.length; at += view.getUint32(at, true)) {
+      if (part[at + fieldOffset.kind] === recordKind.message) {
+        const sequence = readUint64(view, at + fieldOffset.sequence);
+        assert(sequence >= next, "the messages of a batch are out of order");
+        next = sequence + 1;
+      }
+    }
+  }
+}
