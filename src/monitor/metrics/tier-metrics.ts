@@ -6,6 +6,7 @@ import type { Columns } from "./exposition.ts";
 
 export const tierColumns: Columns<TierStatus> = {
   local_bytes: ["Bytes of messages on this replica's disk", (one) => one.localBytes],
+  index_bytes: ["Size of this replica's index of the objects", (one) => one.indexBytes],
   remote_bytes: [
     "Size of the stream's objects, which all replicas share",
     (one) => one.remoteBytes,

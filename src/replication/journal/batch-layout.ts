@@ -9,8 +9,8 @@
 //            incremented until the batch's last byte is non-zero, so that an incomplete write can be detected.
 //    entry:  position of its group's summary, index, term, term of the previous entry, kind, payload
 
-import { assert } from "../../base/assert.ts";
 import { entryBuffers } from "../../base/buffer-pool.ts";
+import { ServerError } from "../../base/server-error.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { Entry, SnapshotPoint } from "../../raft/entry.ts";
@@ -248,7 +248,7 @@ export function readHead(content: Uint8Array): BatchHead {
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
     summaries.push(readSummary(reader));
   }
-  assert(!reader.isBroken, "a journal record has a valid checksum but cannot be decoded");
+  throwIfBroken(reader);
   const empty = view.getUint32(4, true) % trialUnit;
   return { length: view.getUint32(0, true), empty, number, summaries };
 }
@@ -259,9 +259,19 @@ export function readEntry(content: Uint8Array): BatchEntry {
   const summary = reader.number();
   const [index, term, previousTerm] = [reader.number(), reader.number(), reader.number()];
   const kind = reader.byte();
-  assert(!reader.isBroken, "a journal record has a valid checksum but cannot be decoded");
+  throwIfBroken(reader);
   const bytes = content.subarray(content.length - reader.bytesLeft);
   return { summary, previousTerm, entry: { index, term, kind, bytes } };
+}
+
+/** The file is input, so this is no assertion. The journal then counts as unreadable. */
+function throwIfBroken(reader: VarintReader): void {
+  if (reader.isBroken) {
+    throw new ServerError(
+      "EIO",
+      "a record of the replication journal has a valid checksum but cannot be decoded",
+    );
+  }
 }
 
 function writeSummary(writer: VarintWriter, summary: GroupSummary): void {

@@ -320,3 +320,24 @@ test("messages that the disk cannot read are uploaded later, and not left out", 
     await world.expectMessages(numbers(1, 1000));
   });
 });
+
+test("while reads are refused, one failed upload stays in the bucket, and the reason is reported", async () => {
+  const world = TierWorld.of(1);
+  const { bucket, cluster } = world;
+  await cluster.play(async () => {
+    await world.create();
+    await cluster.pause(2000);
+    bucket.onRequest = ({ method }) => (/^get|^head/.test(method) ? "denied" : null);
+    await world.publish(100);
+    await cluster.pause(120_000);
+    expect(bucket.requests.filter(isObjectPut)).toHaveLength(1);
+    expect(world.leader[1].tiering?.status.problem).toContain("cannot be read back: 403");
+    // With a right to list that names a prefix, S3 also refuses to read a key that does not exist.
+    bucket.objects.delete(world.objectKeys[0] ?? "");
+    bucket.onRequest = ({ method, key }) =>
+      method === "head" && key.includes("/objects/") && !bucket.objects.has(key) ? "denied" : null;
+    await world.untilRemote(1);
+    await world.untilSwept();
+    await world.expectMessages(numbers(1, 100));
+  });
+});

@@ -164,8 +164,8 @@ export class TierSaving implements RemoteHead {
       "the first local sequence cannot decrease",
     );
     assert(
-      deleted.every(({ lastSequence }) => lastSequence < entry.firstLocalSequence),
-      "a segment would be deleted while its messages are read from it",
+      deleted.every(({ firstSequence }) => firstSequence <= entry.firstLocalSequence),
+      "a segment after the first local sequence would be deleted",
     );
     this.#firstSegment = Math.max(this.#firstSegment, (deleted.at(-1)?.lastNumber ?? -1) + 1);
     await remote.indexes.write(unsaved);
