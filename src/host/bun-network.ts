@@ -12,13 +12,14 @@ import type {
 } from "../ports/network.ts";
 import { timerMillis } from "./bun-clock.ts";
 import { type Accept, type BunSocket, placeholderHandlers, sharedHandlers } from "./bun-socket.ts";
+import { ownCgroup } from "./cgroup.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { interfaceAddresses } from "./interface-addresses.ts";
-import { listenOn, raiseBacklog } from "./listening.ts";
+import { listenOn, prepareForMany } from "./listening.ts";
 import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";
 import { descriptorLimit, isSpare } from "./open-limit.ts";
 
-/** The backlog is raised after this many connections, because loading libc through FFI costs a small server 1 MiB. */
+/** A listener is prepared for many connections after this many connections, because loading libc through FFI costs a small server 1 MiB. */
 const busyListenerConnections = 32;
 
 /** Descriptors belong to the process, so all its servers and listeners share these. */
@@ -50,7 +51,7 @@ class BunListener implements Listener {
 
   onAccepted(): void {
     if (++this.#accepted === busyListenerConnections && !this.#stopped) {
-      raiseBacklog(this.#listener);
+      prepareForMany(this.#listener, ownCgroup().limitBytes);
     }
   }
 

@@ -5,6 +5,7 @@ import { availableParallelism, hostname, totalmem } from "node:os";
 import { basename, resolve } from "node:path";
 import { microsPerSecond } from "../base/time-units.ts";
 import type { ProcessInfo } from "../ports/host.ts";
+import { ownCgroup } from "./cgroup.ts";
 
 /** Over a shorter interval, the work of serving the monitoring request itself would distort the CPU percentage. */
 const minSampleMillis = 500;
@@ -40,6 +41,7 @@ export class BunProcess implements ProcessInfo {
   #atMillis: number = performance.now();
   #cpuPercent = 0;
   #residentBytes = 0;
+  #memoryUse: ReturnType<BunProcess["memoryUse"]> = null;
 
   /** `nameFromSource` is the program name to use when Bun runs the sources rather than the compiled executable. */
   constructor(nameFromSource?: string) {
@@ -55,6 +57,15 @@ export class BunProcess implements ProcessInfo {
       // Keep the last known value.
     }
     return this.#residentBytes;
+  }
+
+  /** Falls back to the last known value, like `residentBytes`. */
+  memoryUse(): { readonly privateBytes: number; readonly socketBytes: number } | null {
+    const privateBytes = sizeInProc("self/status", /^RssAnon:\s+(\d+)/m);
+    if (privateBytes > 0) {
+      this.#memoryUse = { privateBytes, socketBytes: ownCgroup().socketBytes() };
+    }
+    return this.#memoryUse;
   }
 
   cpuPercent(): number {
@@ -98,19 +109,17 @@ export class BunProcess implements ProcessInfo {
   }
 }
 
-/** If the process has no memory limit, the system may report one that is larger than the machine's memory. */
+/** A sandbox may deny sysinfo, and the runtime also knows cgroups that are mounted elsewhere. Unknown sizes are zero. */
 function memoryBytes(): number {
-  const held = process.constrainedMemory();
-  const total = totalmem() || totalInProc();
-  return held > 0 && held < total ? held : total;
+  const total = totalmem() || sizeInProc("meminfo", /^MemTotal:\s+(\d+)/m);
+  const limits = [total, process.constrainedMemory(), ownCgroup().limitBytes];
+  return Math.min(...limits.filter((bytes) => bytes > 0), Number.MAX_SAFE_INTEGER);
 }
 
-/** For a sandbox that denies sysinfo. */
-function totalInProc(): number {
+/** Reads a size in KiB from a file in /proc, and returns it in bytes. Returns 0 if it is missing. */
+function sizeInProc(name: string, pattern: RegExp): number {
   try {
-    return (
-      Number(/^MemTotal: +(\d+)/.exec(readFileSync("/proc/meminfo", "latin1"))?.[1] ?? 0) * 1024
-    );
+    return Number(pattern.exec(readFileSync(`/proc/${name}`, "latin1"))?.[1] ?? 0) * 1024;
   } catch {
     return 0;
   }

@@ -16,6 +16,14 @@ let lookup: Find | null | undefined;
 /** The kernel lowers this to net.core.somaxconn. */
 const backlog = 65_535;
 
+/** IPPROTO_TCP and TCP_NOTSENT_LOWAT of Linux. */
+const [tcpLevel, unsentLimitOption] = [6, 25];
+/** The unsent bytes of a socket are limited to this fraction of the cgroup's memory limit, which is 128 KiB for 512 MiB. */
+const unsentShare = 1 / 4096;
+const minUnsentBytes = 64 * 1024;
+/** Linux by default buffers no more than this. */
+const maxUnsentBytes = 4 * 1024 * 1024;
+
 /** Calls `open` for each candidate address and returns the first success. Throws NetworkError if none can be bound. */
 export function listenOn<T>(host: string, port: number, open: (hostname: string) => T): T {
   let cause: unknown;
@@ -63,16 +71,27 @@ export function ipv4OfName(host: string): string | null {
 }
 
 /**
- * Raises a listener's queue of connections that await accept from Bun's 512 to the system's limit, as nats-server has it. When
- * thousands of clients reconnect at once, each one that does not fit waits a second or more before it tries again. Linux applies
- * a second `listen` to a socket that already listens. Elsewhere the queue stays as it is.
+ * Prepares a listener on Linux for many connections.
+ *
+ * Its queue of connections that await accept grows from Bun's 512 to the system's limit, as nats-server has it. When thousands of
+ * clients reconnect at once, each one that does not fit waits a second or more before it tries again.
+ *
+ * Under a memory limit, its further connections buffer less in the kernel. A subscriber that stops reading otherwise holds megabytes
+ * there, for which the cgroup is charged. Bytes in flight are not limited, so distant clients keep their throughput.
  */
-export function raiseBacklog(listener: object): void {
-  if (!("fd" in listener) || typeof listener.fd !== "number") {
+export function prepareForMany(listener: object, memoryLimitBytes: number): void {
+  if (process.platform !== "linux" || !("fd" in listener) || typeof listener.fd !== "number") {
     return;
   }
-  if (process.platform === "linux") {
-    const { i32 } = FFIType;
-    cFunctions({ listen: { args: [i32, i32], returns: i32 } })?.listen(listener.fd, backlog);
+  const { i32, ptr } = FFIType;
+  const library = cFunctions({
+    listen: { args: [i32, i32], returns: i32 },
+    setsockopt: { args: [i32, i32, i32, ptr, i32], returns: i32 },
+  });
+  library?.listen(listener.fd, backlog);
+  const unsentBytes = Math.max(minUnsentBytes, memoryLimitBytes * unsentShare);
+  if (unsentBytes < maxUnsentBytes) {
+    const value = Int32Array.of(unsentBytes);
+    library?.setsockopt(listener.fd, tcpLevel, unsentLimitOption, value, value.byteLength);
   }
 }

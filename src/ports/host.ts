@@ -61,6 +61,11 @@ export interface ProcessInfo {
   readonly memoryBytes: number;
   /** The current resident set size. */
   residentBytes(): number;
+  /**
+   * The memory that counts towards the limit and that the system cannot take back: the resident pages that belong to no file, and the
+   * socket buffers that the cgroup is charged for. Null or absent if the system does not report it.
+   */
+  memoryUse?(): { readonly privateBytes: number; readonly socketBytes: number } | null;
   /** Recent CPU use as a percentage of one core, measured since an earlier call at least half a second ago. */
   cpuPercent(): number;
   /** CPU time used since the process started, summed over all cores. */

@@ -61,6 +61,10 @@ interface Held {
   readonly after: number;
 }
 
+function sizeOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, { bytes }) => sum + bytes.length, 0);
+}
+
 export class ReplicaGroup {
   readonly name: string;
   readonly id: MemberId;
@@ -77,6 +81,7 @@ export class ReplicaGroup {
   #held: Held[] = [];
   /** Compacted entries. A journal write or a held message may refer to them until the compaction is durable. */
   readonly #compacted: TicketQueue<readonly Entry[]> = new TicketQueue();
+  #compactedBytes = 0;
   #storedChange = 0;
   /** True during the state's `flush`, after which the node's actions are taken anyway. */
   #isFlushing = false;
@@ -154,6 +159,11 @@ export class ReplicaGroup {
 
   get log(): RaftLog {
     return this.#node.log;
+  }
+
+  /** The size of the entries in memory, including compacted ones that the journal still refers to. */
+  get memoryBytes(): number {
+    return this.#node.log.bytes + this.#compactedBytes;
   }
 
   get applied(): number {
@@ -381,6 +391,7 @@ export class ReplicaGroup {
   restart(saved: SavedMember): void {
     this.#held = [];
     this.#compacted.takeAll();
+    this.#compactedBytes = 0;
     this.#storedChange = 0;
     const stateIndex = Math.min(this.#stateIndex, saved.log.lastIndex);
     this.#node = new RaftNode(this.id, saved, this.#owner.draw, stateIndex);
@@ -439,6 +450,7 @@ export class ReplicaGroup {
       this.#send(held.to, held.message);
     }
     for (const entries of this.#compacted.takeUpTo(change)) {
+      this.#compactedBytes -= sizeOf(entries);
       this.state.release?.(entries);
     }
   }
@@ -543,21 +555,19 @@ export class ReplicaGroup {
   }
 
   /** Compacts entries that the state has stored durably. Returns false if nothing is left to compact. */
-  trim(ticks: number, busyGroups: number): boolean {
+  trim(ticks: number, busyGroups: number, budgetBytes: number): boolean {
     this.#idleTicks += ticks;
     const { log, applied } = this.#node;
     const isIdle = this.#idleTicks >= idleTicks && this.#areAllDone;
-    const share = Math.min(
-      Math.max(maxSharedBytes / busyGroups, minRetainedBytes),
-      maxRetainedBytes,
-    );
+    const maxBytes = Math.min(maxRetainedBytes, budgetBytes);
+    const share = Math.min(Math.max(maxSharedBytes / busyGroups, minRetainedBytes), maxBytes);
     const isLong = log.bytes > (isIdle ? maxIdleBytes : share);
     if (this.state.durableIndex < applied && isLong) {
       this.state.makeDurable();
     }
     const index = Math.min(
       this.state.durableIndex,
-      isIdle ? log.lastIndex : this.#indexBeforeRetained(share),
+      isIdle ? log.lastIndex : this.#indexBeforeRetained(share, maxBytes),
     );
     if (index > log.marker.index) {
       this.#compact(index);
@@ -567,12 +577,12 @@ export class ReplicaGroup {
   }
 
   /** A reachable follower may lag by the entries that were applied since the previous `trim`, however large they are. */
-  #indexBeforeRetained(share: number): number {
+  #indexBeforeRetained(share: number, maxBytes: number): number {
     const { log } = this;
     const shared = log.indexBefore(share);
     const isNeeded = (id: MemberId): boolean =>
       this.isLeading ? this.matchOf(id) < shared : this.#owner.currentLevelOf(id) === null;
-    const index = this.peers.some(isNeeded) ? log.indexBefore(maxRetainedBytes) : shared;
+    const index = this.peers.some(isNeeded) ? log.indexBefore(maxBytes) : shared;
     return Math.min(index, Math.max(this.#lowestMatch, this.#appliedAtTrim));
   }
 
@@ -648,18 +658,20 @@ export class ReplicaGroup {
     return !this.#node.isLeading || this.peers.every((id) => this.matchOf(id) === lastIndex);
   }
 
-  /** Compacts a large log between two calls of `trim`, but keeps all entries that a reachable follower still needs. */
-  #shorten(): void {
+  /**
+   * Compacts the log to `keptBytes` between two calls of `trim`, but keeps all entries that a reachable follower still needs. Syncs the
+   * state if that keeps more than `maxBytes` in the log.
+   */
+  shorten(keptBytes: number, maxBytes: number): void {
     const { log, state } = this;
-    const index = Math.min(
-      state.durableIndex,
-      log.indexBefore(maxRetainedBytes),
-      this.#lowestMatch,
-    );
+    const index = Math.min(state.durableIndex, log.indexBefore(keptBytes), this.#lowestMatch);
     if (index > log.marker.index) {
       this.#compact(index);
     }
-    if (log.bytes > largeLogBytes && state.durableIndex < log.indexBefore(largeLogBytes)) {
+    if (
+      log.bytes > maxBytes &&
+      state.durableIndex < Math.min(this.applied, log.indexBefore(maxBytes))
+    ) {
       state.makeDurable();
     }
   }
@@ -668,6 +680,7 @@ export class ReplicaGroup {
     this.withNode((node) => {
       assert(index <= this.state.durableIndex, "entries are compacted before the state is durable");
       const entries = node.compact(index).filter(({ kind }) => kind === entryKind.data);
+      this.#compactedBytes += sizeOf(entries);
       this.#compacted.add(node.saved.wantedChange, entries);
     });
   }
@@ -702,7 +715,7 @@ export class ReplicaGroup {
       case "apply":
         this.#apply(action.entries);
         if (this.log.bytes > largeLogBytes) {
-          this.#shorten();
+          this.shorten(maxRetainedBytes, largeLogBytes);
         }
         break;
       case "lead":

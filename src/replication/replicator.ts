@@ -16,6 +16,7 @@ import { type FrameItem, type NotLeading, readFrame } from "./frame.ts";
 import { GroupDemand } from "./group-demand.ts";
 import { Journal } from "./journal/journal.ts";
 import { lingerMillis } from "./linger.ts";
+import { LogMemory } from "./log-memory.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
 import { ReplicaGroup } from "./replica-group.ts";
@@ -66,6 +67,7 @@ export class Replicator {
   readonly #peers: Peers;
   readonly #snapshots: SnapshotTransfers;
   readonly #demand: GroupDemand = new GroupDemand();
+  readonly #memory: LogMemory;
   #journal: Journal;
   readonly #groups: Map<string, ReplicaGroup> = new Map();
   readonly #groupsByPeer: Map<PeerId, Set<ReplicaGroup>> = new Map();
@@ -92,6 +94,7 @@ export class Replicator {
   constructor(options: ReplicatorOptions) {
     const { storage, transport } = options;
     this.#options = options;
+    this.#memory = new LogMemory(storage.budget);
     this.#journal = this.#open();
     this.peer = this.#journal.owner as PeerId;
     this.#receiving = new Set(this.#journal.isReceivingSnapshot ? this.names : []);
@@ -128,6 +131,7 @@ export class Replicator {
     this.#snapshots.close();
     this.#rewriteIfDue();
     await this.#journal.close();
+    this.#memory.close();
   }
 
   // --- groups
@@ -304,6 +308,7 @@ export class Replicator {
     this.#snapshots.forget(group);
     this.#touched.delete(group);
     this.#demand.forget(group);
+    this.#memory.forget(group);
     for (const groups of this.#groupsByPeer.values()) {
       groups.delete(group);
     }
@@ -467,7 +472,7 @@ export class Replicator {
         continue;
       }
       if (item.kind === "message") {
-        group.receiveMessage(item.from, item.message);
+        this.#receive(group, item.from, item.message);
       } else if (item.kind === "chunkRequest") {
         group.guard(() => this.#snapshots.give(group, item));
       } else if (item.kind === "chunk") {
@@ -481,6 +486,13 @@ export class Replicator {
     }
   }
 
+  #receive(group: ReplicaGroup, from: MemberId, message: Message): void {
+    if (!this.#memory.mustDrop(group, message)) {
+      group.receiveMessage(from, message);
+      this.#memory.update(group);
+    }
+  }
+
   #tick(): void {
     this.#ticks++;
     this.#peers.tick(this.#options.storage.clock.monotonicMillis());
@@ -488,6 +500,7 @@ export class Replicator {
       group.tick();
     }
     this.#snapshots.tick();
+    this.#memory.relieve(this.#demand.untrimmed, this.#ticks);
     if (this.#ticks % trimTicks === 0) {
       this.#trim();
     }
@@ -518,7 +531,10 @@ export class Replicator {
       busy += group.isIdle ? 0 : 1;
     }
     for (const group of this.#demand.untrimmed) {
-      if ((isRare || !group.isIdle) && !group.trim(trimTicks, busy)) {
+      if (
+        (isRare || !group.isIdle) &&
+        !group.trim(trimTicks, busy, this.#memory.retainedBytes(busy))
+      ) {
         this.#demand.untrimmed.delete(group);
       }
     }
@@ -603,6 +619,7 @@ export class Replicator {
       return;
     }
     this.#demand.update(group);
+    this.#memory.update(group);
     if (this.#peersOf.get(group) !== peers) {
       this.#peersOf.set(group, peers);
       for (const id of peers) {

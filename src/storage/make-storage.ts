@@ -1,6 +1,7 @@
 // Creates the storage components that all logs and journals of a server share.
 
 import { type CopyBytes, copyBytes } from "../base/bytes.ts";
+import { MemoryBudget } from "../base/memory-budget.ts";
 import type { Host } from "../ports/host.ts";
 import type { Log } from "../ports/log.ts";
 import { Checksum } from "../wasm/checksum.ts";
@@ -53,6 +54,8 @@ export interface StorageOptions
   readonly log: Log;
   /** The fastest byte copy that the runtime offers. */
   readonly copyBytes?: CopyBytes;
+  /** If omitted, memory is unlimited. */
+  readonly budget?: MemoryBudget;
   readonly xxh64?: Host["xxh64"];
   /** 0 is `sync_interval: always`, where durable means synced. Otherwise durable means written, and data is synced at this interval. */
   readonly syncIntervalMillis: number;
@@ -72,7 +75,11 @@ export interface StorageOptions
 }
 
 export function makeStorage(options: StorageOptions): LogDeps {
-  const { disk, clock, timers, random, log, wake } = options;
+  const { disk, clock, timers, random, log, wake, budget = new MemoryBudget() } = options;
+  const cacheBytes = Math.min(
+    options.blockCacheBytes ?? blockCacheBytes,
+    budget.fullShare("blockCache"),
+  );
   const interval = options.syncIntervalMillis || relaxedSyncMillis;
   const checksum = Checksum.shared(options.checksumModule);
   const { maxOpenFiles } = disk;
@@ -91,7 +98,8 @@ export function makeStorage(options: StorageOptions): LogDeps {
     copyBytes: options.copyBytes ?? copyBytes,
     directories: new Directories(disk, gate),
     files,
-    cache: new BlockCache(options.blockCacheBytes ?? blockCacheBytes, BlockMemory.shared(checksum)),
+    cache: new BlockCache(cacheBytes, BlockMemory.shared(checksum)),
+    budget,
     group: new GroupCommit(timers, interval, wake, options.minSharers ?? minSharers),
     assets: new OpenAssets(),
     gate,

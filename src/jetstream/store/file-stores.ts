@@ -6,6 +6,7 @@ import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { failureOf, messageOrRethrow } from "../../base/server-error.ts";
 import type { Memory } from "../../ports/memory.ts";
 import { directoryName, nameOfDirectory } from "../../storage/asset-names.ts";
+import { releaseIdleBlocks } from "../../storage/block/idle-blocks.ts";
 import { keyName, readKeyFile, writeKeyCopy } from "../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../storage/crypto/sealing.ts";
 import {
@@ -127,13 +128,8 @@ class FileStores implements Stores {
     const bucket = options.tieredStorage?.bucket ?? null;
     this.archiveDeletions = new ArchiveDeletions(this.#deps, directory, bucket);
     this.archiveDeletions.recover((location) => this.#keepIfDescribed(location));
-    const { pages } = options;
     this.#releaseTimer =
-      pages &&
-      timers.every(idleBlockMillis, () => {
-        this.#deps.cache.evictIdle();
-        this.#deps.cache.buffers.releaseIdle(pages);
-      });
+      options.pages && releaseIdleBlocks(this.#deps, options.pages, idleBlockMillis);
   }
 
   get status(): StoresStatus {

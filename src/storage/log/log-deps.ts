@@ -1,6 +1,7 @@
 // Lists the dependencies and limits that all logs and journals of a server share.
 
 import type { CopyBytes } from "../../base/bytes.ts";
+import type { MemoryBudget } from "../../base/memory-budget.ts";
 import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
 import type { BlockCache } from "../block/block-cache.ts";
@@ -22,6 +23,7 @@ export interface LogDeps extends Pick<Host, "disk" | "clock" | "timers" | "rando
   readonly directories: Directories;
   readonly files: OpenFiles;
   readonly cache: BlockCache;
+  readonly budget: MemoryBudget;
   readonly group: GroupCommit;
   readonly assets: OpenAssets;
   readonly gate: SyncGate;

@@ -68,6 +68,8 @@ export class LogWriter {
   #markOffset = 0;
   /** The size of the unwritten message records. */
   #pendingBytes = 0;
+  /** The size of the blocks that were begun since the last write, which count towards the memory budget. */
+  #budgetedBytes = 0;
   /** The lowest sequence that the next message can have. It never decreases. */
   nextSequence: number;
   /** The time of the last message. */
@@ -231,12 +233,19 @@ export class LogWriter {
     }
     this.#pending = [];
     this.#pendingBytes = 0;
+    this.leaveBudget();
     segment.end = end;
     this.#table.end = end;
     if (this.#sealer !== null) {
       // A sealed frame cannot be extended, so the next record starts a new block.
       this.#tail = null;
     }
+  }
+
+  /** Called when the pending blocks have been written, or never will be. */
+  leaveBudget(): void {
+    this.#deps.budget.writeBufferBytes -= this.#budgetedBytes;
+    this.#budgetedBytes = 0;
   }
 
   /** Hands the tail block to the cache if it has no unwritten bytes. */
@@ -290,6 +299,8 @@ export class LogWriter {
     const block = Block.forWriting(length, isBusy, this.#sealer !== null, buffers);
     const segment = this.#segment;
     this.#tail = block;
+    this.#budgetedBytes += block.bytes.length;
+    this.#deps.budget.writeBufferBytes += block.bytes.length;
     this.#tailEntry = this.#table.add(this.nextSequence, -1);
     segment.blocks.set(this.#tailEntry, block);
     this.#pending.push({ block, entry: this.#tailEntry });

@@ -397,6 +397,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.#sync.abandon();
       this.#erasing.interrupt();
       this.#compaction.close();
+      this.#writer.leaveBudget();
       this.#deps.group.forget(this);
       this.#owner.onFailed(reason);
     }
@@ -432,6 +433,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** Closes the files. No callback runs afterwards. */
   release(): void {
+    this.#writer.leaveBudget();
     this.#deps.group.forget(this);
     this.#deps.assets.closed(this.failure === null);
     this.#compaction.close();
