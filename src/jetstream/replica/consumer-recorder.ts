@@ -21,6 +21,8 @@ export class ConsumerRecorder implements ConsumerLog {
   readonly #whenCommitted: WhenCommitted;
   readonly #share: ShareEntry;
   readonly #changes: Map<string, ChangeWriter> = new Map();
+  /** The consumers that may have buffered changes, so that a flush does not visit the idle ones. */
+  readonly #changed: Set<string> = new Set();
   readonly #postponed: Set<() => void> = new Set();
 
   constructor(
@@ -53,7 +55,9 @@ export class ConsumerRecorder implements ConsumerLog {
       },
       true,
     );
-    this.#changes.set(consumer.name, changes);
+    const { name } = consumer;
+    changes.onFirstChange = (): void => void this.#changed.add(name);
+    this.#changes.set(name, changes);
     this.configured(consumer);
     this.moved(consumer);
     return changes;
@@ -85,6 +89,7 @@ export class ConsumerRecorder implements ConsumerLog {
   /** Drops all consumers and their buffered changes, because this server is no longer their leader. */
   forget(): void {
     this.#changes.clear();
+    this.#changed.clear();
     this.#postponed.clear();
   }
 
@@ -124,13 +129,14 @@ export class ConsumerRecorder implements ConsumerLog {
 
   /** Writes the buffered changes as log entries. */
   flush(): void {
-    for (const [name, changes] of this.#changes) {
-      this.#flushOne(name, changes);
+    for (const name of this.#changed) {
+      this.#flushOne(name, this.#changes.get(name));
     }
   }
 
   #flushOne(name: string, changes: ChangeWriter | undefined): void {
     changes?.settle();
+    this.#changed.delete(name);
     if (changes?.isEmpty === false) {
       const ledger = changes.take();
       if (!this.#share(name, ledger)) {

@@ -326,6 +326,7 @@ function* applyRemovals(
       count++;
       if (count % stepMessages === 0) {
         progress.note("applying its removals", at, state.lastSequence);
+        list.evictAll();
         yield;
       }
     }

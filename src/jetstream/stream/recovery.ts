@@ -95,6 +95,7 @@ export function unfinishedRollups(store: MessageStore, config: StreamConfig): Pu
     store.firstRemovedAfterCrash ?? Number.POSITIVE_INFINITY,
     store.tier?.archive ? store.tier.firstLocalSequence : 0,
     state.firstSequence + 1,
+    (store.checkpoints?.recoveredSequence ?? 0) + 1,
     state.lastSequence - maxSearchedSequences + 1,
   );
   const purges: PurgeEntry[] = [];
@@ -257,12 +258,14 @@ class IdRecovery {
 
   /** Adds up to `max` journaled IDs below a sequence. Returns true if more remain. */
   #addJournaled(below: number, max: number): boolean {
-    const [ids, duplicates] = [this.#journaled, this.#duplicates];
+    const ids = this.#journaled;
+    const duplicates = this.#duplicates;
     for (let left = max; ids.sequence < below; left--) {
       if (left === 0) {
         return true;
       }
-      const [sequence, size] = [ids.sequence, duplicates.size];
+      const { sequence } = ids;
+      const { size } = duplicates;
       ids.moveTo(duplicates, this.#since);
       if (duplicates.size > size) {
         this.#gone?.unsaved(sequence);
@@ -319,7 +322,8 @@ class IdRecovery {
 
   /** Hashes the ID of the message that was just read. Returns false if it has none. */
   #hashId(): boolean {
-    const [message, id] = [this.#message, this.#id];
+    const message = this.#message;
+    const id = this.#id;
     this.#headers.read(message.bytes, message.headerStart, message.headerLength);
     this.#headers.locate(natsHeader.messageId, id);
     this.#hash.ofBytes(id.bytes, id.start, id.length);

@@ -4,7 +4,6 @@
 import { unreachable } from "../../base/assert.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
@@ -14,6 +13,8 @@ import type { StreamListener } from "./stream-listener.ts";
 
 /** The most messages checked in one turn. That takes a millisecond or two. */
 const maxScanned = 1000;
+/** With more consumers, reading a message is cheaper than asking each of them whether it needs the sequence. */
+const maxAskedListeners = 8;
 
 export interface RetentionDeps {
   readonly store: MessageStore;
@@ -117,22 +118,42 @@ export class Retention {
   #unneeded(from: number, leaving: StreamListener | null, found: number[]): number {
     const isQueue = this.#config.retention === "workqueue";
     let next = from;
-    for (
-      let scanned = 0;
-      this.#store.describeNext(SubjectFilter.all, next, this.#message);
-      scanned++
-    ) {
+    for (let scanned = 0; ; scanned++) {
+      const present = this.#store.nextPresent(next);
+      if (present === Number.POSITIVE_INFINITY) {
+        return 0;
+      }
       if (found.length === maxRemovalsPerStep || scanned === maxScanned) {
         return next;
       }
-      const { sequence } = this.#message;
-      const groups = this.#groups.matching(this.#message.subject);
-      if (!(isQueue && groups.length === 0) && !isNeededBy(groups, sequence, leaving)) {
-        found.push(sequence);
+      next = present + 1;
+      if (
+        !this.#isNeededOnAnySubject(present, leaving) &&
+        this.#store.describe(present, this.#message)
+      ) {
+        const groups = this.#groups.matching(this.#message.subject);
+        if (!(isQueue && groups.length === 0) && !isNeededBy(groups, present, leaving)) {
+          found.push(present);
+        }
       }
-      next = sequence + 1;
     }
-    return 0;
+  }
+
+  /** Saves reading the message in the usual cases: consumers without filters, or a work queue with a few. */
+  #isNeededOnAnySubject(sequence: number, leaving: StreamListener | null): boolean {
+    const groups = this.#groups;
+    if (!groups.isFiltering) {
+      return isNeededBy(groups.matching(""), sequence, leaving);
+    }
+    if (this.#config.retention !== "workqueue" || groups.listenerCount > maxAskedListeners) {
+      return false;
+    }
+    for (const listener of groups.listeners()) {
+      if (listener === leaving || !listener.needs(sequence)) {
+        return false;
+      }
+    }
+    return true;
   }
 
   #isNeeded(sequence: number, leaving: StreamListener | null): boolean {

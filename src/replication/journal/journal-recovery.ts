@@ -1,12 +1,11 @@
 // Reads the whole journal at startup. A batch that was torn by a crash is discarded. Anything else that is unreadable or missing is
 // damage, which is reported for each group it may affect.
 
-import { ServerError } from "../../base/server-error.ts";
+import { DiskError, ServerError } from "../../base/server-error.ts";
 import { decodeMembers, type Entry, entryKind, noBytes } from "../../raft/entry.ts";
 import { RaftLog } from "../../raft/log.ts";
 import type { SavedMember } from "../../raft/member-store.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
-import { readAll } from "../../storage/file/open-files.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { areZeros, sectorBytes } from "../../storage/log/torn.ts";
 import type { BatchEntry, GroupSummary } from "./batch-layout.ts";
@@ -44,7 +43,9 @@ export interface FoundJournal {
 interface ReadSegment {
   readonly number: number;
   readonly path: string;
-  readonly bytes: Uint8Array;
+  readonly size: number;
+  /** The start of the file, up to the size of a header. */
+  readonly start: Uint8Array;
 }
 
 /** Throws ServerError if the journal cannot be read; an unreadable journal is never treated as empty. */
@@ -61,6 +62,8 @@ class JournalRecovery {
   readonly #directory: string;
   readonly #sealer: Sealer | null;
   readonly #groups: Map<string, GroupHistory> = new Map();
+  /** The index up to which each group has compacted its log, according to its last batch. */
+  readonly #compacted: Map<string, number> = new Map();
   #nextBatch = 0;
   #hasLost = false;
   #hasPlaintext = false;
@@ -78,7 +81,7 @@ class JournalRecovery {
     const names = disk.isDirectory(this.#directory) ? disk.list(this.#directory) : [];
     const all = segmentNumbers(names).map((number) => this.#read(number));
     const head = all
-      .map(({ bytes }) => readSegmentHead(bytes, checksum))
+      .map(({ start }) => readSegmentHead(start, checksum))
       .find((one) => one !== null);
     const stored = readWatermark(this.#deps, watermarkPath(this.#directory));
     const isOurs = typeof stored !== "string" && stored.owner === (head ?? stored).owner;
@@ -92,11 +95,7 @@ class JournalRecovery {
         `${this.#directory}: the replication journal cannot be read: ${advice}`,
       );
     }
-    segments.forEach((segment, at) => {
-      const next = segments[at + 1];
-      const end = next && readSegmentHead(next.bytes, checksum)?.previousEnd;
-      this.#take(segment, end ?? segment.bytes.length, identity?.salt ?? 0n, next === undefined);
-    });
+    this.#takeAll(segments, identity?.salt ?? 0n);
     if (watermark !== null) {
       this.#compare(watermark, segments);
     } else if (stored === "damaged" && !this.#isAppendable) {
@@ -121,7 +120,7 @@ class JournalRecovery {
   #inUse(all: readonly ReadSegment[], watermark: Watermark | null): readonly ReadSegment[] {
     return all.filter((segment) => {
       const isRetired = segment.number < (watermark?.firstSegment ?? 0);
-      const isUnused = isRetired || (segment === all.at(-1) && isUnwritten(segment.bytes));
+      const isUnused = isRetired || (segment === all.at(-1) && isUnwritten(segment.start));
       if (isUnused) {
         this.#deps.files.remove(segment.path);
       }
@@ -132,9 +131,8 @@ class JournalRecovery {
   /** Detects batches that are missing at either end of the journal. */
   #compare(watermark: Watermark, segments: readonly ReadSegment[]): void {
     const { batch, firstSegment, lastSegment, reservedBytes } = watermark;
-    const { number = 0, bytes = [] } = segments.at(-1) ?? {};
-    const isShort =
-      number < lastSegment || (number === lastSegment && bytes.length < reservedBytes);
+    const { number = 0, size = 0 } = segments.at(-1) ?? {};
+    const isShort = number < lastSegment || (number === lastSegment && size < reservedBytes);
     this.#hasLost ||= batch > 0 && segments[0]?.number !== firstSegment;
     if (isShort || (batch > 0 && this.#nextBatch <= batch)) {
       this.#loseBatches(Math.max(batch, this.#nextBatch) + 1);
@@ -152,13 +150,71 @@ class JournalRecovery {
 
   #read(number: number): ReadSegment {
     const path = `${this.#directory}/${segmentName(number)}`;
-    return { number, path, bytes: readAll(this.#deps.disk, path) };
+    const size = this.#deps.disk.size(path);
+    return { number, path, size, start: this.#readInto(path, new Uint8Array(segmentHeadBytes)) };
+  }
+
+  /** Returns the part of the buffer that was filled. A failed read is repeated once. */
+  #readInto(path: string, buffer: Uint8Array): Uint8Array {
+    const read = (): Uint8Array => {
+      using file = this.#deps.disk.openFile(path, "read");
+      return buffer.subarray(0, file.read(buffer, 0, buffer.length, 0));
+    };
+    try {
+      return read();
+    } catch (failure) {
+      if (!(failure instanceof DiskError)) {
+        throw failure;
+      }
+      return read();
+    }
+  }
+
+  /** Parses the newest segment first, so that one buffer serves all of them and only the entries that are still needed are copied. */
+  #takeAll(segments: readonly ReadSegment[], salt: bigint): void {
+    const buffer = new Uint8Array(segments.reduce((max, { size }) => Math.max(max, size), 0));
+    const parsed: (readonly FoundBatch[])[] = segments.map(() => []);
+    for (const [at, { path, size }] of [...segments.entries()].reverse()) {
+      const next = segments[at + 1];
+      const end = (next && readSegmentHead(next.start, this.#deps.checksum)?.previousEnd) ?? size;
+      const bytes = this.#readInto(path, buffer.subarray(0, Math.min(end, size)));
+      const batches = this.#parse(bytes, end, salt, next === undefined);
+      for (const batch of batches.toReversed()) {
+        this.#keepNeeded(batch);
+      }
+      parsed[at] = batches;
+    }
+    for (const [at, { number }] of segments.entries()) {
+      for (const batch of parsed[at] ?? []) {
+        this.#add(batch, number);
+      }
+    }
+    const last = segments.at(-1);
+    if (last !== undefined) {
+      this.#settle(last.path, last.size, parsed.at(-1)?.at(-1));
+    }
+  }
+
+  /** Copies the bytes of the entries that their group has not compacted, and drops those of the others. */
+  #keepNeeded({ head, entries }: FoundBatch): void {
+    const compacted = (head?.summaries ?? []).toReversed().map(({ group, marker }) => {
+      const index = this.#compacted.get(group) ?? marker.index;
+      this.#compacted.set(group, index);
+      return index;
+    });
+    compacted.reverse();
+    for (const [at, found] of entries.entries()) {
+      const { entry, summary } = found;
+      const isNeeded = entry.index > (compacted[summary] ?? Number.POSITIVE_INFINITY);
+      entries[at] = {
+        ...found,
+        entry: { ...entry, bytes: isNeeded ? entry.bytes.slice() : noBytes },
+      };
+    }
   }
 
   /** `end` is where the segment's last batch should end. */
-  #take(segment: ReadSegment, end: number, salt: bigint, isLast: boolean): void {
-    const { path, number } = segment;
-    const bytes = segment.bytes.subarray(0, end);
+  #parse(bytes: Uint8Array, end: number, salt: bigint, isLast: boolean): readonly FoundBatch[] {
     const walk = new SegmentWalk(bytes, salt, this.#deps.checksum, this.#sealer);
     walk.run();
     const { batches } = walk;
@@ -171,12 +227,7 @@ class JournalRecovery {
       batches.pop();
       this.#isAppendable = false;
     }
-    for (const batch of batches) {
-      this.#add(batch, number);
-    }
-    if (isLast) {
-      this.#settle(path, bytes.length, batches.at(-1));
-    }
+    return batches;
   }
 
   #add({ head, entries }: FoundBatch, segment: number): void {

@@ -20,6 +20,7 @@ export interface FoundBatch {
   start: number;
   /** Null if neither the head nor the tail is readable. */
   head: BatchHead | null;
+  /** Their bytes may be views of the segment's. */
   readonly entries: BatchEntry[];
   isDamaged: boolean;
   /** True if the batch's tail was found. */
@@ -165,7 +166,7 @@ export class SegmentWalk {
     try {
       const bytes = this.#sealer === null ? entry.bytes : this.#sealer.open(entry.bytes);
       this.hasPlaintext ||= this.#sealer !== null && bytes === entry.bytes;
-      batch.entries.push({ ...found, entry: { ...entry, bytes: bytes.slice() } });
+      batch.entries.push({ ...found, entry: { ...entry, bytes } });
       this.#entryOffsets.push(at);
     } catch (failure) {
       if (!(failure instanceof SealError)) {

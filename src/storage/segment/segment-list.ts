@@ -167,6 +167,15 @@ export class SegmentList {
     this.#evictedEntries = Math.max(end, 0);
   }
 
+  /** Evicts all cached blocks that have been written. */
+  evictAll(): void {
+    for (const segment of this.segments) {
+      for (const entry of segment.blocks.keys()) {
+        this.reader.evict(segment, entry);
+      }
+    }
+  }
+
   /** Replaces consecutive segments with one. */
   replace(sources: readonly Segment[], by: Segment): void {
     const [first] = sources;

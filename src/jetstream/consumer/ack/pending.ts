@@ -73,6 +73,13 @@ export class Pending {
     return index;
   }
 
+  /** Makes space for this many more entries at once. */
+  reserve(count: number): void {
+    if (this.#end + count > this.#sequences.length) {
+      this.#makeSpace(count);
+    }
+  }
+
   /** Adds the first deliveries of consecutive sequences, which are above those of all live entries. */
   addRange(sequence: number, consumerSequence: number, count: number, time: number): void {
     const hasLaterHoles = this.#end > 0 && (this.#sequences[this.#end - 1] ?? 0) >= sequence;

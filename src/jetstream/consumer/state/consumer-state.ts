@@ -70,6 +70,8 @@ interface RemovedMessage {
 
 /** Encodes the ledger's changes into a buffer, in order. */
 export class ChangeWriter implements LedgerRecorder {
+  /** Called before a change is recorded, if none is buffered. */
+  onFirstChange: (() => void) | null = null;
   readonly #ledger: ConsumerLedger;
   readonly #clock: SnapshotDeps;
   readonly #changes: VarintWriter = new VarintWriter();
@@ -130,7 +132,7 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   delivered(sequence: number, previous: number, time: number): void {
-    this.settle();
+    this.#beginChange();
     this.#writeTime(time);
     const step = this.#hasJumped || this.#isReplicated ? 0 : sequence - previous;
     this.#hasJumped = false;
@@ -160,13 +162,13 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   redelivered(sequence: number, time: number): void {
-    this.settle();
+    this.#beginChange();
     this.#writeTime(time);
     this.#write(operation.redelivered, sequence);
   }
 
   acknowledged(sequence: number): void {
-    this.settle();
+    this.#beginChange();
     this.#changes.byte(operation.acknowledged);
     this.#changes.signed(sequence - this.#lastAcknowledged);
     this.#lastAcknowledged = sequence;
@@ -177,6 +179,7 @@ export class ChangeWriter implements LedgerRecorder {
    * the consumer would skip a message that still exists. Until then, recovery relies on checking the stream.
    */
   removed(sequence: number, ticket: number): void {
+    this.#notify();
     this.#removed.push({ sequence, ticket });
   }
 
@@ -198,23 +201,23 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   acknowledgedAll(sequence: number, consumerSequence: number): void {
-    this.settle();
+    this.#beginChange();
     this.#write(operation.acknowledgedAll, sequence);
     this.#changes.number(consumerSequence);
   }
 
   exceeded(sequence: number): void {
-    this.settle();
+    this.#beginChange();
     this.#write(operation.exceeded, sequence);
   }
 
   forgotten(sequence: number): void {
-    this.settle();
+    this.#beginChange();
     this.#write(operation.forgotten, sequence);
   }
 
   waitsFrom(sequence: number, time: number): void {
-    this.settle();
+    this.#beginChange();
     const { now } = this.#clock;
     this.#writeTime(now);
     this.#write(operation.waitsFrom, sequence);
@@ -222,6 +225,7 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   moved(): void {
+    this.#notify();
     this.#hasMoved = true;
   }
 
@@ -230,6 +234,7 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   heldBack(first: number, count: number): void {
+    this.#notify();
     if (this.#runLength === 0 || first !== this.#runFirst + this.#runLength) {
       this.#writeRun();
       this.#runFirst = first;
@@ -238,8 +243,19 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   orderChanged(change: OrderChange, sequence: number): void {
-    this.settle();
+    this.#beginChange();
     this.#write(operation[change], sequence);
+  }
+
+  #beginChange(): void {
+    this.#notify();
+    this.settle();
+  }
+
+  #notify(): void {
+    if (this.onFirstChange !== null && this.isEmpty && this.#removed.length === 0) {
+      this.onFirstChange();
+    }
   }
 
   #writeRun(): void {
@@ -327,7 +343,10 @@ export function readSnapshot(
   const { pending } = ledger;
   let sequence = 0;
   let consumerSequence = 0;
-  for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
+  const count = reader.number();
+  // An entry takes at least four bytes.
+  pending.reserve(Math.min(count, Math.floor(snapshot.length / 4)));
+  for (let left = count; left > 0 && !reader.isBroken; left--) {
     const step = reader.number();
     sequence += step;
     consumerSequence += reader.signed();

@@ -53,7 +53,8 @@ export class IdList {
   moveTo(window: DuplicateWindow, sinceMicros = 0): void {
     const { timeMicros } = this;
     if (timeMicros >= sinceMicros) {
-      const [view, at] = [this.#view, this.#offsetOf(this.#index)];
+      const view = this.#view;
+      const at = this.#offsetOf(this.#index);
       hash.set(view.getInt32(at, true), view.getInt32(at + 4, true), view.getInt32(at + 8, true));
       window.addHashed(hash, this.sequence, timeMicros);
     }

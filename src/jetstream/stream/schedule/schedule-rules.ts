@@ -27,6 +27,13 @@ export function isSpec(reading: ScheduleReading): reading is ScheduleSpec {
   return typeof reading === "object" && "kind" in reading;
 }
 
+/** The last schedule that was parsed. Admission and the schedule table read the same message, and publishers often repeat a text. */
+const lastParsed: { text: string; zone: ScheduleZone | null; spec: ScheduleSpec | null } = {
+  text: "",
+  zone: null,
+  spec: null,
+};
+
 /** Parses the schedule headers, regardless of whether the stream allows schedules. */
 export function readSchedule(headers: NatsHeaders): ScheduleReading {
   let zone: ScheduleZone | null = null;
@@ -40,7 +47,12 @@ export function readSchedule(headers: NatsHeaders): ScheduleReading {
   if (text === "") {
     return "none";
   }
-  return parseSchedule(text, zone) ?? apiErrors.messageSchedulesPatternInvalid;
+  if (text !== lastParsed.text || zone !== lastParsed.zone) {
+    lastParsed.spec = parseSchedule(text, zone);
+    lastParsed.text = text;
+    lastParsed.zone = zone;
+  }
+  return lastParsed.spec ?? apiErrors.messageSchedulesPatternInvalid;
 }
 
 export interface SchedulingStream {

@@ -1,0 +1,118 @@
+// Tests that message IDs and schedules come from the checkpoint after a restart, and that no ID of a removed message is dropped.
+
+import { expect, spyOn, test } from "bun:test";
+import { FileStore } from "../../../src/jetstream/store/file-store.ts";
+import { createStream, lead, succeeded } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+const idHeader = (n: number): string => `Nats-Msg-Id: id${n}\r\n`;
+const hourNanos = 3600e9;
+
+/** Publishes the messages from `first` to `last`, and waits for the last one's acknowledgement. */
+async function pour(
+  cluster: StreamCluster,
+  first: number,
+  last: number,
+  nth: (n: number) => readonly [subject: string, headers: string],
+): Promise<void> {
+  const client = cluster.client(0);
+  for (let from = first; from <= last; from += 2000) {
+    const to = Math.min(last, from + 1999);
+    client.inOneWrite(() => {
+      for (let n = from; n < to; n++) {
+        client.publish(nth(n)[0], "", "", nth(n)[1]);
+      }
+    });
+    expect((await client.request(nth(to)[0], "", nth(to)[1]))?.body).toContain('"seq"');
+  }
+}
+
+async function expectDuplicates(cluster: StreamCluster, numbers: readonly number[]): Promise<void> {
+  await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
+  for (const n of numbers) {
+    const reply = await cluster.client(0).request("s", "", idHeader(n));
+    expect(JSON.parse(reply?.body ?? "{}")).toEqual({ stream: "S", seq: n, duplicate: true });
+  }
+}
+
+/** Returns the number of messages that the server reads until it responds again. */
+async function restart(cluster: StreamCluster, how: "stop" | "kill"): Promise<number> {
+  await cluster[how](0);
+  using reads = spyOn(FileStore.prototype, "read");
+  cluster.start(0);
+  await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
+  await cluster.pause(500);
+  return reads.mock.calls.length;
+}
+
+test("a restart reads only the messages with IDs that were stored after the checkpoint", async () => {
+  const cluster = StreamCluster.standalone(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { duplicate_window: hourNanos });
+    await pour(cluster, 1, 6000, (n) => ["s", idHeader(n)]);
+    expect(await restart(cluster, "stop")).toBe(1);
+    await pour(cluster, 6001, 6100, (n) => ["s", idHeader(n)]);
+    expect(await restart(cluster, "kill")).toBe(101);
+    await expectDuplicates(cluster, [1, 4097, 6000, 6001, 6100]);
+  });
+});
+
+test("the IDs of 70,000 removed messages survive a crash and a clean restart", async () => {
+  const cluster = StreamCluster.standalone(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { duplicate_window: hourNanos, max_msgs: 10 });
+    await pour(cluster, 1, 70_000, (n) => ["s", idHeader(n)]);
+    await cluster.pause(1500);
+    for (const how of ["kill", "stop", "kill"] as const) {
+      await restart(cluster, how);
+      await expectDuplicates(cluster, [1, 3000, 69_980, 70_000]);
+    }
+  });
+});
+
+test("a replica that is rebuilt from a snapshot has the IDs of 70,000 removed messages", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", {
+      duplicate_window: hourNanos,
+      max_msgs: 10,
+      num_replicas: 3,
+    });
+    await pour(cluster, 1, 70_000, (n) => ["s", idHeader(n)]);
+    await cluster.pause(30_000);
+    cluster.wipe(0);
+    cluster.start(0);
+    await cluster.pause(30_000);
+    await restart(cluster, "kill");
+    await lead(cluster, 0, "S");
+    await expectDuplicates(cluster, [1, 4097, 69_980, 70_000]);
+  });
+});
+
+test("saved schedules are not read at a restart, and fire or stay cancelled as they would have without it", async () => {
+  const cluster = StreamCluster.standalone(1);
+  const schedule = (name: string, every: string): readonly [string, string] => [
+    `s.${name}`,
+    `Nats-Schedule: @every ${every}\r\nNats-Schedule-Target: s.due\r\n`,
+  ];
+  const fired = async (): Promise<number> => {
+    const request = { subjects_filter: "s.due" };
+    const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", request, succeeded);
+    return JSON.parse(info).state.subjects?.["s.due"] ?? 0;
+  };
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { subjects: ["s.>"], allow_msg_schedules: true });
+    await pour(cluster, 1, 3000, (n) => schedule(`${n}`, n <= 4 ? "40s" : "24h"));
+    await cluster.pause(50_000);
+    expect(await fired()).toBe(4);
+    expect(await restart(cluster, "stop")).toBe(0);
+    await cluster.ask(0, "s.1", "replaces the schedule", succeeded);
+    await cluster.ask(0, "$JS.API.STREAM.MSG.DELETE.S", { seq: 2, no_erase: true }, succeeded);
+    await pour(cluster, 1, 1, () => schedule("new", "25s"));
+    expect(await restart(cluster, "kill")).toBeLessThan(10);
+    await cluster.pause(20_000);
+    expect(await fired()).toBe(4);
+    await cluster.pause(15_000);
+    expect(await fired()).toBe(7);
+  });
+});
