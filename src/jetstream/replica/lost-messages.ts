@@ -183,7 +183,7 @@ export class LostMessageRepair {
         const to = run.state === "present" ? next : Math.min(end, run.last);
         if (run.state !== "present") {
           addRun(reply[run.state], next, to);
-        } else if (integrity.peek(next, view)) {
+        } else if (integrity.peekStored(next, view)) {
           const entry = writer.write(draftedFrom(view, draft)).slice();
           reply.messages.push(entry);
           bytes += entry.length;

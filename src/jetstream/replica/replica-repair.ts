@@ -60,6 +60,7 @@ export class ReplicaRepair {
     this.#comparison = new DigestComparison(this.#context);
     this.#tierPeers = new ReplicaTierPeers(
       this.#context,
+      this.#lost,
       () => replica.group?.leaderlessTicks === 0,
     );
     if (stream.store.tier !== undefined) {

@@ -5,6 +5,7 @@ import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { NewMessage } from "../store/message-store.ts";
 import type { TierPeers } from "../store/tier/store-tier.ts";
 import { readEntry } from "./entry-reader.ts";
+import type { LostMessageRepair } from "./lost-messages.ts";
 import type { Fetched, RepairContext } from "./repair-message.ts";
 
 /** A replica that has not replied within this time counts as not having the messages. */
@@ -19,10 +20,16 @@ interface Fetching {
 export class ReplicaTierPeers implements TierPeers {
   readonly #context: RepairContext;
   readonly #hasLeader: () => boolean;
+  readonly #lost: Pick<LostMessageRepair, "answer">;
   /** The uploader and its keeper each wait for at most one reply. */
   readonly #fetching: Set<Fetching> = new Set();
 
-  constructor(context: RepairContext, hasLeader: () => boolean) {
+  constructor(
+    context: RepairContext,
+    lost: Pick<LostMessageRepair, "answer">,
+    hasLeader: () => boolean,
+  ) {
+    this.#lost = lost;
     this.#context = context;
     this.#hasLeader = hasLeader;
   }
@@ -30,6 +37,12 @@ export class ReplicaTierPeers implements TierPeers {
   fetch(first: number, last: number): Promise<Iterable<NewMessage>> {
     const { stream, peers, send } = this.#context;
     const { promise, resolve } = Promise.withResolvers<Iterable<NewMessage>>();
+    // This replica may have a segment that it gave up for a snapshot.
+    const own = this.#lost.answer([first, last]).messages;
+    if (decoded(own).next().value?.sequence === first) {
+      stream.timers.after(0, () => resolve(decoded(own)));
+      return promise;
+    }
     const silent = new Set(peers());
     const end = (messages: Iterable<NewMessage>): void => {
       timer[Symbol.dispose]();
@@ -66,7 +79,7 @@ export class ReplicaTierPeers implements TierPeers {
   }
 }
 
-function* decoded(messages: readonly Uint8Array[]): Generator<NewMessage> {
+function* decoded(messages: readonly Uint8Array[]): Generator<NewMessage, undefined> {
   for (const bytes of messages) {
     const entry = readEntry(bytes);
     if (entry?.kind !== "append" || entry.isUnwanted) {

@@ -173,7 +173,12 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
   }
 
   peek(sequence: number, into: MessageView): boolean {
-    if (!this.#index.isPresent(sequence) || sequence < this.#firstLocal) {
+    return sequence >= this.#firstLocal && this.peekStored(sequence, into);
+  }
+
+  peekStored(sequence: number, into: MessageView): boolean {
+    const firstStored = this.log.list.segments[0]?.firstSequence ?? Number.POSITIVE_INFINITY;
+    if (!this.#index.isPresent(sequence) || sequence < Math.min(firstStored, this.#firstLocal)) {
       return false;
     }
     let block = this.#peeked;
@@ -187,7 +192,9 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
     }
     const at = messageAt(block, sequence);
     if (block === null || at < 0) {
-      this.#lose(sequence);
+      if (sequence >= this.#firstLocal) {
+        this.#lose(sequence);
+      }
       return false;
     }
     // The last block of a run of reads is dropped, so that an idle store holds none.

@@ -38,6 +38,11 @@ export interface StoreIntegrity {
   nextAbsent(from: number): number;
   /** Reads a present message without adding to the cache. Returns false if it is now lost or remote, or if the disk fails. */
   peek(sequence: number, into: MessageView): boolean;
+  /**
+   * Like `peek`, but also reads a remote message whose segment has not been deleted yet. A snapshot makes all uploaded messages remote at
+   * once.
+   */
+  peekStored(sequence: number, into: MessageView): boolean;
   /** A 32-bit hash of the message's time, subject, headers and body. It is the same on every replica. */
   hashOf(message: MessageView): number;
   /** Charges background reads against the server's rate limit. Returns the milliseconds to wait before reading more. */

@@ -299,7 +299,9 @@ export class LogCompaction {
   }
 
   #isCandidate(segment: Segment): boolean {
-    const isWorthIt = isSparse(segment) || this.#wanted.has(segment);
+    // The owner deletes a segment that it has given up, once it knows that the messages are safe elsewhere.
+    const isGivenUp = segment.firstSequence < (this.#log.remote?.firstLocal ?? 0);
+    const isWorthIt = (isSparse(segment) && !isGivenUp) || this.#wanted.has(segment);
     return isWorthIt && !this.#log.isUnfinished(segment) && !this.#refused.has(segment);
   }
 

@@ -165,6 +165,29 @@ test.each(["a reader", "the background check"])(
     }),
 );
 
+test("a follower that catches up from a snapshot keeps its copy of a missing object's messages", () =>
+  play(3, { metadata: keepAll }, async (world) => {
+    const { cluster, bucket } = world;
+    await lead(cluster, 0, "S");
+    await cluster.stop(2);
+    await world.update({ metadata: keepNothing });
+    await world.publish(10);
+    await world.untilRemote(2);
+    // An erasure compacts the log.
+    await world.api("STREAM.MSG.DELETE.S", { seq: 30 });
+    await cluster.pause(15_000);
+    bucket.objects.delete(keyWith(world, 1));
+    bucket.onRequest = (request) => (isObjectWrite(request) ? "unavailable" : null);
+    cluster.start(2);
+    await cluster.pause(20_000);
+    expect(world.replicas.get(2)?.store.tier?.firstLocalSequence).toBe(31);
+    expect(world.hasLocally(2, bodyOf(1))).toBe(true);
+    bucket.onRequest = () => null;
+    await world.until("it is uploaded again", () => keyWith(world, 1) !== "", 100_000);
+    await world.until("the follower deletes its copy", () => !world.hasLocally(2, bodyOf(1)));
+    await world.expectMessages(numbers(1, 29));
+  }));
+
 test("a follower that alone cannot reach the bucket does not fill its disk", () =>
   play(3, {}, async (world) => {
     const { cluster, bucket } = world;

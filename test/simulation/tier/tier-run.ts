@@ -143,7 +143,7 @@ export class TierRun {
       [1, () => (random.isOne(2) ? workload.recreate() : workload.consume())],
       [faults.servers.length > 1 ? 1 : 0, () => this.#scale()],
       [workload.replicas > 1 ? 1 : 0, () => this.#untilRepaired().then(() => faults.wipe())],
-      [this.#key === "secret" ? 1 : 0, () => this.#rotateKey()],
+      [this.#key === "secret" ? 2 : 0, () => this.#rotateKey()],
       [1, () => (random.isOne(2) ? this.#loseObject() : workload.stepClock())],
     ];
     await random.pick(
@@ -164,6 +164,9 @@ export class TierRun {
   }
 
   async #rotateKey(): Promise<void> {
+    await (this.#workload.isTiered ? null : this.#workload.editTier());
+    await this.#workload.publish();
+    await this.#cluster.pause(1000);
     this.#key = "rotated";
     this.#probe?.rotate(this.#key);
     await this.faults.rotateKey("secret", this.#key);

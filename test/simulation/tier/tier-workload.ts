@@ -169,7 +169,8 @@ export class TierWorkload {
     this.#faults.count("clock step");
     time.setWall(byMillis);
     await this.#cluster.pause(50);
-    await this.publish(5, false);
+    // A binary search by time goes wrong if the middle of the stream has such a timestamp.
+    await this.publish(Math.min(80, (state?.last_seq ?? 0) - (state?.first_seq ?? 0) + 4), false);
     await this.#cluster.pause(this.#random.below(1500));
     time.setWall(-byMillis);
     await this.#cluster.pause(50);

@@ -76,6 +76,10 @@ export class LazyTier implements StoreTier {
     return this.active === null ? 0 : this.active.remote.firstLocalSequence;
   }
 
+  get firstStoredSequence(): number {
+    return this.#deps.log.list.segments[0]?.firstSequence ?? this.firstLocalSequence;
+  }
+
   get localBytes(): number {
     return this.active?.localBytes ?? this.#deps.index.state.bytes;
   }

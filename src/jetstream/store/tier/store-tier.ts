@@ -85,6 +85,8 @@ export interface StoreTier {
   readonly uploadedSequence: number;
   /** The messages below this sequence have no copy in this store's segments. */
   readonly firstLocalSequence: number;
+  /** The first sequence of the oldest segment. It is below `firstLocalSequence` until the segments that were given up are deleted. */
+  readonly firstStoredSequence: number;
   /** The part of `state.bytes` that is in this store's segments. Like `pendingBytes`, it is a close estimate. */
   readonly localBytes: number;
   /** The size of the local files that index the objects. */

@@ -2,6 +2,7 @@
 // that the manifest covers the messages and that the bucket has their objects.
 
 import { messageOrRethrow } from "../../../base/server-error.ts";
+import { MessageView } from "../../store/message-view.ts";
 import type { ArchiveKeeper } from "../../store/tier/archive-keeper.ts";
 import { BucketRequests, inParallel } from "../../store/tier/bucket-requests.ts";
 import { summaryOf, withRoot } from "../../store/tier/manifest.ts";
@@ -107,6 +108,33 @@ export class EvictionGuard implements Disposable {
   }
 
   async #verify(below: number): Promise<Verdict> {
+    const verdict = await this.#lookUpAll(this.#givenUp());
+    return verdict.kind === "intact" ? this.#verifyLocal(below) : verdict;
+  }
+
+  /** Returns the objects whose messages count as remote since a snapshot, although a segment still has all of them. */
+  #givenUp(): readonly RemoteObject[] {
+    const { stream, tier } = this.#deps;
+    const { store } = stream;
+    const view = new MessageView();
+    const isStored = (sequence: number): boolean =>
+      store.integrity?.peekStored(sequence, view) === true;
+    const { objects, firstStoredSequence, firstLocalSequence } = tier;
+    const found: RemoteObject[] = [];
+    const end = positionOf(objects, firstLocalSequence);
+    for (const object of objects.slice(positionOf(objects, firstStoredSequence), end)) {
+      const first = store.nextPresent(object.firstSequence);
+      if (first >= firstStoredSequence) {
+        if (!isStored(lastPresent(store, object))) {
+          break;
+        }
+        found.push(object);
+      }
+    }
+    return found;
+  }
+
+  async #verifyLocal(below: number): Promise<Verdict> {
     const { stream, tier, uploader } = this.#deps;
     const { archive, objects } = tier;
     const first = stream.store.nextPresent(tier.firstLocalSequence);
@@ -124,12 +152,19 @@ export class EvictionGuard implements Disposable {
     if (listed.kind !== "intact" || known !== undefined) {
       return known === undefined ? listed : about(known.object, { kind: "damaged", ...known });
     }
-    for await (const verdict of inParallel(needed, (object) => this.#lookUp(object))) {
+    const verdict = await this.#lookUpAll(needed);
+    return verdict.kind === "intact" && oldest && previous
+      ? this.#checkEarlier(oldest, previous)
+      : verdict;
+  }
+
+  async #lookUpAll(objects: readonly RemoteObject[]): Promise<Verdict> {
+    for await (const verdict of inParallel(objects, (object) => this.#lookUp(object))) {
       if (verdict.kind !== "intact") {
         return verdict;
       }
     }
-    return oldest && previous ? this.#checkEarlier(oldest, previous) : { kind: "intact" };
+    return { kind: "intact" };
   }
 
   /** If the objects without a local copy are missing at both ends, the url may be wrong, and this bucket may not be the last one. */
@@ -173,6 +208,16 @@ export class EvictionGuard implements Disposable {
     }
     return covers() ? { kind: "intact" } : unlisted;
   }
+}
+
+/** Searches by counting, which needs no read. */
+function lastPresent({ index }: StreamCore["store"], object: RemoteObject): number {
+  let [low, high] = [object.firstSequence, object.lastSequence];
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2);
+    [low, high] = index.countBetween(middle, high) > 0 ? [middle, high] : [low, middle - 1];
+  }
+  return low;
 }
 
 function about({ name }: RemoteObject, verdict: Verdict): Verdict {

@@ -47,7 +47,7 @@ const minCutBytes = 16 * 1024;
 const growthBytes: number = 1024 * 1024;
 /** An erasure waits for the upload of a backlog up to this size, so that the manifest stays a state that the stream had. */
 const maxAwaitedBacklogBytes: number = 128 * 1024 * 1024;
-/** The pause before the replicas are asked again for the messages of a damaged object. */
+/** The pause before the replicas are asked again for the damaged objects that none of them had. */
 const repairPauseMillis = 10_000;
 /** A server that is stopping gives up its backlog after this many failed attempts. */
 const maxFinalFailures = 4;
@@ -110,8 +110,8 @@ export class Uploader implements Disposable {
   #exposedSequence: number;
   /** The messages up to this sequence are uploaded without a delay. */
   #urgentSequence = 0;
-  /** The first sequence of a damaged object that no replica has, and the time at which they are asked again. */
-  #unrepairable = 0;
+  /** The replicas have been asked for the damaged objects from this sequence on, and are asked for the next one at this time. */
+  #repairBelow = never;
   #repairMillis = 0;
   /** Set while the server is stopping. `failures` is the count at the start. */
   #finishing: (PromiseWithResolvers<void> & { readonly failures: number }) | null = null;
@@ -491,31 +491,43 @@ export class Uploader implements Disposable {
     }
   }
 
-  /** Takes the newest object first. Replicas delete their oldest messages first, so if none has an object, none has the earlier ones. */
+  /** Takes the objects with a local copy first, and then asks the other replicas for one object after the other. */
   #repair(upload: UploadDeps): Promise<number | string> | number {
-    const now = this.#deps.stream.clock.monotonicMillis();
+    const { stream, tier } = this.#deps;
     const damaged = this.check.damaged.map(({ object }) => object);
-    this.#unrepairable = now >= this.#repairMillis ? 0 : this.#unrepairable;
-    const newest = damaged.reduce<RemoteObject | null>(
-      (found, one) => (one.firstSequence > (found?.firstSequence ?? 0) ? one : found),
-      null,
+    const local = damaged.find(
+      ({ firstSequence }) => stream.store.nextPresent(firstSequence) >= tier.firstLocalSequence,
     );
-    if (newest === null) {
-      return never;
+    if (local !== undefined) {
+      return this.#replace(upload, local);
     }
-    return newest.firstSequence === this.#unrepairable
-      ? this.#repairMillis - now
-      : this.#replace(upload, newest);
+    const waitMillis = this.#repairMillis - stream.clock.monotonicMillis();
+    if (damaged.length === 0 || tier.peers === null || waitMillis > 0) {
+      return damaged.length === 0 || tier.peers === null ? never : waitMillis;
+    }
+    const newest = damaged
+      .filter(({ firstSequence }) => firstSequence < this.#repairBelow)
+      .reduce<RemoteObject | null>(
+        (found, one) => (one.firstSequence > (found?.firstSequence ?? 0) ? one : found),
+        null,
+      );
+    this.#repairBelow = newest?.firstSequence ?? never;
+    return newest === null ? this.#pauseRepairs(repairPauseMillis) : this.#replace(upload, newest);
+  }
+
+  #pauseRepairs(millis: number): number {
+    this.#repairMillis = this.#deps.stream.clock.monotonicMillis() + millis;
+    return millis;
   }
 
   async #replace(upload: UploadDeps, damaged: RemoteObject): Promise<number | string> {
     const { stream, tier } = this.#deps;
+    const startMillis = stream.clock.monotonicMillis();
     const hasCopy = await hasLocalCopy(stream, tier, damaged);
     this.#term.check();
     if (!hasCopy) {
-      this.#unrepairable = damaged.firstSequence;
-      this.#repairMillis = stream.clock.monotonicMillis() + repairPauseMillis;
-      return repairPauseMillis;
+      // Waiting for a replica that is down must not take most of the uploader's time.
+      return this.#pauseRepairs(checkMillis + 2 * (stream.clock.monotonicMillis() - startMillis));
     }
     upload.keeper.condemn(damaged);
     const result = await this.#rewrite(upload, [damaged], damaged);
