@@ -8,12 +8,13 @@ import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { flag, integer, listOf, plainText, shape, subjectText } from "../../formats/json-kinds.ts";
 import { apiErrors } from "../api-error.ts";
-import { restoreFromBucket } from "../assets/bucket-restore.ts";
 import type { ArchiveCatalog, RestoreJob, StreamCopy } from "../store/tier/archive-catalog.ts";
 import { noProgress } from "../store/tier/archive-restore.ts";
 import { maxSweepMillis } from "../store/tier/archive-sweeper.ts";
+import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { StreamRestore } from "./api-context.ts";
+import { restoreFromBucket } from "./bucket-restore.ts";
 import { isStreamSupported } from "./server-support.ts";
 import { changeOf } from "./streams.ts";
 
@@ -107,7 +108,7 @@ function timeJson(micros: number): string {
   return goTime(BigInt(micros) * bigNanosPerMicro);
 }
 
-function copyJson({ stream, owner, summary, description, isSuperseded }: StreamCopy): object {
+function copyJson({ stream, owner, summary, createdNanos, isSuperseded }: StreamCopy): object {
   const identity = { name: readableText(stream), copy: owner };
   if (typeof summary === "string") {
     return { ...identity, error: summary };
@@ -115,7 +116,7 @@ function copyJson({ stream, owner, summary, description, isSuperseded }: StreamC
   return {
     ...identity,
     superseded: isSuperseded || undefined,
-    created: description === null ? undefined : goTime(description.createdNanos),
+    created: createdNanos === null ? undefined : goTime(createdNanos),
     updated: timeJson(summary.writtenMillis * microsPerMilli),
     messages: summary.messages,
     remote_bytes: summary.remoteBytes,
@@ -182,8 +183,10 @@ function beginRestore(
   wanted: RestoreRequest,
 ): void {
   const { context, account } = call;
-  const { summary, description } = source;
-  if (description === null) {
+  const { summary } = source;
+  const description =
+    typeof summary === "string" ? null : decodeStreamDescription(summary.description);
+  if (!description?.ok) {
     const isUnreadable = typeof summary === "string";
     call.refuse(
       apiErrors.streamRestore(
@@ -192,7 +195,7 @@ function beginRestore(
     );
     return;
   }
-  const stored = description.config;
+  const stored = description.value.config;
   const isClustered = Boolean(context.cluster);
   const config = {
     ...stored,
@@ -213,7 +216,7 @@ function beginRestore(
       account: account.name,
       source,
       owner,
-      description: { ...description, config },
+      description: { ...description.value, config },
       restore,
       progress,
       skipsDamaged: wanted.skip_damaged,

@@ -5,6 +5,7 @@
 import { messageOf, ServerError } from "../../base/server-error.ts";
 import type { ApiAccount, OnApiDone } from "../api/api-context.ts";
 import { apiErrors } from "../api-error.ts";
+import { durableConsumers } from "../backup/saved-consumer.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import type { AccountResources, StreamBudget } from "../resources.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -113,7 +114,10 @@ export class StreamHost {
         onFailed: (reason) => deps.onFailed({ ...location, consumer: "", reason }),
         onRejected: (cause) => this.#account.rejections.note(cause, config.name),
         onBatchAbandoned: (batch, reason) => advisories.batchAbandoned(config.name, batch, reason),
-        onUploading: () => ({ archives: deps.archives, consumers: () => local.consumers() }),
+        onUploading: () => ({
+          archives: deps.archives,
+          consumers: () => durableConsumers(local.consumers()),
+        }),
       },
       settings: settings.stream,
       entries: deps.recorderOf({ ...location, name: config.name, config, createdNanos, store }),

@@ -8,12 +8,12 @@ import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
-import type { SavableConsumer } from "../consumer/state/consumer-backup.ts";
 import type { RemoteBudget } from "../remote-usage.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { StateJournal } from "../store/state-journal.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import type { ArchiveCatalog } from "../store/tier/archive-catalog.ts";
+import type { ConsumerReading } from "../store/tier/consumer-files.ts";
 import type { TieredStorage } from "../store/tier/tiered-storage.ts";
 import type { CommitTarget, Committer, EntryLog } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
@@ -102,7 +102,7 @@ export type RecorderOf = (
 
 /** What the leader of a tiered stream needs to save its consumers, and to find the stream's other copies. */
 export interface RestoreSupport {
-  consumers(): Iterable<SavableConsumer>;
+  consumers(): readonly ConsumerReading[];
   /** Returns null on a server without `tiered_storage`. */
   archives(): ArchiveCatalog | null;
 }

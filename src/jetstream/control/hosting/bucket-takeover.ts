@@ -3,7 +3,7 @@
 
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import type { ChangeResult, StreamRestore } from "../../api/api-context.ts";
-import { restoreFromBucket } from "../../assets/bucket-restore.ts";
+import { restoreFromBucket } from "../../api/bucket-restore.ts";
 import type { ArchiveCatalog, StreamCopy } from "../../store/tier/archive-catalog.ts";
 import { noProgress } from "../../store/tier/archive-restore.ts";
 import type { StreamDescription } from "../../stream/config/stream-config-json.ts";
@@ -82,7 +82,7 @@ async function lostCopy(
   { createdNanos }: StreamDescription,
 ): Promise<StreamCopy | string | null> {
   const isOwn = (copy: StreamCopy): boolean =>
-    copy.description?.createdNanos === createdNanos && !copy.isSuperseded;
+    copy.createdNanos === createdNanos && !copy.isSuperseded;
   const first = await archives.copiesOf(location, isOwn);
   // A listing may be incomplete.
   const copies = first.some(isOwn) ? first : await archives.copiesOf(location, isOwn);
@@ -90,7 +90,7 @@ async function lostCopy(
   if (own.length > 1) {
     return `the bucket has several copies: ${own.map(({ owner }) => owner).join(", ")}`;
   }
-  const unreadable = copies.find(({ description }) => description === null);
+  const unreadable = copies.find((copy) => copy.createdNanos === null);
   return own[0] ?? (unreadable === undefined ? null : `copy ${unreadable.owner} cannot be read`);
 }
 

@@ -1,12 +1,10 @@
 // Finds the streams of an account in the bucket, and holds what the API requests about them share: the bounded set of running
 // tasks, and the restores that clients can ask about.
 
+import { utf8Text } from "../../../base/bytes.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
+import { decodeText, shape, subjectText, timeNanos } from "../../../formats/json-kinds.ts";
 import type { Timers } from "../../../ports/timers.ts";
-import {
-  decodeStreamDescription,
-  type StreamDescription,
-} from "../../stream/config/stream-config-json.ts";
 import type { StreamLocation } from "../stores.ts";
 import type { ArchiveDeletions } from "./archive-deletions.ts";
 import type { RestoreProgress } from "./archive-restore.ts";
@@ -36,7 +34,7 @@ export interface StreamCopy extends ManifestLocation {
   /** Or the reason why it cannot be read. */
   readonly summary: ManifestSummary | string;
   /** Null if the summary, or the configuration in it, cannot be read. */
-  readonly description: StreamDescription | null;
+  readonly createdNanos: bigint | null;
   /** The archive's key, in the form that has opened the summary. */
   readonly wrappedKey: Uint8Array;
   /** Whether another copy has continued this one after the loss of its server. */
@@ -65,6 +63,12 @@ const maxPatientAttempts = 15;
 const streamsPerPage = 64;
 /** How long the result of a restore is kept for its client. */
 const resultMillis = 60_000;
+
+/** The fields of a stored configuration that identify its stream. */
+const identityKind = shape("description", {
+  created: timeNanos,
+  config: shape("config", { name: subjectText }),
+});
 
 export class ArchiveCatalog implements Disposable {
   readonly tieredStorage: TieredStorage;
@@ -231,9 +235,9 @@ export class ArchiveCatalog implements Disposable {
       typeof summary === "string" ? Number.NaN : summary.writtenMillis;
     return opened.map((copy) => {
       const { summary } = copy;
-      const decoded =
-        typeof summary === "string" ? null : decodeStreamDescription(summary.description);
-      const description = decoded?.ok ? decoded.value : null;
+      const text = typeof summary === "string" ? "" : utf8Text(summary.description);
+      const decoded = decodeText(text, identityKind);
+      const { created, config } = decoded.ok ? decoded.value : identityKind.zero;
       const isSuperseded = opened.some(
         (other) =>
           isSuccessorOf(other.owner, copy.owner) && writtenMillis(other) >= writtenMillis(copy),
@@ -241,8 +245,8 @@ export class ArchiveCatalog implements Disposable {
       return {
         ...copy,
         directory,
-        stream: description?.config.name ?? stream,
-        description,
+        stream: config.name || stream,
+        createdNanos: created,
         isSuperseded,
       };
     });

@@ -19,6 +19,9 @@ export interface SavedConsumer {
   readonly record: Uint8Array;
 }
 
+/** Reads a running consumer's current state, without the deliveries after a sequence. */
+export type ConsumerReading = (lastSequence: number) => SavedConsumer;
+
 /** The limit on the saved consumers of one stream. */
 export const maxConsumerFileBytes: number = 32 * 1024 * 1024;
 /** How often a read starts again because the owner has replaced the file meanwhile. */

@@ -5,10 +5,9 @@ import { equalBytes } from "../../../base/bytes.ts";
 import { type Gradual, overTurns } from "../../../base/gradual.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import type { TurnWork } from "../../../base/turn-work.ts";
-import { consumerRecordJson } from "../../backup/consumer-record.ts";
-import type { ConsumerBackup, SavableConsumer } from "../../consumer/state/consumer-backup.ts";
 import { BucketError, BucketRequests } from "../../store/tier/bucket-requests.ts";
 import {
+  type ConsumerReading,
   consumerFileKey,
   consumerFileKeys,
   type SavedConsumer,
@@ -22,8 +21,6 @@ import type { StreamCore } from "../stream-core.ts";
 /** The pause between two saves, unless `max_upload_delay` is shorter, and its minimum for each consumer. */
 const saveIntervalMillis = 10_000;
 const saveMillisPerConsumer = 5;
-/** A consumer with this many unacknowledged or redelivered messages is saved at its ack floor. */
-const maxSavedPending = 10_000;
 /** Files that a timeout or a refused deletion has left behind are looked for at this interval. */
 const leftoverSearchMillis = 3_600_000;
 
@@ -36,7 +33,7 @@ export interface ConsumerSaverDeps {
   readonly stream: StreamCore;
   readonly storage: TieredStorage;
   readonly longWork: TurnWork;
-  readonly consumers: () => Iterable<SavableConsumer>;
+  readonly consumers: () => readonly ConsumerReading[];
   /** The latest root of this uploader, or null before its first one. */
   readonly published: () => Published | null;
 }
@@ -111,9 +108,7 @@ export class ConsumerSaver implements Disposable {
 
   async #save({ archive, summary }: Published): Promise<void> {
     const { stream, storage, longWork } = this.#deps;
-    const durable = [...this.#deps.consumers()].filter(
-      ({ config, offlineReason }) => config.durable !== "" && offlineReason === "",
-    );
+    const durable = this.#deps.consumers();
     const interval = Math.min(saveIntervalMillis, storage.settings.maxUploadDelayMillis);
     this.#dueMillis =
       stream.clock.monotonicMillis() + Math.max(interval, durable.length * saveMillisPerConsumer);
@@ -143,15 +138,15 @@ export class ConsumerSaver implements Disposable {
    */
   *#positionsFor(
     { firstSequence, lastSequence, messages }: ManifestSummary,
-    durable: readonly SavableConsumer[],
+    durable: readonly ConsumerReading[],
   ): Gradual<readonly SavedConsumer[] | null> {
     const { store } = this.#deps.stream;
     const consumers: SavedConsumer[] = [];
-    for (const consumer of durable) {
+    for (const read of durable) {
       if (this.#isDisposed) {
         return null;
       }
-      consumers.push(savedForm(consumer, store.state.lastSequence));
+      consumers.push(read(store.state.lastSequence));
       yield;
     }
     const current = { consumers, lastSequence: store.state.lastSequence };
@@ -167,11 +162,11 @@ export class ConsumerSaver implements Disposable {
       this.#waiting = current;
     }
     const limited: SavedConsumer[] = [];
-    for (const consumer of durable) {
+    for (const read of durable) {
       if (this.#isDisposed || !isIntact()) {
         return waited;
       }
-      limited.push(savedForm(consumer, lastSequence));
+      limited.push(read(lastSequence));
       yield;
     }
     this.#waiting = current;
@@ -202,15 +197,4 @@ export class ConsumerSaver implements Disposable {
       }
     }
   }
-}
-
-/** Omits the times of the deliveries, so a restored consumer delivers its unacknowledged messages again at once. */
-function savedForm(consumer: SavableConsumer, lastSequence: number): SavedConsumer {
-  const { name, config, createdNanos } = consumer;
-  const exact = consumer.backup(lastSequence, maxSavedPending);
-  const isComplete = Math.max(exact.pending.length, exact.redelivered.size) < maxSavedPending;
-  const state: ConsumerBackup = isComplete
-    ? { ...exact, pending: exact.pending.map((one) => ({ ...one, timeMillis: 0 })) }
-    : { ...exact, deliveredStream: exact.floorStream, pending: [], redelivered: new Map() };
-  return { name, created: String(createdNanos), record: consumerRecordJson({ config, state }) };
 }

@@ -6,16 +6,11 @@ import { messageOrRethrow } from "../../../base/server-error.ts";
 import type { ArchiveCatalog, StreamCopy } from "../../store/tier/archive-catalog.ts";
 import type { Archive } from "../../store/tier/store-tier.ts";
 import type { StreamCore } from "../stream-core.ts";
+import type { OtherCopy } from "./tier-status.ts";
 
 /** The pause before the first look, in which a deleted stream of the same name leaves the bucket. */
 const firstLookMillis = 1000;
 const repeatLookMillis = 30_000;
-
-export interface OtherCopy {
-  readonly owner: string;
-  /** A clause that can follow the stream's name. */
-  readonly problem: string;
-}
 
 export class CopyWatch implements Disposable {
   found: readonly OtherCopy[] = [];

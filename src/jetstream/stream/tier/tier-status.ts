@@ -4,7 +4,6 @@
 import { omitEmpty } from "../../../formats/go-json.ts";
 import type { RemoteReadStatus } from "../../store/tier/store-tier.ts";
 import { tierStatusPrefix } from "../config/tier-config.ts";
-import type { OtherCopy } from "./copy-watch.ts";
 
 /** Counted since the stream was opened on this server. */
 export interface UploadCounts {
@@ -13,6 +12,12 @@ export interface UploadCounts {
   /** How many of the uploads replaced objects. */
   rewrites: number;
   failures: number;
+}
+
+export interface OtherCopy {
+  readonly owner: string;
+  /** A clause that can follow the stream's name. */
+  readonly problem: string;
 }
 
 export interface TierStatus extends Readonly<UploadCounts> {

@@ -5,18 +5,16 @@ import { readableText } from "../../base/byte-text.ts";
 import { plural } from "../../base/plural.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";
 import type { Log } from "../../ports/log.ts";
-import type { StreamRestore } from "../api/api-context.ts";
-import { BackupError } from "../backup/backup-error.ts";
-import { readConsumerRecord } from "../backup/consumer-record.ts";
-import type { RestoredConsumer } from "../backup/restored-messages.ts";
+import { restoredConsumer } from "../backup/saved-consumer.ts";
 import type { ArchiveCatalog, StreamCopy } from "../store/tier/archive-catalog.ts";
 import { type RestoreProgress, restoreArchive } from "../store/tier/archive-restore.ts";
-import { BucketError, type BucketRequests } from "../store/tier/bucket-requests.ts";
-import { readConsumers, type SavedConsumer } from "../store/tier/consumer-files.ts";
+import type { BucketRequests } from "../store/tier/bucket-requests.ts";
+import { readConsumers } from "../store/tier/consumer-files.ts";
 import {
   encodeStreamDescription,
   type StreamDescription,
 } from "../stream/config/stream-config-json.ts";
+import type { StreamRestore } from "./api-context.ts";
 
 export interface BucketRestore {
   readonly archives: ArchiveCatalog;
@@ -88,27 +86,4 @@ async function fill(plan: BucketRestore, requests: BucketRequests): Promise<void
     restore.addConsumer(restoredConsumer(one, lastSequence, description.config.replicas));
   }
   progress.consumers = saved.length;
-}
-
-/** The stream reuses the sequences after `lastSequence`, so a position must not be beyond it. Throws BucketError. */
-function restoredConsumer(
-  { name, created, record }: SavedConsumer,
-  lastSequence: number,
-  replicas: number,
-): RestoredConsumer {
-  try {
-    const { config, state } = readConsumerRecord(readableText(name), record);
-    return {
-      name,
-      createdNanos: BigInt(created),
-      config: config.replicas > replicas ? { ...config, replicas: 0 } : config,
-      state: {
-        ...state,
-        deliveredStream: Math.min(state.deliveredStream, lastSequence),
-        floorStream: Math.min(state.floorStream, lastSequence),
-      },
-    };
-  } catch (failure) {
-    throw failure instanceof BackupError ? new BucketError("damaged", failure.message) : failure;
-  }
 }
