@@ -97,6 +97,7 @@ export { takeFullLink } from "./delivery/deliver-links";
 export { awaitsResponse, takePassedTo } from "./delivery/gateway-replies";
 export { nameGateway } from "./delivery/gateway-wrap";
 export { plainRows } from "./delivery/handoff";
+export { assignHold, beginRelease, endHeld } from "./delivery/holds";
 export {
   averageFanout,
   cachedSubjectCount,
@@ -126,6 +127,12 @@ export {
   startAdvertising,
 } from "./delivery/links";
 export { setRemoteAccountName } from "./delivery/renamed-accounts";
+export {
+  setLogsTraffic,
+  trafficLogBytes,
+  trafficLogPosition,
+  trafficLogStart,
+} from "./delivery/traffic-log";
 export { mqttFrameBytes, mqttTarget } from "./mqtt/read-publishes";
 export { setReportsRetained } from "./protocol/trace-headers";
 export { advertiseMore } from "./subject/initial-interest";

@@ -19,14 +19,23 @@ import { clearCollector, collector, matchGroups, matchItems, releaseMatch } from
 import { QueueName, queueBytes } from "../subject/queue-name";
 import { Extension, writeShown } from "../subject/shadow";
 import { Match } from "../subject/subject-table";
-import { SUB_FILTERS_DENIED, SUB_LINK, SUB_SHADOW, Subscription } from "../subject/subscription";
+import {
+  SUB_FILTERS_DENIED,
+  SUB_GATE,
+  SUB_LINK,
+  SUB_OBSERVER,
+  SUB_SHADOW,
+  Subscription,
+} from "../subject/subscription";
 import { deliverTo, fitsShown, isAvoided, isDeniedToSlot, nextRandom, stallLimit } from "./deliver";
+import { endHeld, entersHere, held, isHoldGroup, isWithheld, offerToGate } from "./holds";
 import { KIND_CLIENT, KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE, mayGo } from "./hops";
 import { noteSent, wasAskedFor } from "./link-answers";
-import { beginFrame, endFrame, putQueue, putReply, writtenWhole } from "./link-frame";
+import { beginFrame, endFrame, putHoldNames, putQueue, putReply, writtenWhole } from "./link-frame";
 import { message, shownPrefix } from "./message";
 import { beginRenaming, endRenaming } from "./renamed-accounts";
 import { beginHop, endHop, isFollowed, isForLinksOnly } from "./traced-links";
+import { logForwarded } from "./traffic-log";
 
 /** The source of the current message. The queue groups that a link named are marked in `QueueName.namedBy`. */
 @unmanaged
@@ -197,10 +206,10 @@ function isDenied(slot: Slot): bool {
 function isDeniedToShadow(shadow: Subscription, slot: Slot): bool {
   const subject = message.subject;
   const subjectLength = message.subjectLength;
-  const isWithheld = !renameFor(shadow) || isDenied(slot);
+  const isKeptOut = !renameFor(shadow) || isDenied(slot);
   message.subject = subject;
   message.subjectLength = subjectLength;
-  return isWithheld;
+  return isKeptOut;
 }
 
 /** Whether the subscription is a hub's interest in this account, and not the shadow of its interest in another. */
@@ -209,7 +218,14 @@ export function isOfHub(subscription: Subscription): bool {
   return slot != null && slot.kind == KIND_HUB && !(subscription.flags & SUB_SHADOW);
 }
 
+export function isOfMesh(slot: Slot): bool {
+  return slot.kind == KIND_ROUTE || slot.kind == KIND_GATEWAY;
+}
+
 function mayHave(subscription: Subscription, slot: Slot): bool {
+  if (held.isReleased != 0 && (held.isLocal != 0 || !isOfMesh(slot))) {
+    return false;
+  }
   if (!(slot.flags & FLAG_OPEN) || slot == message.origin || goesBack(subscription, slot)) {
     return false;
   }
@@ -331,6 +347,12 @@ function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): boo
 }
 
 function deliverHere(subscription: Subscription): bool {
+  if (
+    subscription.flags & (SUB_GATE | SUB_OBSERVER) ||
+    (held.count != 0 && isWithheld(subscription))
+  ) {
+    return false;
+  }
   return source.isReturned == 0 && (isForLinksOnly() || deliverTo(subscription));
 }
 
@@ -358,6 +380,9 @@ export function isNamed(items: usize, start: u32): bool {
 }
 
 function isForGroup(items: usize, start: u32, count: u32): bool {
+  if (held.isReleased != 0 || isHoldGroup(memberAt(items, start).queue)) {
+    return false;
+  }
   return source.isReturned != 0 ? isOnlyAtHub(items, start, count) : isNamed(items, start);
 }
 
@@ -454,13 +479,17 @@ function sendTo(slot: Slot, first: u32): bool {
       queues++;
     }
   }
-  if (queues < 2 && writtenWhole(slot, origin, queue)) {
+  const namesHolds = held.count != 0 && isOfMesh(slot);
+  if (queues < 2 && !namesHolds && writtenWhole(slot, origin, queue)) {
     return true;
   }
   if (!beginFrame(slot, origin)) {
     return false;
   }
-  putReply(slot, queues > 0);
+  putReply(slot, queues > 0 || namesHolds);
+  if (namesHolds) {
+    putHoldNames(slot);
+  }
   for (let index = first; index < source.chosenCount; index++) {
     const subscription = chosenAt(index);
     const named = subscription.queue;
@@ -564,27 +593,10 @@ function sendToChosen(): u32 {
   return sent;
 }
 
-/** Like `deliver`, for a message from a link or a match that includes links. Returns how many receivers and links got it. */
-export function deliverWithLinks(match: Match): u32 {
+/** Returns how many members on this server got the message. */
+function deliverToGroups(match: Match): u32 {
   const items = matchItems(match);
-  if (match.links != 0) {
-    // A subscription that was made before the message may be meant for its response, or for its trace events.
-    advertisePending();
-  }
-  message.number++;
-  clearCollector();
-  source.chosenCount = 0;
   let receivers: u32 = 0;
-  const plain: u32 = source.reroutedTo == null ? match.plain : 0;
-  for (let index: u32 = 0; index < plain; index++) {
-    const subscription = memberAt(items, index);
-    const slot = subscription.slot;
-    if (!(subscription.flags & SUB_LINK) || slot == null) {
-      receivers += deliverHere(subscription) ? 1 : 0;
-    } else if (mayHave(subscription, slot)) {
-      choose(subscription);
-    }
-  }
   const groups = matchGroups(match);
   for (let group: u32 = 0; group < match.groups; group++) {
     const place = groups + ((<usize>group) << 3);
@@ -595,7 +607,74 @@ export function deliverWithLinks(match: Match): u32 {
       receivers += source.chosenCount == before ? 1 : 0;
     }
   }
+  return receivers;
+}
+
+/** Returns how many gates took the message. */
+function offerToGates(items: usize, plain: u32): u32 {
+  let taken: u32 = 0;
+  for (let index: u32 = 0; index < plain && source.isReturned == 0 && !isForLinksOnly(); index++) {
+    const subscription = memberAt(items, index);
+    taken += subscription.flags & SUB_GATE && offerToGate(subscription, source.kind) ? 1 : 0;
+  }
+  return taken;
+}
+
+function wasSentToMesh(): bool {
+  for (let index: u32 = 0; index < source.chosenCount; index++) {
+    const slot = chosenAt(index).slot;
+    if (slot != null && isOfMesh(slot)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+/** Logs a message that entered here and went on to another server, and passes it to the observers. A gate has its own copy. */
+function reportForwarded(match: Match): void {
+  if (!entersHere(source.kind) || held.count > 2 * held.isReleased || !wasSentToMesh()) {
+    return;
+  }
+  logForwarded();
+  for (let index: u32 = 0; match.links & SUB_OBSERVER && index < match.plain; index++) {
+    const subscription = memberAt(matchItems(match), index);
+    if (subscription.flags & SUB_OBSERVER) {
+      deliverTo(subscription);
+    }
+  }
+}
+
+/** Like `deliver`, for a message from a link or a match that includes links. Returns how many receivers and links got it. */
+export function deliverWithLinks(match: Match): u32 {
+  const items = matchItems(match);
+  if (match.links & SUB_LINK) {
+    // A subscription that was made before the message may be meant for its response, or for its trace events.
+    advertisePending();
+  }
+  message.number++;
+  clearCollector();
+  source.chosenCount = 0;
+  const plain: u32 = source.reroutedTo == null ? match.plain : 0;
+  let receivers: u32 = match.links & SUB_GATE ? offerToGates(items, plain) : 0;
+  for (let index: u32 = 0; index < plain; index++) {
+    const subscription = memberAt(items, index);
+    const slot = subscription.slot;
+    if (!(subscription.flags & SUB_LINK) || slot == null) {
+      receivers += deliverHere(subscription) ? 1 : 0;
+    } else if (mayHave(subscription, slot)) {
+      choose(subscription);
+    }
+  }
+  if (match.groups > 0) {
+    receivers += deliverToGroups(match);
+  }
   receivers += sendToChosen();
+  if (message.account.logsTraffic != 0) {
+    reportForwarded(match);
+  }
+  if (held.count != 0) {
+    endHeld();
+  }
   if (collector.count > 0) {
     removeSpent(match);
   }

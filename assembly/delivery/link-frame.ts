@@ -10,6 +10,7 @@ import { FLAG_HEADERS, LINK_NAMES_ACCOUNT, LINK_TAKES_ORIGIN, Slot } from "../co
 import { copyBytes, writeDecimal } from "../memory/copy";
 import { QueueName, queueBytes } from "../subject/queue-name";
 import { WRAP_BYTES, wrapFor } from "./gateway-wrap";
+import { held, holdName, writeHoldName } from "./holds";
 import { KIND_GATEWAY, KIND_ROUTE } from "./hops";
 import { message } from "./message";
 import { appendStaged } from "./staging";
@@ -160,6 +161,13 @@ export function putReply(slot: Slot, hasQueues: bool): void {
 
 export function putQueue(slot: Slot, queue: QueueName): void {
   putWord(slot, queueBytes(queue), queue.length);
+}
+
+/** Writes the keys of a held or released message, as if they were queue groups. */
+export function putHoldNames(slot: Slot): void {
+  for (let index: u32 = 0; index < held.count; index++) {
+    putWord(slot, holdName, writeHoldName(index));
+  }
 }
 
 /** Writes the sizes and the payload. Returns false when out of memory. */

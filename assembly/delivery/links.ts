@@ -24,6 +24,7 @@ import {
   chosenAt,
   deliverWithLinks,
   endSource,
+  isOfMesh,
   mappedRequest,
   rerouted,
   returnedResponse,
@@ -43,11 +44,13 @@ import {
   unwrapReply,
 } from "./gateway-replies";
 import { hasGateways, isWrapped } from "./gateway-wrap";
+import { held, isHoldName, readHoldName } from "./holds";
 import { KIND_CLIENT, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { noteAsked } from "./link-answers";
 import { compose, message } from "./message";
 import { beginInternal, route } from "./publish";
 import { follow, unfollow } from "./traced-links";
+import { logArrived } from "./traffic-log";
 
 const DOT: u8 = 46;
 const AT: u8 = 64;
@@ -162,8 +165,8 @@ export function setDedicatedRoute(account: Account, hasDedicatedRoute: u32): voi
   account.hasDedicatedRoute = hasDedicatedRoute;
 }
 
-/** Marks the queue groups that the message names in a whitespace-separated list. */
-function markQueues(start: usize, length: usize): void {
+/** Marks the queue groups that the message names in a whitespace-separated list, and reads the keys of a held message. */
+function markQueues(slot: Slot, start: usize, length: usize): void {
   const end = start + length;
   let place = start;
   while (place < end) {
@@ -172,7 +175,9 @@ function markQueues(start: usize, length: usize): void {
       stop++;
     }
     const name = findQueueName(place, stop - place);
-    if (name != null) {
+    if (isHoldName(place, stop - place) && isOfMesh(slot)) {
+      readHoldName(place, stop - place);
+    } else if (name != null) {
       name.namedBy = source.count;
     }
     place = stop + 1;
@@ -216,8 +221,12 @@ export function deliverMatch(
   source.kind = slot.kind;
   source.count++;
   source.cluster = slot.kind == KIND_LEAF || slot.kind == KIND_HUB ? slot.cluster : cluster;
-  markQueues(queues, queuesLength);
-  const isSimple = match.links == 0 && source.reroutedTo == null && source.isReturned == 0;
+  markQueues(slot, queues, queuesLength);
+  if (message.account.logsTraffic != 0 && isOfMesh(slot)) {
+    logArrived();
+  }
+  const isSimple =
+    (match.links | held.count) == 0 && source.reroutedTo == null && source.isReturned == 0;
   const receivers = isSimple ? deliver(changetype<usize>(match)) : deliverWithLinks(match);
   source.kind = KIND_CLIENT;
   source.cluster = null;
@@ -307,6 +316,9 @@ function checkReplyInterestFrom(slot: Slot): void {
 function takeWrappedResponse(slot: Slot): u32 {
   if (takeWrapped(slot) == PASSED_ON) {
     return 0;
+  }
+  if (message.account.logsTraffic != 0 && isOfMesh(slot)) {
+    logArrived();
   }
   unwrapReply();
   splitReply();

@@ -27,9 +27,10 @@ import { isAcknowledgement } from "../subject/prefix-match";
 import { Match } from "../subject/subject-table";
 import { SUB_SHADOW, Subscription, sidBytes } from "../subject/subscription";
 import { deliver } from "./deliver";
-import { source } from "./deliver-links";
+import { deliverWithLinks, source } from "./deliver-links";
 import { checkReplyInterest, respondByGateway, returnToHub } from "./gateway-replies";
 import { hasGateways } from "./gateway-wrap";
+import { held } from "./holds";
 import { compose, message, shownPrefix } from "./message";
 
 // Reserved subject prefixes as little-endian words.
@@ -146,7 +147,10 @@ export function route(): u32 {
   const isOnce = message.isOnce != 0 || isAcknowledgement(subject, message.subjectLength);
   const match = findMatch(message.account, subject, message.subjectLength, isOnce);
   source.skipsHub = returned;
-  const receivers: u32 = match == 0 ? 0 : deliver(match);
+  let receivers: u32 = 0;
+  if (match != 0) {
+    receivers = held.count == 0 ? deliver(match) : deliverWithLinks(changetype<Match>(match));
+  }
   source.skipsHub = 0;
   return receivers + returned;
 }

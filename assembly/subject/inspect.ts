@@ -22,6 +22,7 @@ import {
   firstOf,
   originCluster,
   SOURCE_LEAF_ONLY,
+  SOURCE_ROUTE,
   SOURCE_SERVICE_IMPORT,
   SOURCE_UNSHARED,
 } from "./interest-weight";
@@ -41,6 +42,7 @@ import { allEntries, Match, SubjectEntry } from "./subject-table";
 import {
   findSid,
   newSubscription,
+  SUB_AT_ENTRY,
   SUB_FILTERS_DENIED,
   SUB_HANDED,
   SUB_INTERNAL,
@@ -133,6 +135,8 @@ export function subscribeInternal(
     made.flags |= SUB_UNSHARED;
   } else if (source == SOURCE_LEAF_ONLY) {
     made.flags |= SUB_LEAF_ONLY;
+  } else if (source == SOURCE_ROUTE) {
+    made.flags |= SUB_AT_ENTRY;
   }
   made.sid = receiver;
   return insert(account, made, subject, subjectLength, queue, queueLength)

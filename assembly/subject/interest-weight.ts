@@ -6,6 +6,7 @@ import { QueueName, queueBytes } from "./queue-name";
 import { Extension } from "./shadow";
 import { findEntry, subjectHash } from "./subject-table";
 import {
+  SUB_AT_ENTRY,
   SUB_LEAF_ONLY,
   SUB_LINK,
   SUB_SERVICE_IMPORT,
@@ -43,6 +44,9 @@ export function sourceOf(subscription: Subscription): u32 {
   }
   if (subscription.flags & SUB_LEAF_ONLY) {
     return SOURCE_LEAF_ONLY;
+  }
+  if (subscription.flags & SUB_AT_ENTRY) {
+    return SOURCE_ROUTE;
   }
   const slot = subscription.slot;
   return slot == null ? SOURCE_LOCAL : slot.kind;

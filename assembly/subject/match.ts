@@ -16,7 +16,7 @@ import {
   SubjectEntry,
   subjectHash,
 } from "./subject-table";
-import { SUB_LINK, Subscription } from "./subscription";
+import { SUB_GATE, SUB_LINK, SUB_OBSERVER, Subscription } from "./subscription";
 import { hasNoEmptyToken, literalChild, parentOf, TrieNode, tokenEnd, tokenStart } from "./trie";
 
 /** A growable list of subscriptions. The module has one, which is used by one walk at a time. */
@@ -224,7 +224,7 @@ function compile(): usize {
   for (let index: u32 = 0; index < count; index++) {
     const subscription = changetype<Subscription>(<usize>load<u32>(items + ((<usize>index) << 2)));
     const name = subscription.queue;
-    links += subscription.flags & SUB_LINK ? 1 : 0;
+    links |= subscription.flags & (SUB_LINK | SUB_GATE | SUB_OBSERVER);
     if (name == null) {
       plain++;
     } else if (name.compilation != compilation) {

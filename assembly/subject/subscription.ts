@@ -33,6 +33,11 @@ export const SUB_LINK: u16 = 512;
 export const SUB_UNSHARED: u16 = 1024;
 /** An internal subscription that is advertised on leaf node links only. */
 export const SUB_LEAF_ONLY: u16 = 2048;
+/** An internal subscription that is advertised like a route's interest: to the gateways and leaf nodes whose messages enter here. */
+export const SUB_AT_ENTRY: u16 = 4096;
+// The roles of internal subscriptions in delivery/holds.ts.
+export const SUB_GATE: u16 = 8192;
+export const SUB_OBSERVER: u16 = 16384;
 
 /** A connection's subscription whose messages become rows for the slot's `receiver` instead of MSG frames. */
 export const SUB_HANDED: u16 = 0x8000;
@@ -67,6 +72,7 @@ export class Subscription {
   sidLength: u16;
   /** Up to eight bytes of sid, or the address of a longer sid, or the receiver number. */
   sid: u32;
+  /** For an internal subscription, the key of its stream (delivery/holds.ts), or 0. */
   sidEnd: u32;
   /** A sequence number assigned at creation. Messages are delivered to the oldest subscription first. */
   order: u32;

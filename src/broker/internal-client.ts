@@ -4,6 +4,7 @@
 import type { Account } from "../accounts/account.ts";
 import type { Answers } from "../base/answers.ts";
 import type { DeliveryBatch } from "../base/delivery-batch.ts";
+import { holdRole, type LoggedMessage } from "../base/holds.ts";
 import { newNuid } from "../base/ids.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
@@ -24,7 +25,7 @@ import {
   type SubscriptionHome,
 } from "./imports/internal-subscription.ts";
 import type { InterestFeed, OnInterestChange } from "./interest-feed.ts";
-import { messageBytes, type PassingMessage } from "./message.ts";
+import { type KeptMessage, messageBytes, type PassingMessage } from "./message.ts";
 import type { Router } from "./router.ts";
 import type { Backlog, Subscriber } from "./subscriber.ts";
 
@@ -190,6 +191,60 @@ export class InternalClient implements SubscriptionHome, Disposable {
     return subscription;
   }
 
+  /**
+   * Subscribes in the place of a stream. Unless `takesAll`, the interest is advertised only to gateways and leaf nodes, and a gate
+   * (`holdRole`) takes only the messages that enter the cluster at this server.
+   */
+  subscribeAsGate(
+    subject: string,
+    subscriber: Subscriber,
+    takesAll: boolean,
+    queue = "",
+  ): Disposable {
+    return this.subscribe(
+      subject,
+      subscriber,
+      queue,
+      takesAll ? interestSource.local : interestSource.route,
+    );
+  }
+
+  /** Builds a message of this account for `release`. */
+  messageOf(subject: string, reply: string, body: Uint8Array): KeptMessage {
+    return { account: this.account, origin: noSlot, subject, reply, headers: noHeaders, body };
+  }
+
+  /** Delivers a message that a gate took, as `Holds.release` describes. */
+  release(message: KeptMessage, key: number, isLocal: boolean): number {
+    const { fabric, router, wantFlush } = this.#delivery;
+    const receivers = fabric.holds.release({ ...message, origin: noSlot }, key, isLocal);
+    wantFlush();
+    router.route();
+    return receivers;
+  }
+
+  /**
+   * Until the result is disposed of, the account's forwarded requests are logged, and those on `subject` are also passed to
+   * `deliver`.
+   */
+  watchForwarded(subject: string, deliver: Subscriber["deliver"]): Disposable {
+    const { holds } = this.#delivery.fabric;
+    const resources = new DisposableStack();
+    const observer = { deliver, holding: { role: holdRole.observer, key: 0 } };
+    resources.use(this.subscribe(subject, observer, "", interestSource.unshared));
+    holds.setLogsTraffic(this.account, true);
+    resources.defer(() => holds.setLogsTraffic(this.account, false));
+    return resources;
+  }
+
+  get logPosition(): number {
+    return this.#delivery.fabric.holds.logPosition;
+  }
+
+  readLog(from: number): readonly LoggedMessage[] {
+    return this.#delivery.fabric.holds.readLog(this.account, from);
+  }
+
   onEnd(subscription: InternalSubscription): void {
     this.#subscriptions.delete(subscription);
     this.#delivery.internalReceivers?.delete(subscription.ref);
@@ -315,6 +370,8 @@ class Inbox implements Subscriber, Disposable {
 
 /** Holds the server's internal clients, one per account, created on first use. */
 export class InternalClients {
+  /** Called before an account is closed, so that they can end their subscriptions in it. */
+  readonly closeListeners: Set<(client: InternalClient) => void> = new Set();
   readonly #delivery: InternalDelivery;
   readonly #shadowsOf: InternalShadowsOf;
   readonly #clients: Map<AccountIndex, InternalClient> = new Map();
@@ -333,6 +390,9 @@ export class InternalClients {
 
   /** Call this before the account is closed in the fabric. */
   close(account: AccountIndex): void {
+    for (const listener of this.closeListeners) {
+      listener(this.of(account));
+    }
     this.#delivery.interests.closeAccount(account);
     this.#clients.get(account)?.[Symbol.dispose]();
     this.#clients.delete(account);

@@ -1,5 +1,6 @@
 // Defines the interface of a message receiver inside the server.
 
+import type { HoldRole } from "../base/holds.ts";
 import type { PassingMessage } from "./message.ts";
 
 export interface Subscriber {
@@ -10,6 +11,8 @@ export interface Subscriber {
   deliver(message: PassingMessage): void;
   /** Implemented only by subscribers that store messages. Returns the trace event for a message on this subject. */
   trace?(subject: string): KeptTrace;
+  /** The subscriber's part in holding the messages of the stream with this key. */
+  readonly holding?: { readonly role: HoldRole; readonly key: number };
 }
 
 /** The trace event for a message that reaches a stream. */

@@ -247,12 +247,20 @@ export class Engine {
     );
   }
 
+  /** Transfers this server's leaderships where possible, while it goes on serving. Null on a standalone server. */
+  handOver(): Promise<void> | null {
+    return this.#cluster?.handOver() ?? null;
+  }
+
   /** Stops the consumers, makes all writes durable and closes the files. */
   async stop(): Promise<void> {
     if (this.#isStopped) {
       return;
     }
     this.#isStopped = true;
+    if (this.#cluster !== null) {
+      await this.#cluster.handOver();
+    }
     for (const account of this.#accounts.values()) {
       this.#router.close(account);
     }

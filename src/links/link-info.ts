@@ -19,6 +19,8 @@ export interface LinkInfo extends SharedInfo {
   /** Midge only, with `hasReplicas`: the server's peer ID, and its meta group, which is "" while that may still change. */
   readonly peer: string;
   readonly streamGroup: string;
+  /** Midge only: the server holds messages for streams without a leader, and understands the frames of held messages. */
+  readonly holdsMessages: boolean;
   /** For a gossiped server, "nats-route://host:port/". For a leaf node, its source address. */
   readonly ip: string;
   /** Subject lists of the form { allow, deny }. */
@@ -75,6 +77,7 @@ const table: WireTable<LinkInfo> = {
   hasReplicas: ["midge_replicas", false],
   peer: ["midge_peer", ""],
   streamGroup: ["midge_group", ""],
+  holdsMessages: ["midge_holds", false],
   ip: ["ip", ""],
   clientId: ["client_id", 0],
   nonce: ["nonce", ""],
@@ -128,7 +131,10 @@ export function readLinkInfo(json: Uint8Array): Result<LinkInfo, string> {
 }
 
 /** The fields of INFO that describe JetStream on the sending server. */
-export type JetStreamInfo = Pick<LinkInfo, "jetstream" | "hasReplicas" | "peer" | "streamGroup">;
+export type JetStreamInfo = Pick<
+  LinkInfo,
+  "jetstream" | "hasReplicas" | "peer" | "streamGroup" | "holdsMessages"
+>;
 
 /** Encodes route permissions, as also sent to other servers. */
 export function subjectListsJson({ allow, deny }: SubjectLists): JsonObject {

@@ -511,3 +511,21 @@ function wordsAt({ bytes }: PendingOp, start: number, length: number): string[] 
     .split(whitespace)
     .filter((word) => word !== "");
 }
+
+/** Calls back when all of the links have answered a PING, or at once if there are none. */
+export function flushAll(
+  links: readonly Pick<LinkSession, "flush">[],
+  onFlushed: () => void,
+): void {
+  let left = links.length + 1;
+  const countDown = (): void => {
+    left -= 1;
+    if (left === 0) {
+      onFlushed();
+    }
+  };
+  for (const link of links) {
+    link.flush(countDown);
+  }
+  countDown();
+}

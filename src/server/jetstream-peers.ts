@@ -6,6 +6,7 @@ import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { requiresHub } from "../links/leafnode/hub-extension.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
+import { flushAll } from "../links/link-session.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { PeerId } from "../replication/replica-id.ts";
 import { noSlot, type SlotIndex } from "../wasm/fabric.ts";
@@ -73,17 +74,7 @@ function flushLinksTo(deps: JetStreamPeersDeps, serverName: string, onFlushed: (
     ...gateways.mesh.inbound,
     ...leafnodes.leafnodes.joined,
   ].filter(({ remoteName }) => remoteName === serverName);
-  let left = links.length + 1;
-  const countDown = (): void => {
-    left -= 1;
-    if (left === 0) {
-      onFlushed();
-    }
-  };
-  for (const link of links) {
-    link.flush(countDown);
-  }
-  countDown();
+  flushAll(links, onFlushed);
 }
 
 /** Addresses where other servers may be. Bootstrap waits for them, or a partitioned cluster could form its own meta group. */

@@ -19,6 +19,7 @@ import type { ClusteredEngineDeps } from "../jetstream/control/cluster-deps.ts";
 import type { DiskSpace } from "../jetstream/disk-headroom.ts";
 import { Engine } from "../jetstream/engine.ts";
 import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
+import type { Holding } from "../jetstream/holding/holding.ts";
 import {
   framesPrefix,
   messagesPrefix,
@@ -97,6 +98,7 @@ export interface JetStreamPeers {
 export interface JetStreamServiceDeps
   extends JetStreamPeers,
     Pick<ServerParts, "host" | "broker" | "accounts" | "clusterName"> {
+  readonly holding: Holding;
   readonly serverName: string;
   readonly serverId: string;
   readonly options: () => Options;
@@ -404,6 +406,7 @@ export class JetStreamService implements Service {
     const client = broker.internalClient(accounts.system);
     const messages = new SystemTransport(client, messagesPrefix, host.timers, isNear);
     return {
+      holding: this.#deps.holding,
       clusterName: () => clusterName.text,
       storage,
       directory,

@@ -29,6 +29,7 @@ import { AccountSource } from "./account-source.ts";
 import { ClientInfoService } from "./client-info.ts";
 import { TcpClients, WebsocketClients } from "./client-listeners.ts";
 import { DiscoveryFiles } from "./discovery-files.ts";
+import { HoldingService } from "./holding-service.ts";
 import { ImportService } from "./import-service.ts";
 import { jetStreamPeers, relayedReplies } from "./jetstream-peers.ts";
 import { JetStreamService } from "./jetstream-service.ts";
@@ -50,6 +51,7 @@ export class Server implements RunningState {
   readonly accounts: AccountRegistry;
   readonly tls: ServerTls;
   readonly monitor: MonitorPort;
+  readonly holding: HoldingService;
   readonly jetStream: JetStreamService;
   readonly clusterName: ClusterName;
   readonly cluster: Cluster;
@@ -94,6 +96,7 @@ export class Server implements RunningState {
     this.accountSource = new AccountSource(options, host, identity, this.tls);
     this.accounts = accountsOf(this.accountSource.withAccounts(options), host);
     this.broker = this.#openBroker();
+    this.holding = new HoldingService(this);
     this.jetStream = this.#openJetStream();
     this.gateways = new Gateways(this);
     this.cluster = openCluster(this);
@@ -126,6 +129,7 @@ export class Server implements RunningState {
       [this.monitor, "monitoring"],
       [this.system ?? {}, "system"],
       [this.accountSource, "system"],
+      [this.holding, "storage"],
       [new ImportService(this), "storage"],
       [this.jetStream, "storage"],
       [this.clientInfo, "cluster"],
@@ -150,7 +154,13 @@ export class Server implements RunningState {
   jetStreamInfo(): JetStreamInfo {
     const { engine, hasReplicas } = this.jetStream;
     const { peer, group } = engine?.cluster?.identity ?? { peer: "", group: "" };
-    return { jetstream: engine !== null, hasReplicas, peer, streamGroup: group };
+    return {
+      jetstream: engine !== null,
+      hasReplicas,
+      peer,
+      streamGroup: group,
+      holdsMessages: this.accounts.system !== null,
+    };
   }
 
   get configLoadNanos(): bigint {
@@ -328,6 +338,7 @@ export class Server implements RunningState {
       clusterName: this.clusterName,
       serverId: this.id,
       options: () => this.#options,
+      holding: this.holding.holding,
       ...jetStreamPeers(this),
       fetchAccount: (name) => this.accountSource.fetch(name),
       onChanged: () => {

@@ -7,6 +7,7 @@
 import type { Answers } from "../base/answers.ts";
 import type { Brand } from "../base/brand.ts";
 import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
+import type { HoldRole, LoggedMessage } from "../base/holds.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import { ServerError } from "../base/server-error.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
@@ -439,7 +440,7 @@ export const interestSource = {
 } as const;
 export type InterestSource = (typeof interestSource)[keyof typeof interestSource];
 /** The `interestSource` values allowed for internal subscriptions. */
-export type InternalSource = 0 | 5 | 6 | 7;
+export type InternalSource = 0 | 1 | 5 | 6 | 7;
 
 /** The current state of interest that changed. Changes to one subject within a turn are merged, and may cancel out. */
 export interface InterestChange {
@@ -687,7 +688,25 @@ export interface Fabric {
   readonly outboxMemory: OutboxMemory;
   /** Slots that are links to other servers. */
   readonly links: Links;
+  readonly holds: Holds;
   readonly mqtt: MqttPackets;
+}
+
+/** Holds messages for a stream that has no leader (docs/internals/holding.md). A stream is identified by a key up to `maxHoldKey`. */
+export interface Holds {
+  /** Call it directly after `subscribeInternal`, for a subscription outside queue groups. */
+  assign(subscription: SubscriptionRef, role: HoldRole, key: number): void;
+  /**
+   * Publishes a message that a gate took, to the subscriptions with its key only. Unless `isLocal`, it also goes to the routes and
+   * gateways that have interest. Returns the number of receivers and links.
+   */
+  release(message: PublishOptions, key: number, isLocal: boolean): number;
+  /** Turns the traffic log, and the observers, on or off for an account. */
+  setLogsTraffic(account: AccountIndex, isOn: boolean): void;
+  /** The position of the next logged message. */
+  readonly logPosition: number;
+  /** The account's messages at or after a position that the log still has, oldest first. */
+  readLog(account: AccountIndex, from: number): readonly LoggedMessage[];
 }
 
 /**

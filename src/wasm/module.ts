@@ -272,6 +272,13 @@ export interface FabricExports {
     filtersDenied: number,
     alsoDenied: number,
   ): number;
+  assignHold(subscription: number, role: number, key: number): void;
+  beginRelease(key: number, isLocal: number): void;
+  endHeld(): void;
+  setLogsTraffic(account: number, isOn: number): void;
+  trafficLogStart(isOlder: number): number;
+  trafficLogBytes(isOlder: number): number;
+  trafficLogPosition(): number;
   subscribeInternal(
     account: number,
     subject: number,

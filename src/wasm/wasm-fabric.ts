@@ -13,6 +13,7 @@ import {
   type Fabric,
   FabricFull,
   type HandoffRows,
+  type Holds,
   type InterestChange,
   type InterestStatistics,
   type InternalSource,
@@ -48,6 +49,7 @@ import { Stage } from "./staged-text.ts";
 import { SubscriptionReader } from "./subscription-reader.ts";
 import { WasmAnswerTable } from "./wasm-answers.ts";
 import { WasmBatches } from "./wasm-batches.ts";
+import { WasmHolds } from "./wasm-holds.ts";
 import { WasmLinks } from "./wasm-links.ts";
 
 /** A larger payload would not fit in the module's address space along with everything else. */
@@ -85,6 +87,7 @@ export class WasmFabric implements Fabric {
   readonly rows: HandoffRows;
   readonly outboxMemory: OutboxMemory;
   readonly links: Links;
+  readonly holds: Holds;
   readonly mqtt: MqttPackets;
 
   /**
@@ -107,6 +110,8 @@ export class WasmFabric implements Fabric {
     this.#ingress = new Ingress(exports, bytes);
     this.#reader = new SubscriptionReader(exports, bytes, words, stage);
     this.#inside = new InternalMessages(exports, stage);
+    const handleOf = (account: AccountIndex): number => this.#account(account);
+    this.holds = new WasmHolds({ exports, bytes, inside: this.#inside, handleOf });
     this.#answers = new WasmAnswerTable({ exports, bytes, stage });
     this.op = new WasmOp(exports, bytes, words);
     this.rows = new WasmRows(exports, bytes, words);

@@ -1,6 +1,7 @@
 // Delivers one message to all its subscribers: matching, queue groups, frames, rows, and the 503 status if there are none. It
 // does no parsing and checks no publish permissions.
 
+import { holdRole } from "../../src/base/holds.ts";
 import type { SlotIndex } from "../../src/wasm/fabric.ts";
 import { type PlainSubscription, primaryOf, shownSubject } from "./plain-interest.ts";
 import {
@@ -35,7 +36,15 @@ export function deliver(state: PlainState, given: Message, source: Source = from
   }
   state.servedSlots.clear();
   const matched = state.interest.match(message.account, message.subject);
-  const isAcross = from.kind !== 0 || matched.some(({ link }) => link !== undefined);
+  const isAcross =
+    from.kind !== 0 ||
+    from.heldKeys !== undefined ||
+    matched.some(
+      ({ link, hold }) => link !== undefined || (hold?.role ?? holdRole.stream) !== holdRole.stream,
+    );
+  if (from.isLogged === true && matched.length > 0) {
+    state.trafficLog.arrived(message, state.now);
+  }
   const delivered = isAcross
     ? new LinkDelivery(state, message, from, (one) => offer(state, message, one, full)).deliver(
         matched,

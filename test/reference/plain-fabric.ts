@@ -11,6 +11,7 @@ import {
   type AccountIndex,
   type Fabric,
   type HandoffRows,
+  type Holds,
   type InterestChange,
   type InterestStatistics,
   type InternalSource,
@@ -39,6 +40,7 @@ import { PlainAnswers } from "./plain-answers.ts";
 import { deliverBatchPlainly } from "./plain-batches.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
 import { deliver, writeNoResponders } from "./plain-delivery.ts";
+import { plainHolds } from "./plain-holds.ts";
 import { PlainIngress } from "./plain-ingress.ts";
 import {
   detailOf,
@@ -61,6 +63,7 @@ export class PlainFabric implements Fabric {
   readonly #ingress: PlainIngress;
   readonly links: PlainLinks;
   readonly mqtt: PlainMqttPackets;
+  readonly holds: Holds;
   /** The slot whose input window is unfinished. No other slot may ingest until it is done or held. */
   #active: SlotIndex = noSlot;
   readonly #held = new Set<SlotIndex>();
@@ -76,6 +79,14 @@ export class PlainFabric implements Fabric {
   constructor(seed: number) {
     this.#state = new PlainState(seed);
     this.links = new PlainLinks(this.#state, (message, from) => this.#deliverFrom(message, from));
+    this.holds = plainHolds(this.#state, ({ account, subject, reply, headers, body }, from) =>
+      this.#deliver(
+        { account, origin: noSlot, subject, reply },
+        textOf(headers),
+        textOf(body),
+        from,
+      ),
+    );
     this.mqtt = new PlainMqttPackets(this.#state, this);
     this.#ingress = new PlainIngress(this.#state, this.links);
   }

@@ -2,6 +2,7 @@
 // to slots only by index.
 
 import { assert } from "../../src/base/assert.ts";
+import type { HoldRole } from "../../src/base/holds.ts";
 import {
   type AccountIndex,
   type InterestSource,
@@ -42,6 +43,7 @@ export interface PlainSubscription {
   readonly shadows: PlainSubscription[];
   /** For a slot's subscription whose messages become rows: their receiver number. */
   handedTo?: number | undefined;
+  hold?: { readonly role: HoldRole; readonly key: number };
   delivered: number;
   max: number;
   isRemoved: boolean;

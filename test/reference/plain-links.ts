@@ -20,6 +20,7 @@ import {
 } from "../../src/wasm/fabric.ts";
 import { PlainAdvertising } from "./plain-advertising.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
+import { HeldMessage, heldKeysIn, isHoldName } from "./plain-held-message.ts";
 import {
   detailOf,
   isLeafShadow,
@@ -58,6 +59,12 @@ export interface Source {
   readonly isMapped?: boolean;
   /** Another server of the cluster sends it to the hub. */
   readonly skipsHub?: boolean;
+  /** The keys of the streams for which a gate has held it, with 0 if it is the released copy. */
+  readonly heldKeys?: readonly number[];
+  /** A released copy that is for this server only. */
+  readonly isLocal?: boolean;
+  /** It came from a route or gateway in an account with a traffic log. */
+  readonly isLogged?: boolean;
 }
 
 export function changedFromHub(link: LinkOptions, hubAccount: LinkMessage["account"]): Source {
@@ -75,6 +82,10 @@ const mappedRequest = "$HUB";
 /** The origin of a response that returns to that server, for the hub only. */
 const returnedResponse = "$TOP";
 
+function isOfMesh(link: LinkOptions | null): boolean {
+  return link?.kind === route || link?.kind === gateway;
+}
+
 type Offer = (subscription: PlainSubscription) => boolean;
 
 export class LinkDelivery {
@@ -83,13 +94,16 @@ export class LinkDelivery {
   readonly #from: Source;
   readonly #offer: Offer;
   readonly #chosen: PlainSubscription[] = [];
+  readonly #held: HeldMessage;
   #plain: readonly PlainSubscription[] = [];
 
   constructor(state: PlainState, message: Message, from: Source, offer: Offer) {
     this.#state = state;
     this.#message = message;
     this.#from = from;
+    this.#held = new HeldMessage(from.heldKeys ?? [], from.kind, offer);
     this.#offer = (one) =>
+      this.#held.allows(one) &&
       !this.#isReturned &&
       (state.followed?.isOnly === true ||
         ((one.source !== interestSource.serviceImport || this.#appliesImports) && offer(one)));
@@ -115,8 +129,10 @@ export class LinkDelivery {
     if (matched.some(({ link }) => link !== undefined)) {
       this.#state.interest.feed.advertisePending();
     }
-    let receivers = 0;
     this.#plain = matched.filter(({ queue }) => queue === "");
+    const skipsGates =
+      this.#isRerouted || this.#isReturned || this.#state.followed?.isOnly === true;
+    let receivers = skipsGates ? 0 : this.#held.offerToGates(this.#plain);
     for (const one of this.#isRerouted ? [] : this.#plain) {
       if (one.link === undefined) {
         receivers += this.#offer(one) ? 1 : 0;
@@ -137,7 +153,21 @@ export class LinkDelivery {
       }
     }
     const ofLinks = this.#chosen.filter(({ queue }) => queue !== "").length;
-    return receivers - ofLinks + this.#send(full);
+    const sent = this.#send(full);
+    this.#reportForwarded();
+    return receivers - ofLinks + sent;
+  }
+
+  #reportForwarded(): void {
+    const { logsTraffic } = this.#state.account(this.#message.account);
+    if (
+      logsTraffic &&
+      this.#held.isForwardedFromHere &&
+      this.#chosen.some((one) => isOfMesh(this.#link(one)))
+    ) {
+      this.#state.trafficLog.forwarded(this.#message, this.#state.now);
+      this.#held.offerToObservers(this.#plain);
+    }
   }
 
   /** The server's own groups prefer the receiver inside this server. */
@@ -149,6 +179,9 @@ export class LinkDelivery {
 
   /** A returned response is for the queue groups whose members are all behind hubs. Its sender has served the others. */
   #isWanted(name: string, members: readonly PlainSubscription[]): boolean {
+    if (this.#held.isReleased || isHoldName(name)) {
+      return false;
+    }
     return this.#isReturned
       ? members.every(({ source, primary }) => source === hub && primary === null)
       : (this.#from.queues?.includes(name) ?? true);
@@ -210,6 +243,7 @@ export class LinkDelivery {
       permissions?.deniesDelivery(subject) &&
       !wasAskedFor(this.#state, this.#state.slot(one.slot), subject);
     return (
+      (!this.#held.isReleased || (isOfMesh(this.#link(one)) && this.#from.isLocal !== true)) &&
       one.slot !== this.#message.origin &&
       !this.#goesBack(one) &&
       !isDenied &&
@@ -310,7 +344,8 @@ export class LinkDelivery {
       const headers = this.#headersFor(slot);
       if (headers !== null && !this.#state.refusesFrames(slot)) {
         const queues = [first, ...others].map(({ queue }) => queue).filter((queue) => queue !== "");
-        this.#state.write(slot, this.#frame(slot, this.#messageFor(first), queues, headers));
+        const names = isOfMesh(slot.link) ? [...this.#held.names, ...queues] : queues;
+        this.#state.write(slot, this.#frame(slot, this.#messageFor(first), names, headers));
         this.#count(slot, first);
         sent += 1;
         if (slot.outbox.pending > this.#state.stallBytes && !slot.isStuck) {
@@ -667,13 +702,17 @@ export function arrived(
   if (asked !== null && (answer !== null || state.interest.match(account, subject).length > 0)) {
     state.gatewayReplies.remember(account, message.reply, message.wrap, slot.index);
   }
+  const isLogged = state.account(account).logsTraffic && isOfMesh(slot.link);
   if (answer !== null) {
+    if (isLogged) {
+      state.trafficLog.arrived(message, state.now);
+    }
     return { message, from: fromHere };
   }
   if (state.interest.match(account, subject).length > 0) {
     noteAsked(state, slot, message.reply);
   }
-  return { message, from: { ...sourceOf(state, slot, account, parsed), skipsHub } };
+  return { message, from: { ...sourceOf(state, slot, account, parsed), skipsHub, isLogged } };
 }
 
 function sourceOf(
@@ -687,5 +726,5 @@ function sourceOf(
     state.gatewayReplies.rememberForHub(account, reply, slot.index);
   }
   const first = kind === leaf || kind === hub ? (slot.link?.cluster ?? "") : cluster;
-  return { kind, cluster: first, queues };
+  return { kind, cluster: first, queues, heldKeys: isOfMesh(slot.link) ? heldKeysIn(queues) : [] };
 }

@@ -16,6 +16,7 @@ import { PlainOutbox } from "./plain-outbox.ts";
 import type { PublishLine } from "./plain-parser.ts";
 import { type PlainPermissions, PlainReplies } from "./plain-permissions.ts";
 import { PlainRows } from "./plain-rows.ts";
+import { PlainTrafficLog } from "./plain-traffic-log.ts";
 
 export class Counters {
   inMessages = 0;
@@ -40,6 +41,7 @@ export class PlainAccount {
   readonly linkCounters: readonly Counters[] = Array.from({ length: 5 }, () => new Counters());
   mappedSubjects: readonly string[] = [];
   tracesParents = false;
+  logsTraffic = false;
   /** The account's name on links. */
   name = "";
   /** The account's name on the hub, or "" if it is the same. */
@@ -138,6 +140,7 @@ export class PlainState {
   readonly interest: PlainInterest = new PlainInterest();
   readonly rows: PlainRows = new PlainRows();
   readonly gatewayReplies: PlainGatewayReplies = new PlainGatewayReplies(this);
+  readonly trafficLog: PlainTrafficLog = new PlainTrafficLog();
   readonly totals: Counters = new Counters();
   readonly touched: Set<SlotIndex> = new Set();
   readonly overflowed: Set<SlotIndex> = new Set();

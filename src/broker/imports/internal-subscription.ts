@@ -2,6 +2,7 @@
 // whose messages are presented under the importer's subjects.
 
 import { byteTextOf } from "../../base/byte-text.ts";
+import { holdRole } from "../../base/holds.ts";
 import type { AccountIndex, Fabric, InternalSource, SubscriptionRef } from "../../wasm/fabric.ts";
 import type { PassingMessage } from "../message.ts";
 import type { Router } from "../router.ts";
@@ -53,6 +54,14 @@ export class InternalSubscription implements Disposable {
     const { account, subject, queue, subscriber, source } = wanted;
     this.#receiver = router.register(subscriber);
     this.#subscription = fabric.subscribeInternal(account, subject, queue, this.#receiver, source);
+    this.#assignHold(this.#subscription);
+  }
+
+  #assignHold(subscription: SubscriptionRef): void {
+    const { holding } = this.#wanted.subscriber;
+    if (holding !== undefined && subscription !== 0) {
+      this.#home.fabric.holds.assign(subscription, holding.role, holding.key);
+    }
   }
 
   get ref(): SubscriptionRef {
@@ -89,7 +98,11 @@ export class InternalSubscription implements Disposable {
       shadowSpec.show === null ? subscriber : new ShowingSubscriber(shadowSpec, subscriber),
     );
     const subject = byteTextOf(shadowSpec.subject);
-    const subscription = fabric.subscribeInternal(account, subject, queue, receiver);
+    const isOfHold =
+      subscriber.holding !== undefined && subscriber.holding.role !== holdRole.stream;
+    const source = isOfHold ? this.#wanted.source : undefined;
+    const subscription = fabric.subscribeInternal(account, subject, queue, receiver, source);
+    this.#assignHold(subscription);
     return {
       [Symbol.dispose]: (): void => {
         fabric.unsubscribe(subscription);

@@ -39,7 +39,6 @@ import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
 import {
   acceptsLag,
   type ConsumerLog,
-  isShortLived,
   LazyLogConsumerStore,
   LogConsumerStore,
   type LoggedConsumer,
@@ -76,8 +75,6 @@ export class AccountConsumers implements ConsumerChanges {
   readonly #changes: KeyedQueue = new KeyedQueue();
   /** The error for all further create requests, once the stream is deleted, stopped or offline. */
   closedError: ApiError | null = null;
-  /** The balancer is transferring the stream's leadership. */
-  isBeingBalanced = false;
   /** Where a memory stream keeps the configurations of its consumers, if it does. */
   #memoryStreamFiles: StreamLocation | null = null;
   #directCount = 0;
@@ -109,9 +106,10 @@ export class AccountConsumers implements ConsumerChanges {
     return this.#byName.values();
   }
 
-  /** Whether a consumer may hold pull requests after a leader change, as `PullReceiver.expireWhenServed` does. */
-  get holdsPullRequests(): boolean {
-    return [...this.all].some(({ config }) => isShortLived(config) && config.deliverSubject === "");
+  expirePulls(): void {
+    for (const consumer of this.#running.values()) {
+      consumer.expirePulls();
+    }
   }
 
   /** The current state of all consumers except direct ones, even if they have been stopped. */

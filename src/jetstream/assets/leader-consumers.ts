@@ -102,9 +102,7 @@ export class LeaderConsumers implements ConsumerHost {
     const leadership = this.#leadership;
     this.#leadership = null;
     leadership?.log.end();
-    void leadership?.consumers.stop(
-      leadership.consumers.isBeingBalanced ? "balancing" : "leadership",
-    );
+    void leadership?.consumers.stop("leadership");
   }
 }
 

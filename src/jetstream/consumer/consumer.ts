@@ -7,6 +7,7 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
+import { holdOf } from "../stream/stream-name.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
 import { ackPattern, ackPrefix } from "./ack/ack-subject.ts";
 import { type ConsumerConfig, filtersOf } from "./config/consumer-config.ts";
@@ -28,7 +29,6 @@ import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
 import type { ConsumerActivity } from "./state/consumer-state.ts";
-import { isShortLived } from "./state/consumer-store.ts";
 import { applyMissedRemovals, applyPurge, applyRemoval } from "./state/removals.ts";
 
 /** Why a consumer is deleted: by request, for inactivity, or together with its stream. */
@@ -155,8 +155,11 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   #subscribe(subject: string, deliver: Subscriber["deliver"]): void {
-    const { stream } = this.#deps;
-    this.#owned.push(stream.accountClient.subscribe(subject, { deliver: stream.guarded(deliver) }));
+    const { stream, settings } = this.#deps;
+    const holding = holdOf({ domain: settings.domain, account: stream.account, name: stream.name });
+    this.#owned.push(
+      stream.accountClient.subscribe(subject, { deliver: stream.guarded(deliver), holding }),
+    );
   }
 
   /**
@@ -181,18 +184,20 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
+  /** Ends the waiting pull requests, so that their clients send them again. */
+  expirePulls(): void {
+    this.#pull?.expireAll();
+  }
+
   /** Stops the consumer and persists its state. Waiting pull requests receive a status for `reason`, unless it is "none". */
   stop(reason: StopReason = "none"): Promise<void> {
     const { sender, stateStore } = this.#core;
     // Deferred deliveries are still sent if this server goes on to commit them, as when the stream is scaled down.
     const mayCommit = reason !== "shutdown" && stateStore.lease?.hasEnded === false;
     const unserved = mayCommit ? undefined : sender.deferred?.discard();
-    if ((reason === "leadership" || reason === "balancing") && isShortLived(this.config)) {
-      this.#pull?.expireWhenServed(nextSubject(this.#deps.stream.name, this.name));
+    if (reason === "leadership") {
+      this.#pull?.expireWhenServed(nextSubject(this.#deps.stream.name, this.name), unserved);
     } else if (reason !== "none") {
-      if (reason === "balancing") {
-        this.#pull?.expireWhenServed(nextSubject(this.#deps.stream.name, this.name));
-      }
       this.#pull?.endAll(reason, unserved);
     }
     return this.#end();

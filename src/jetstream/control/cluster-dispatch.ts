@@ -29,6 +29,8 @@ const maxRetryMillis = 50;
 const watchMillis = 50;
 /** The time that an execution has to finish after its server lost the leadership. */
 const graceMillis = 500;
+/** How long a stopping server waits for the requests that it owns or executes. */
+const maxRetireMillis = 1000;
 const maxRequests = 20_000;
 const maxRequestBytes = 64 * 1024 * 1024;
 
@@ -87,6 +89,19 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     const { systemClient, tokenOf, serverName } = this.#deps;
     const subject = ownerPrefix + tokenOf(serverName);
     this.#advertisement = systemClient.subscribe(subject, { deliver: () => undefined });
+  }
+
+  /** Leaves further requests to other servers. Resolves when the requests that it has are finished, or after `maxRetireMillis`. */
+  async retire(): Promise<void> {
+    this.#advertisement?.[Symbol.dispose]();
+    this.#advertisement = null;
+    for (
+      let waited = 0;
+      this.#requests + this.#running.size > 0 && waited < maxRetireMillis;
+      waited += minRetryMillis
+    ) {
+      await new Promise<void>((resolve) => this.#deps.timers.after(minRetryMillis, resolve));
+    }
   }
 
   /** Fails the requests that this server still owns. */

@@ -47,6 +47,10 @@ export class ClusterView implements ClusterStatus {
 
   // --- streams
 
+  hasStream(account: string, stream: string): boolean | null {
+    return this.#deps.meta.isCurrent ? this.#find(account, stream) !== undefined : null;
+  }
+
   clusterInfo(account: string, stream: string): object | undefined {
     const { clusterName, serverName, isLocalUnreplicated } = this.#deps;
     const known = this.#find(account, stream);

@@ -66,17 +66,20 @@ export class EngineCluster {
     const { storage, accountDeps } = deps;
     this.#deps = deps;
     this.#markers = new ReplicaMarkers(accountDeps.stores);
-    this.#transfer = new LeadershipTransfer(storage.clock, storage.timers);
-    this.#replicas = new LocalReplicas({
-      ...deps,
-      markers: this.#markers,
-      service: () => this.#service,
-      onLead: () => this.#scheduleReconcile(),
-      onChanged: () => {
-        this.#service.scheduleReconcile();
-        this.#scheduleReconcile();
+    this.#transfer = new LeadershipTransfer(storage.clock, storage.timers, deps.holding);
+    this.#replicas = new LocalReplicas(
+      {
+        ...deps,
+        markers: this.#markers,
+        service: () => this.#service,
+        onLead: () => this.#scheduleReconcile(),
+        onChanged: () => {
+          this.#service.scheduleReconcile();
+          this.#scheduleReconcile();
+        },
       },
-    });
+      this.#transfer,
+    );
     this.#service = new ClusterService({
       ...deps,
       host: this.#replicas,
@@ -107,7 +110,7 @@ export class EngineCluster {
     this.assignments = new AssignmentReads(meta, this.#replicas, storage);
     const replicas = (): Iterable<LocalReplica> => this.#replicas.replicated();
     const transfer = (replica: LocalReplica, to: ReplicaId): boolean =>
-      this.#transfer.beginBalancing(replica, to, this.#replicas.handover);
+      this.#transfer.beginBalancing(replica, to);
     this.#balancer = this.#timedServices.use(new LeaderBalancer({ ...shared, replicas, transfer }));
     const usage = this.#makeUsage(shared);
     this.#administration = this.#makeAdministration(shared, placement, usage);
@@ -242,8 +245,6 @@ export class EngineCluster {
     const { timers } = this.#deps.storage;
     this.#onReady = onReady;
     this.dispatch.start();
-    this.#replicas.handover.start();
-    this.#timedServices.defer(() => this.#replicas.handover.drop(null));
     this.#service.start();
     this.#timedServices.use(timers.every(maintenanceMillis, () => this.#maintain()));
     const isAlone = this.#deps.others()?.length === 0 && !this.#service.meta.isOfOthers;
@@ -284,10 +285,19 @@ export class EngineCluster {
     onReady?.();
   }
 
-  /** Transfers this server's leaderships where possible. Nothing more is written once the promise resolves. */
-  async stop(): Promise<void> {
+  /** Transfers this server's leaderships where possible, and accepts none from the balancer any more. It may be called again. */
+  async handOver(): Promise<void> {
     this.#timedServices.dispose();
-    await this.#transfer.all(this.#replicas.replicated(), this.#service.meta.group);
+    await this.#transfer.all(
+      this.#replicas.replicated(),
+      this.#replicas.standalone(),
+      this.#service.meta.group,
+    );
+  }
+
+  /** Call after `handOver`, when the API accepts no more requests. Nothing more is written once the promise resolves. */
+  async stop(): Promise<void> {
+    await this.dispatch.retire();
     for (const { replicated } of this.#replicas.replicated()) {
       replicated.stopLeading();
     }

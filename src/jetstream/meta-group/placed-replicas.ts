@@ -34,6 +34,8 @@ export interface ReplicaHost {
    * never.
    */
   separate(replica: ReplicaId, onReady: () => void): void;
+  /** The replica leads its group and is about to remove itself. Calls `onReady`, at once or later, when that may happen. */
+  prepareToLeave?(replica: ReplicaId, onReady: () => void): void;
   /** Whether the stream is being opened, or converted to or from an unreplicated one. */
   isInTransition(account: string, stream: string): boolean;
   /**
@@ -308,6 +310,17 @@ export class PlacedReplicas {
     }
   }
 
+  /** If the host is not ready at once, the step is computed again when it is. */
+  #mayLeave(replica: ReplicaId): boolean {
+    const { host, scheduleReconcile } = this.#deps;
+    let isReady = host.prepareToLeave === undefined;
+    host.prepareToLeave?.(replica, () => {
+      isReady = true;
+      scheduleReconcile();
+    });
+    return isReady;
+  }
+
   /** Takes the next membership step as the group's leader. Returns false until the assignment is known to be complete. */
   #lead(group: ReplicaGroup, placed: PlacedStream): boolean {
     const { replicas, leaving, placement, origin } = placed;
@@ -315,7 +328,9 @@ export class PlacedReplicas {
       group.matchOf(id) + maxLagEntries > group.log.lastIndex;
     const step = nextMembership(group.members, replicas, hasCaughtUp);
     if (step.kind === "change" && this.#deps.meta.currency.isCurrentFor(group)) {
-      group.changeMembers(step.voters, step.learners);
+      if (step.voters.includes(group.id) || this.#mayLeave(group.id)) {
+        group.changeMembers(step.voters, step.learners);
+      }
     } else if (step.kind === "done" && group.committed >= group.log.membersIndex) {
       for (const replica of leaving) {
         this.#deps.meta.report({ kind: "release", group: group.name, replica, placement });

@@ -618,7 +618,7 @@ export class Stream implements StreamCore {
   /** Subscribes to the configured subjects while the stream is running, and unsubscribes otherwise. */
   #subscribe(): void {
     const { config, accountClient } = this;
-    this.ingest.listenTo(accountClient, this.#isRunning ? config.subjects : []);
+    this.ingest.listenTo(accountClient, this.#isRunning ? config.subjects : null);
     this.direct.serveOwnName(this.#isRunning && config.allowDirect);
   }
 }

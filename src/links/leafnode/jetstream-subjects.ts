@@ -14,9 +14,13 @@ const ofFormedClusters: readonly string[] = [
   "$NRG.>",
   "$MIDGE.*",
   "$MIDGE.API.>",
+  "$MIDGE.HOLD.>",
   "$MIDGE.META.>",
   "$MIDGE.REPLICA.>",
 ];
+
+/** The notices about stream leaders, which concern only servers joined by routes and gateways. */
+const ofMeshes: readonly string[] = ["$MIDGE.HOLD.>"];
 
 export interface StreamsLinked {
   readonly isSystem: boolean;
@@ -58,7 +62,7 @@ function keepsAll({ areHere }: StreamsLinked, { extension }: RemoteStreams): boo
 export function deniedBothWays(own: StreamsLinked, remote: RemoteStreams): readonly string[] {
   const isShared = areShared(own, remote);
   if (own.isSystem) {
-    const ofShared = keepsAll(own, remote) ? ofClusters : [];
+    const ofShared = keepsAll(own, remote) ? ofClusters : ofMeshes;
     const ofServers = remote.extension === "coming" ? ofFormedClusters : ofClusters;
     return isShared ? ofShared : [...ofServers, ...ofAccounts];
   }

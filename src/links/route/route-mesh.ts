@@ -76,6 +76,8 @@ interface DedicatedAccountsDeps {
 }
 
 export class RouteMesh implements RouteManager, MeshView, AccountListener, Disposable {
+  /** Called with the id of the other server, before any further input is read. */
+  onRouteClosed: ((server: string) => void) | null = null;
   readonly #deps: MeshDeps;
   readonly #introduction: RouteIntroduction;
   readonly #dedicated: DedicatedAccounts;
@@ -589,6 +591,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     }
     const server = this.#servers.get(route.info.serverId);
     if (server?.remove(route)) {
+      this.onRouteClosed?.(server.id);
       // If the server's machine has rebooted, its other connections are dead too.
       for (const other of server.routes) {
         other.probe();

@@ -1,6 +1,8 @@
 // The faults of a simulated run. Each one ends with all servers running and the network healed. Any number of servers may be down
 // at once, but only one disk at a time loses data, so no acknowledged message may be lost.
 
+import { spyOn } from "bun:test";
+import { LeadershipTransfer } from "../../../src/jetstream/control/hosting/leadership-transfer.ts";
 import { damageFile, damageRemovals } from "./file-damage.ts";
 import { localReplicas } from "./replica-comparison.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
@@ -217,7 +219,10 @@ export class ClusterFaults {
       );
       await this.#fixLeader(name, leader);
     }
-    for (let waited = 0; !this.#isBeingBalanced; waited += balancePollMillis) {
+    using moves = spyOn(LeadershipTransfer.prototype, "beginBalancing");
+    const isMoved = (): boolean =>
+      moves.mock.calls.some(([{ local }]) => local.name === this.#stream);
+    for (let waited = 0; !isMoved(); waited += balancePollMillis) {
       if (waited > healthTimeoutMillis) {
         throw new Error("the balancer does not move the stream");
       }
@@ -246,14 +251,6 @@ export class ClusterFaults {
       await this.#cluster.ask(0, subject, "", success);
       await this.#cluster.pause(200);
     }
-  }
-
-  get #isBeingBalanced(): boolean {
-    return this.#cluster.alive.some((at) =>
-      [...(this.#cluster.server(at)?.jetStream.engine?.accounts ?? [])].some(
-        (account) => account.stream(this.#stream)?.consumerSet.isBeingBalanced,
-      ),
-    );
   }
 
   async metaStepdown(): Promise<void> {

@@ -6,10 +6,8 @@ import {
   type Options,
   unlimitedJetStream,
 } from "../../../src/config/options/options.ts";
-import {
-  HeldPublishes,
-  ReplicaRegistry,
-} from "../../../src/jetstream/control/hosting/replica-registry.ts";
+import { ReplicaRegistry } from "../../../src/jetstream/control/hosting/replica-registry.ts";
+import { StreamHold } from "../../../src/jetstream/holding/stream-hold.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { healthOf, untilHealthy } from "./server-health.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -142,7 +140,7 @@ test.each([
     const cluster = new StreamCluster(51, []);
     await cluster.play(async () => {
       await beginScaling(cluster, from, to);
-      using endedHolds = spyOn(HeldPublishes.prototype, "take");
+      using endedHolds = spyOn(StreamHold.prototype, "abandon");
       for (const at of [0, 1, 2]) {
         cluster.reload(at, {});
       }

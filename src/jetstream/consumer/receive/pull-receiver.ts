@@ -31,8 +31,8 @@ const handOverPollMillis = 20;
 const takes = "";
 const passes = "passes";
 
-/** Selects the status that waiting requests receive when the consumer stops. "balancing" is a leadership change that no operator or fault caused. */
-export type StopReason = "shutdown" | "leadership" | "balancing" | "none";
+/** Selects the status that waiting requests receive when the consumer stops. */
+export type StopReason = "shutdown" | "leadership" | "none";
 
 const lowestPriority = 9;
 
@@ -252,32 +252,26 @@ export class PullReceiver implements Receiver {
    * Ends the waiting requests because the consumer is stopping or was deleted. `unserved` holds the reply subjects of requests whose
    * messages will not be sent after all, so they get the same status.
    */
-  endAll(reason: Exclude<StopReason, "none"> | "deleted", unserved: Set<string> = new Set()): void {
-    const end = (to: Uint8Array, left: number, bytesLeft: number): void => {
+  endAll(reason: "shutdown" | "deleted", unserved: Set<string> = new Set()): void {
+    for (const { to, left, bytesLeft } of this.#takeAll(unserved)) {
       const header =
         reason === "shutdown"
           ? endOfRequest("409 Server Shutdown", left, bytesLeft)
-          : block(reason === "deleted" ? "409 Consumer Deleted" : "409 Leadership Change");
+          : block("409 Consumer Deleted");
       this.#core.sender.sendStatus(to, header);
-    };
-    for (const { to, reply, left, bytesLeft } of this.#queue.drain()) {
-      unserved.delete(reply);
-      end(to, left, bytesLeft);
-    }
-    for (const reply of unserved) {
-      end(byteTextBytes(reply), 0, 0);
     }
   }
 
-  /**
-   * Lets the waiting requests expire once the next leader accepts new ones. Clients then pull again at once, whereas after
-   * "Leadership Change" some wait for missed heartbeats. This is for the moves that nats-server would not make: those of the
-   * balancer, and those of a short-lived consumer with its stream leader.
-   */
-  expireWhenServed(requestSubject: string): void {
+  /** Ends the waiting requests as if they had expired. All clients then pull again at once, which no other status achieves. */
+  expireAll(): void {
+    this.#each((request) => this.#end(request, "408 Request Timeout"));
+  }
+
+  /** Like `expireAll`, once the next leader accepts requests. For `unserved`, see `endAll`. */
+  expireWhenServed(requestSubject: string, unserved: Set<string> = new Set()): void {
     const { deps, accountClient, sender } = this.#core;
     const subject = byteTextOf(requestSubject);
-    const requests = [...this.#queue.drain()];
+    const requests = this.#takeAll(unserved);
     const poll = (waitedMillis: number): void => {
       if (
         waitedMillis === 0 ||
@@ -293,6 +287,15 @@ export class PullReceiver implements Receiver {
     if (requests.length > 0) {
       poll(0);
     }
+  }
+
+  #takeAll(unserved: Set<string>): readonly Pick<PullRequest, "to" | "left" | "bytesLeft">[] {
+    const waiting = [...this.#queue.drain()];
+    const complete = unserved.difference(new Set(waiting.map(({ reply }) => reply)));
+    return [
+      ...waiting,
+      ...[...complete].map((reply) => ({ to: byteTextBytes(reply), left: 0, bytesLeft: 0 })),
+    ];
   }
 
   stop(): void {

@@ -1,80 +1,69 @@
-// Transfers the leadership of local replicas to other servers without dropping the publishes that are on their way.
+// Gives up the leadership of local streams in a way that clients do not notice: all servers first hold the stream's messages
+// (holding/), so that the leader has nothing left to do.
 
 import type { Clock } from "../../../ports/clock.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
+import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
-import type { PublishHandover } from "./publish-handover.ts";
+import type { Holding } from "../../holding/holding.ts";
+import { nameOf } from "../../stream/stream-name.ts";
 
-/** The time allowed for publishes that other servers forwarded before they learned that this server is no longer interested. */
+/** Beside older servers: the time for publishes that they forwarded before they learned that this server is no longer interested. */
 const drainMillis = 60;
 /** A transfer that has not completed after this long has failed. */
 const transferMillis = 1500;
-const pollMillis = 20;
-/** The time for the next leader to start its consumers. Only then does this server end the pull requests of short-lived ones. */
-const heldRequestsMillis = 250;
+/** How long a stopping server waits for its streams to have other leaders. */
+const maxStopMillis = 3000;
+const pollMillis = 10;
+/** Beside older servers: the time for the next leader to start its consumers, after which this server ends their pull requests. */
+const pullsMillis = 250;
 /** If the leadership returns to this server, it is kept this long, because the other servers may be no better placed. */
 const keepMillis = 30_000;
+
+interface Handover {
+  readonly term: number;
+  /** Null once the stream is quiet. */
+  onQuiet: (() => void) | null;
+}
 
 export class LeadershipTransfer {
   readonly #clock: Clock;
   readonly #timers: Timers;
+  readonly #holding: Holding;
   readonly #keptUntil: WeakMap<object, number> = new WeakMap();
+  readonly #handovers: WeakMap<AccountStream, Handover> = new WeakMap();
 
-  constructor(clock: Clock, timers: Timers) {
+  constructor(clock: Clock, timers: Timers, holding: Holding) {
     this.#clock = clock;
     this.#timers = timers;
+    this.#holding = holding;
   }
 
   /** Prefers `to`. Returns false if no other member can lead. */
   begin(replica: LocalReplica, to?: ReplicaId): boolean {
-    const {
-      replicated,
-      local: { stream },
-    } = replica;
-    const { group } = replicated;
-    const transferee = to !== undefined && group?.canTransferLeadership(to) ? to : undefined;
-    if (group === null || stream === null || !group.canTransferLeadership(transferee)) {
-      return false;
-    }
-    stream.ingest.listenHere(stream.accountClient);
-    this.#transfer(replica, transferee, () => undefined);
-    return true;
-  }
-
-  #transfer({ replicated }: LocalReplica, to: ReplicaId | undefined, onFailed: () => void): void {
-    const { group, stream } = replicated;
-    this.#timers.after(drainMillis, () => group?.transferLeadership(to));
-    this.#timers.after(transferMillis, () => {
-      if (replicated.isLeading) {
-        onFailed();
-        // No member took over, so the subjects are advertised again.
-        stream.ingest.listenTo(stream.accountClient, []);
-        stream.ingest.listenTo(stream.accountClient, stream.config.subjects);
-      }
-    });
-  }
-
-  /**
-   * Like `begin`, for a transfer that no client expects. The transferee takes over the publishes first, and waiting pull requests
-   * end as if they had expired.
-   */
-  beginBalancing(replica: LocalReplica, to: ReplicaId, handover: PublishHandover): boolean {
     const { group } = replica.replicated;
-    if (group === null || !group.canTransferLeadership(to)) {
+    const transferee = to !== undefined && group?.canTransferLeadership(to) ? to : undefined;
+    if (
+      group === null ||
+      replica.local.stream === null ||
+      !group.canTransferLeadership(transferee)
+    ) {
       return false;
     }
-    const { term } = group;
-    handover.begin(replica, to, () => {
-      const consumers = replica.local.consumerSet;
-      this.#transfer(replica, to, () => handover.cancel(to, term));
-      consumers.isBeingBalanced = true;
-      this.#timers.after(transferMillis, () => {
-        consumers.isBeingBalanced = false;
-      });
-    });
+    this.whenQuiet(replica, () => group.transferLeadership(transferee));
     return true;
+  }
+
+  /** Like `begin`, for a transfer that no operator expects. It is left out if a client could notice it. */
+  beginBalancing(replica: LocalReplica, to: ReplicaId): boolean {
+    const isHidden = this.#holding.hidesHandovers(replica.local.access.account);
+    return (
+      isHidden &&
+      replica.replicated.group?.canTransferLeadership(to) === true &&
+      this.begin(replica, to)
+    );
   }
 
   /** Like `begin`, but at most once per `keepMillis`, for a caller that asks repeatedly while this server is a poor leader. */
@@ -90,20 +79,90 @@ export class LeadershipTransfer {
     }
   }
 
-  /** Resolves when other servers lead all of these groups, or after a timeout. */
-  async all(replicas: Iterable<LocalReplica>, meta: ReplicaGroup | null): Promise<void> {
-    const leaving = [...replicas].filter((one) => this.begin(one));
-    const groups = leaving.map((one) => one.replicated.group);
-    const holdsRequests = leaving.some(({ local }) => local.consumerSet.holdsPullRequests);
+  /**
+   * Calls `onQuiet` when no more messages arrive for the stream, or at once if that is so already. It replaces an earlier callback
+   * that still waits. The stream resumes if this server still leads it `transferMillis` later.
+   */
+  whenQuiet({ local, replicated }: LocalReplica, onQuiet: () => void): void {
+    const term = replicated.group?.term ?? 0;
+    const running = this.#handovers.get(local);
+    if (running?.term === term) {
+      running.onQuiet === null ? onQuiet() : Object.assign(running, { onQuiet });
+      return;
+    }
+    const handover: Handover = { term, onQuiet };
+    const isCurrent = (): boolean =>
+      this.#handovers.get(local) === handover && replicated.group?.term === term;
+    this.#handovers.set(local, handover);
+    this.#quieten(local, () => {
+      const action = handover.onQuiet;
+      handover.onQuiet = null;
+      if (isCurrent()) {
+        action?.();
+        this.#timers.after(transferMillis, () => isCurrent() && this.#resume(local));
+      }
+    });
+  }
+
+  #quieten(local: AccountStream, onQuiet: () => void): void {
+    const { stream } = local;
+    const onHeld = (): void => {
+      if (stream !== null && this.#holding.hidesHandovers(stream.account)) {
+        local.consumerSet.expirePulls();
+      }
+      onQuiet();
+    };
+    if (stream === null || !this.#holding.handOver(nameOf(stream), onHeld)) {
+      stream?.ingest.listenHere(stream.accountClient);
+      this.#timers.after(drainMillis, onQuiet);
+    }
+  }
+
+  #resume(local: AccountStream): void {
+    const { stream } = local;
+    this.#handovers.delete(local);
+    if (stream?.ingest.isListening) {
+      stream.ingest.advertise(stream.accountClient);
+      this.#holding.resume(nameOf(stream));
+    }
+  }
+
+  /**
+   * For a server that stops. Resolves when other servers lead all groups that can have another leader, and hold the messages of
+   * the remaining streams, or after a timeout.
+   */
+  async all(
+    replicas: Iterable<LocalReplica>,
+    unreplicated: Iterable<AccountStream>,
+    meta: ReplicaGroup | null,
+  ): Promise<void> {
+    const led = [...replicas].filter(({ replicated }) => replicated.isLeading);
+    const leaving = new Set(led.filter((one) => this.begin(one)));
+    const groups = [...leaving].map((one) => one.replicated.group);
     if (meta?.transferLeadership()) {
       groups.push(meta);
     }
-    const isAnyLeft = (): boolean => groups.some((group) => group?.isLeading);
-    for (let waited = 0; isAnyLeft() && waited < transferMillis; waited += pollMillis) {
-      await new Promise<void>((resolve) => this.#timers.after(pollMillis, resolve));
+    const staying = new Set([
+      ...unreplicated,
+      ...led.flatMap((one) => (leaving.has(one) ? [] : one.local)),
+    ]);
+    for (const local of staying) {
+      if (local.stream?.ingest.isListening && this.#holding.hidesHandovers(local.stream.account)) {
+        this.#quieten(local, () => staying.delete(local));
+      } else {
+        staying.delete(local);
+      }
     }
-    if (holdsRequests) {
-      await new Promise<void>((resolve) => this.#timers.after(heldRequestsMillis, resolve));
+    const isAnyLeft = (): boolean => staying.size > 0 || groups.some((group) => group?.isLeading);
+    for (let waited = 0; isAnyLeft() && waited < maxStopMillis; waited += pollMillis) {
+      await this.#pause(pollMillis);
     }
+    if ([...leaving].some(({ local }) => !this.#holding.hidesHandovers(local.access.account))) {
+      await this.#pause(pullsMillis);
+    }
+  }
+
+  #pause(millis: number): Promise<void> {
+    return new Promise((resolve) => this.#timers.after(millis, resolve));
   }
 }

@@ -14,7 +14,7 @@ import type { MetaStream } from "../../meta-group/meta-entry.ts";
 import type { ReplicaHost } from "../../meta-group/placed-replicas.ts";
 import type { OnDone } from "../../store/stores.ts";
 import { type DecodedStream, descriptionOf } from "../cluster-streams.ts";
-import { PublishHandover } from "./publish-handover.ts";
+import type { LeadershipTransfer } from "./leadership-transfer.ts";
 import {
   createStandalone,
   filesOf,
@@ -39,15 +39,15 @@ const campaignDelayMillis = 40;
 
 export class LocalReplicas implements ReplicaHost {
   readonly unassigned: UnassignedStreams;
-  readonly handover: PublishHandover;
+  readonly #transfer: LeadershipTransfer;
   readonly #deps: LocalReplicasDeps;
   readonly #registry: ReplicaRegistry;
 
-  constructor(deps: LocalReplicasDeps) {
+  constructor(deps: LocalReplicasDeps, transfer: LeadershipTransfer) {
     this.#deps = deps;
     this.#registry = new ReplicaRegistry(deps);
     this.unassigned = new UnassignedStreams(this.#registry);
-    this.handover = new PublishHandover(this.#registry, (id) => this.withGroup(id));
+    this.#transfer = transfer;
   }
 
   // --- lookups
@@ -57,6 +57,15 @@ export class LocalReplicas implements ReplicaHost {
     for (const { state } of this.#registry.all.values()) {
       if ("replicated" in state) {
         yield state;
+      }
+    }
+  }
+
+  /** The streams that run without a Raft group. */
+  *standalone(): Iterable<AccountStream> {
+    for (const { state } of this.#registry.all.values()) {
+      if ("local" in state && !("replicated" in state)) {
+        yield state.local;
       }
     }
   }
@@ -266,6 +275,11 @@ export class LocalReplicas implements ReplicaHost {
     this.#registry.active.clear();
   }
 
+  prepareToLeave(id: ReplicaId, onReady: () => void): void {
+    const replica = this.withGroup(id);
+    replica === null ? onReady() : this.#transfer.whenQuiet(replica, onReady);
+  }
+
   /** A memory stream keeps its group of one, because its messages are in the group's files. */
   separate(id: ReplicaId, onReady: () => void): void {
     const replica = this.#registry.get(id);
@@ -282,7 +296,6 @@ export class LocalReplicas implements ReplicaHost {
   maintain(): void {
     const { replicator } = this.#deps.service();
     this.unassigned.recheck();
-    this.#registry.expireHolds();
     for (const replica of this.#registry.all.values()) {
       const { state, location } = replica;
       if (state.kind === "replicated") {
@@ -297,8 +310,6 @@ export class LocalReplicas implements ReplicaHost {
 
   /** The account is about to be removed from this server. The other replicas continue without it. */
   haltAll(account: AccountAssets): void {
-    this.#registry.dropHolds(account.name);
-    this.handover.drop(account.name);
     for (const replica of this.#registry.all.values()) {
       if (replica.account === account && "replicated" in replica.state) {
         this.#halt(replica, replica.state);
@@ -306,9 +317,9 @@ export class LocalReplicas implements ReplicaHost {
     }
   }
 
-  /** JetStream has stopped, so no stream will take the publishes that are held for it. */
+  /** JetStream has stopped, so no stream that was being reopened will take its messages. */
   stopped(): void {
-    this.#registry.dropHolds(null);
+    this.#registry.endHolds();
   }
 
   #halt(replica: Replica, { replicated: { group } }: LocalReplica): void {
@@ -339,7 +350,7 @@ export class LocalReplicas implements ReplicaHost {
   erase(id: ReplicaId, onDone: () => void, isDeleted: boolean): void {
     const registry = this.#registry;
     const { storage, directory, accountDeps, markers } = registry.deps;
-    registry.endHold(id, null);
+    registry.endHold(id);
     const replica = registry.get(id);
     const state = replica?.state;
     if (replica !== null && state?.kind !== "halted" && !("local" in replica.state)) {

@@ -81,8 +81,8 @@ export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): v
     .find((one) => one.location.stream === location.stream);
   const local = found && account.isEnabled ? recoverStream(account, found, accountDeps) : null;
   local?.start();
-  registry.endHold(replica.id, local?.offlineReason === "" ? local.stream : null);
   registry.settle(replica, local && { kind: "standalone", local, description: null });
+  registry.endHold(replica.id);
 }
 
 /**
@@ -138,7 +138,7 @@ export function openReplicated(
       onTurnEnded: () => registry.active.add(id),
       onHalted: (reason) => registry.logError(location, reason),
     });
-    local.replicated.onStarted = (): void => registry.endHold(id, local.replicated.stream);
+    local.replicated.onStarted = (): void => registry.endHold(id);
     opened = { kind: "replicated", followed: null, ...local };
     if (isNew) {
       describe();

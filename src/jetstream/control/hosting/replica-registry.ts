@@ -11,22 +11,21 @@
 //
 // Every state leads to `erasing` when the meta group releases the replica. A promotion or demotion that fails leads to `halted`.
 
-import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
-import type { Subscriber } from "../../../broker/subscriber.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import type { AccountDeps } from "../../assets/account-deps.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
+import { heldStreamOf } from "../../holding/held-stream.ts";
 import type { ClusterService } from "../../meta-group/cluster-service.ts";
 import type { StreamLocation } from "../../store/stores.ts";
 import type { Stream } from "../../stream/stream.ts";
-import type { StreamSettings } from "../../stream/stream-deps.ts";
+import { nameOf } from "../../stream/stream-name.ts";
 import type { ClusterBasis } from "../cluster-deps.ts";
 import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
 
 export interface LocalReplicasDeps
-  extends Pick<ClusterBasis, "storage" | "directory" | "sealer" | "account" | "systemClient"> {
+  extends Pick<ClusterBasis, "storage" | "directory" | "sealer" | "account" | "holding"> {
   readonly accountDeps: AccountDeps;
   readonly service: () => ClusterService;
   readonly markers: ReplicaMarkers;
@@ -35,9 +34,6 @@ export interface LocalReplicasDeps
   /** A transition ended, which assignments and requests may be waiting for. */
   readonly onChanged: () => void;
 }
-
-/** If the stream has not reopened by then, the publishers have timed out, and their messages are dropped. */
-const maxHoldTicks = 30;
 
 /** `description` is the assignment that it last applied. */
 export type Standalone = {
@@ -64,9 +60,6 @@ type ReplicaState =
   | { kind: "halted"; group: string | null }
   | { kind: "opening" | "promoting" | "erasing" };
 
-/** Called once when a hold ends. Returns the messages that may be stored. */
-type HeldSelection = (held: readonly KeptMessage[]) => readonly KeptMessage[];
-
 export interface Replica {
   id: ReplicaId;
   readonly account: AccountAssets;
@@ -88,7 +81,7 @@ export class ReplicaRegistry {
   /** A name belongs to one replica until its state is gone, files included. */
   readonly #byName: Map<string, Replica> = new Map();
   /** A hold outlasts its replica's entry, which is removed and added again in the middle of a promotion or demotion. */
-  readonly #held: Map<ReplicaId, HeldPublishes> = new Map();
+  readonly #held: Map<ReplicaId, Disposable> = new Map();
 
   constructor(deps: LocalReplicasDeps) {
     this.deps = deps;
@@ -127,6 +120,7 @@ export class ReplicaRegistry {
     const replica = { id, account, location, state, nameClashes: 0, onSettled: null };
     this.#byId.set(id, replica);
     this.#byName.set(keyOf(location), replica);
+    this.#announce(state);
     return replica;
   }
 
@@ -153,57 +147,49 @@ export class ReplicaRegistry {
       this.remove(replica);
     } else {
       replica.state = state;
+      this.#announce(state);
     }
     onSettled?.();
     this.deps.onChanged();
   }
 
-  /** Stops the stream, and holds its publishes until `endHold`. */
+  /** Tells the other servers whenever the replica's stream starts or stops serving here. */
+  #announce(state: ReplicaState): void {
+    const stream = "local" in state ? state.local.stream : null;
+    if (stream === null || stream.ingest.onChanged !== null) {
+      return;
+    }
+    const { holding } = this.deps;
+    stream.ingest.onChanged = (): void =>
+      stream.ingest.isListening
+        ? holding.serving(heldStreamOf(stream))
+        : holding.stopped(nameOf(stream), stream.isReplicated);
+    if (stream.ingest.isListening) {
+      stream.ingest.onChanged();
+    }
+  }
+
+  /** Stops the stream, and holds its messages until it serves again or `endHold` is called. */
   stopAndHold(id: ReplicaId, stream: Stream | null): void {
-    if (stream !== null) {
-      this.hold(id, stream);
+    if (stream !== null && !this.#held.has(id)) {
+      this.#held.set(id, this.deps.holding.reopen(heldStreamOf(stream)));
     }
     stream?.stop();
   }
 
-  /** Returns false if the replica already has a hold. */
-  hold(id: ReplicaId, stream: Stream, select?: HeldSelection): boolean {
-    const isNew = !this.#held.has(id);
-    if (isNew) {
-      this.#held.set(id, new HeldPublishes(stream, select));
-    }
-    return isNew;
-  }
-
-  /** Passes the held publishes to the stream, which must have been started in this same step. Null drops them. */
-  endHold(id: ReplicaId, stream: Stream | null): void {
-    const messages = this.#held.get(id)?.take() ?? [];
+  endHold(id: ReplicaId): void {
+    this.#held.get(id)?.[Symbol.dispose]();
     this.#held.delete(id);
-    for (const message of messages) {
-      stream?.ingest.publishKept(message);
-    }
   }
 
-  /** Drops the holds of one account, or of all if it is null. Their subscriptions must end before the broker closes the account. */
-  dropHolds(account: string | null): void {
-    for (const [id, held] of this.#held) {
-      if (account === null || held.account === account) {
-        this.endHold(id, null);
-      }
-    }
-  }
-
-  /** Called once a second. */
-  expireHolds(): void {
-    for (const [id, held] of this.#held) {
-      if (!held.tick()) {
-        this.endHold(id, null);
-      }
+  endHolds(): void {
+    for (const id of this.#held.keys()) {
+      this.endHold(id);
     }
   }
 
   fail(replica: Replica, reason: string): void {
-    this.endHold(replica.id, null);
+    this.endHold(replica.id);
     this.logError(replica.location, `${reason}; it is not served until this server restarts`);
     this.settle(replica, { kind: "halted", group: null });
   }
@@ -217,51 +203,6 @@ export class ReplicaRegistry {
     const state = { kind: "updating", local: from.local, from } as const;
     replica.state = state;
     write(() => replica.state === state && this.settle(replica, from));
-  }
-}
-
-/**
- * Holds the publishes that arrive while a stream is reopened to scale it from or to one replica, or while this server takes over its
- * leadership. The stream's subjects keep their subscription interest, so publishers get a late acknowledgement instead of "no responders".
- */
-export class HeldPublishes implements Subscriber {
-  readonly account: string;
-  readonly #settings: StreamSettings;
-  readonly #subscriptions: DisposableStack = new DisposableStack();
-  readonly #messages: KeptMessage[] = [];
-  readonly #select: HeldSelection | undefined;
-  #bytes = 0;
-  #ticks = 0;
-
-  /** Takes over the subjects of a stream that is about to stop or to start. */
-  constructor({ account, accountClient, config, settings }: Stream, select?: HeldSelection) {
-    this.#select = select;
-    this.account = account;
-    this.#settings = settings;
-    for (const subject of config.subjects) {
-      this.#subscriptions.use(accountClient.subscribe(subject, this));
-    }
-  }
-
-  /** At the stream's own buffering limits the subjects are given up, so that further publishers get an error at once. */
-  deliver(message: PassingMessage): void {
-    const { maxBufferedMessages, maxBufferedBytes } = this.#settings;
-    this.#messages.push(message.keep());
-    this.#bytes += message.subjectLength + message.headerLength + message.bodyLength;
-    if (this.#messages.length >= maxBufferedMessages || this.#bytes >= maxBufferedBytes) {
-      this.#subscriptions.dispose();
-    }
-  }
-
-  /** Called once a second. Returns false when the hold has lasted too long. */
-  tick(): boolean {
-    return ++this.#ticks <= maxHoldTicks;
-  }
-
-  /** Ends the hold, and returns the messages in the order of their arrival. */
-  take(): readonly KeptMessage[] {
-    this.#subscriptions.dispose();
-    return this.#select?.(this.#messages) ?? this.#messages;
   }
 }
 

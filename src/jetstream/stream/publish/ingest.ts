@@ -3,7 +3,7 @@
 
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
-import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
+import type { PassingMessage } from "../../../broker/message.ts";
 import type { KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
 import { Fields, parseJsonObject } from "../../../formats/json-fields.ts";
 import { withOnlyHeader, withoutHeader } from "../../../protocol/headers.ts";
@@ -33,13 +33,21 @@ export class Ingest implements Subscriber {
   #runLength: number = maxRunMessages;
   /** Increases with publishes that have no reply subject. Only the first message of a run is counted. */
   unconfirmedPublishes = 0;
+  /** Whether the stream is running on this server. */
+  isListening = false;
+  /** Called when the stream has started, stopped or been reconfigured. */
+  onChanged: (() => void) | null = null;
 
   constructor(publishing: Publishing) {
     this.#publishing = publishing;
   }
 
-  /** Subscribes to exactly these subjects and drops any other subscriptions. */
-  listenTo(accountClient: AccountClient, subjects: readonly string[]): void {
+  get holding(): Publishing["holding"] {
+    return this.#publishing.holding;
+  }
+
+  /** Subscribes to exactly these subjects and drops any other subscriptions. Null means that the stream has stopped. */
+  listenTo(accountClient: AccountClient, subjects: readonly string[] | null): void {
     const wanted = new Set(subjects);
     for (const [subject, subscription] of this.#subscriptions) {
       if (!wanted.has(subject)) {
@@ -55,18 +63,23 @@ export class Ingest implements Subscriber {
         );
       }
     }
+    this.isListening = subjects !== null;
+    this.onChanged?.();
   }
 
-  /**
-   * Switches to local-only subscriptions. Messages already in transit are still accepted, but other servers stop sending new
-   * ones.
-   */
+  /** Switches to local-only subscriptions. Messages in transit are still accepted, but other servers stop sending new ones. */
   listenHere(accountClient: AccountClient): void {
+    this.#renew((subject, subscriber) => accountClient.subscribeHere(subject, subscriber));
+  }
+
+  /** Reverses `listenHere`. */
+  advertise(accountClient: AccountClient): void {
+    this.#renew((subject, subscriber) => accountClient.subscribe(subject, subscriber));
+  }
+
+  #renew(subscribe: (subject: string, subscriber: Subscriber) => Disposable): void {
     for (const [subject, subscription] of this.#subscriptions) {
-      this.#subscriptions.set(
-        subject,
-        accountClient.subscribeHere(subject, this.#subscriberFor(subject)),
-      );
+      this.#subscriptions.set(subject, subscribe(subject, this.#subscriberFor(subject)));
       subscription[Symbol.dispose]();
     }
   }
@@ -78,6 +91,7 @@ export class Ingest implements Subscriber {
       return this;
     }
     return {
+      holding: this.holding,
       trace: (subject) => this.trace(subject),
       deliver: (message) => {
         if (!overlapping.some((reserved) => matches(reserved, message.subject))) {
@@ -93,21 +107,6 @@ export class Ingest implements Subscriber {
 
   deliver(message: PassingMessage): void {
     this.#publish(message, this.#runLength);
-  }
-
-  /** Publishes a message that arrived while the stream was not subscribed. */
-  publishKept({ subject, reply, headers, body }: KeptMessage): void {
-    if (calloutSubjects.some((reserved) => matches(reserved, subject))) {
-      return;
-    }
-    const draft = this.#draft;
-    draft.clear();
-    draft.subject = subject;
-    draft.setReply(Uint8Array.from(reply, (character) => character.charCodeAt(0)));
-    draft.setBody(body);
-    if (this.#readHeaders(headers, 0, headers.length)) {
-      this.#publishing.publish(draft);
-    }
   }
 
   /** Publishes the message and up to `maxMessages - 1` after it. The router delivers those that are not taken in a later call. */

@@ -128,10 +128,15 @@ export class AckQueue implements Disposable {
       : `{"stream":${stream},"domain":${JSON.stringify(this.#domain)},`;
   }
 
-  #refusalBody({ code, errCode, description }: ApiError): Uint8Array {
-    const error = `{"code":${code},"err_code":${errCode},"description":${goJson(description)}}`;
-    return utf8Bytes(`{"error":${error},"stream":${JSON.stringify(this.#name)},"seq":0}`);
+  #refusalBody(error: ApiError): Uint8Array {
+    return refusalBody(this.#name, error);
   }
+}
+
+/** The response to a publish that a stream does not acknowledge. */
+export function refusalBody(stream: string, { code, errCode, description }: ApiError): Uint8Array {
+  const error = `{"code":${code},"err_code":${errCode},"description":${goJson(description)}}`;
+  return utf8Bytes(`{"error":${error},"stream":${JSON.stringify(stream)},"seq":0}`);
 }
 
 function outgoing(to: Uint8Array, headers: Uint8Array, body: Uint8Array): OutgoingMessage {

@@ -3,7 +3,7 @@
 
 import type { ReplyRows } from "../../../base/answers.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
-import type { Backlog, KeptTrace } from "../../../broker/subscriber.ts";
+import type { Backlog, KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
 import { type RandomNumbers, SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
@@ -13,6 +13,7 @@ import type { Committer, OnCommitted } from "../committer.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { Expiry } from "../expiry.ts";
 import type { BatchEntry, StreamEntry } from "../stream-entry.ts";
+import { holdOf, nameOf } from "../stream-name.ts";
 import type { StreamView } from "../stream-view.ts";
 import type { Visibility } from "../visibility.ts";
 import { Admission, type AdmittingStream } from "./admission.ts";
@@ -25,6 +26,8 @@ import { Republisher, type RepublishingStream } from "./republish.ts";
 
 /** The parts of the stream that the publish path uses. */
 export interface PublishedStream extends AdmittingStream, RepublishingStream {
+  readonly account: string;
+  readonly name: string;
   /** The reason why the store has failed, or null if it is healthy. */
   readonly failure: string | null;
   /** The stream including its entries in flight. */
@@ -62,6 +65,10 @@ export class Publishing implements Backlog {
     this.#queue = queue;
     this.#expiry = expiry;
     this.admission = new Admission(stream);
+  }
+
+  get holding(): NonNullable<Subscriber["holding"]> {
+    return holdOf(nameOf(this.#stream));
   }
 
   /** Whether the bytes that wait for the disk or the replicas are halfway to the limit at which publishes are rejected. */
@@ -237,6 +244,7 @@ export class Publishing implements Backlog {
       return;
     }
     if (committer.refusal === "leaving") {
+      // Only a publish that no server could hold arrives now, such as one from an older server.
       this.#queue.sendNoResponders(replyOf(draft));
     } else if (failure === null) {
       this.#queue.refuseNow(replyOf(draft), apiErrors.streamTooManyRequests);

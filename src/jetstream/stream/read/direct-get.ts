@@ -1,5 +1,6 @@
 // Serves direct gets (ADR-31), which return one raw message or a batch without going through the JetStream API.
 
+import { byteTextAt } from "../../../base/byte-text.ts";
 import type { ReplyTo } from "../../../base/stored-reply.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Timers } from "../../../ports/timers.ts";
@@ -59,6 +60,7 @@ export class DirectGet {
   #own: Disposable | null = null;
   #isOwnWanted = false;
   #isWithheld = false;
+  #hasEnded = false;
   #origin: { readonly name: string; readonly service: Disposable } | null = null;
   /** The requests of this turn that must wait for the read gate. */
   #held: HeldRequests | null = null;
@@ -71,6 +73,7 @@ export class DirectGet {
   /** Starts or stops serving requests under the stream's own name. */
   serveOwnName(isServed: boolean): void {
     this.#isOwnWanted = isServed;
+    this.#hasEnded &&= !isServed;
     if (isServed && !this.#isWithheld) {
       this.#own ??= this.#subscribe(this.#stream.name, (passing, lastOfStart) =>
         this.#take(passing, lastOfStart),
@@ -96,6 +99,7 @@ export class DirectGet {
   }
 
   end(): void {
+    this.#hasEnded = true;
     this.serveOwnName(false);
     this.serveOrigin("");
   }
@@ -187,11 +191,22 @@ export class DirectGet {
     if (held !== null) {
       gate.wait(held, (mayServe) =>
         held.each((request, lastOf) =>
-          mayServe
-            ? this.#respond(request, lastOf)
-            : this.#responder.sendStatus(request, noResponders),
+          mayServe ? this.#respond(request, lastOf) : this.#passOn(request, lastOf),
         ),
       );
+    }
+  }
+
+  /** A replica that has stopped meanwhile sends the request to another one. A mirror does not know for which stream it was. */
+  #passOn(request: DirectRequest, lastOf: string | null): void {
+    const { bytes, replyStart, replyLength, headerStart, headerLength, body } = request;
+    const { accountClient, name } = this.#stream;
+    const subject = `$JS.API.DIRECT.GET.${name}${lastOf === null ? "" : `.${lastOf}`}`;
+    const reply = byteTextAt(bytes, replyStart, replyLength);
+    const headers = bytes.subarray(headerStart, headerStart + headerLength);
+    const mayPass = this.#hasEnded && this.#own === null && this.#stream.config.mirror === null;
+    if (!mayPass || accountClient.publish(subject, body, { reply, headers }) === 0) {
+      this.#responder.sendStatus(request, noResponders);
     }
   }
 

@@ -1,0 +1,142 @@
+// Keeps a message from a stream while a gate holds a copy of it, and later delivers the copy to that stream alone. A stream is known
+// by its key. Frames to routes and gateways carry the keys in the list of queue groups, as `$HELD.<key>`, and a released copy also
+// carries `$HELD.0`.
+
+import { writeDecimal } from "../memory/copy";
+import { QueueName, queueBytes } from "../subject/queue-name";
+import { SUB_AT_ENTRY, SUB_GATE, SUB_OBSERVER, Subscription } from "../subject/subscription";
+import { addRow } from "./handoff";
+import { KIND_CLIENT, KIND_LEAF } from "./hops";
+
+// These match `holdRole` in src/base/holds.ts.
+const ROLE_GATE: u32 = 2;
+const ROLE_OBSERVER: u32 = 3;
+
+/** Only stream imports let one message reach several streams. Further gates do not take it. */
+const MAX_KEYS: u32 = 16;
+/** `$HELD.` as a little-endian word. */
+const PREFIX: u64 = 0x2e444c454824;
+const SIX_BYTES: u64 = 0xffffffffffff;
+const PREFIX_BYTES: usize = 6;
+const MAX_DIGITS: usize = 9;
+
+/** What is known about the current message. All fields are 0 between messages. */
+@unmanaged
+export class Held {
+  /** The number of keys, counting 0 for a released message. */
+  count: u32;
+  isReleased: u32;
+  /** The released message is for this server only. */
+  isLocal: u32;
+  /** A gate of this server has taken the released message again. */
+  isRetaken: u32;
+}
+
+export const held: Held = changetype<Held>(memory.data(offsetof<Held>()));
+const keys: usize = memory.data(4 * MAX_KEYS);
+/** The buffer that `writeHoldName` fills. */
+export const holdName: usize = memory.data(24);
+
+/** An internal subscription keeps its key in the unused half of its sid. */
+export function assignHold(subscription: Subscription, role: u32, key: u32): void {
+  subscription.sidEnd = key;
+  if (role == ROLE_GATE) {
+    subscription.flags |= SUB_GATE;
+  } else if (role == ROLE_OBSERVER) {
+    subscription.flags |= SUB_OBSERVER;
+  }
+}
+
+function keyAt(index: u32): u32 {
+  return load<u32>(keys + ((<usize>index) << 2));
+}
+
+function hasKey(key: u32): bool {
+  for (let index: u32 = 0; index < held.count; index++) {
+    if (keyAt(index) == key) {
+      return true;
+    }
+  }
+  return false;
+}
+
+function addKey(key: u32): void {
+  if (held.count < MAX_KEYS && !hasKey(key)) {
+    store<u32>(keys + ((<usize>held.count) << 2), key);
+    held.count++;
+    held.isReleased |= key == 0 ? 1 : 0;
+  }
+}
+
+/** The next message is one that a gate has held for the stream with this key. */
+export function beginRelease(key: u32, isLocal: u32): void {
+  addKey(0);
+  addKey(key);
+  held.isLocal = isLocal;
+}
+
+export function endHeld(): void {
+  held.count = 0;
+  held.isReleased = 0;
+  held.isLocal = 0;
+  held.isRetaken = 0;
+}
+
+export function isHoldName(start: usize, length: usize): bool {
+  return length > PREFIX_BYTES && (load<u64>(start) & SIX_BYTES) == PREFIX;
+}
+
+/** No message is sent to a remote queue group with such a name, because the other server would take it for a key. */
+export function isHoldGroup(name: QueueName | null): bool {
+  return name != null && isHoldName(queueBytes(name), name.length);
+}
+
+/** Adds the key in a name for which `isHoldName` is true. A malformed one is ignored. */
+export function readHoldName(start: usize, length: usize): void {
+  if (length > PREFIX_BYTES + MAX_DIGITS) {
+    return;
+  }
+  let key: u32 = 0;
+  for (let offset = PREFIX_BYTES; offset < length; offset++) {
+    const digit = <u32>load<u8>(start + offset) - 48;
+    if (digit > 9) {
+      return;
+    }
+    key = key * 10 + digit;
+  }
+  addKey(key);
+}
+
+/** Writes the name of one of the message's keys to `holdName`, and returns its length. */
+export function writeHoldName(index: u32): usize {
+  store<u64>(holdName, PREFIX);
+  return PREFIX_BYTES + writeDecimal(holdName + PREFIX_BYTES, keyAt(index));
+}
+
+/** Whether a message from this kind of source enters the cluster at this server. */
+export function entersHere(kind: u32): bool {
+  return kind == KIND_CLIENT || kind == KIND_LEAF;
+}
+
+/** Returns whether the gate takes the message, which came from this kind of source. */
+export function offerToGate(gate: Subscription, kind: u32): bool {
+  const key = gate.sidEnd;
+  const isWanted =
+    held.isReleased != 0
+      ? kind != KIND_CLIENT && held.isRetaken == 0 && hasKey(key)
+      : held.count < MAX_KEYS && !hasKey(key);
+  if (!isWanted || (gate.flags & SUB_AT_ENTRY && !entersHere(kind)) || !addRow(gate)) {
+    return false;
+  }
+  gate.delivered++;
+  held.isRetaken = held.isReleased;
+  addKey(key);
+  return true;
+}
+
+/** Whether a subscription of this server must not receive the current message, which has keys. */
+export function isWithheld(subscription: Subscription): bool {
+  const key: u32 = subscription.slot == null ? subscription.sidEnd : 0;
+  const isOfKey = key != 0 && hasKey(key);
+  return held.isReleased != 0 ? !isOfKey || held.isRetaken != 0 : isOfKey;
+}

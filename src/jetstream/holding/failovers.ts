@@ -1,0 +1,76 @@
+// Makes up for what failed stream leaders have lost. Publishes without a response get an error, because they may or may not be
+// stored. Recent acknowledgements are repeated, and waiting pull requests end so that their clients pull again.
+
+import type { InternalClient } from "../../broker/internal-client.ts";
+import type { KeptMessage } from "../../broker/message.ts";
+import type { ForwardedPulls } from "./forwarded-pulls.ts";
+import type { HoldingDeps } from "./holding-deps.ts";
+import { AccountTraffic, type LostTenure } from "./lost-requests.ts";
+import { refusePublish } from "./refusals.ts";
+
+/** The time for responses that are still on their way, and for the notice that the leader left in good order. */
+const graceMillis = 200;
+
+export interface Failover extends LostTenure {
+  readonly pulls: ForwardedPulls | null;
+  /** Whether the failover has become unnecessary. */
+  readonly isSettled: () => boolean;
+  readonly repeat: (ack: KeptMessage, client: InternalClient) => void;
+}
+
+export class Failovers implements Disposable {
+  readonly #deps: HoldingDeps;
+  /** Oldest first. */
+  #waiting: Failover[] = [];
+  #timer: Disposable | null = null;
+
+  constructor(deps: HoldingDeps) {
+    this.#deps = deps;
+  }
+
+  add(failover: Failover): void {
+    if (!failover.isSettled() && (failover.pulls !== null || failover.until > failover.from)) {
+      this.#waiting.push(failover);
+      this.#timer ??= this.#deps.timers.after(graceMillis, () => this.#run());
+    }
+  }
+
+  /** Handles those that have had at least half of their grace period, so that the streams of one server share a pass over the log. */
+  #run(): void {
+    const { clock, timers, clientOf } = this.#deps;
+    const now = clock.monotonicMillis();
+    const isDue = ({ noticedMillis }: Failover): boolean => now - noticedMillis >= graceMillis / 2;
+    const due = this.#waiting.filter((one) => isDue(one) && !one.isSettled());
+    this.#waiting = this.#waiting.filter((one) => !isDue(one));
+    this.#timer = this.#waiting.length === 0 ? null : timers.after(graceMillis, () => this.#run());
+    for (const [account, failovers] of Map.groupBy(due, ({ stream }) => stream.account)) {
+      const client = clientOf(account);
+      if (client !== null) {
+        const from = failovers.reduce(
+          (least, one) => Math.min(least, one.from),
+          Number.POSITIVE_INFINITY,
+        );
+        const traffic = new AccountTraffic(client, from);
+        for (const failover of failovers) {
+          makeUp(failover, traffic, client);
+        }
+      }
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#timer?.[Symbol.dispose]();
+    this.#waiting = [];
+  }
+}
+
+function makeUp(failover: Failover, traffic: AccountTraffic, client: InternalClient): void {
+  const { publishes, acks } = traffic.lostIn(failover);
+  for (const reply of publishes) {
+    refusePublish(client, failover.stream, reply);
+  }
+  for (const ack of acks) {
+    failover.repeat(ack, client);
+  }
+  failover.pulls?.expire(failover.noticedMillis);
+}

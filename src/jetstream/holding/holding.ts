@@ -1,0 +1,172 @@
+// Hides changes of stream leaders from clients (docs/internals/holding.md). It connects the two roles that every server has: the
+// leader of some streams, and the server at which the messages of its own clients enter the cluster.
+
+import { unreachable } from "../../base/assert.ts";
+import type { InternalClient } from "../../broker/internal-client.ts";
+import { idOf, type StreamName } from "../stream/stream-name.ts";
+import type { HeldStream } from "./held-stream.ts";
+import { HoldNotices, type Notice, type NoticeListener, type Sender } from "./hold-notices.ts";
+import type { HoldingDeps } from "./holding-deps.ts";
+import { KnownStreams } from "./known-streams.ts";
+import { LedStreams } from "./led-streams.ts";
+
+const reviewMillis = 1000;
+/** How long the messages are held for a stream that is reopened to scale it, which may have to copy its messages first. */
+const maxReopenMillis = 30_000;
+
+export class Holding implements NoticeListener, Disposable {
+  readonly #deps: HoldingDeps;
+  readonly #notices: HoldNotices;
+  readonly #led: LedStreams;
+  readonly #known: KnownStreams;
+  /** The ids of the streams that this server is reopening, with the timer of each. */
+  readonly #reopening: Map<string, Disposable> = new Map();
+  readonly #resources: DisposableStack = new DisposableStack();
+
+  constructor(deps: HoldingDeps) {
+    this.#deps = deps;
+    this.#notices = this.#resources.use(new HoldNotices(deps.timers, deps.self, this));
+    this.#led = new LedStreams(deps, this.#notices);
+    this.#known = this.#resources.use(new KnownStreams(deps, this.#notices));
+  }
+
+  /** For a server with routes or gateways. */
+  listen(systemClient: InternalClient): void {
+    this.#notices.listen(systemClient);
+    this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.#led.review()));
+  }
+
+  get heldBytes(): number {
+    return this.#known.heldBytes;
+  }
+
+  // --- for the streams of this server
+
+  /** Whether no client would notice a handover of one of the account's streams. */
+  hidesHandovers(account: string): boolean {
+    return this.#deps.isSupported() && !this.#deps.isFedByHub(account);
+  }
+
+  /** See `LedStreams.serving`. */
+  serving(stream: HeldStream): void {
+    this.#led.serving(stream);
+    if (this.#reopening.delete(idOf(stream))) {
+      this.#known.reopened(idOf(stream), true);
+    }
+  }
+
+  /** See `LedStreams.stopped`. */
+  stopped(stream: StreamName, hasSuccessor: boolean): void {
+    if (!this.#reopening.has(idOf(stream))) {
+      this.#led.stopped(stream, hasSuccessor);
+    }
+  }
+
+  /** See `LedStreams.handOver`. */
+  handOver(stream: StreamName, onHeld: () => void): boolean {
+    return this.#led.handOver(stream, onHeld);
+  }
+
+  resume(stream: StreamName): void {
+    this.#led.resume(stream);
+  }
+
+  /**
+   * Holds the messages of all servers for a stream that is about to stop and to start again on this server. Disposing of the result
+   * before it serves again refuses them.
+   */
+  reopen(stream: HeldStream): Disposable {
+    const id = idOf(stream);
+    const resources = new DisposableStack();
+    const timer = resources.use(
+      this.#deps.timers.after(maxReopenMillis, () => resources.dispose()),
+    );
+    this.#reopening.set(id, timer);
+    this.#known.reopening(stream);
+    this.#led.resume(stream);
+    resources.defer(() => {
+      if (this.#reopening.get(id) === timer) {
+        this.#reopening.delete(id);
+        this.#known.reopened(id, false);
+        this.#led.stopped(stream, false);
+      }
+    });
+    return resources;
+  }
+
+  // --- events of the server
+
+  /** Call before the account is closed. */
+  dropAccount(name: string, client: InternalClient): void {
+    this.#known.dropAccount(name, client);
+  }
+
+  onJoined(server: string): void {
+    this.#led.onJoined(server);
+  }
+
+  /** Also called when one of the routes to the server closes, before any further input is read, and when the server falls silent. */
+  onLost(server: string): void {
+    if (!this.#resources.disposed) {
+      this.#led.onLost(server);
+      this.#known.lost(server);
+    }
+  }
+
+  /** Notices travel on other connections than the streams' messages and interest, so some take effect only after a flush of those. */
+  onNotices(from: Sender, notices: readonly Notice[]): void {
+    if (this.#resources.disposed) {
+      return;
+    }
+    const later = notices.flatMap((notice) => this.#take(from, notice) ?? []);
+    const proceed = (): void => {
+      for (const step of later) {
+        step();
+      }
+    };
+    if (later.length > 0) {
+      from.id === this.#deps.self().id ? proceed() : this.#deps.flushLinks(from, proceed);
+    }
+  }
+
+  #take(from: Sender, notice: Notice): (() => void) | null {
+    switch (notice.kind) {
+      case "leading":
+        // The stream's own notice is early if it only resumes in order to be reopened.
+        return this.#reopening.has(idOf(notice.stream)) && from.id === this.#deps.self().id
+          ? null
+          : this.#known.leading(from, notice.stream, notice.tenure);
+      case "leaving":
+        this.#known.leaving(from, notice.stream, notice.tenure);
+        return () =>
+          this.#notices.send(from.id, {
+            kind: "holding",
+            id: idOf(notice.stream),
+            round: notice.round,
+          });
+      case "holding":
+        this.#led.onHolding(
+          from.id,
+          from.cluster !== this.#deps.self().cluster,
+          notice.id,
+          notice.round,
+        );
+        return null;
+      case "left":
+        this.#known.left(from, notice.id, notice.tenure);
+        return null;
+      case "gone":
+        this.#known.gone(from, notice.id);
+        return null;
+      case "wanted":
+        this.#led.onWanted(from.id, notice.id);
+        return null;
+      default:
+        return unreachable(notice);
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+}

@@ -1,0 +1,348 @@
+// Tracks the leader of every stream, and holds the messages that enter the cluster at this server while a stream has none. After a
+// leader has failed, it makes up for what that leader lost (failovers.ts).
+
+import type { InternalClient } from "../../broker/internal-client.ts";
+import type { PassingMessage } from "../../broker/message.ts";
+import { collide } from "../../subjects/overlap.ts";
+import { holdKeyOf, idOf } from "../stream/stream-name.ts";
+import { Failovers } from "./failovers.ts";
+import { ForwardedPulls } from "./forwarded-pulls.ts";
+import { type HeldStream, pullPrefix } from "./held-stream.ts";
+import type { HoldNotices, Sender } from "./hold-notices.ts";
+import type { HoldingDeps } from "./holding-deps.ts";
+import { StreamHold } from "./stream-hold.ts";
+
+const tickMillis = 100;
+/** A server that holds messages asks for the stream's leader this often, in case a notice was lost. */
+const askTicks = 5;
+/** The meta state of this server may lag behind the notice of a new stream by this much. */
+const metaLagMillis = 1000;
+/** A server that cannot tell whether a stream still exists forgets it after this long without a leader. */
+const maxLeaderlessMillis = 60_000;
+
+/** One period in which a server leads a stream. */
+interface Tenure {
+  readonly leader: Sender;
+  readonly number: number;
+  /** The position in the traffic log from which requests went to this leader. */
+  logFrom: number;
+  /** The leader has replied to everything. */
+  isSettled: boolean;
+}
+
+interface Known {
+  readonly id: string;
+  stream: HeldStream;
+  tenure: Tenure;
+  /** The tenure before, whose "left" may arrive after the next leader's notice. */
+  former: Tenure | null;
+  hold: StreamHold | null;
+  pulls: ForwardedPulls | null;
+  refusedPulls: ForwardedPulls | null;
+  /** Counts the events that make the stream wait for a leader. */
+  outages: number;
+}
+
+/** The streams of one account that other servers lead, by name. */
+interface Watch {
+  readonly streams: Map<string, Known>;
+  readonly subscription: Disposable;
+}
+
+export class KnownStreams implements Disposable {
+  readonly #deps: HoldingDeps;
+  readonly #notices: HoldNotices;
+  readonly #failovers: Failovers;
+  readonly #known: Map<string, Known> = new Map();
+  readonly #holding: Set<Known> = new Set();
+  readonly #watches: Map<string, Watch> = new Map();
+  readonly #total = { bytes: 0 };
+  #timer: Disposable | null = null;
+  #ticks = 0;
+
+  constructor(deps: HoldingDeps, notices: HoldNotices) {
+    this.#deps = deps;
+    this.#notices = notices;
+    this.#failovers = new Failovers(deps);
+  }
+
+  get heldBytes(): number {
+    return this.#total.bytes;
+  }
+
+  // --- notices
+
+  /** Returns a function to call when the leader's subscription interest has arrived, or null if nothing waits for that. */
+  leading(leader: Sender, stream: HeldStream, number: number): (() => void) | null {
+    const known = this.#note(leader, stream, number);
+    const { hold, outages } = known;
+    if (hold?.isReopening && leader.id !== this.#deps.self().id) {
+      // The new leader has its own copy of some of these messages.
+      this.#abandon(known);
+    }
+    for (const other of this.#holding) {
+      if (other !== known && overlap(other.stream, stream)) {
+        this.#forget(other);
+      }
+    }
+    if (hold === null) {
+      return null;
+    }
+    return () => {
+      if (known.outages === outages) {
+        this.#expireRefusedPulls(known);
+        known.hold?.forward();
+      }
+    };
+  }
+
+  leaving(leader: Sender, stream: HeldStream, number: number): void {
+    const known = this.#known.get(idOf(stream)) ?? this.#note(leader, stream, number);
+    if (known.tenure.leader.id === leader.id) {
+      this.#hold(known, false);
+    }
+  }
+
+  left(leader: Sender, id: string, number: number): void {
+    const known = this.#known.get(id);
+    const tenure = [known?.tenure, known?.former].find(
+      (one) => one?.leader.id === leader.id && one.number === number,
+    );
+    if (known !== undefined && tenure) {
+      tenure.isSettled = true;
+      if (tenure === known.tenure) {
+        known.pulls = null;
+        known.hold?.hold();
+      }
+    }
+  }
+
+  /** The notice of a deleted stream may arrive after that of a new stream with the same name. */
+  gone(leader: Sender, id: string): void {
+    const known = this.#known.get(id);
+    if (
+      known !== undefined &&
+      (known.hold === null ? known.tenure.leader.id === leader.id : !known.hold.isReopening)
+    ) {
+      this.#forget(known);
+    }
+  }
+
+  /** A link to the server has closed, or the server has stopped answering. */
+  lost(server: string): void {
+    for (const known of this.#known.values()) {
+      if (known.tenure.leader.id === server) {
+        this.#hold(known, false);
+        this.#failOver(known);
+        known.tenure.logFrom = this.#logPosition(known);
+      }
+    }
+  }
+
+  // --- streams of this server
+
+  /** Takes the stream's place until `reopened`. Call it before the stream stops. */
+  reopening(stream: HeldStream): void {
+    const known = this.#known.get(idOf(stream)) ?? this.#note(this.#deps.self(), stream, 0);
+    if (known.hold?.isReopening !== true) {
+      this.#hold(known, true);
+    }
+  }
+
+  reopened(id: string, isServed: boolean): void {
+    const known = this.#known.get(id);
+    if (known?.hold?.isReopening) {
+      isServed ? known.hold.forward() : this.#forget(known);
+    }
+  }
+
+  /** Call before the account is closed. */
+  dropAccount(name: string, client: InternalClient): void {
+    for (const known of this.#known.values()) {
+      if (known.stream.account === name) {
+        this.#forget(known);
+      } else {
+        known.hold?.dropFrom(client.account);
+      }
+    }
+  }
+
+  // --- leaders
+
+  #note(leader: Sender, stream: HeldStream, number: number): Known {
+    const id = idOf(stream);
+    const logFrom = this.#deps.clientOf(stream.account)?.logPosition ?? 0;
+    const tenure = { leader, number, logFrom, isSettled: false };
+    const known = this.#known.get(id) ?? {
+      id,
+      stream,
+      tenure,
+      former: null,
+      hold: null,
+      pulls: null,
+      refusedPulls: null,
+      outages: 0,
+    };
+    this.#known.set(id, known);
+    if (known.tenure.leader.id !== leader.id || known.tenure.number !== number) {
+      this.#failOver(known);
+      known.former = known.tenure;
+      known.tenure = tenure;
+    }
+    known.stream = stream;
+    this.#watch(known, leader.id !== this.#deps.self().id);
+    return known;
+  }
+
+  #logPosition({ stream }: Known): number {
+    return this.#deps.clientOf(stream.account)?.logPosition ?? 0;
+  }
+
+  #failOver(known: Known): void {
+    const { stream, tenure, pulls } = known;
+    known.pulls = null;
+    this.#failovers.add({
+      stream,
+      from: tenure.logFrom,
+      until: this.#logPosition(known),
+      noticedMillis: this.#deps.clock.monotonicMillis(),
+      pulls,
+      isSettled: () => tenure.isSettled || this.#known.get(known.id) !== known,
+      repeat: (ack, client) =>
+        known.hold === null
+          ? client.release(ack, holdKeyOf(stream), false)
+          : known.hold.repeatAck(ack),
+    });
+  }
+
+  /** An account's forwarded requests are tracked while another server leads one of its streams. */
+  #watch(known: Known, isRemote: boolean): void {
+    const { account, name } = known.stream;
+    let watch = this.#watches.get(account);
+    const client = this.#deps.clientOf(account);
+    if (isRemote && watch === undefined && client !== null) {
+      const streams: Map<string, Known> = new Map();
+      const deliver = (pull: PassingMessage): void => this.#notePull(streams, client, pull);
+      watch = { streams, subscription: client.watchForwarded(`${pullPrefix}*.*`, deliver) };
+      this.#watches.set(account, watch);
+    }
+    if (isRemote) {
+      watch?.streams.set(name, known);
+    } else if (watch?.streams.delete(name) && watch.streams.size === 0) {
+      watch.subscription[Symbol.dispose]();
+      this.#watches.delete(account);
+    }
+  }
+
+  #notePull(streams: Map<string, Known>, client: InternalClient, pull: PassingMessage): void {
+    const { subject } = pull;
+    const known = streams.get(subject.slice(pullPrefix.length, subject.lastIndexOf(".")));
+    if (known !== undefined) {
+      known.pulls ??= new ForwardedPulls(client);
+      known.pulls.add(
+        pull.reply,
+        pull.bytes,
+        pull.bodyStart,
+        pull.bodyLength,
+        this.#deps.clock.monotonicMillis(),
+      );
+    }
+  }
+
+  // --- holds
+
+  #hold(known: Known, isReopening: boolean): void {
+    const { clientOf, isSupported, timers, clock } = this.#deps;
+    const client = clientOf(known.stream.account);
+    known.outages++;
+    if (known.hold !== null && !isReopening) {
+      known.hold.hold();
+      return;
+    }
+    if (client === null || !(isReopening || isSupported())) {
+      return;
+    }
+    const earlier = known.hold;
+    known.hold = new StreamHold({
+      ...this.#deps,
+      client,
+      stream: known.stream,
+      isReopening,
+      total: this.#total,
+      onPullRefused: ({ reply, body }) => {
+        known.refusedPulls ??= new ForwardedPulls(client);
+        known.refusedPulls.add(reply, body, 0, body.length, clock.monotonicMillis());
+      },
+      onEnded: () => this.#ended(known),
+    });
+    earlier?.passTo(known.hold);
+    this.#holding.add(known);
+    this.#timer ??= timers.every(tickMillis, () => this.#tick());
+  }
+
+  /** After "no responders", some clients pull again only when they miss heartbeats. */
+  #expireRefusedPulls(known: Known): void {
+    const pulls = known.refusedPulls;
+    known.refusedPulls = null;
+    pulls?.expire(this.#deps.clock.monotonicMillis());
+  }
+
+  #tick(): void {
+    const { exists, isSupported } = this.#deps;
+    const isAsking = ++this.#ticks % askTicks === 0;
+    const mayHold = isSupported();
+    for (const known of this.#holding) {
+      const { hold, stream, id } = known;
+      if (hold === null || hold.isForwarding || hold.isReopening) {
+        continue;
+      }
+      const isThere =
+        hold.ageMillis < metaLagMillis || (exists(stream) ?? hold.ageMillis < maxLeaderlessMillis);
+      if (!(isThere && mayHold)) {
+        this.#forget(known);
+        continue;
+      }
+      hold.tick();
+      if (isAsking) {
+        this.#notices.broadcast({ kind: "wanted", id });
+      }
+    }
+  }
+
+  #ended(known: Known): void {
+    known.hold = null;
+    this.#holding.delete(known);
+    if (this.#holding.size === 0) {
+      this.#timer?.[Symbol.dispose]();
+      this.#timer = null;
+    }
+  }
+
+  #abandon(known: Known): void {
+    const { hold } = known;
+    this.#ended(known);
+    hold?.abandon();
+  }
+
+  #forget(known: Known): void {
+    this.#known.delete(known.id);
+    this.#watch(known, false);
+    this.#abandon(known);
+  }
+
+  [Symbol.dispose](): void {
+    this.#failovers[Symbol.dispose]();
+    for (const known of this.#known.values()) {
+      this.#forget(known);
+    }
+  }
+}
+
+/** A stream can take over the subjects of another only after that one was deleted. */
+function overlap(one: HeldStream, other: HeldStream): boolean {
+  const isSameSpace = one.account === other.account && one.domain === other.domain;
+  return (
+    isSameSpace &&
+    one.subjects.some((pattern) => other.subjects.some((subject) => collide(pattern, subject)))
+  );
+}

@@ -1,0 +1,41 @@
+// Names a stream across domains and accounts, and derives the key by which the fabric holds its messages.
+
+import { holdRole, maxHoldKey } from "../../base/holds.ts";
+import type { Subscriber } from "../../broker/subscriber.ts";
+
+/** Identifies a stream among those that a supercluster can reach. */
+export interface StreamName {
+  readonly domain: string;
+  readonly account: string;
+  readonly name: string;
+}
+
+/** The parts of a stream from which its name is built. */
+export interface NamedStream {
+  readonly account: string;
+  readonly name: string;
+  readonly settings: { readonly domain: string };
+}
+
+export function nameOf({ account, name, settings }: NamedStream): StreamName {
+  return { domain: settings.domain, account, name };
+}
+
+export function idOf({ domain, account, name }: StreamName): string {
+  return `${domain} ${account} ${name}`;
+}
+
+/** The FNV-1a hash of the stream's id. Two streams with one key matter only if a stream import brings one message to both. */
+export function holdKeyOf(stream: StreamName): number {
+  const id = idOf(stream);
+  let hash = 0x811c9dc5;
+  for (let at = 0; at < id.length; at++) {
+    hash = Math.imul(hash ^ id.charCodeAt(at), 0x01000193);
+  }
+  return 1 + ((hash >>> 0) % maxHoldKey);
+}
+
+/** Marks a subscriber as the stream's own, so that it skips what a gate holds for the stream. */
+export function holdOf(stream: StreamName): NonNullable<Subscriber["holding"]> {
+  return { role: holdRole.stream, key: holdKeyOf(stream) };
+}

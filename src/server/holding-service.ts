@@ -1,0 +1,119 @@
+// Connects the holding of messages for streams without a leader (jetstream/holding/) to the server's accounts and links. It also
+// runs on a server without JetStream, whose clients use the streams of the others.
+
+import type { InternalClient } from "../broker/internal-client.ts";
+import type { Sender } from "../jetstream/holding/hold-notices.ts";
+import { Holding } from "../jetstream/holding/holding.ts";
+import type { StreamName } from "../jetstream/stream/stream-name.ts";
+import type { Cluster } from "../links/cluster.ts";
+import type { Gateways } from "../links/gateways.ts";
+import { flushAll } from "../links/link-session.ts";
+import { linkKind } from "../wasm/fabric.ts";
+import type { JetStreamService } from "./jetstream-service.ts";
+import type { Pending, ServerParts, Service } from "./service.ts";
+
+const idlePollMillis = 10;
+
+/** These are read on each use, because the links and JetStream are created later. */
+export interface HoldingServiceDeps extends ServerParts {
+  readonly cluster: Cluster;
+  readonly gateways: Gateways;
+  readonly jetStream: JetStreamService;
+}
+
+export class HoldingService implements Service {
+  readonly holding: Holding;
+  readonly #deps: HoldingServiceDeps;
+  /** The names of the accounts whose internal clients are in use. */
+  readonly #names: WeakMap<InternalClient, string> = new WeakMap();
+
+  constructor(deps: HoldingServiceDeps) {
+    const { clock, timers, log } = deps.host;
+    this.#deps = deps;
+    this.holding = new Holding({
+      clock,
+      timers,
+      log,
+      self: () => ({ id: deps.id, cluster: deps.clusterName.text }),
+      clientOf: (account) => this.#clientOf(account),
+      isSupported: () =>
+        [...deps.cluster.mesh.servers, ...deps.gateways.mesh.outbound].every(
+          ({ info }) => info.holdsMessages,
+        ),
+      isFedByHub: (name) => {
+        const account = deps.accounts.find(name);
+        return (
+          !!account && deps.broker.fabric.linkCounters(account.index, linkKind.hub).inMessages > 0
+        );
+      },
+      isSilent: (server) => this.#silentIds().includes(server),
+      flushLinks: (server, onFlushed) => this.#flushLinks(server, onFlushed),
+      exists: (stream) => this.#exists(stream),
+    });
+  }
+
+  start(): void {
+    const { options, accounts, broker, cluster } = this.#deps;
+    broker.internals.closeListeners.add((client) =>
+      this.holding.dropAccount(this.#names.get(client) ?? "", client),
+    );
+    if (accounts.system === null || (options.cluster === null && options.gateway === null)) {
+      return;
+    }
+    this.holding.listen(broker.internalClient(accounts.system));
+    cluster.mesh.onRouteClosed = (server): void => this.holding.onLost(server);
+    broker.silentPeers.listeners.add(({ serverName, isSilent }) => {
+      const server = [...cluster.mesh.servers].find(({ info }) => info.serverName === serverName);
+      if (isSilent && server !== undefined) {
+        this.holding.onLost(server.id);
+      }
+    });
+  }
+
+  /** Resolves when no message is held, which takes at most `maxHoldMillis` after the last one has arrived. */
+  whenIdle(): Pending {
+    const { timers } = this.#deps.host;
+    const poll = (resolve: () => void): unknown =>
+      this.holding.heldBytes === 0 ? resolve() : timers.after(idlePollMillis, () => poll(resolve));
+    return this.holding.heldBytes === 0 ? null : new Promise(poll);
+  }
+
+  close(): void {
+    this.holding[Symbol.dispose]();
+  }
+
+  #clientOf(name: string): InternalClient | null {
+    const { accounts, broker } = this.#deps;
+    const account = accounts.find(name);
+    const client = account ? broker.internalClient(account) : null;
+    if (client !== null) {
+      this.#names.set(client, name);
+    }
+    return client;
+  }
+
+  #silentIds(): readonly string[] {
+    const { cluster, broker } = this.#deps;
+    return cluster.mesh.routes
+      .filter(({ connection }) => broker.silentPeers.has(connection))
+      .map(({ info }) => info.serverId);
+  }
+
+  #flushLinks(server: Sender | null, onFlushed: () => void): void {
+    const { cluster, gateways, broker } = this.#deps;
+    const routes = cluster.mesh.routes.filter(({ info, connection }) =>
+      server === null ? !broker.silentPeers.has(connection) : info.serverId === server.id,
+    );
+    flushAll(
+      [...routes, ...gateways.mesh.outbound.filter((one) => one.cluster === server?.cluster)],
+      onFlushed,
+    );
+  }
+
+  #exists({ domain, account, name }: StreamName): boolean | null {
+    const { engine } = this.#deps.jetStream;
+    return engine?.settings.domain === domain
+      ? (engine.cluster?.hasStream(account, name) ?? null)
+      : null;
+  }
+}

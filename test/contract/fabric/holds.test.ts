@@ -1,0 +1,183 @@
+// Tests the holding of a stream's messages: what a gate takes, how frames mark it, who gets a released message, and the traffic log.
+
+import { beforeEach, expect, test } from "bun:test";
+import { type HoldRole, holdRole, maxTrafficLogBytes } from "../../../src/base/holds.ts";
+import {
+  type InternalSource,
+  interestSource,
+  type LinkKind,
+  linkKind,
+  noSlot,
+} from "../../../src/wasm/fabric.ts";
+import { describeFabrics } from "./fabric-implementations.ts";
+import { bytes, type Client, Stage } from "./fabric-stage.ts";
+
+const { route, gateway, leaf, hub } = linkKind;
+const [stream, gate, observer, otherStream] = [1, 2, 3, 4];
+
+describeFabrics("holds", ({ create }) => {
+  let here: Stage;
+
+  beforeEach(() => {
+    here = new Stage(create(1));
+    here.fabric.links.nameAccount(here.account, "A");
+  });
+
+  function link(kind: LinkKind, subject = "s", queue = ""): Client {
+    const { fabric, account } = here;
+    const client = here.client({ echo: false, noResponders: false });
+    const namesAccount = kind === route || kind === gateway;
+    fabric.links.open(client.slot, {
+      kind,
+      cluster: namesAccount ? "" : `c${kind}`,
+      namesAccount,
+      takesOrigin: false,
+    });
+    fabric.links.subscribe({ link: client.slot, account, subject, queue, weight: 1, cluster: "" });
+    return client;
+  }
+
+  function listen(
+    receiver: number,
+    role: HoldRole,
+    key: number,
+    source: InternalSource = interestSource.local,
+  ): void {
+    const { fabric, account } = here;
+    fabric.holds.assign(fabric.subscribeInternal(account, "s", "", receiver, source), role, key);
+  }
+
+  function receivers(): readonly number[] {
+    here.routeRows();
+    return here.rows.splice(0).map(({ receiver }) => receiver);
+  }
+
+  function release(isLocal: boolean): number {
+    const message = {
+      account: here.account,
+      origin: noSlot,
+      subject: "s",
+      reply: "r",
+      headers: bytes(""),
+      body: bytes("x"),
+    };
+    return here.fabric.holds.release(message, 7, isLocal);
+  }
+
+  test("a gate takes a message from its stream only, and tells routes and gateways", () => {
+    listen(stream, holdRole.stream, 7);
+    listen(otherStream, holdRole.stream, 8);
+    listen(gate, holdRole.gate, 7, interestSource.route);
+    const links = [link(route), link(gateway), link(leaf)];
+    const client = here.client();
+    client.send("SUB s 1\r\nPUB s r 1\r\nx\r\n");
+    expect(receivers()).toEqual([gate, otherStream]);
+    expect(client.received()).toBe("MSG s 1 r 1\r\nx\r\n");
+    const marked = "RMSG A s + r $HELD.7 1\r\nx\r\n";
+    expect(links.map((one) => one.received())).toEqual([marked, marked, "LMSG s r 1\r\nx\r\n"]);
+  });
+
+  test("a gate at the entry takes the messages of leaf nodes, and none from other links", () => {
+    listen(stream, holdRole.stream, 7);
+    listen(gate, holdRole.gate, 7, interestSource.route);
+    link(leaf, "t").send("LMSG s 1\r\nx\r\n");
+    link(hub, "t").send("LMSG s 1\r\nx\r\n");
+    link(route, "t").send("RMSG A s 1\r\nx\r\n");
+    link(gateway, "t").send("RMSG A s 1\r\nx\r\n");
+    expect(receivers()).toEqual([gate, stream, stream, stream]);
+  });
+
+  test("a held message from another server skips the stream, and a released one reaches nothing else", () => {
+    listen(stream, holdRole.stream, 7);
+    const [from, onward, edge, client] = [
+      link(gateway, "t"),
+      link(route),
+      link(leaf),
+      here.client(),
+    ];
+    client.send("SUB s 1\r\nSUB s q 2\r\n");
+    from.send("RMSG A s | $HELD.7 q 1\r\nx\r\n");
+    expect(receivers()).toEqual([]);
+    expect(client.received()).toBe("MSG s 1 1\r\nx\r\nMSG s 2 1\r\nx\r\n");
+    expect([onward.received(), edge.received()]).toEqual([
+      "RMSG A s | $HELD.7 1\r\nx\r\n",
+      "LMSG s 1\r\nx\r\n",
+    ]);
+    from.send("RMSG A s | $HELD.0 $HELD.7 1\r\nx\r\nRMSG A s 1\r\ny\r\n");
+    expect(receivers()).toEqual([stream, stream]);
+    expect(client.received()).toBe("MSG s 1 1\r\ny\r\n");
+    expect(onward.received()).toBe("RMSG A s | $HELD.0 $HELD.7 1\r\nx\r\nRMSG A s 1\r\ny\r\n");
+  });
+
+  test("a release passes the gate, and goes to other servers unless it is local", () => {
+    listen(stream, holdRole.stream, 7);
+    listen(gate, holdRole.gate, 7);
+    expect([release(true), receivers()]).toEqual([1, [stream]]);
+    const [other, edge] = [link(route), link(leaf)];
+    expect([release(true), release(false), receivers()]).toEqual([1, 2, [stream, stream]]);
+    expect([other.received(), edge.received()]).toEqual([
+      "RMSG A s + r $HELD.0 $HELD.7 1\r\nx\r\n",
+      "",
+    ]);
+  });
+
+  test("a gate for all servers takes what another server releases, and not what that server still holds", () => {
+    listen(stream, holdRole.stream, 7);
+    listen(gate, holdRole.gate, 7);
+    link(route, "t").send(
+      "RMSG A s | $HELD.7 1\r\nx\r\nRMSG A s | $HELD.0 $HELD.7 1\r\nx\r\nRMSG A s 1\r\ny\r\n",
+    );
+    expect(receivers()).toEqual([gate, gate]);
+  });
+
+  test("neither a leaf node nor the name of a queue group can keep a message from a stream", () => {
+    listen(stream, holdRole.stream, 7);
+    const other = link(route, "s", "$HELD.7");
+    link(leaf, "t").send("LMSG s | $HELD.7 1\r\nx\r\n");
+    here.client().send("PUB s 1\r\nx\r\n");
+    expect([receivers(), other.received()]).toEqual([[stream, stream], ""]);
+  });
+
+  test("an observer sees only forwarded messages, and is no responder", () => {
+    listen(observer, holdRole.observer, 0, interestSource.unshared);
+    here.fabric.holds.setLogsTraffic(here.account, true);
+    const client = here.client();
+    client.send("SUB r 1\r\nPUB s r 0\r\n\r\n");
+    expect([receivers(), client.received().includes("503")]).toEqual([[], true]);
+    link(route);
+    client.send("PUB s r 0\r\n\r\n");
+    expect(receivers()).toEqual([observer]);
+  });
+
+  test("the log has forwarded requests and acknowledgements, and the responses that may be a stream's", () => {
+    const { holds } = here.fabric;
+    const [other, client] = [link(route, ">"), here.client()];
+    client.send("SUB _r 1\r\nPUB s before 0\r\n\r\n");
+    holds.setLogsTraffic(here.account, true);
+    client.send("PUB s 1\r\nx\r\nPUB s _r 1\r\nx\r\nPUB $JS.ACK.a 4\r\n+ACK\r\n");
+    const position = holds.logPosition;
+    other.send('RMSG A _r 2\r\nhi\r\nRMSG A _r 9\r\n{"stream"\r\n');
+    const logged = holds.readLog(here.account, 0);
+    expect(
+      logged.map(({ isResponse, subject, reply, body }) => [isResponse, subject, reply, body]),
+    ).toEqual([
+      [false, "s", "_r", ""],
+      [false, "$JS.ACK.a", "", "+ACK"],
+      [true, "_r", "", ""],
+    ]);
+    expect(holds.readLog(here.account, position)).toEqual(logged.slice(2));
+  });
+
+  test("a full log drops its older half", () => {
+    const { holds } = here.fabric;
+    const [other, client] = [link(route), here.client()];
+    holds.setLogsTraffic(here.account, true);
+    const entries = maxTrafficLogBytes / 1024;
+    for (let count = 0; count < 2 * entries + 1; count++) {
+      client.send(`PUB s ${`${count}`.padStart(999, "0")} 0\r\n\r\n`);
+      other.discard();
+    }
+    const numbers = holds.readLog(here.account, 0).map(({ reply }) => Number(reply));
+    expect(numbers).toEqual(Array.from({ length: entries + 1 }, (_, at) => entries + at));
+  });
+});

@@ -1,0 +1,91 @@
+// Decides which gates take one message, and which subscriptions must then not receive it.
+
+import { holdRole } from "../../src/base/holds.ts";
+import { interestSource, linkKind } from "../../src/wasm/fabric.ts";
+import type { PlainSubscription } from "./plain-interest.ts";
+
+const prefix = "$HELD.";
+const maxKeys = 16;
+
+export function isHoldName(name: string): boolean {
+  return name.length > prefix.length && name.startsWith(prefix);
+}
+
+/** The keys among the queue group names of a frame. */
+export function heldKeysIn(names: readonly string[]): readonly number[] {
+  const valid = names.filter((name) => /^\$HELD\.\d{1,9}$/.test(name));
+  return [...new Set(valid.map((name) => Number(name.slice(prefix.length))))].slice(0, maxKeys);
+}
+
+export class HeldMessage {
+  readonly #keys: Set<number>;
+  readonly #sourceKind: number;
+  readonly #offer: (subscription: PlainSubscription) => boolean;
+  #isRetaken = false;
+
+  constructor(
+    keys: readonly number[],
+    sourceKind: number,
+    offer: (subscription: PlainSubscription) => boolean,
+  ) {
+    this.#keys = new Set(keys);
+    this.#sourceKind = sourceKind;
+    this.#offer = offer;
+  }
+
+  get isReleased(): boolean {
+    return this.#keys.has(0);
+  }
+
+  get names(): readonly string[] {
+    return [...this.#keys].map((key) => prefix + key);
+  }
+
+  get #entersHere(): boolean {
+    return this.#sourceKind === 0 || this.#sourceKind === linkKind.leaf;
+  }
+
+  /** Whether the message entered at this server, and no gate has a copy of it. */
+  get isForwardedFromHere(): boolean {
+    return this.#entersHere && (this.#keys.size === 0 || this.isReleased);
+  }
+
+  /** Returns how many gates took the message. */
+  offerToGates(plain: readonly PlainSubscription[]): number {
+    let taken = 0;
+    for (const one of plain) {
+      if (one.hold?.role === holdRole.gate && this.#wants(one, one.hold.key) && this.#offer(one)) {
+        this.#isRetaken = this.isReleased;
+        this.#keys.add(one.hold.key);
+        taken += 1;
+      }
+    }
+    return taken;
+  }
+
+  #wants({ source }: PlainSubscription, key: number): boolean {
+    if (source === interestSource.route && !this.#entersHere) {
+      return false;
+    }
+    return this.isReleased
+      ? this.#sourceKind !== 0 && !this.#isRetaken && this.#keys.has(key)
+      : this.#keys.size < maxKeys && !this.#keys.has(key);
+  }
+
+  offerToObservers(plain: readonly PlainSubscription[]): void {
+    for (const one of plain.filter(({ hold }) => hold?.role === holdRole.observer)) {
+      this.#offer(one);
+    }
+  }
+
+  /** Whether a subscription of this server may receive the message in the ordinary way. */
+  allows({ hold }: PlainSubscription): boolean {
+    if (hold === undefined) {
+      return !this.isReleased;
+    }
+    const isOfKey = this.#keys.has(hold.key);
+    return (
+      hold.role === holdRole.stream && (this.isReleased ? isOfKey && !this.#isRetaken : !isOfKey)
+    );
+  }
+}

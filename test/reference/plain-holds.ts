@@ -1,0 +1,25 @@
+// Implements the Holds interface of the twin.
+
+import type { Holds, PublishOptions } from "../../src/wasm/fabric.ts";
+import { fromHere, type Source } from "./plain-links.ts";
+import type { PlainState } from "./plain-state.ts";
+
+export function plainHolds(
+  state: PlainState,
+  publish: (message: PublishOptions, from: Source) => number,
+): Holds {
+  return {
+    assign: (subscription, role, key) => {
+      state.interest.get(subscription).hold = { role, key };
+    },
+    release: (message, key, isLocal) =>
+      publish(message, { ...fromHere, heldKeys: [0, key], isLocal }),
+    setLogsTraffic: (account, isOn) => {
+      state.account(account).logsTraffic = isOn;
+    },
+    get logPosition(): number {
+      return state.trafficLog.position;
+    },
+    readLog: (account, from) => state.trafficLog.read(account, from),
+  };
+}

@@ -1,0 +1,61 @@
+// Logs forwarded requests and acknowledgements, and the responses that may be a stream's. Positions count the bytes that the
+// entries take in the WASM fabric.
+
+import { type LoggedMessage, maxTrafficLogBytes } from "../../src/base/holds.ts";
+
+const entryHeadBytes = 24;
+const maxSubjectBytes = 1024;
+
+interface Seen {
+  readonly account: number;
+  readonly subject: string;
+  readonly reply: string;
+  readonly body: string;
+}
+
+type Entry = LoggedMessage & { readonly account: number };
+
+export class PlainTrafficLog {
+  position = 0;
+  #older: Entry[] = [];
+  #current: Entry[] = [];
+
+  forwarded(message: Seen, millis: number): void {
+    const { subject, reply, body } = message;
+    if (/^\$JS\.ACK\../s.test(subject)) {
+      if (body.length <= "+TERM".length) {
+        this.#add(message, millis, false);
+      }
+    } else if (reply !== "" && !reply.startsWith("$JS.")) {
+      this.#add({ ...message, body: "" }, millis, false);
+    }
+  }
+
+  arrived(message: Seen, millis: number): void {
+    const { subject, reply, body } = message;
+    const isJson = body.startsWith('{"stream') || body.startsWith('{"error"');
+    if (reply === "" && (isJson || (body === "" && subject.startsWith("_")))) {
+      this.#add({ ...message, body: "" }, millis, true);
+    }
+  }
+
+  read(wanted: number, from: number): readonly LoggedMessage[] {
+    return [...this.#older, ...this.#current]
+      .filter(({ account, position }) => account === wanted && position >= from)
+      .map(({ account: _, ...logged }) => logged);
+  }
+
+  #add({ account, subject, reply, body }: Seen, millis: number, isResponse: boolean): void {
+    if (subject.length > maxSubjectBytes || reply.length > maxSubjectBytes) {
+      return;
+    }
+    const { position } = this;
+    this.position +=
+      Math.ceil((entryHeadBytes + subject.length + reply.length + body.length) / 8) * 8;
+    if (this.position - (this.#current[0]?.position ?? position) > maxTrafficLogBytes) {
+      this.#older = this.#current;
+      this.#current = [];
+    }
+    this.#current.push({ account, position, millis, isResponse, subject, reply, body });
+  }
+}

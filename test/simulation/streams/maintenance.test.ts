@@ -1,0 +1,269 @@
+// Checks what applications without retries notice of maintenance, which must be nothing, and of a failed leader.
+
+import { expect, test } from "bun:test";
+import { maxHoldMillis } from "../../../src/jetstream/holding/stream-hold.ts";
+import type { SimulatedClient } from "../host/simulated-client.ts";
+import { Application } from "./application.ts";
+import { untilHealthy } from "./server-health.ts";
+import { succeeded } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+const stream = {
+  name: "S",
+  subjects: ["s.*"],
+  allow_direct: true,
+  num_replicas: 3,
+  placement: { cluster: "C" },
+};
+const consumer = {
+  durable_name: "w",
+  ack_policy: "explicit",
+  ack_wait: 3e9,
+  deliver_policy: "new",
+};
+
+async function prepare(
+  cluster: StreamCluster,
+  config: object = {},
+  consumerConfig: object = {},
+  client = cluster.client(0),
+): Promise<void> {
+  await cluster.ask(client, "$JS.API.STREAM.CREATE.S", { ...stream, ...config }, succeeded);
+  await cluster.ask(client, "s.fixed", "fixed", succeeded);
+  await cluster.ask(
+    client,
+    "$JS.API.CONSUMER.CREATE.S.w",
+    { stream_name: "S", config: { ...consumer, ...consumerConfig } },
+    succeeded,
+  );
+  await untilHealthy(cluster);
+  await cluster.pause(1500);
+}
+
+async function leaderOf(
+  cluster: StreamCluster,
+  client = cluster.client(cluster.alive[0] ?? 0),
+): Promise<number> {
+  return cluster.at(
+    JSON.parse(await cluster.ask(client, "$JS.API.STREAM.INFO.S", "", succeeded)).cluster.leader,
+  );
+}
+
+async function stepDown(cluster: StreamCluster, client = cluster.client(0)): Promise<void> {
+  const before = await leaderOf(cluster, client);
+  await cluster.ask(client, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded);
+  await cluster.pause(900);
+  expect(await leaderOf(cluster, client)).not.toBe(before);
+}
+
+async function update(cluster: StreamCluster, change: object): Promise<void> {
+  await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", { ...stream, ...change }, succeeded);
+  await cluster.pause(4000);
+}
+
+async function runDuring(
+  cluster: StreamCluster,
+  clients: readonly SimulatedClient[],
+  event: () => Promise<void>,
+): Promise<readonly Application[]> {
+  await cluster.pause(200);
+  const applications = clients.map((client) => new Application(cluster, client));
+  await cluster.pause(300);
+  await event();
+  await cluster.pause(300);
+  await Promise.all(applications.map((one) => one.stop()));
+  // A lost acknowledgement shows when its job comes again.
+  await cluster.pause(4000);
+  return applications;
+}
+
+async function storedBodies(
+  cluster: StreamCluster,
+  client: SimulatedClient,
+): Promise<readonly string[]> {
+  const bodies: string[] = [];
+  using _subscription = client.subscribe("stored", ({ body }) => bodies.push(body));
+  const config = { deliver_subject: "stored", ack_policy: "none" };
+  await cluster.ask(client, "$JS.API.CONSUMER.CREATE.S", { stream_name: "S", config }, succeeded);
+  await cluster.pause(2000);
+  return bodies;
+}
+
+/** A plain subscriber of the stream's subjects on the first client must not be affected either. */
+async function expectUnnoticed(
+  cluster: StreamCluster,
+  clients: readonly SimulatedClient[],
+  event: () => Promise<void>,
+  reader = clients[0] ?? cluster.client(0),
+): Promise<void> {
+  const seen: string[] = [];
+  reader.subscribe("s.*", ({ body }) => seen.push(body));
+  const applications = await runDuring(cluster, clients, event);
+  const stored = await storedBodies(cluster, reader);
+  for (const [index, { errors, published, longestPauseMillis }] of applications.entries()) {
+    const isOwn = (body: string): boolean => body.startsWith(`${clients[index]?.name} `);
+    expect(errors).toEqual([]);
+    expect(stored.filter(isOwn)).toEqual(published);
+    expect(seen.filter(isOwn)).toEqual(published);
+    expect(longestPauseMillis).toBeLessThan(1000);
+  }
+  expect(applications.flatMap(({ jobs }) => jobs).sort()).toEqual(stored.slice(1).sort());
+}
+
+const clientsAt = (cluster: StreamCluster, servers: readonly number[]): SimulatedClient[] =>
+  servers.map((at) => cluster.client(at));
+
+test.each([
+  ["a plain stream", {}, {}],
+  ["a stream with linearizable reads", { metadata: { "midge.reads": "linearizable" } }, {}],
+  ["a consumer with order per key", {}, { metadata: { "midge.order.key": "subject" } }],
+])(
+  "no client notices step-downs of %s",
+  async (_, config, consumerConfig) => {
+    const cluster = new StreamCluster(571);
+    await cluster.play(async () => {
+      await prepare(cluster, config, consumerConfig);
+      await expectUnnoticed(cluster, clientsAt(cluster, [0, 1, 2]), async () => {
+        await stepDown(cluster);
+        await stepDown(cluster);
+      });
+    });
+  },
+  120_000,
+);
+
+test("no client of the other servers notices that the leader's server is restarted", async () => {
+  const cluster = new StreamCluster(572);
+  await cluster.play(async () => {
+    await prepare(cluster);
+    const leader = await leaderOf(cluster);
+    await expectUnnoticed(
+      cluster,
+      clientsAt(
+        cluster,
+        [0, 1, 2].filter((at) => at !== leader),
+      ),
+      async () => {
+        await cluster.stop(leader);
+        cluster.kill(leader);
+        await cluster.pause(500);
+        cluster.start(leader);
+        await untilHealthy(cluster);
+      },
+    );
+  });
+}, 120_000);
+
+test.each(["file", "memory"])(
+  "no client notices that a %s stream is scaled down and up",
+  async (storage) => {
+    const cluster = new StreamCluster(573);
+    await cluster.play(async () => {
+      await prepare(cluster, { storage });
+      await expectUnnoticed(cluster, clientsAt(cluster, [0, 1, 2]), async () => {
+        await update(cluster, { storage, num_replicas: 1 });
+        await update(cluster, { storage, num_replicas: 3 });
+      });
+    });
+  },
+  120_000,
+);
+
+test.each([1, 3])(
+  "no client in either cluster notices that a stream with %d replicas moves between them",
+  async (replicas) => {
+    const cluster = new StreamCluster(574, [0, 1, 2, 3, 4, 5], {}, ["C", "C", "C", "D", "D", "D"]);
+    await cluster.play(async () => {
+      cluster.delay(10);
+      await prepare(cluster, { num_replicas: replicas });
+      await expectUnnoticed(cluster, clientsAt(cluster, [0, 1, 4]), async () => {
+        await update(cluster, { num_replicas: replicas, placement: { cluster: "D" } });
+        expect(await leaderOf(cluster)).toBeGreaterThan(2);
+      });
+    });
+  },
+  120_000,
+);
+
+test("no client of a leaf node or of a server without JetStream notices a step-down", async () => {
+  const cluster = new StreamCluster(575, [0, 1, 2, 4], {}, ["C", "C", "C", "C", "L"], "leafnodes");
+  await cluster.play(async () => {
+    cluster.start(3, { jetStream: { ...cluster.options(3).jetStream, isEnabled: false } });
+    await prepare(cluster);
+    await expectUnnoticed(cluster, clientsAt(cluster, [0, 3, 4]), async () => {
+      await stepDown(cluster);
+      await stepDown(cluster);
+    });
+  });
+}, 120_000);
+
+test.each([
+  ["is killed", 2000, (cluster: StreamCluster, at: number): void => cluster.kill(at)],
+  ["freezes", 4000, (cluster: StreamCluster, at: number): void => cluster.machine(at).freeze()],
+])(
+  "when the leader %s, every request is answered truthfully, nothing is stored twice, and workers go on",
+  async (_, limit, fail) => {
+    const cluster = new StreamCluster(576);
+    await cluster.play(async () => {
+      await prepare(cluster, {}, { ack_wait: 3.5e9 });
+      const leader = await leaderOf(cluster);
+      const clients = clientsAt(
+        cluster,
+        [0, 1, 2].filter((at) => at !== leader),
+      );
+      const applications = await runDuring(cluster, clients, async () => {
+        fail(cluster, leader);
+        await cluster.pause(limit + 1000);
+      });
+      const stored = await storedBodies(cluster, clients[0] ?? cluster.client(0));
+      expect(new Set(stored).size).toBe(stored.length);
+      for (const { errors, acknowledged, published, longestPauseMillis } of applications) {
+        expect(errors.filter((error) => error !== "publish 10008")).toEqual([]);
+        expect([...acknowledged.values()].map((sequence) => stored[sequence - 1])).toEqual([
+          ...acknowledged.keys(),
+        ]);
+        expect(stored.filter((body) => published.includes(body))).toEqual(
+          published.filter((body) => stored.includes(body)),
+        );
+        expect(longestPauseMillis).toBeLessThan(limit);
+      }
+      expect(applications.flatMap(({ jobs }) => jobs).sort()).toEqual(stored.slice(1).sort());
+    });
+  },
+  120_000,
+);
+
+test("without a quorum, publishes get an error and never no responders, and workers resume with the stream", async () => {
+  const cluster = new StreamCluster(577);
+  await cluster.play(async () => {
+    await prepare(cluster);
+    const leader = await leaderOf(cluster);
+    const [own = 0, other = 0] = [0, 1, 2].filter((at) => at !== leader);
+    const client = cluster.client(own);
+    const [application] = await runDuring(cluster, [client], async () => {
+      cluster.kill(other);
+      cluster.kill(leader);
+      await cluster.pause(50);
+      expect((await client.request("no.stream", "", "", 20))?.headers).toContain("503");
+      await cluster.pause(maxHoldMillis + 1000);
+      expect((await client.request("s.late", "", "", 20))?.body).toContain('"err_code":10008');
+      cluster.start(leader);
+      await cluster.pause(3000);
+    });
+    const failures = application?.errors.filter((error) => error.startsWith("publish"));
+    expect(new Set(failures)).toEqual(new Set(["publish 10008"]));
+    expect(application?.jobs).toContain(application?.published.at(-1) ?? "");
+  });
+}, 120_000);
+
+test("a deleted stream's subjects get no responders on every server", async () => {
+  const cluster = new StreamCluster(578);
+  await cluster.play(async () => {
+    await prepare(cluster);
+    await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", succeeded);
+    await cluster.pause(100);
+    for (const client of clientsAt(cluster, [0, 1, 2])) {
+      expect((await client.request("s.a", "", "", 20))?.headers).toContain("503");
+    }
+  });
+});
