@@ -153,7 +153,7 @@ test("a request is answered once, even if the stream's leader changes later", as
   });
 }, 60_000);
 
-test("a waiting pull request is notified of a leadership change and can be sent to the new leader", async () => {
+test("a waiting pull request expires at a leadership change and can be sent to the new leader", async () => {
   const cluster = new StreamCluster(3);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
@@ -168,7 +168,9 @@ test("a waiting pull request is notified of a leadership change and can be sent 
     await cluster.pause(100);
     await cluster.ask(1, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", success);
     await waiting;
-    expect(statuses).toEqual(["NATS/1.0 409 Leadership Change"]);
+    expect(statuses).toEqual([
+      "NATS/1.0 408 Request Timeout\r\nNats-Pending-Messages: 1\r\nNats-Pending-Bytes: 0",
+    ]);
     await publish(cluster, 2, 0, 1);
     expect(await consume(cluster, 0, 1)).toEqual(["m0"]);
   });
