@@ -495,10 +495,16 @@ export class LogCompaction {
 
   #successorOf({ sources }: Work): Segment {
     const { segments } = this.#log.list;
+    const last = segments.indexOf(required(sources.at(-1), "a compaction has no segment"));
+    assert(last >= 0, "a compacted segment is not in the list");
+    return required(segments[last + 1], "the active segment cannot be compacted");
+  }
+
+  #assertAdjacent({ sources }: Work): void {
+    const { segments } = this.#log.list;
     const start = segments.indexOf(required(sources[0], "a compaction has no segment"));
     const areAdjacent = sources.every((source, at) => source === segments[start + at]);
     assert(areAdjacent, "the segments of a compaction are not adjacent");
-    return required(segments[start + sources.length], "the active segment cannot be compacted");
   }
 
   /** Replaces the old segments with the new file, once that file and all the removals it reflects are durable. */
@@ -515,10 +521,7 @@ export class LogCompaction {
       work.isSynced && this.#log.synced >= work.ticket,
       "segments are replaced before the sync",
     );
-    assert(
-      work.rewriter.lastSequence < this.#successorOf(work).firstSequence,
-      "a rewritten segment overlaps the next one",
-    );
+    this.#assertAdjacent(work);
     this.#work = null;
     work.file[Symbol.dispose]();
     files.close(first.path);
