@@ -201,7 +201,7 @@ async function serviceFailure(response: Response): Promise<ServiceFailure> {
 
 /** Whether a text from the service is safe to log. */
 function isWord(text: string): boolean {
-  return text.length <= maxWordLength && /^[A-Za-z0-9.-]+$/.test(text);
+  return text.length <= maxWordLength && /^[A-Za-z0-9.:-]+$/.test(text);
 }
 
 function kindOf(status: number, code: string): ObjectFailure["failure"] {

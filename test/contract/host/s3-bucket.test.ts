@@ -175,6 +175,7 @@ describe("failures", () => {
     [400, "RequestTimeout", "unreachable"],
     [403, "AccessDenied", "rejected"],
     [404, "NoSuchBucket", "rejected"],
+    [404, "kms:KeyNotFound", "rejected"],
   ] as const)("%d %s is %s for every call", async (status, code, failure) => {
     using s3 = new MockS3();
     using client = new Client(s3);
