@@ -17,11 +17,12 @@ export class RestoreProbe {
 
   constructor(seed: number, key: string | null) {
     this.#keys = { key, previousKey: null };
-    this.#world = TierWorld.of(1, seed, this.#keys);
+    // With the run's own seed, a restored stream could get the same random ID as the original.
+    this.#world = TierWorld.of(1, seed + 0x5000_0000, this.#keys);
     const { cluster, bucket } = this.#world;
     bucket.latencyMillis = 0;
     cluster.machine(0).disk.maxSyncMillis = 1;
-    this.#pair = new StreamPair(cluster, new TierFaults(cluster, [], new Map()));
+    this.#pair = new StreamPair(cluster, new TierFaults(cluster, [], new Map()), "probe");
   }
 
   /** The archive may be wrapped with either key until the rotation has reached the bucket. */

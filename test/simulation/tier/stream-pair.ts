@@ -71,9 +71,12 @@ export class StreamPair {
   history: StreamHistory = new StreamHistory();
   readonly #cluster: StreamCluster;
   readonly #faults: TierFaults;
+  readonly #consumerPrefix: string;
   #consumers = 0;
 
-  constructor(cluster: StreamCluster, faults: TierFaults) {
+  /** A restored stream may have the consumers of another pair, so each needs names of its own. */
+  constructor(cluster: StreamCluster, faults: TierFaults, consumerPrefix = "C") {
+    this.#consumerPrefix = consumerPrefix;
     this.#cluster = cluster;
     this.#faults = faults;
   }
@@ -207,7 +210,7 @@ export class StreamPair {
     expected?: readonly string[],
   ): Promise<readonly string[]> {
     for (let tries = 0; tries < 25; tries++) {
-      const name = `C${++this.#consumers}`;
+      const name = `${this.#consumerPrefix}${++this.#consumers}`;
       const whole = { durable_name: name, ack_policy: "none", ...config };
       const created = await this.succeed(side, `CONSUMER.CREATE.S.${name}`, {
         stream_name: "S",
