@@ -91,8 +91,8 @@ export function* checkHealth(healthz: Fields): Iterable<Finding> {
   }
   for (const error of objectsIn(healthz, "errors")) {
     const problem = error.string("error", "");
-    // The stream checks report a stream without a leader.
-    if (!problem.endsWith("group node unhealthy")) {
+    // The stream checks report a stream without a leader, and `checkOidcIssuer` an issuer without keys.
+    if (!(problem.endsWith("group node unhealthy") || problem.startsWith("OIDC issuer "))) {
       yield healthFinding(problem);
     }
   }

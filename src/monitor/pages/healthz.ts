@@ -149,11 +149,9 @@ function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health
       { type: "CONNECTION", error: expiry },
     ]);
   }
-  const keyless = issuersWithoutKeys(view, options);
-  if (keyless.length > 0) {
-    return unhealthy(options, serviceUnavailable, unavailable, keyless);
-  }
-  return options.isServerOnly ? well : yield* jetStreamHealth(view, options);
+  const health = options.isServerOnly ? well : yield* jetStreamHealth(view, options);
+  const keyless = health.code === ok ? issuersWithoutKeys(view, options) : [];
+  return keyless.length > 0 ? unhealthy(options, serviceUnavailable, unavailable, keyless) : health;
 }
 
 /** Omits user names, passwords and file paths, because /healthz may be public. */
