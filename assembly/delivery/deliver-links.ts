@@ -433,6 +433,37 @@ function deliverToOwnGroup(items: usize, start: u32, count: u32): bool {
   return false;
 }
 
+/** `_midge_s` and `_standby`: the first and the last eight bytes of `_midge_standby`. */
+const STANDBY_START: u64 = 0x735f656764696d5f;
+const STANDBY_END: u64 = 0x7962646e6174735f;
+const STANDBY_LENGTH: u32 = 14;
+
+/**
+ * Whether this is a standby group that must not get the message: see `standbyGroup` in src/broker/leaving/kept-inboxes.ts. For a routed message
+ * only local subscriptions count, because its sender has chosen the group in spite of the others.
+ */
+function isStandingBy(match: Match, member: Subscription): bool {
+  const name = member.queue;
+  if (
+    name == null ||
+    name.length < STANDBY_LENGTH ||
+    load<u64>(queueBytes(name)) != STANDBY_START ||
+    load<u64>(queueBytes(name), STANDBY_LENGTH - 8) != STANDBY_END
+  ) {
+    return false;
+  }
+  if (name.length > STANDBY_LENGTH && source.kind == KIND_LEAF) {
+    return true;
+  }
+  for (let index: u32 = 0; index < match.plain; index++) {
+    const other = memberAt(matchItems(match), index);
+    if (other.list == member.list && (source.kind != KIND_ROUTE || !(other.flags & SUB_LINK))) {
+      return true;
+    }
+  }
+  return false;
+}
+
 function deliverToGroup(items: usize, start: u32, count: u32): bool {
   if (deliverToOwnGroup(items, start, count)) {
     return true;
@@ -603,7 +634,11 @@ function deliverToGroups(match: Match): u32 {
     const start = load<u32>(place);
     const count = load<u32>(place, 4);
     const before = source.chosenCount;
-    if (isForGroup(items, start, count) && deliverToGroup(items, start, count)) {
+    if (
+      isForGroup(items, start, count) &&
+      !isStandingBy(match, memberAt(items, start)) &&
+      deliverToGroup(items, start, count)
+    ) {
       receivers += source.chosenCount == before ? 1 : 0;
     }
   }

@@ -11,7 +11,9 @@ import { emptyRecord, readRecord, type WireTable, writeRecord } from "../protoco
 export const linkProtocol = 3;
 
 /** Version 1: the server exchanges peer lists, and resolves simultaneous dials by comparing server ids. */
-export const meshVersion = 1;
+export const meshVersion = 2;
+/** From this version on, a server knows the standby queue groups of stopping servers. */
+export const standbyMeshVersion = 2;
 
 export interface LinkInfo extends SharedInfo {
   /** Midge only: the server can replicate streams with other servers that also set this. */

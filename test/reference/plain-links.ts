@@ -86,6 +86,9 @@ function isOfMesh(link: LinkOptions | null): boolean {
   return link?.kind === route || link?.kind === gateway;
 }
 
+/** Members of this group, and of those with a longer name, are for subjects without a plain subscription. */
+const standbyGroup = "_midge_standby";
+
 type Offer = (subscription: PlainSubscription) => boolean;
 
 export class LinkDelivery {
@@ -179,12 +182,25 @@ export class LinkDelivery {
 
   /** A returned response is for the queue groups whose members are all behind hubs. Its sender has served the others. */
   #isWanted(name: string, members: readonly PlainSubscription[]): boolean {
+    if (name.startsWith(standbyGroup) && this.#isStandingBy(name, members[0]?.subject)) {
+      return false;
+    }
     if (this.#held.isReleased || isHoldName(name)) {
       return false;
     }
     return this.#isReturned
       ? members.every(({ source, primary }) => source === hub && primary === null)
       : (this.#from.queues?.includes(name) ?? true);
+  }
+
+  #isStandingBy(name: string, subject: string | undefined): boolean {
+    const { kind } = this.#from;
+    return (
+      (name !== standbyGroup && kind === leaf) ||
+      this.#plain.some(
+        (one) => one.subject === subject && (kind !== route || one.link === undefined),
+      )
+    );
   }
 
   get #isReturned(): boolean {

@@ -120,6 +120,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   pingsOut = 0;
   /** Set once the connection has had a rate limit. */
   throttle: Throttle | null = null;
+  /** Called after each part of the input has been processed. */
+  afterInput: (() => void) | null = null;
   readonly #deps: ConnectionDeps;
   #decoder: Decoder;
   #session: ConnectionSession | null = null;
@@ -133,6 +135,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #reasonAfterInput: ClosedReason | null = null;
   /** The socket has been given its final bytes, although the connection stays for the rest of its input. */
   #isOutputEnded = false;
+  /** Set by `halfClose`. It replaces the reason with which the peer then closes the connection. */
+  #halfClosedReason: ClosedReason | null = null;
   #mustSendViolation = false;
   #waiting: WaitingInput | null = null;
   #finalWrites: FinalWrites | null = null;
@@ -206,6 +210,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     return kind === "leafnode" ? kind : null;
   }
 
+  get #isDiscardingInput(): boolean {
+    return this.#isOutputEnded && this.#halfClosedReason === null;
+  }
+
   get isHeld(): boolean {
     return this.#isHeld;
   }
@@ -231,7 +239,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   // --- socket events
 
   data(chunk: Uint8Array): void {
-    if (this.#isClosed || this.#isOutputEnded) {
+    if (this.#isClosed || this.#isDiscardingInput) {
       return;
     }
     const now = this.#deps.clock.monotonicMillis();
@@ -283,7 +291,12 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#isSocketClosed = true;
     this.#finalWrites = null;
     this.#deps.lingering.forget(this.socket);
-    if (error !== undefined && this.kind === "websocket" && !this.#isClosed) {
+    if (
+      error !== undefined &&
+      this.kind === "websocket" &&
+      !this.#isClosed &&
+      !this.#isOutputEnded
+    ) {
       this.#deps.log.error(`${this.label} - read error: ${error.message}`);
     }
     const reason = error === undefined ? closedReason.clientClosed : closedReason.readError;
@@ -292,9 +305,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** If a rate limit may be holding back input, postpones the close until that is processed, and returns true. */
+  /** If a rate limit or a half-closed connection may be holding back input, postpones the close until that is processed, and returns true. */
   #closesAfterInput(reason: ClosedReason): boolean {
-    const mustWait = this.#isHeld && this.throttle !== null;
+    const mustWait = this.#isHeld && (this.throttle !== null || this.#halfClosedReason !== null);
     if (mustWait) {
       this.#reasonAfterInput ??= reason;
       this.#session?.onPeerClosed?.();
@@ -312,7 +325,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /** A socket whose output has ended is read to its end, so that the peer receives the final bytes instead of a reset. */
   #pauseUnlessReadingAhead(): void {
     const readsAhead = this.throttle?.isWaiting === true && this.#waitingInput.hasSpace;
-    this.#setPaused(!readsAhead && !this.#isOutputEnded);
+    this.#setPaused(!readsAhead && !this.#isDiscardingInput);
   }
 
   /** Stops processing input until resumeInput(), because an operation awaits a decision or a receiver is full. */
@@ -422,6 +435,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       }
     }
     this.throttle?.settle();
+    this.afterInput?.();
     flushList.want();
   }
 
@@ -681,6 +695,29 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
+  /**
+   * Ends the output, and continues to process input until the peer closes the connection. Returns false, and changes nothing, while
+   * the socket has not accepted all output.
+   */
+  halfClose(reason: ClosedReason): boolean {
+    this.flush();
+    if (this.#handshake !== null) {
+      this.closeFor(reason);
+    }
+    if (this.#isClosed || this.#isOutputEnded || this.blockedState !== null) {
+      return false;
+    }
+    const lastPacket = this.#session?.closingPacket?.(reason);
+    if (lastPacket) {
+      this.write(lastPacket);
+      this.flush();
+    }
+    this.#halfClosedReason = reason;
+    this.#isOutputEnded = true;
+    this.socket.shutdown(reason);
+    return true;
+  }
+
   /** Counts a rejection that leaves the connection open, or that its closed reason does not identify. `account` is "" before a login. */
   noteRejection(
     cause: RejectionCause | null,
@@ -692,10 +729,11 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /**
    * Closes the connection: immediately for the rest of the server, and gracefully on the wire. Only the first reason is recorded.
    */
-  closeFor(reason: ClosedReason): void {
+  closeFor(given: ClosedReason): void {
     if (this.#isClosed) {
       return;
     }
+    const reason = this.#halfClosedReason ?? given;
     const deps = this.#deps;
     deps.wheel.clear(this);
     const lastPacket = this.#handshake === null ? this.#session?.closingPacket?.(reason) : null;
@@ -716,10 +754,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#session?.onClosed(reason);
     onSlotClosed();
     deps.flushList.want();
-    if (this.#isSocketClosed || this.#isOutputEnded) {
+    if (this.#isSocketClosed || this.#isDiscardingInput) {
       return;
     }
-    if (withoutFinalWrites.has(reason)) {
+    if (withoutFinalWrites.has(reason) || this.#isOutputEnded) {
       this.#isSocketClosed = true;
       this.socket.end(reason);
       return;

@@ -84,6 +84,7 @@ export class PendingResponse {
   endsByEmpty = true;
   /** The responder has finished, and the only further response that is forwarded is the acknowledgement of a stream. */
   isAnswered = false;
+  hasResponse = false;
   measurement: Measurement | null = null;
   /** For a pull request: the prefix of its `_R_` subject, which has a dedicated subscription. */
   pullPrefix: string | null = null;
@@ -160,6 +161,18 @@ export class PendingResponses {
     return this.#count;
   }
 
+  /** Whether a request that was made since then has had no response. Pull requests do not count, because they wait by design. */
+  awaitsFirstResponseSince(sinceMillis: number): boolean {
+    for (const { newest } of this.#armed) {
+      for (let one = newest; one !== null && one.usedAtMillis >= sinceMillis; one = one.older) {
+        if (!one.hasResponse && one.pullPrefix === null) {
+          return true;
+        }
+      }
+    }
+    return false;
+  }
+
   /** Returns a new prefix for the `_R_` subjects of one account, including the final dot. */
   makePrefix(): string {
     return `${serviceReplyPrefix}${newToken(this.#deps.random, prefixDigits)}.`;
@@ -215,6 +228,7 @@ export class PendingResponses {
   /** Restarts the expiry of a response that was used and stays pending. */
   touch(response: PendingResponse): void {
     if (response.isLive) {
+      response.hasResponse = true;
       response.usedAtMillis = this.#deps.clock.monotonicMillis();
       detach(response);
       append(response.queue, response);

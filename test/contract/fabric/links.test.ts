@@ -1,6 +1,7 @@
 // Tests messages to and from other servers: which links receive a message from each source, and how the lines are written.
 
 import { beforeEach, expect, test } from "bun:test";
+import { standbyGroup, standbyGroupOfLeaf } from "../../../src/broker/leaving/kept-inboxes.ts";
 import {
   interestSource,
   type LinkKind,
@@ -300,6 +301,29 @@ describeFabrics("links", ({ create }) => {
     arrive(from, "a", "3", { queues: ["q"] });
     expect(leaving.received()).toBe("MSG a 1 1\r\n2\r\nMSG a 1 1\r\n3\r\n");
     expect(nats.received()).toBe("");
+  });
+
+  test.each(["in.a", "in.*"])(
+    "a standby for %s gets messages only while that subject has no plain subscription",
+    (subject) => {
+      const [stopping, other] = [link(route), link(route)];
+      want(stopping, subject, standbyGroup);
+      const client = here.client();
+      client.send("SUB > 1\r\nPUB in.a 1\r\n1\r\n");
+      want(other, subject);
+      client.send("PUB in.a 1\r\n2\r\n");
+      expect(stopping.received()).toBe("RMSG A in.a | _midge_standby 1\r\n1\r\n");
+      expect(other.received()).toBe("RMSG A in.a 1\r\n2\r\n");
+    },
+  );
+
+  test("the standby for a leaf node's inbox gets no message from a leaf node", () => {
+    const [stopping, from] = [link(route), link(leaf, { cluster: "L" })];
+    want(stopping, "in", standbyGroupOfLeaf);
+    arrive(from, "in", "1", { queues: [standbyGroupOfLeaf] });
+    expect(stopping.received()).toBe("");
+    here.client().send("PUB in 0\r\n\r\n");
+    expect(stopping.received()).toBe("RMSG A in | _midge_standby_leaf 0\r\n\r\n");
   });
 
   test("a nats-server is sent a rerouted queue message without the reroute marker", () => {

@@ -1,0 +1,181 @@
+// Disconnects the clients and accepted links of a stopping server without losing what is in flight. Each connection first stops
+// getting the messages of queue groups, is then half-closed at a quiet moment, and is read until its peer closes it.
+
+import type { Host } from "../../ports/host.ts";
+import { closedReason } from "../../protocol/closed-reason.ts";
+import type { Broker } from "../broker.ts";
+import type { OpenConnection } from "../connection/connection-registry.ts";
+import { KeptInboxes } from "./kept-inboxes.ts";
+
+const tickMillis = 5;
+/** A connection without messages for this long is idle, and leaves at once. */
+const idleMillis = 1000;
+/** The time that the requests in flight get to finish on the old connection. */
+const finishMillis = 400;
+/** A connection without messages for this long is between two operations. */
+const quietMillis = 15;
+/** A closing connection that is never quiet moves on after this long. */
+const maxQuietWaitMillis = 150;
+/** A half-closed connection is read for this long if its peer does not close it, and its inboxes are awaited for as long. */
+const maxCloseWaitMillis = 1000;
+/** The same for an idle connection. */
+const idleCloseWaitMillis = 50;
+/** Connections that are half-closed in one turn, which takes a system call for each. */
+const maxStepsPerTurn = 500;
+
+/**
+ * - `finishing`: it is served as usual, except by queue groups.
+ * - `settling`: its inboxes are kept, so that no reply makes the client send more. It processes what it has received.
+ * - `reading`: it is half-closed.
+ */
+type Phase = "finishing" | "settling" | "reading";
+
+interface Departure {
+  readonly opened: OpenConnection;
+  phase: Phase;
+  sinceMillis: number;
+  isIdle: boolean;
+  /** How many subscriptions it had when its inboxes were last taken. */
+  subscriptions: number;
+}
+
+export interface DeparturesDeps extends Pick<Host, "clock" | "timers"> {
+  readonly broker: Broker;
+  /** Whether the other servers of the cluster can pass on queue messages and serve kept inboxes without duplicates. */
+  readonly isSupportedByPeers: () => boolean;
+}
+
+export class Departures implements Disposable {
+  readonly #deps: DeparturesDeps;
+  readonly #inboxes: KeptInboxes;
+  readonly #leaving: Map<number, Departure> = new Map();
+  #timer: Disposable | null = null;
+
+  constructor(deps: DeparturesDeps) {
+    this.#deps = deps;
+    this.#inboxes = new KeptInboxes(deps.broker, deps.clock);
+  }
+
+  /** Whether all connections have closed, and their clients have reconnected elsewhere or are not expected to. */
+  get isDone(): boolean {
+    return this.#leaving.size === 0 && !this.#inboxes.isAwaitingClient;
+  }
+
+  begin(opened: OpenConnection): void {
+    const { broker, clock, timers, isSupportedByPeers } = this.#deps;
+    const { connection } = opened;
+    if (connection.isClosed || this.#leaving.has(connection.cid)) {
+      return;
+    }
+    broker.fabric.setAvoided(connection.slot, isSupportedByPeers());
+    const sinceMillis = clock.monotonicMillis();
+    const departure: Departure = {
+      opened,
+      phase: "finishing",
+      sinceMillis,
+      isIdle: false,
+      subscriptions: 0,
+    };
+    this.#leaving.set(connection.cid, departure);
+    this.#timer ??= timers.every(tickMillis, () => this.#tick());
+  }
+
+  #tick(): void {
+    const now = this.#deps.clock.monotonicMillis();
+    let steps = 0;
+    for (const [cid, departure] of this.#leaving) {
+      if (departure.opened.connection.isClosed) {
+        this.#leaving.delete(cid);
+      } else if (this.#advance(departure, now) && ++steps === maxStepsPerTurn) {
+        break;
+      }
+    }
+    this.#inboxes.expire(now);
+    if (this.#leaving.size === 0 && this.#inboxes.isEmpty) {
+      this.#timer?.[Symbol.dispose]();
+      this.#timer = null;
+    }
+  }
+
+  /** Returns whether the connection has entered its next phase. */
+  #advance(departure: Departure, now: number): boolean {
+    const { connection } = departure.opened;
+    const waited = now - departure.sinceMillis;
+    const silence = now - connection.lastActiveMillis;
+    const roundTrip = Math.min(connection.roundTripMillis, maxQuietWaitMillis);
+    if (departure.phase === "finishing") {
+      departure.isIdle = silence >= idleMillis;
+      const isFinished = Math.max(waited, silence) >= finishMillis && silence >= quietMillis;
+      if (!isFinished && waited < finishMillis + maxQuietWaitMillis) {
+        return false;
+      }
+      this.#settle(departure);
+    } else if (departure.phase === "settling") {
+      const isSettled = connection.pingsOut === 0 && silence >= quietMillis;
+      if (!(isSettled || departure.isIdle) && waited < maxQuietWaitMillis + roundTrip) {
+        return false;
+      }
+      if (!this.#halfClose(departure) && waited < maxCloseWaitMillis) {
+        return false;
+      }
+      departure.phase = "reading";
+    } else if (waited < closeWaitOf(departure) + roundTrip) {
+      return false;
+    } else {
+      connection.closeFor(closedReason.serverShutdown);
+    }
+    departure.sinceMillis = now;
+    return true;
+  }
+
+  #settle(departure: Departure): void {
+    const { connection, session } = departure.opened;
+    departure.phase = "settling";
+    if (session.kind === "client") {
+      connection.afterInput = (): void => this.#takeSubscriptions(departure);
+      this.#takeSubscriptions(departure);
+      if (!departure.isIdle && session.identity !== null) {
+        this.#deps.broker.keepalive.ping(connection);
+      }
+    }
+  }
+
+  #halfClose(departure: Departure): boolean {
+    const { connection } = departure.opened;
+    if (!connection.halfClose(closedReason.serverShutdown)) {
+      return false;
+    }
+    departure.phase = "reading";
+    departure.subscriptions = -1;
+    this.#takeSubscriptions(departure);
+    return true;
+  }
+
+  /** Called again after each input, which may have subscribed to the inbox of a new request. */
+  #takeSubscriptions(departure: Departure): void {
+    const { broker, isSupportedByPeers } = this.#deps;
+    const { connection, session } = departure.opened;
+    const count = (): number => broker.fabric.slotCounters(connection.slot).subscriptions;
+    if (connection.isClosed || count() === departure.subscriptions) {
+      return;
+    }
+    if ((session.kind === "client" || session.kind === "leafnode") && isSupportedByPeers()) {
+      this.#inboxes.takeFrom(departure.opened, closeWaitOf(departure));
+    }
+    if (departure.phase === "reading") {
+      session.onPeerClosed?.();
+    }
+    departure.subscriptions = count();
+  }
+
+  [Symbol.dispose](): void {
+    this.#timer?.[Symbol.dispose]();
+    this.#timer = null;
+    this.#leaving.clear();
+    this.#inboxes[Symbol.dispose]();
+  }
+}
+
+function closeWaitOf({ isIdle }: Departure): number {
+  return isIdle ? idleCloseWaitMillis : maxCloseWaitMillis;
+}

@@ -1,0 +1,263 @@
+// Keeps the messages for the inboxes of a connection that this server is closing, and publishes them when the same inbox appears on
+// another server. Requests and pull requests in flight then complete after the client has reconnected.
+
+import type { Account } from "../../accounts/account.ts";
+import { OutgoingMessage } from "../../base/outgoing-message.ts";
+import type { Clock } from "../../ports/clock.ts";
+import {
+  type AccountIndex,
+  type InterestChange,
+  interestSource,
+  noSlot,
+  type SlotIndex,
+} from "../../wasm/fabric.ts";
+import type { AccountListener, Broker } from "../broker.ts";
+import type { OpenConnection } from "../connection/connection-registry.ts";
+import type { PassingMessage } from "../message.ts";
+
+/** The inboxes that a stopping server keeps at once. The messages for further ones are lost while their clients reconnect. */
+const maxKeptInboxes = 20_000;
+/** The messages that a stopping server keeps for all inboxes together. Further ones are dropped. */
+const maxKeptBytes = 64 * 1024 * 1024;
+/** Only the first subscriptions of a closing connection are searched for inboxes. */
+const maxSearchedSubscriptions = 10_000;
+/** An inbox is given up after this long. Clients wait two seconds before they try a server again. */
+const maxKeepMillis = 2500;
+/** What a kept message costs in addition to its bytes. */
+const messageOverheadBytes = 512;
+
+/** The default prefix, its usual variants, or the shared reply subscription that clients create under any prefix. */
+const inboxSubject = /^_INBOX|\.[0-9A-Za-z]{22}\.\*$/;
+
+/**
+ * A stopping server subscribes in this queue group to the inboxes of its former clients. A member behind a link gets a message only
+ * while there is no plain subscription with the same subject.
+ */
+export const standbyGroup = "_midge_standby";
+/** The same for the inboxes behind a leaf node link. It gets no message from a leaf node, which may have delivered it itself. */
+export const standbyGroupOfLeaf = "_midge_standby_leaf";
+
+interface Inbox {
+  readonly account: AccountIndex;
+  readonly subject: string;
+  /** The connection that had it. */
+  readonly owner: OpenConnection;
+  /** Receives the messages. It is not advertised. */
+  readonly catcher: Disposable;
+  /** Makes the other servers send them. Null once the inbox has appeared elsewhere. */
+  standby: Disposable | null;
+  readonly sinceMillis: number;
+  /** Until then the inbox delays a shutdown even without messages. */
+  readonly awaitedMillis: number;
+  messages: OutgoingMessage[];
+}
+
+export class KeptInboxes implements AccountListener, Disposable {
+  readonly #broker: Broker;
+  readonly #clock: Clock;
+  /** By account and subject, oldest first. */
+  readonly #inboxes: Map<string, Inbox> = new Map();
+  readonly #watches: Map<AccountIndex, Disposable> = new Map();
+  #keptBytes = 0;
+
+  constructor(broker: Broker, clock: Clock) {
+    this.#broker = broker;
+    this.#clock = clock;
+    broker.accountListeners.add(this);
+  }
+
+  get isEmpty(): boolean {
+    return this.#inboxes.size === 0;
+  }
+
+  /** Whether a client is still expected to subscribe again on another server. */
+  get isAwaitingClient(): boolean {
+    const now = this.#clock.monotonicMillis();
+    return this.#inboxes
+      .values()
+      .some((one) => one.standby !== null && (one.messages.length > 0 || now < one.awaitedMillis));
+  }
+
+  /** Replaces the connection's inbox subscriptions. `awaitMillis` is how long its client may need to reconnect. */
+  takeFrom(owner: OpenConnection, awaitMillis: number): void {
+    const { fabric } = this.#broker;
+    const page = { after: null, listed: 0, max: maxSearchedSubscriptions };
+    for (const found of fabric.subscriptionsOf(owner.connection.slot, page)) {
+      const { ref, account, subject, queue } = found;
+      const isKept =
+        queue === "" &&
+        inboxSubject.test(subject) &&
+        this.#inboxes.size < maxKeptInboxes &&
+        this.#subscribersOf(account, subject).length === 1;
+      if (isKept) {
+        this.#keep(owner, account, subject, awaitMillis);
+        fabric.unsubscribe(ref);
+      }
+    }
+  }
+
+  #keep(owner: OpenConnection, account: AccountIndex, subject: string, awaitMillis: number): void {
+    const key = keyOf(account, subject);
+    this.#end(this.#inboxes.get(key));
+    const client = this.#broker.internals.of(account);
+    if (!this.#watches.has(account)) {
+      this.#watches.set(
+        account,
+        client.watchInterest((change) => this.#onInterest(change)),
+      );
+    }
+    const catching = { deliver: (message: PassingMessage): void => this.#catch(inbox, message) };
+    const group = owner.session.kind === "leafnode" ? standbyGroupOfLeaf : standbyGroup;
+    const sinceMillis = this.#clock.monotonicMillis();
+    const inbox: Inbox = {
+      account,
+      subject,
+      owner,
+      catcher: client.subscribe(subject, catching, "", interestSource.unshared),
+      standby: client.subscribe(subject, { deliver: () => undefined }, group),
+      sinceMillis,
+      awaitedMillis: sinceMillis + awaitMillis,
+      messages: [],
+    };
+    this.#inboxes.set(key, inbox);
+    this.#broker.flushList.want();
+  }
+
+  /** The connections with a plain subscription to exactly this subject. */
+  #subscribersOf(account: AccountIndex, subject: string): readonly SlotIndex[] {
+    return this.#broker.fabric
+      .match(account, subject)
+      .filter((one) => one.subject === subject && one.queue === "" && one.slot !== noSlot)
+      .map(({ slot }) => slot);
+  }
+
+  #catch(inbox: Inbox, message: PassingMessage): void {
+    if (this.#hasReachedOwner(inbox, message.origin)) {
+      return;
+    }
+    const copy = copyOf(message);
+    if (inbox.standby === null) {
+      this.#broker.internals.of(inbox.account).deliver(copy);
+    } else if (this.#keptBytes + sizeOf(copy) <= maxKeptBytes) {
+      this.#keptBytes += sizeOf(copy);
+      inbox.messages.push(copy);
+    }
+  }
+
+  /**
+   * Another server of the cluster sends a message here only if it knows no subscriber. Any other message has been delivered to the
+   * subscribers that this server knows, or that are behind the link that it came from.
+   */
+  #hasReachedOwner({ account, subject, owner, standby }: Inbox, origin: SlotIndex): boolean {
+    const kind = this.#broker.connections.at(origin)?.session.kind;
+    if (kind === "route") {
+      return false;
+    }
+    return (
+      standby === null ||
+      (kind === "leafnode" && owner.session.kind === "leafnode") ||
+      this.#subscribersOf(account, subject).some((slot) => slot !== origin)
+    );
+  }
+
+  #onInterest({ account, subject, isIncomplete }: InterestChange): void {
+    const changed = isIncomplete
+      ? [...this.#inboxes.values()]
+      : [this.#inboxes.get(keyOf(account, subject))];
+    for (const inbox of changed) {
+      if (inbox?.standby && this.#subscribersOf(inbox.account, inbox.subject).length > 0) {
+        this.#release(inbox);
+      }
+    }
+  }
+
+  /** The catcher stays, for the messages of servers that have not learned of the new subscription yet. */
+  #release(inbox: Inbox): void {
+    const client = this.#broker.internals.of(inbox.account);
+    for (const message of this.#stopKeeping(inbox)) {
+      client.deliver(message);
+      this.#broker.router.route();
+    }
+  }
+
+  #stopKeeping(inbox: Inbox): readonly OutgoingMessage[] {
+    const { messages } = inbox;
+    inbox.standby?.[Symbol.dispose]();
+    inbox.standby = null;
+    inbox.messages = [];
+    this.#keptBytes -= messages.reduce((sum, message) => sum + sizeOf(message), 0);
+    this.#broker.flushList.want();
+    return messages;
+  }
+
+  /** Call this regularly. */
+  expire(nowMillis: number): void {
+    for (const inbox of this.#inboxes.values()) {
+      if (nowMillis - inbox.sinceMillis < maxKeepMillis) {
+        return;
+      }
+      this.#end(inbox);
+    }
+  }
+
+  #end(inbox: Inbox | undefined): void {
+    if (inbox !== undefined) {
+      this.#stopKeeping(inbox);
+      inbox.catcher[Symbol.dispose]();
+      this.#inboxes.delete(keyOf(inbox.account, inbox.subject));
+    }
+  }
+
+  onAccountOpened(): void {
+    // An account has inboxes here only after one of its connections has left.
+  }
+
+  onAccountClosing({ index }: Pick<Account, "index">): void {
+    for (const inbox of this.#inboxes.values()) {
+      if (inbox.account === index) {
+        this.#end(inbox);
+      }
+    }
+    this.#watches.get(index)?.[Symbol.dispose]();
+    this.#watches.delete(index);
+  }
+
+  [Symbol.dispose](): void {
+    for (const inbox of this.#inboxes.values()) {
+      this.#end(inbox);
+    }
+    for (const watch of this.#watches.values()) {
+      watch[Symbol.dispose]();
+    }
+    this.#watches.clear();
+    this.#broker.accountListeners.delete(this);
+  }
+}
+
+function keyOf(account: AccountIndex, subject: string): string {
+  return `${account} ${subject}`;
+}
+
+function sizeOf({ headerLength, bodyLength }: OutgoingMessage): number {
+  return headerLength + bodyLength + messageOverheadBytes;
+}
+
+function copyOf(message: PassingMessage): OutgoingMessage {
+  const copy = new OutgoingMessage();
+  const isShown = message.rows.shownLength(message.row) > 0;
+  copy.toBytes = bytesOfText(message.subject);
+  copy.toLength = copy.toBytes.length;
+  copy.subjectBytes = bytesOfText(isShown ? message.shownSubject : "");
+  copy.subjectLength = copy.subjectBytes.length;
+  copy.replyBytes = bytesOfText(message.reply);
+  copy.replyLength = copy.replyBytes.length;
+  copy.headerBytes = message.headers.slice();
+  copy.headerLength = message.headerLength;
+  copy.bodyBytes = message.body.slice();
+  copy.bodyLength = message.bodyLength;
+  return copy;
+}
+
+function bytesOfText(byteText: string): Uint8Array {
+  return Uint8Array.from(byteText, (letter) => letter.charCodeAt(0));
+}
