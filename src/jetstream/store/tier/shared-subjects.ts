@@ -12,6 +12,7 @@ import { VarintWriter } from "../../../formats/varint-writer.ts";
 import { checksumBytes } from "../../../storage/log/record.ts";
 import type { RecordChecksum } from "../../../storage/log/record-checksum.ts";
 import type { ObjectIndex } from "./object-index.ts";
+import { hashOf } from "./subject-dictionary.ts";
 
 /** A list takes no further subject at one of these limits. Index files then contain those subjects themselves. */
 const maxSharedSubjects: number = 256 * 1024;
@@ -270,15 +271,6 @@ class Entries {
     }
     return !reader.isBroken;
   }
-}
-
-/** FNV-1a, whose high bits are then mixed into the low ones. */
-export function hashOf(bytes: Uint8Array, start: number, length: number): number {
-  let hash = 0x811c_9dc5 | 0;
-  for (let at = start; at < start + length; at++) {
-    hash = Math.imul(hash ^ (bytes[at] ?? 0), 0x0100_0193);
-  }
-  return hash ^ (hash >>> 15);
 }
 
 function isSame(

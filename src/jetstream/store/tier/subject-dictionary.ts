@@ -2,7 +2,6 @@
 
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import type { MessageView } from "../message-view.ts";
-import { hashOf } from "./shared-subjects.ts";
 
 /** The positions of the numbers that are kept for each subject. */
 const field = { start: 0, length: 1, hash: 2, messages: 3, cost: 4, first: 5, last: 6 } as const;
@@ -121,4 +120,13 @@ export class SubjectDictionary {
       }
     }
   }
+}
+
+/** FNV-1a, whose high bits are then mixed into the low ones. */
+export function hashOf(bytes: Uint8Array, start: number, length: number): number {
+  let hash = 0x811c_9dc5 | 0;
+  for (let at = start; at < start + length; at++) {
+    hash = Math.imul(hash ^ (bytes[at] ?? 0), 0x0100_0193);
+  }
+  return hash ^ (hash >>> 15);
 }

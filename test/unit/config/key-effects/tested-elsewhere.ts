@@ -188,7 +188,7 @@ export const pointers: readonly Pointer[] = [
   [
     "jetstream.tiered_storage: server_side_encryption kms_key_id",
     s3,
-    "only uploads request that encryption",
+    "with %p, only uploads request that encryption",
   ],
   ["jetstream.tiered_storage: ca_file", s3, "an HTTPS endpoint is verified"],
   [
