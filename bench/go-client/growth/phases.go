@@ -78,7 +78,9 @@ func rest() {
 	report("rss_mib", residentMiB())
 }
 
+// idle first lets the server finish what the load has left, such as syncing the files of new consumers.
 func idle() {
+	phase("settle", func() { time.Sleep(20 * time.Second) })
 	phase("idle", func() { time.Sleep(10 * time.Second) })
 }
 
