@@ -75,7 +75,11 @@ const loads: readonly Load[] = [
     name: "consumers",
     shape: "consumers",
     size: 2000,
-    figures: { create_cpu_s: "creating, CPU s", settle_cpu_s: "the next 20 seconds, CPU s", idle_cpu_s: "10 more idle seconds, CPU s" },
+    figures: {
+      create_cpu_s: "creating, CPU s",
+      settle_cpu_s: "the next 20 seconds, CPU s",
+      idle_cpu_s: "10 more idle seconds, CPU s",
+    },
   },
   { name: "slowdisk", shape: "slowdisk", size: 40, figures: memory },
 ];

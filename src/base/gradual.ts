@@ -1,6 +1,7 @@
 // Runs long work that is written as a generator and yields between short steps. The caller chooses whether it runs to completion
 // at once or is spread over several turns of the event loop.
 
+import type { TurnClock } from "./turn-budget.ts";
 import type { TurnWork } from "./turn-work.ts";
 
 /** A computation that yields at each point where it may be paused. */
@@ -14,6 +15,20 @@ export function atOnce<T>(work: Gradual<T>): T {
       return part.value;
     }
   }
+}
+
+/** Runs at least one step of the work, and further ones until it ends or this time has passed. */
+export function runFor<T>(
+  work: Gradual<T>,
+  clock: TurnClock,
+  millis: number,
+): IteratorResult<undefined, T> {
+  const until = clock.monotonicMillis() + millis;
+  let part = work.next();
+  while (part.done !== true && clock.monotonicMillis() < until) {
+    part = work.next();
+  }
+  return part;
 }
 
 /** Builds a map keyed by `keyOf`. The last item with a given key wins. */

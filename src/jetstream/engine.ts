@@ -1,6 +1,7 @@
 // Runs JetStream on one server: enables accounts, recovers streams from disk, commits each turn's writes together, and shuts down
 // in order. Streams, consumers and the API are implemented elsewhere.
 
+import { atOnce, type Gradual, runFor } from "../base/gradual.ts";
 import type { HistogramView } from "../base/histogram.ts";
 import { newNuid } from "../base/ids.ts";
 import { haltReason } from "../base/input-guard.ts";
@@ -101,6 +102,8 @@ export class Engine {
   /** Serializes changes to accounts. The first one waits until recovery is complete. */
   #changes: Promise<void> = this.#recovered.promise;
   #settings: EngineSettings;
+  /** The recovery at startup, while it is in progress. */
+  #recovery: Gradual<void> | null = null;
   #isRecovered = false;
   #isStopped = false;
   readonly #newId = (): string => newNuid(this.#deps.random);
@@ -228,7 +231,8 @@ export class Engine {
       this.#deps.log.warn(`  ${what}: they remain on disk until this server rejoins their cluster`);
     }
     this.#reportUnknown(found);
-    this.#recover(found, 0, onReady);
+    this.#recovery = this.#recoverAll(found);
+    this.#recover(onReady);
   }
 
   /** Leaves out replicated streams, whose files are valid only together with their Raft log. */
@@ -258,6 +262,10 @@ export class Engine {
       return;
     }
     this.#isStopped = true;
+    if (this.#recovery !== null) {
+      // The stream that is half open can be closed only once it is listed.
+      atOnce(this.#recovery);
+    }
     if (this.#cluster !== null) {
       await this.#cluster.handOver();
     }
@@ -344,7 +352,9 @@ export class Engine {
 
   async #recoverAccount(account: AccountAssets): Promise<void> {
     const found = this.#unreplicated(this.stores.find(account.name));
-    const streams = found.map((stream) => recoverStream(account, stream, this.#accountDeps));
+    const streams = found.map((stream) =>
+      atOnce(recoverStream(account, stream, this.#accountDeps)),
+    );
     await new Promise<void>((resolve) => this.stores.syncFound(resolve));
     for (const stream of this.#isStopped ? [] : streams) {
       this.#startStream(account, stream);
@@ -382,21 +392,23 @@ export class Engine {
     }
   }
 
-  #recover(found: readonly FoundStream[], from: number, onReady: () => void): void {
-    const { clock, timers } = this.#deps;
-    const until = clock.monotonicMillis() + recoverySliceMillis;
-    let next = from;
-    for (; next < found.length && clock.monotonicMillis() < until; next++) {
-      const stream = found[next];
-      const account = stream && this.#accounts.get(stream.location.account);
-      if (stream !== undefined && account?.isEnabled) {
-        recoverStream(account, stream, this.#accountDeps);
+  *#recoverAll(found: readonly FoundStream[]): Gradual<void> {
+    for (const stream of found) {
+      const account = this.#accounts.get(stream.location.account);
+      if (account?.isEnabled && !this.#isStopped) {
+        yield* recoverStream(account, stream, this.#accountDeps);
+        yield;
       }
     }
-    if (next < found.length) {
-      timers.endOfTurn(() => this.#isStopped || this.#recover(found, next, onReady));
+  }
+
+  #recover(onReady: () => void): void {
+    const { clock, timers } = this.#deps;
+    if (this.#recovery !== null && !runFor(this.#recovery, clock, recoverySliceMillis).done) {
+      timers.endOfTurn(() => this.#isStopped || this.#recover(onReady));
       return;
     }
+    this.#recovery = null;
     this.stores.syncFound(() => {
       if (!this.#isStopped) {
         this.#begin(onReady);

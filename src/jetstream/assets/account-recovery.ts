@@ -2,6 +2,7 @@
 // kept offline with the reason. It never prevents the recovery of other streams, and no files are removed.
 
 import { utf8Text } from "../../base/bytes.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { messageOf } from "../../base/server-error.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
@@ -36,11 +37,11 @@ interface Found<T> {
 }
 
 /** Opens the stream and its consumers. The stream accepts no messages before `start()`. */
-export function recoverStream(
+export function* recoverStream(
   assets: AccountAssets,
   found: FoundStream,
   { log, clock }: AccountDeps,
-): AccountStream {
+): Gradual<AccountStream> {
   const where = `'${assets.name} > ${found.location.stream}'`;
   const { description, offlineReason } = readStream(found);
   const openOffline = (reason: string): AccountStream => {
@@ -58,7 +59,7 @@ export function recoverStream(
   log.notice(`  Starting restore for stream ${where}`);
   let local: AccountStream;
   try {
-    local = assets.host.open(description);
+    local = assets.host.openPrepared(description, yield* assets.host.prepare(description.config));
   } catch (failure) {
     const name = JSON.stringify(description.config.name);
     log.warn(`  Error recreating stream ${name}: ${messageOf(failure)}`);

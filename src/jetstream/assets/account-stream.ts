@@ -153,8 +153,7 @@ export class AccountStream implements ApiStream {
   }
 
   consumer(name: string): ApiConsumer | null {
-    const followed = this.#leaderConsumers?.followed?.find((consumer) => consumer.name === name);
-    return followed ?? this.consumerSet.find(name);
+    return this.#leaderConsumers?.findFollowed(name) ?? this.consumerSet.find(name);
   }
 
   consumers(): Iterable<ApiConsumer> {

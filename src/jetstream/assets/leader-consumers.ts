@@ -71,6 +71,15 @@ export class LeaderConsumers implements ConsumerHost {
         });
   }
 
+  /** One of `followed`, or null. */
+  findFollowed(name: string): FollowerConsumer | null {
+    const replica = this.#leadership === null ? this.replica : null;
+    const consumer = replica?.consumers.get(name);
+    return replica && consumer?.config?.direct === false
+      ? new FollowerConsumer(name, consumer.config, consumer, replica.clock)
+      : null;
+  }
+
   /** The length of `followed`, without building the list, because it is requested often. */
   get followedCount(): number | null {
     if (this.#leadership !== null || this.replica === null) {

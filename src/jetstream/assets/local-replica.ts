@@ -1,22 +1,24 @@
 // Opens a replica of a replicated stream: it is listed among its account's streams and driven by a Raft group.
 
 import { assert } from "../../base/assert.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { haltReason } from "../../base/input-guard.ts";
 import { ReplicatedStream, type ReplicatedStreamDeps } from "../replica/replicated-stream.ts";
 import type { StreamLocation } from "../store/stores.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { StreamDescription } from "../stream/config/stream-config-json.ts";
 import type { AccountAssets } from "./account-assets.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import type { AccountStream } from "./account-stream.ts";
 import { LeaderConsumers } from "./leader-consumers.ts";
+import type { PreparedStream } from "./stream-host.ts";
 
 export interface ReplicaToHost
   extends Omit<ReplicatedStreamDeps, "makeStream" | "createdNanos" | "clock" | "consumers"> {
   readonly description: StreamDescription;
   /** The replica's directory, which need not be named after the stream. */
   readonly files: StreamLocation;
-  /** The caller is about to write the stream's current configuration to that directory. */
-  readonly isNew: boolean;
+  readonly prepared: PreparedStream;
   /** Called when the replica becomes the leader. It accepts messages from the end of this turn. */
   readonly onLead: () => void;
   /** Called when consumers have changes in this turn. */
@@ -28,25 +30,35 @@ export interface LocalReplica {
   readonly replicated: ReplicatedStream;
 }
 
-/** Throws if the store cannot be opened. */
+/** `isNew` means that the caller is about to write the stream's configuration to `files`. Throws if the store cannot be opened. */
+export function prepareReplica(
+  assets: AccountAssets,
+  config: StreamConfig,
+  files: StreamLocation,
+  isNew: boolean,
+): Gradual<PreparedStream> {
+  // Replicated entries are on disk in the journal anyway. So replicas of memory streams use files and survive a restart too, and
+  // the store is synced only before the journal drops the entries.
+  return assets.host.prepare(config, {
+    files,
+    options: {
+      storage: "file",
+      cost: config.storage,
+      compression: config.compression,
+      isAsync: true,
+      isReplayable: true,
+      isNew,
+      firstSequence: Math.max(config.firstSequence, 1),
+    },
+  });
+}
+
 export function hostReplica(
   assets: AccountAssets,
   deps: AccountDeps,
-  { description, files, isNew, onLead, onTurnEnded, ...replicaDeps }: ReplicaToHost,
+  { description, files, prepared, onLead, onTurnEnded, ...replicaDeps }: ReplicaToHost,
 ): LocalReplica {
-  const { config, createdNanos } = description;
-  const { storage, compression, firstSequence } = config;
-  // Replicated entries are on disk in the journal anyway. So replicas of memory streams use files and survive a restart too, and
-  // the store is synced only before the journal drops the entries.
-  const store = deps.stores.openMessages(files, {
-    storage: "file",
-    cost: storage,
-    compression,
-    isAsync: true,
-    isReplayable: true,
-    isNew,
-    firstSequence: Math.max(firstSequence, 1),
-  });
+  const { createdNanos } = description;
   const made: { local: AccountStream | null } = { local: null };
   const consumers: LeaderConsumers = new LeaderConsumers({
     make: (log) => {
@@ -58,7 +70,11 @@ export function hostReplica(
   });
   const replicated: ReplicatedStream = new ReplicatedStream({
     makeStream: (makeCommitter) => {
-      made.local = assets.host.open(description, store, { makeCommitter, consumers, files });
+      made.local = assets.host.openPrepared(description, prepared, {
+        makeCommitter,
+        consumers,
+        files,
+      });
       assert(made.local.stream !== null, "the stream is unexpectedly offline");
       return made.local.stream;
     },

@@ -2,6 +2,7 @@
 // cluster replicas both go through it. It validates nothing, and keeps the subject index and the reservations in step with each
 // stream's configuration.
 
+import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { messageOf, ServerError } from "../../base/server-error.ts";
 import type { ApiAccount, OnApiDone } from "../api/api-context.ts";
 import { apiErrors } from "../api-error.ts";
@@ -9,7 +10,7 @@ import { durableConsumers } from "../backup/saved-consumer.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import type { AccountResources, StreamBudget } from "../resources.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import type { OnDone, Stores, StreamLocation } from "../store/stores.ts";
+import type { OnDone, Stores, StreamLocation, StreamStoreOptions } from "../store/stores.ts";
 import { localBytesOf } from "../store/tier/store-tier.ts";
 import type { CommitTarget, Committer } from "../stream/committer.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
@@ -18,6 +19,8 @@ import {
   type StreamDescription,
 } from "../stream/config/stream-config-json.ts";
 import { reservedBytesOf, tierConfigOf } from "../stream/config/tier-config.ts";
+import type { OpenIds } from "../stream/publish/removed-ids.ts";
+import { type RecoveredStream, recoverStreamState } from "../stream/recovery.ts";
 import { Stream } from "../stream/stream.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { AccountDeps } from "./account-deps.ts";
@@ -36,6 +39,12 @@ export interface ReplicaDeps {
   readonly makeCommitter: (target: CommitTarget) => Committer;
   readonly consumers: LeaderConsumers;
   readonly files: StreamLocation;
+}
+
+/** A stream's store and the state that was recovered from it, for `StreamHost.openPrepared`. */
+export interface PreparedStream {
+  readonly store: MessageStore;
+  readonly recovered: RecoveredStream;
 }
 
 export class StreamHost {
@@ -81,17 +90,61 @@ export class StreamHost {
   }
 
   /** Opens a stream over its store; it takes no messages before `start()`. Throws if the store cannot be read. */
-  open(
-    { config, createdNanos }: StreamDescription,
-    store: MessageStore = openStore(this.#deps.stores, this.#account.name, config),
-    replica: ReplicaDeps | null = null,
-  ): AccountStream {
+  open(description: StreamDescription, store: MessageStore): AccountStream {
+    return this.openPrepared(description, atOnce(this.#recover(description.config, store, null)));
+  }
+
+  /**
+   * Does the part of opening a stored stream whose cost grows with its size. `replica` is the directory of a replicated stream and the
+   * options of its store. Throws if the store cannot be read.
+   */
+  *prepare(
+    config: StreamConfig,
+    replica: { readonly files: StreamLocation; readonly options: StreamStoreOptions } | null = null,
+  ): Gradual<PreparedStream> {
+    const { stores } = this.#deps;
+    const files = replica?.files ?? this.#locationOf(config.name);
+    const options = replica?.options ?? storeOptionsOf(config, false);
+    const store = stores.openMessagesGradually
+      ? yield* stores.openMessagesGradually(files, options)
+      : stores.openMessages(files, options);
+    return yield* this.#recover(config, store, replica?.files ?? null);
+  }
+
+  *#recover(
+    config: StreamConfig,
+    store: MessageStore,
+    replicaFiles: StreamLocation | null,
+  ): Gradual<PreparedStream> {
     const { failure } = store;
     if (failure !== null) {
       // A store whose recovery failed appears to be empty. Consumers, mirrors and replicas would take that for the stream's state.
       void store.close();
       throw new ServerError("storage", failure);
     }
+    const { stores, clock, timers, log } = this.#deps;
+    const location = this.#locationOf(config.name);
+    const storage = replicaFiles === null ? config.storage : "file";
+    const openIds: OpenIds = (isWanted) =>
+      stores.openIds(replicaFiles ?? location, storage, isWanted);
+    const recovered = yield* recoverStreamState({
+      store,
+      config,
+      location,
+      clock,
+      timers,
+      log,
+      openIds,
+    });
+    return { store, recovered };
+  }
+
+  /** Lists the stream; it takes no messages before `start()`. */
+  openPrepared(
+    { config, createdNanos }: StreamDescription,
+    { store, recovered }: PreparedStream,
+    replica: ReplicaDeps | null = null,
+  ): AccountStream {
     const deps = this.#deps;
     const { settings, stores } = deps;
     const { accountClient, advisories, resources } = this.#account;
@@ -101,31 +154,34 @@ export class StreamHost {
     budget.changed(store.state.messages, localBytesOf(store));
     const files = replica?.files ?? location;
     const journalStorage = replica === null ? config.storage : "file";
-    const stream = new Stream({
-      ...deps,
-      location,
-      config,
-      createdNanos,
-      store,
-      accountClient,
-      budget,
-      events: {
-        onConfigured: (current) => this.#claim(local, current),
-        onFailed: (reason) => deps.onFailed({ ...location, consumer: "", reason }),
-        onRejected: (cause) => this.#account.rejections.note(cause, config.name),
-        onBatchAbandoned: (batch, reason) => advisories.batchAbandoned(config.name, batch, reason),
-        onUploading: () => ({
-          archives: deps.archives,
-          consumers: () => durableConsumers(local.consumers()),
-        }),
+    const stream = new Stream(
+      {
+        ...deps,
+        location,
+        config,
+        createdNanos,
+        store,
+        accountClient,
+        budget,
+        events: {
+          onConfigured: (current) => this.#claim(local, current),
+          onFailed: (reason) => deps.onFailed({ ...location, consumer: "", reason }),
+          onRejected: (cause) => this.#account.rejections.note(cause, config.name),
+          onBatchAbandoned: (batch, reason) =>
+            advisories.batchAbandoned(config.name, batch, reason),
+          onUploading: () => ({
+            archives: deps.archives,
+            consumers: () => durableConsumers(local.consumers()),
+          }),
+        },
+        settings: settings.stream,
+        entries: deps.recorderOf({ ...location, name: config.name, config, createdNanos, store }),
+        openOrigins: () => stores.openOrigins(files, journalStorage),
+        configOf: (name) => deps.configOf(location.account, name),
+        ...(replica === null ? {} : { makeCommitter: replica.makeCommitter }),
       },
-      settings: settings.stream,
-      entries: deps.recorderOf({ ...location, name: config.name, config, createdNanos, store }),
-      openIds: (isWanted) => stores.openIds(files, journalStorage, isWanted),
-      openOrigins: () => stores.openOrigins(files, journalStorage),
-      configOf: (name) => deps.configOf(location.account, name),
-      ...(replica === null ? {} : { makeCommitter: replica.makeCommitter }),
-    });
+      recovered,
+    );
     const local: AccountStream = this.#list(stream, stream, budget, replica?.consumers);
     this.#claim(local, config);
     return local;
@@ -279,14 +335,15 @@ export function openStore(
   config: StreamConfig,
   isNew = false,
 ): MessageStore {
-  return stores.openMessages(
-    { account, stream: config.name },
-    {
-      storage: config.storage,
-      compression: config.compression,
-      firstSequence: Math.max(config.firstSequence, 1),
-      isAsync: config.persistMode === "async",
-      isNew,
-    },
-  );
+  return stores.openMessages({ account, stream: config.name }, storeOptionsOf(config, isNew));
+}
+
+function storeOptionsOf(config: StreamConfig, isNew: boolean): StreamStoreOptions {
+  return {
+    storage: config.storage,
+    compression: config.compression,
+    firstSequence: Math.max(config.firstSequence, 1),
+    isAsync: config.persistMode === "async",
+    isNew,
+  };
 }

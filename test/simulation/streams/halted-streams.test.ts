@@ -186,7 +186,7 @@ describe.each(["expectRecovery", "expectDeletion"] as const)("ending with %s", (
     play(servers, { num_replicas: servers }, async (stage) => {
       inject(
         StreamHost.prototype,
-        "open",
+        "openPrepared",
         (_, { config }: { config: { name: string } }) => config.name === "BAD",
       );
       await stage.restart();
@@ -197,8 +197,10 @@ describe.each(["expectRecovery", "expectDeletion"] as const)("ending with %s", (
 
   test.each([1, 3])("a stream with %d replicas that cannot be started halts", (servers) =>
     play(servers, { num_replicas: servers }, async (stage) => {
-      inject(Ingest.prototype, "listenTo", (_, _client: unknown, subjects: string[]) =>
-        subjects.includes("BAD.*"),
+      inject(
+        Ingest.prototype,
+        "listenTo",
+        (_, _client: unknown, subjects: string[] | null) => subjects?.includes("BAD.*") === true,
       );
       await stage.restart();
       await stage.expectHalted("OTHER");

@@ -2,7 +2,8 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { FileStore } from "../../../src/jetstream/store/file-store.ts";
-import { createStream, lead, succeeded } from "./stored-files.ts";
+import { RecoveryProgress } from "../../../src/storage/recovery-progress.ts";
+import { createStream, filesOf, lead, succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 const idHeader = (n: number): string => `Nats-Msg-Id: id${n}\r\n`;
@@ -116,3 +117,45 @@ test("saved schedules are not read at a restart, and fire or stay cancelled as t
     expect(await fired()).toBe(7);
   });
 });
+
+/** Makes each step of a recovery that reports progress take 30 ms, and calls `onStep` in a later turn. */
+function slowRecovery(cluster: StreamCluster, onStep: () => void = () => {}): Disposable {
+  const { time } = cluster.simulation;
+  return spyOn(RecoveryProgress.prototype, "note").mockImplementation(() => {
+    time.spend(30);
+    time.endOfTurn(onStep);
+  });
+}
+
+test.each([1, 3])(
+  "with %d replicas, a recovery takes several turns and can be interrupted",
+  async (replicas) => {
+    const cluster = replicas === 1 ? StreamCluster.standalone(1) : new StreamCluster(1);
+    const isListed = (): boolean =>
+      Boolean(cluster.server(0)?.jetStream.engine?.account("$G")?.stream("S"));
+    await cluster.play(async () => {
+      await createStream(cluster, "S", { duplicate_window: hourNanos, num_replicas: replicas });
+      await pour(cluster, 1, 6000, (n) => ["s", idHeader(n)]);
+      cluster.kill(0);
+      const { promise: stopped, resolve } = Promise.withResolvers<boolean>();
+      let isStopping = false;
+      using slow = slowRecovery(cluster, () => {
+        if (!isStopping) {
+          isStopping = true;
+          const wasListed = isListed();
+          resolve(cluster.stop(0).then(() => wasListed));
+        }
+      });
+      cluster.start(0);
+      expect(await stopped).toBe(false);
+      expect(filesOf(cluster, 0, /jetstream\/\.clean$/).size).toBe(1);
+      cluster.start(0);
+      await cluster.pause(5000);
+      slow[Symbol.dispose]();
+      if (replicas > 1) {
+        await lead(cluster, 0, "S");
+      }
+      await expectDuplicates(cluster, [1, 6000]);
+    });
+  },
+);

@@ -310,6 +310,7 @@ export class LocalReplicas implements ReplicaHost {
 
   /** The account is about to be removed from this server. The other replicas continue without it. */
   haltAll(account: AccountAssets): void {
+    this.#registry.finishOpenings();
     for (const replica of this.#registry.all.values()) {
       if (replica.account === account && "replicated" in replica.state) {
         this.#halt(replica, replica.state);
@@ -319,6 +320,7 @@ export class LocalReplicas implements ReplicaHost {
 
   /** JetStream has stopped, so no stream that was being reopened will take its messages. */
   stopped(): void {
+    this.#registry.finishOpenings();
     this.#registry.endHolds();
   }
 

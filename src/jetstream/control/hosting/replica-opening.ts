@@ -1,13 +1,14 @@
 // Opens the stream of a local replica: a new or stored one without a Raft group, or one that a group will drive.
 
 import { equalBytes } from "../../../base/bytes.ts";
+import { atOnce, type Gradual, runFor } from "../../../base/gradual.ts";
 import { traceUnlessFatal } from "../../../base/input-guard.ts";
 import { ServerError } from "../../../base/server-error.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import { recoverStream } from "../../assets/account-recovery.ts";
-import { hostReplica } from "../../assets/local-replica.ts";
+import { hostReplica, prepareReplica } from "../../assets/local-replica.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
 import { readEntry } from "../../replica/entry-reader.ts";
 import { readProgress, type SavedProgress } from "../../replica/replicated-stream.ts";
@@ -23,6 +24,8 @@ import type { Replica, ReplicaRegistry, Replicated } from "./replica-registry.ts
 
 /** Holds the progress file of each replica that has a Raft group. */
 export const replicasDirectory = "replicas";
+/** The time per turn for recovering a replica. Most replicas are open after the first slice. */
+const openingSliceMillis = 20;
 
 export function createStandalone(
   registry: ReplicaRegistry,
@@ -79,30 +82,64 @@ export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): v
   const found = accountDeps.stores
     .find(account.name)
     .find((one) => one.location.stream === location.stream);
-  const local = found && account.isEnabled ? recoverStream(account, found, accountDeps) : null;
+  const local =
+    found && account.isEnabled ? atOnce(recoverStream(account, found, accountDeps)) : null;
   local?.start();
   registry.settle(replica, local && { kind: "standalone", local, description: null });
   registry.endHold(replica.id);
 }
 
-/**
- * The replica gets the configuration that it saved with its log position, because the meta state may be older after a restart.
- * Returns null if it cannot be opened yet.
- */
+/** Returns null if the replica cannot be opened yet. A large one is then listed as `opening`, and recovered over several turns. */
 export function openReplicated(
   registry: ReplicaRegistry,
   id: ReplicaId,
   account: AccountAssets,
   stream: MetaStream,
 ): Replicated | null {
+  const { clock, timers } = registry.deps.accountDeps;
+  const opening = recoverReplicated(registry, id, account, stream);
+  const first = runFor(opening, clock, openingSliceMillis);
+  if (first.done === true) {
+    return first.value;
+  }
+  const replica = registry.add(id, account, stream.name, { kind: "opening" });
+  const advance = (millis: number): void => {
+    if (registry.openings.get(id) !== advance) {
+      return;
+    }
+    const part = runFor(opening, clock, millis);
+    if (part.done !== true) {
+      timers.endOfTurn(() => advance(openingSliceMillis));
+      return;
+    }
+    registry.openings.delete(id);
+    if (registry.all.get(id) === replica) {
+      registry.settle(replica, part.value);
+    } else {
+      // It has halted, and an erasure may be waiting.
+      replica.onSettled?.();
+    }
+  };
+  registry.openings.set(id, advance);
+  timers.endOfTurn(() => advance(openingSliceMillis));
+  return null;
+}
+
+/** The replica gets the configuration that it saved with its log position, because the meta state may be older after a restart. */
+function* recoverReplicated(
+  registry: ReplicaRegistry,
+  id: ReplicaId,
+  account: AccountAssets,
+  stream: MetaStream,
+): Gradual<Replicated | null> {
   const { storage, accountDeps, markers } = registry.deps;
-  const assigned = descriptionOf(stream);
-  if (assigned === null) {
+  const description = descriptionOf(stream);
+  if (description === null) {
     return null;
   }
   const location = { account: stream.account, stream: stream.name };
   let opened: Replicated | null = null;
-  const open = (): void => {
+  function* open(assigned: StreamDescription): Gradual<void> {
     const saved = savedProgress(registry, id);
     const entry = saved?.configuration ? readEntry(saved.configuration) : null;
     // Earlier releases saved no configuration. Only a current meta state has the last update that their log has dropped.
@@ -116,10 +153,15 @@ export function openReplicated(
     const describe = (): void =>
       accountDeps.stores.describeStream(files, described, () => undefined);
     const isNew = !markers.isDescribed(files, described);
+    const prepared = yield* prepareReplica(account, config, files, isNew);
+    if (!account.isEnabled) {
+      void Promise.all([prepared.store.close(), prepared.recovered.gone?.close()]);
+      return;
+    }
     const local = hostReplica(account, accountDeps, {
       description: { config, createdNanos },
       files,
-      isNew,
+      prepared,
       copyBytes: storage.copyBytes,
       openFile: (content) => progressFile(registry, id, content),
       saved,
@@ -143,9 +185,9 @@ export function openReplicated(
     if (isNew) {
       describe();
     }
-  };
+  }
   try {
-    open();
+    yield* open(description);
   } catch (error) {
     reportOpenFailure(registry, id, account, location, error);
   }

@@ -77,6 +77,8 @@ export class ReplicaRegistry {
   readonly changed: Set<ReplicaId> = new Set();
   /** Replicas whose consumers did something in this turn. */
   readonly active: Set<ReplicaId> = new Set();
+  /** For each replica that is being recovered over several turns, a function that continues for the given time. */
+  readonly openings: Map<ReplicaId, (millis: number) => void> = new Map();
   readonly #byId: Map<ReplicaId, Replica> = new Map();
   /** A name belongs to one replica until its state is gone, files included. */
   readonly #byName: Map<string, Replica> = new Map();
@@ -136,6 +138,13 @@ export class ReplicaRegistry {
     if (this.#byId.delete(replica.id)) {
       replica.id = id;
       this.#byId.set(id, replica);
+    }
+  }
+
+  /** A replica that is half open cannot be closed, so it is opened completely before its account is closed. */
+  finishOpenings(): void {
+    for (const advance of [...this.openings.values()]) {
+      advance(Number.POSITIVE_INFINITY);
     }
   }
 
