@@ -48,6 +48,15 @@ export class GradualValue {
   }
 }
 
+/** JSON text that was built in steps beforehand. It is written as it is, without indentation. */
+export class EncodedJson {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
 /** Returns whether the value, or one of its direct properties, is computed lazily. */
 export function isGradual(value: unknown): boolean {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
@@ -57,13 +66,19 @@ export function isGradual(value: unknown): boolean {
 }
 
 function isMadeLater(value: unknown): boolean {
-  return value instanceof GradualList || value instanceof GradualValue;
+  return (
+    value instanceof GradualList || value instanceof GradualValue || value instanceof EncodedJson
+  );
 }
 
 /** Yields the same text as `goJson`, in pieces of at most one list element. Yields "" while a value is being computed. */
 export function* jsonPieces(value: unknown, indent = "", margin = ""): Generator<string> {
   if (value instanceof GradualValue) {
     yield* jsonPieces(yield* found(value), indent, margin);
+    return;
+  }
+  if (value instanceof EncodedJson) {
+    yield value.text;
     return;
   }
   if (!isGradual(value)) {

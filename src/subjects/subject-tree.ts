@@ -27,7 +27,7 @@ import {
   writeNumbers,
 } from "./subject-node.ts";
 import { SubjectRecords } from "./subject-records.ts";
-import { type SubjectVisit, walkAll, walkMatching } from "./subject-walk.ts";
+import { type SubjectVisit, WalkPosition, walkSubjects } from "./subject-walk.ts";
 
 /** The arena is compacted when less than 1/`sparseShare` of its memory is in use. */
 const sparseShare = 4;
@@ -157,16 +157,20 @@ export class SubjectTree {
   }
 
   /**
-   * Visits the subjects that sort after `after` (all, if it is "") in byte order, until `visit` returns false. The visitor may
+   * Visits the subjects after the position in byte order, until `visit` returns false or the position allows no more. The visitor may
    * update entries, but must not insert or remove any.
    */
-  each(visit: SubjectVisit, after = ""): void {
-    walkAll(this.#records.arena, this.#root, visit, after);
+  each(visit: SubjectVisit, position: WalkPosition = new WalkPosition()): void {
+    walkSubjects(this.#records.arena, this.#root, null, visit, position);
   }
 
   /** Like `each`, for the subjects that match any of the patterns. Visits each once, and skips branches that cannot match. */
-  match(patterns: readonly string[], visit: SubjectVisit, after = ""): void {
-    walkMatching(this.#records.arena, this.#root, patterns, visit, after);
+  match(
+    patterns: readonly string[],
+    visit: SubjectVisit,
+    position: WalkPosition = new WalkPosition(),
+  ): void {
+    walkSubjects(this.#records.arena, this.#root, patterns, visit, position);
   }
 
   clear(): void {

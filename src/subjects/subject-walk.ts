@@ -91,22 +91,37 @@ export class SubjectBytes {
   }
 }
 
-/** Visits the subjects that sort after the byte text `after`, or all subjects if it is "". */
-export function walkAll(arena: WordArena, root: number, visit: SubjectVisit, after: string): void {
-  if (root !== 0) {
-    new Walk(arena, null, visit, after).run(root);
+/** Where a walk has stopped. The next one continues there, even if the tree has changed. */
+export class WalkPosition {
+  /** All subjects up to this byte text have been passed. It need not be a subject itself. */
+  after: string;
+  /** The walk stops when it has visited this many more nodes, matching or not. */
+  nodesLeft: number = Number.POSITIVE_INFINITY;
+  /** The walk has reached the end of the tree. */
+  isComplete = false;
+
+  constructor(after = "") {
+    this.after = after;
+  }
+
+  allow(nodes: number): this {
+    this.nodesLeft = nodes;
+    return this;
   }
 }
 
-export function walkMatching(
+/** Visits the subjects after the position that match one of the patterns, or all of them if that is null, and advances it. */
+export function walkSubjects(
   arena: WordArena,
   root: number,
-  patterns: readonly string[],
+  patterns: readonly string[] | null,
   visit: SubjectVisit,
-  after: string,
+  position: WalkPosition,
 ): void {
-  if (root !== 0 && patterns.length > 0) {
-    new Walk(arena, new PatternSteps(patterns), visit, after).run(root);
+  if (root === 0 || patterns?.length === 0) {
+    position.isComplete = true;
+  } else {
+    new Walk(arena, patterns && new PatternSteps(patterns), visit, position).run(root);
   }
 }
 
@@ -130,15 +145,22 @@ class Walk {
   readonly #steps: PatternSteps | null;
   readonly #visit: SubjectVisit;
   readonly #subject: SubjectBytes;
+  readonly #position: WalkPosition;
   /** A stack of the live matcher states for each level of the current path. */
   #states: Int32Array;
   /** The forks on the current path, up to `#depth`. The objects beyond that are reused. */
   readonly #levels: Level[] = [];
   #depth = 0;
 
-  constructor(arena: WordArena, steps: PatternSteps | null, visit: SubjectVisit, after: string) {
+  constructor(
+    arena: WordArena,
+    steps: PatternSteps | null,
+    visit: SubjectVisit,
+    position: WalkPosition,
+  ) {
     this.#arena = arena;
-    this.#subject = new SubjectBytes(after);
+    this.#position = position;
+    this.#subject = new SubjectBytes(position.after);
     this.#visit = visit;
     this.#steps = steps;
     this.#states = new Int32Array(Math.max(16, 4 * (steps?.starts.length ?? 0)));
@@ -151,6 +173,15 @@ class Walk {
     while (continues && this.#depth > 0) {
       continues = this.#resume(this.#levels[this.#depth - 1] as Level);
     }
+    this.#position.isComplete = continues;
+    if (!continues) {
+      this.#position.after = this.#subject.text;
+    }
+  }
+
+  /** Counts the node that was just entered, unless an earlier walk has passed it. Returns false if the walk must stop after it. */
+  #mayContinue(): boolean {
+    return !this.#subject.isBehind || --this.#position.nodesLeft > 0;
   }
 
   /** Returns false if the visitor ended the walk. The live states are at [from, to); deeper levels are stored after them. */
@@ -208,7 +239,7 @@ class Walk {
     }
   }
 
-  /** Enters the fork's remaining children, until one of them is a fork too. Returns false if the visitor ended the walk. */
+  /** Enters the fork's remaining children, until one of them is a fork too. Returns false if the walk has stopped. */
   #resume(level: Level): boolean {
     const { fork, from, to, length } = level;
     const words = this.#arena.wordsOf(fork);
@@ -225,7 +256,7 @@ class Walk {
       if (end !== to) {
         this.#subject.length = length;
         this.#subject.addByte(byte);
-        const continues = this.#enter(child, to, end);
+        const continues = this.#enter(child, to, end) && this.#mayContinue();
         if (!continues || this.#depth > depth) {
           level.position = position + 1;
           return continues;

@@ -156,7 +156,10 @@ export interface ApiConsumer extends ConsumerDescription {
   readonly offlineReason: string;
   /** True for the read-only view of a consumer whose leader is another server. */
   readonly isFollower?: boolean;
+  /** Its number of pending messages is only an upper bound while they are being counted. */
   status(): ConsumerStatus;
+  /** Calls back, possibly at once, when the pending messages are counted or the consumer has stopped. Absent unless it runs here. */
+  whenCounted?(onCounted: (isStopped: boolean) => void): void;
   /** The consumer's state for a backup, up to this stream sequence. With `maxListed`, its lists are truncated to that length. */
   backup(lastSequence: number, maxListed?: number): ConsumerBackup;
   /** Unpins the group's pinned client; the consumer publishes the advisory. Returns false if there is no such group. */

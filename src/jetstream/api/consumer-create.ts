@@ -1,7 +1,7 @@
 // Handles requests to create or update a consumer, on all three subject forms that clients use.
 
 import { guaranteesLevel } from "../../replication/frame.ts";
-import { type ApiError, apiErrors } from "../api-error.ts";
+import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
 import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
 import {
@@ -11,12 +11,13 @@ import {
 import { checkDeadLetters, deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
 import { keyOrderOf, orderKey } from "../consumer/config/key-order-config.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
+import { SubjectFilter } from "../store/subject-filter.ts";
 import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
 import { firstBroken } from "../stream/config/stream-check.ts";
 import { identityHeader, lastSequenceHeader } from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiContext, ApiStream } from "./api-context.ts";
-import { consumerInfoJson } from "./consumer-info.ts";
+import { withConsumerInfo } from "./consumer-info.ts";
 import type { HeaderLines } from "./request-dispatch.ts";
 import { isSupportedEverywhere, unsupportedBy } from "./server-support.ts";
 import { identityOf } from "./stream-info.ts";
@@ -63,8 +64,30 @@ function create(call: ApiCall, named: RequestSubject): void {
   }
   if (call.context.catalog.awaitsConsumerLimits(stream)) {
     call.decline();
-    return;
+  } else if (request.config.deliverPolicy === "last") {
+    // The store remembers the result of this search, so the consumer then finds its start at once.
+    const { store, scans, visibleSequence } = stream.access;
+    const filter = new SubjectFilter(filtersOf(request.config));
+    const { consumerSet } = stream;
+    scans.request(store.search.seekPrevious(filter, visibleSequence), (found) => {
+      // The consumer set is replaced when the leader changes.
+      const isCurrent = stream.consumerSet === consumerSet;
+      const error = isCurrent ? apiErrors.streamGeneral(unreadableNow) : apiErrors.clusterNotAvail;
+      if (call.check(isCurrent && found !== "unavailable", error)) {
+        createOn(call, stream, named, request);
+      }
+    });
+  } else {
+    createOn(call, stream, named, request);
   }
+}
+
+function createOn(
+  call: ApiCall,
+  stream: ApiStream,
+  named: RequestSubject,
+  request: ConsumerRequest,
+): void {
   const name = named.form === "unnamed" ? request.config.name : named.consumer;
   const config = forSourcing(call, stream, { ...request.config, name });
   const isForSourcing = config.direct || config.sourcing;
@@ -98,7 +121,7 @@ function create(call: ApiCall, named: RequestSubject): void {
         call.context.catalog.consumersChanged(stream, 1, consumer.name);
       }
       const headers = isForSourcing ? originHeaders(call, stream) : [];
-      call.answer(consumerInfoJson(call.context, stream, consumer), headers);
+      withConsumerInfo(call, stream, consumer, (info) => call.answer(info, headers));
     }
   });
 }

@@ -4,13 +4,33 @@ import { readableText } from "../../base/byte-text.ts";
 import { exactNonZero } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime } from "../../formats/go-time.ts";
+import { apiErrors } from "../api-error.ts";
 import { reportedMetadata, withDeadLetterStatus } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson } from "../consumer/config/consumer-config-json.ts";
 import type { ConsumerPosition, PriorityGroupStatus } from "../consumer/consumer-status.ts";
 import { orderStatusMetadata } from "../consumer/order/order-status.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
+import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api-context.ts";
+
+/** Calls `reply` with the consumer's info once its pending messages are counted. Ends the request if the consumer stops first. */
+export function withConsumerInfo(
+  call: ApiCall,
+  stream: ApiStream,
+  consumer: ApiConsumer,
+  reply: (info: Readonly<Record<string, unknown>>) => void,
+): void {
+  const onCounted = (isStopped: boolean): void => {
+    if (!isStopped) {
+      reply(consumerInfoJson(call.context, stream, consumer));
+    } else {
+      // The consumer may only have moved to another leader, so clients must retry.
+      call.refuse(apiErrors.clusterNotAvail);
+    }
+  };
+  consumer.whenCounted === undefined ? onCounted(false) : consumer.whenCounted(onCounted);
+}
 
 export function consumerInfoJson(
   context: ApiContext,

@@ -22,7 +22,7 @@ import { identityHeader } from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
 import { originHeaders } from "./consumer-create.ts";
-import { consumerInfoJson } from "./consumer-info.ts";
+import { consumerInfoJson, withConsumerInfo } from "./consumer-info.ts";
 import { listLimit, namesLimit, pageOf } from "./stream-lists.ts";
 
 const pageKind = shape("server.JSApiConsumersRequest", { offset: integer });
@@ -34,51 +34,77 @@ const resetKind = shape("server.JSApiConsumerResetRequest", { seq: bits64 });
 export function consumerInfo(call: ApiCall): void {
   const found = consumerOf(call);
   if (found !== null) {
-    call.answer(consumerInfoJson(call.context, found.stream, found.consumer));
+    withConsumerInfo(call, found.stream, found.consumer, (info) => call.answer(info));
   }
 }
 
 /** `CONSUMER.NAMES.<stream>` */
 export function consumerNames(call: ApiCall): void {
-  replyWithPage(call, (_stream, consumers) => ({
-    limit: namesLimit,
-    consumers: consumers.slice(0, namesLimit).map(({ name }) => readableText(name)),
-  }));
+  replyWithPage(call, (_stream, consumers, reply) =>
+    reply({
+      limit: namesLimit,
+      consumers: consumers.slice(0, namesLimit).map(({ name }) => readableText(name)),
+    }),
+  );
 }
 
 /** `CONSUMER.LIST.<stream>` */
 export function consumerList(call: ApiCall): void {
-  replyWithPage(call, (stream, consumers) => {
+  replyWithPage(call, (stream, consumers, reply) => {
     const { online, missing, offline } = pageOf(consumers, listLimit, ({ name }) => name);
-    return {
-      limit: listLimit,
-      consumers: new GradualList(online, (consumer) =>
-        // The reply is built over several turns, during which the consumer may be deleted.
-        stream.consumer(consumer.name) === consumer
-          ? consumerInfoJson(call.context, stream, consumer, true)
-          : undefined,
-      ),
-      missing: omitEmpty(missing),
-      offline: omitEmpty(offline),
-    };
+    const list = new GradualList(online, (consumer) =>
+      // The reply is built over several turns, during which the consumer may be deleted.
+      stream.consumer(consumer.name) === consumer
+        ? consumerInfoJson(call.context, stream, consumer, true)
+        : undefined,
+    );
+    const rest = { missing: omitEmpty(missing), offline: omitEmpty(offline) };
+    whenAllCounted(online, (isStopped) =>
+      isStopped
+        ? call.refuse(apiErrors.clusterNotAvail)
+        : reply({ limit: listLimit, consumers: list, ...rest }),
+    );
   });
 }
 
-/** `fieldsOf` gets the stream's consumers sorted by name, from the requested offset on. */
+function whenAllCounted(
+  consumers: readonly ApiConsumer[],
+  onCounted: (isStopped: boolean) => void,
+): void {
+  let [left, isAnyStopped] = [consumers.length + 1, false];
+  const done = (isStopped: boolean): void => {
+    isAnyStopped ||= isStopped;
+    if (--left === 0) {
+      onCounted(isAnyStopped);
+    }
+  };
+  for (const consumer of consumers) {
+    consumer.whenCounted === undefined ? done(false) : consumer.whenCounted(done);
+  }
+  done(false);
+}
+
+/** `onPage` gets the stream's consumers sorted by name, from the requested offset on. */
 function replyWithPage(
   call: ApiCall,
-  fieldsOf: (stream: ApiStream, consumers: readonly ApiConsumer[]) => object,
+  onPage: (
+    stream: ApiStream,
+    consumers: readonly ApiConsumer[],
+    reply: (fields: object) => void,
+  ) => void,
 ): void {
+  const { work } = call.context;
   function* answer(found: ApiStream, from: number): Gradual<void> {
     const all = yield* sorted([...found.consumers()], (a, b) => (a.name < b.name ? -1 : 1));
     const offset = Math.min(Math.max(from, 0), all.length);
-    const fields = fieldsOf(found, all.slice(offset));
-    yield* call.answerGradually({ total: all.length, offset, ...fields });
+    onPage(found, all.slice(offset), (fields) =>
+      inTurns(call.answerGradually({ total: all.length, offset, ...fields }), work),
+    );
   }
   const wanted = call.decodeOptional(pageKind);
   const stream = wanted && call.stream(call.token(2));
   if (wanted !== null && stream !== null) {
-    inTurns(answer(stream, wanted.offset), call.context.work);
+    inTurns(answer(stream, wanted.offset), work);
   }
 }
 
@@ -149,10 +175,11 @@ export function resetConsumer(call: ApiCall): void {
   const { stream, consumer } = found;
   consumer.reset(wanted.seq, (failure, startsFrom) => {
     if (failure === null) {
-      const info = consumerInfoJson(call.context, stream, consumer);
       const wantsIdentity = call.header(identityHeader) !== null;
       const headers = wantsIdentity ? originHeaders(call, stream) : [];
-      call.answer({ ...info, reset_seq: startsFrom }, headers);
+      withConsumerInfo(call, stream, consumer, (info) =>
+        call.answer({ ...info, reset_seq: startsFrom }, headers),
+      );
     } else {
       call.refuse(apiErrors.consumerInvalidReset(failure));
     }

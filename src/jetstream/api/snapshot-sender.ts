@@ -28,7 +28,7 @@ const statusHeaders = {
 export interface SnapshotSenderDeps {
   readonly accountClient: AccountClient;
   readonly timers: Timers;
-  readonly writer: Pick<BackupWriter, "take" | "whenReadable">;
+  readonly writer: Pick<BackupWriter, "prepare" | "take" | "whenReadable">;
   readonly deliverSubject: string;
   /** The prefix of the subjects on which acknowledgements arrive. */
   readonly ackSubject: string;
@@ -139,11 +139,16 @@ export class SnapshotSender {
     }
   }
 
-  /** Returns false if the transfer has ended or waits for a download. */
+  /** Returns false if the transfer has ended, or waits for a download or the next turn. */
   #sendChunk(): boolean {
     const { accountClient, writer, deliverSubject, ackSubject, chunkBytes } = this.#deps;
     let chunk: Uint8Array;
     try {
+      if (!writer.prepare(chunkBytes)) {
+        this.#isWaiting = true;
+        this.#deps.timers.endOfTurn(() => this.#resume());
+        return false;
+      }
       chunk = writer.take(chunkBytes);
     } catch (failure) {
       this.#onFailedChunk(failure);

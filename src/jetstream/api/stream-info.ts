@@ -4,8 +4,10 @@ import { readableText } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { exactInteger } from "../../formats/exact-json.ts";
-import { omitEmpty } from "../../formats/go-json.ts";
+import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime } from "../../formats/go-time.ts";
+import { EncodedJson } from "../../formats/gradual-json.ts";
+import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { apiErrors } from "../api-error.ts";
 import { reportedMetadata, withoutReplyKeys } from "../asset-level.ts";
 import type { SubjectTotals } from "../store/message-store.ts";
@@ -24,7 +26,7 @@ import type { ApiContext, ApiStream } from "./api-context.ts";
 
 /** The most subjects in one reply. */
 export const maxSubjectDetails = 100_000;
-/** The number of subjects counted in one step, which takes about a millisecond. */
+/** The number of nodes of the subject tree that one step visits, which takes about a millisecond. */
 const subjectBatchSize = 1000;
 /** The most deleted sequences in one reply. Listing more would take too much memory. */
 const maxDeletedDetails = 1_000_000;
@@ -33,7 +35,7 @@ export interface StreamInfoRequest {
   /** Lists and replies to a create request omit some fields of the full info. */
   readonly form: "create" | "update" | "info" | "list";
   readonly hasDeletedDetails?: boolean;
-  readonly subjects?: Readonly<Record<string, number>> | undefined;
+  readonly subjects?: EncodedJson | undefined;
   /** Alternates in these clusters are listed first, in this order. */
   readonly nearClusters?: readonly string[];
 }
@@ -118,7 +120,7 @@ export function stateJson(stream: ApiStream, wanted: Omit<StreamInfoRequest, "fo
 
 export interface SubjectPage {
   /** Undefined if the page has no subjects. */
-  readonly subjects: Readonly<Record<string, number>> | undefined;
+  readonly subjects: EncodedJson | undefined;
   readonly total: number;
 }
 
@@ -135,23 +137,26 @@ export function* countSubjects(
 ): Gradual<void> {
   const { store, name } = stream.access;
   const filter = new SubjectFilter([pattern]);
-  // It has no prototype, because any property name can be a subject.
-  const subjects: Record<string, number> = Object.create(null);
+  const parts: string[] = [];
+  let members: string[] = [];
   let total = 0;
-  let last: string | undefined;
+  const position = new WalkPosition();
+  const visit = (subject: string, { messages }: SubjectTotals): boolean => {
+    if (total >= offset && total - offset < maxSubjectDetails) {
+      members.push(`${goJson(readableText(subject))}:${messages}`);
+    }
+    total += 1;
+    return true;
+  };
   while (call.check(call.account.stream(name) === stream, apiErrors.streamNotFound)) {
-    const end = total + subjectBatchSize;
-    const visit = (subject: string, { messages }: SubjectTotals): boolean => {
-      if (total >= offset && total - offset < maxSubjectDetails) {
-        subjects[readableText(subject)] = messages;
-      }
-      total += 1;
-      last = subject;
-      return total < end;
-    };
-    store.eachSubject(filter, visit, last);
-    if (total < end) {
-      onDone({ subjects: total > offset ? subjects : undefined, total });
+    store.eachSubject(filter, visit, position.allow(subjectBatchSize));
+    if (members.length > 0) {
+      parts.push(members.join());
+      members = [];
+    }
+    if (position.isComplete) {
+      const subjects = total > offset ? new EncodedJson(`{${parts.join()}}`) : undefined;
+      onDone({ subjects, total });
       return;
     }
     yield;

@@ -21,6 +21,7 @@ import { awaitDownload, isInDamagedObject, maxGetWaitMillis } from "../store/rea
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
+import { locate, needsSearch } from "../stream/read/located-get.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
@@ -68,6 +69,27 @@ export function getMessage(call: ApiCall): void {
 }
 
 function replyWithMessage(call: ApiCall, stream: ApiStream, wanted: GetRequest): void {
+  const { store, scans, visibleSequence } = stream.access;
+  const from = needsSearch(wanted) ? startOf(store, wanted) : "unavailable";
+  if (from === "unavailable") {
+    replyWithLocated(call, stream, wanted);
+    return;
+  }
+  scans.request(locate(store, wanted, from, visibleSequence), (seq) =>
+    seq === "unavailable"
+      ? call.refuse(apiErrors.streamGeneral(unreadableNow))
+      : replyWithLocated(call, stream, { ...wanted, seq, start_time: null }),
+  );
+}
+
+function startOf(
+  store: StreamAccess["store"],
+  { seq, start_time: time }: GetRequest,
+): number | "unavailable" {
+  return time === null ? seq : attemptRead(() => store.sequenceAt(Number(time / bigNanosPerMicro)));
+}
+
+function replyWithLocated(call: ApiCall, stream: ApiStream, wanted: GetRequest): void {
   const { store } = stream.access;
   const view = new MessageView();
   const attempt = (): boolean => attemptReply(call, stream, wanted, view);
@@ -167,11 +189,8 @@ function find(
   upTo: number,
   view: MessageView,
 ): ReadResult {
-  const { start_time: time, next_by_subj: filter } = wanted;
-  const from =
-    time === null
-      ? wanted.seq
-      : attemptRead(() => store.sequenceAt(Number(time / bigNanosPerMicro)));
+  const { next_by_subj: filter } = wanted;
+  const from = startOf(store, wanted);
   if (from === "unavailable") {
     return from;
   }

@@ -1,6 +1,7 @@
 // Handles the requests that create, update, show, purge and delete one stream.
 
 import { inTurns } from "../../base/gradual.ts";
+import { EncodedJson, jsonPieces } from "../../formats/gradual-json.ts";
 import { flag, integer, sequence, shape, subjectText } from "../../formats/json-kinds.ts";
 import { apiErrors } from "../api-error.ts";
 import { withStreamLevel } from "../asset-level.ts";
@@ -83,13 +84,23 @@ export function streamInfo(call: ApiCall): void {
       }),
     };
     // The reply waits for the sync, so that every message it counts is readable and cannot be lost.
-    stream.whenDurable(() => call.answer(fields));
+    stream.whenDurable(() =>
+      subjects === undefined
+        ? call.answer(fields)
+        : call.answerEncoded(withEncodedState(fields), {}),
+    );
   };
   if (wanted.subjects_filter === "") {
     answer({ subjects: undefined, total: 0 });
   } else {
     inTurns(countSubjects(call, stream, wanted.subjects_filter, offset, answer), call.context.work);
   }
+}
+
+/** Encodes stream info whose state has a page of subjects that is already encoded. */
+function withEncodedState(fields: Readonly<Record<string, unknown>>): string {
+  const state = new EncodedJson([...jsonPieces(fields["state"])].join(""));
+  return [...jsonPieces({ ...fields, state })].join("");
 }
 
 /** `STREAM.DELETE.<stream>` */

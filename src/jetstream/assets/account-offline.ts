@@ -4,6 +4,7 @@
 import type { ApiConsumer } from "../api/api-context.ts";
 import { noSubscription } from "../client/account-client.ts";
 import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
+import { Scans } from "../stream/scans.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 
 const noPosition = { consumerSequence: 0, streamSequence: 0, lastActiveNanos: null };
@@ -16,6 +17,7 @@ export function offlineStream(
     ...stream,
     name: stream.config.name,
     visibleSequence: 0,
+    scans: Scans.immediate(),
     storedFor: () => 0,
     earliestFor: (_listener, from) => from,
     guarded: (work) => work,

@@ -24,6 +24,9 @@ interface BackedUpStream {
 const noName: Uint8Array = new Uint8Array(0);
 const ending: ArchiveHead = { timeNanos: 0n, sequence: 0, headerLength: 0, bodyLength: 0 };
 
+/** Bounds one step, because any number of similar messages may compress into one chunk. */
+const maxPreparedRecords = 2048;
+
 export class BackupWriter {
   readonly #stream: BackedUpStream;
   readonly #lastSequence: number;
@@ -49,6 +52,17 @@ export class BackupWriter {
     const passed = isQueue ? { midge_passed_acked: true } : {};
     const counted = { ...state, consumer_count: this.#consumers.length, ...passed };
     this.#writeText("state.json", utf8Bytes(goJson(counted)));
+  }
+
+  /** Produces part of the next `length` bytes. Returns true if `take` has no more to produce. Throws UnreadableError. */
+  prepare(length: number): boolean {
+    for (let left = maxPreparedRecords; this.#ready.length < length && !this.#hasEnded; left--) {
+      if (left === 0) {
+        return false;
+      }
+      this.#makeMore();
+    }
+    return true;
   }
 
   /** Returns the next `length` bytes, producing them as needed. Fewer bytes mean the end of the backup. Throws UnreadableError, and may then be called again. */

@@ -289,6 +289,10 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#core.lastAcknowledged ||= lastAcknowledged;
   }
 
+  whenCounted(onCounted: (isStopped: boolean) => void): void {
+    this.#core.cursor.whenCounted(onCounted);
+  }
+
   status(): ConsumerStatus {
     const { config, ledger, cursor, now } = this.#core;
     const wallNanos = this.#deps.clock.wallNanos();
@@ -382,7 +386,7 @@ export class Consumer implements StreamListener, CoreOwner {
     core.removedTicket = store.written;
     applyPurge(core.ledger, store, isPrefix);
     this.#order?.onPurged();
-    core.cursor.recount();
+    core.cursor.purged(isPrefix);
     this.wantPump();
   }
 
@@ -536,8 +540,10 @@ export class Consumer implements StreamListener, CoreOwner {
       if (isAdopted) {
         core.warn("has lost its state; it starts again from where it was created");
       }
-      ledger.startAt(cursor.begin(config, new MessageView(), isAdopted ? this.createdNanos : null));
-      core.stateStore.moved();
+      cursor.begin(config, new MessageView(), isAdopted ? this.createdNanos : null, (start) => {
+        ledger.startAt(start);
+        core.stateStore.moved();
+      });
     } else {
       const { lastSequence } = store.state;
       // A replicated stream cannot have lost messages that its consumers' state refers to, so the position is that of a reset.

@@ -1,16 +1,25 @@
 // Tracks a consumer's position in its stream: the next message to deliver for the first time, and how many remain. The count is
-// computed once and then kept exact by adjusting it as messages are stored, removed and delivered.
+// computed once, in the background if that takes long, and then kept exact by adjusting it as messages are stored, removed and
+// delivered.
 
+import type { Gradual } from "../../base/gradual.ts";
+import { SequenceSet } from "../../base/sequence-set.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
+import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { unreadableNow } from "../api-error.ts";
 import {
+  findNearby,
   firstExisting,
   isAwaited,
+  listedAtOnce,
   type ReadResult,
   readListed,
+  readMessage,
   readNext,
 } from "../store/message-reads.ts";
+import type { SubjectTotals } from "../store/message-store.ts";
 import type { MessageView } from "../store/message-view.ts";
+import { maxStepNodes } from "../store/search-costs.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
@@ -33,6 +42,8 @@ export interface CursorOrder {
 export class Cursor {
   /** Null if messages are delivered in sequence. */
   order: CursorOrder | null = null;
+  /** Called when a count or a search has ended in the background. */
+  onScanned: (() => void) | null = null;
   readonly #stream: StreamAccess;
   readonly #listener: StreamListener;
   /** The lowest sequence that has not been delivered or held back yet. */
@@ -43,10 +54,14 @@ export class Cursor {
   #isAhead = false;
   /** The last count failed because of a read error and must be repeated. */
   #isUncounted = false;
-  /** For `last_per_subject`: the last sequence of each subject up to #resume, in ascending order. Removed ones are negated. */
-  #lasts: Float64Array | null = null;
-  #lastsAt = 0;
-  #lastsLeft = 0;
+  /** A scan has failed in the background. The next read reports that, so that it is repeated after a delay. */
+  #hasFailed = false;
+  /** The count and the search for the next match, while they run in the background. */
+  #counting: Disposable | null = null;
+  #seeking: Disposable | null = null;
+  #awaitingCount: ((isStopped: boolean) => void)[] | null = null;
+  /** For `last_per_subject`: the undelivered last sequences of the subjects, up to #resume. */
+  #lasts: SequenceSet | null = null;
   #resume = 0;
 
   constructor(stream: StreamAccess, listener: StreamListener) {
@@ -63,17 +78,58 @@ export class Cursor {
     return this.#resume;
   }
 
+  /** Nothing may be delivered meanwhile, because each delivery reports the number of remaining messages. */
+  get isCounting(): boolean {
+    return this.#counting !== null;
+  }
+
+  /** Calls back once `pending` is exact, or the count has failed or was stopped. That may be at once. */
+  whenCounted(onCounted: (isStopped: boolean) => void): void {
+    this.#catchUp();
+    if (this.isCounting) {
+      this.#awaitingCount ??= [];
+      this.#awaitingCount.push(onCounted);
+    } else {
+      onCounted(false);
+    }
+  }
+
+  /** Ends the scans in the background. */
+  stop(): void {
+    this.#cancelScans();
+    this.#isUncounted = false;
+    this.#isAhead = false;
+    this.#notifyCounted(true);
+  }
+
   /**
-   * Moves to the configured start position and returns the first sequence that may be delivered. The listener must be registered
-   * with the stream. Throws UnreadableError if the stream cannot be read now. With `asOfNanos`, "new" and "last" refer to the stream
-   * as it was at that time.
+   * Moves to the configured start position, and calls `onStart` with the first sequence that may be delivered. It is called again
+   * if the count shows a later one. The listener must be registered with the stream. Throws UnreadableError if the stream cannot be
+   * read now. With `asOfNanos`, "new" and "last" refer to the stream as it was at that time.
    */
-  begin(config: ConsumerConfig, view: MessageView, asOfNanos: bigint | null): number {
+  begin(
+    config: ConsumerConfig,
+    view: MessageView,
+    asOfNanos: bigint | null,
+    onStart: (start: number) => void,
+  ): void {
     const move = (): void => this.#moveToStart(config, view, asOfNanos);
     if (attemptRead(move) === "unavailable" || this.#isUncounted) {
       throw new UnreadableError(unreadableNow);
     }
-    return this.#next;
+    const lasts = this.#lasts;
+    const skipToListed = (): boolean => {
+      const first = lasts?.size === 0 ? this.#resume : (lasts?.nextPresent(0) ?? 0);
+      const isLater = lasts === this.#lasts && !this.#isUncounted && first > this.#next;
+      this.#next = isLater ? first : this.#next;
+      return isLater;
+    };
+    if (this.isCounting) {
+      this.whenCounted((isStopped) => !isStopped && skipToListed() && onStart(this.#next));
+    } else {
+      skipToListed();
+    }
+    onStart(this.#next);
   }
 
   #moveToStart(config: ConsumerConfig, view: MessageView, asOfNanos: bigint | null): void {
@@ -92,9 +148,6 @@ export class Cursor {
       config.deliverPolicy === "last_per_subject" &&
       this.#stream.config.maxMessagesPerSubject !== 1;
     this.moveTo(start, listsLasts ? visibleEnd : 0);
-    if (listsLasts) {
-      this.#next = Math.max(start, this.#lasts?.[0] ?? visibleEnd);
-    }
   }
 
   /** Moves to sequence `next`. The listener must be registered with the stream. */
@@ -104,36 +157,97 @@ export class Cursor {
     this.recount();
   }
 
-  /** Recounts the remaining messages, for example after a purge. */
+  /** Recounts the remaining messages, for example after the filter has changed. */
   recount(): void {
+    const stream = this.#stream;
+    const awaitsFirst = this.#skipRemoved();
+    this.#cancelScans();
+    this.#hasFailed = false;
+    this.#isUncounted = false;
+    this.#isAhead = false;
+    this.#resume = this.#resume >= this.#next ? this.#resume : 0;
+    this.#lasts = this.#resume > 0 ? new SequenceSet() : null;
+    this.#counting = stream.scans.run(this.#count(), (rest) => {
+      const wasCounting = this.isCounting;
+      this.#counting = null;
+      this.#isUncounted = rest === "unavailable" || awaitsFirst;
+      this.#hasFailed = wasCounting && this.#isUncounted;
+      if (rest !== "unavailable") {
+        this.#basis = rest + (this.#lasts?.size ?? 0) - stream.storedFor(this.#listener);
+        this.#isAhead = this.#next > stream.store.state.lastSequence + 1;
+      }
+      this.#notifyCounted(false);
+      if (wasCounting) {
+        this.onScanned?.();
+      }
+    });
+  }
+
+  /** Adjusts the count after messages were removed in bulk. `isPrefix` means that they were the oldest ones. */
+  purged(isPrefix: boolean): void {
+    const { firstSequence } = this.#stream.store.state;
+    const lasts = this.#lasts;
+    const isOvertaken = firstSequence > (lasts === null ? this.#next : this.#resume + 1);
+    // A count that is under way follows all removals by itself, but the list of last messages does not.
+    const isKept = isPrefix ? this.isCounting || !isOvertaken : this.isCounting && lasts === null;
+    if (!isKept || this.#isUncounted || this.#isAhead || this.#skipRemoved()) {
+      this.recount();
+    } else if (lasts !== null) {
+      this.#basis -= lasts.removeBelow(firstSequence);
+    }
+  }
+
+  /** Moves up to the first message. Returns true instead if a lost message before that one may still be restored. */
+  #skipRemoved(): boolean {
     const { store } = this.#stream;
     const awaitsFirst = isAwaited(store, this.#next, store.state.firstSequence);
     if (!awaitsFirst) {
       this.#next = Math.max(this.#next, store.state.firstSequence);
     }
-    this.#isUncounted = attemptRead(() => this.#count()) === "unavailable" || awaitsFirst;
+    return awaitsFirst;
   }
 
-  #count(): void {
-    const stream = this.#stream;
-    const { store } = stream;
-    this.#lasts = null;
-    this.#lastsLeft = 0;
-    if (this.#resume >= this.#next) {
-      this.#listLasts();
-    } else {
-      this.#resume = 0;
+  /** Fills #lasts, and counts the messages after those. */
+  *#count(): Gradual<number> {
+    const { store } = this.#stream;
+    const { filter } = this.#listener;
+    const lasts = this.#lasts;
+    if (lasts !== null) {
+      const position = new WalkPosition();
+      const visit = (_subject: unknown, { last }: SubjectTotals): boolean => {
+        if (last >= this.#next && last <= this.#resume) {
+          lasts.add(last);
+        }
+        return true;
+      };
+      store.eachSubject(filter, visit, position.allow(maxStepNodes));
+      while (!position.isComplete) {
+        yield;
+        store.eachSubject(filter, visit, position.allow(maxStepNodes));
+      }
     }
-    const from = this.#lasts === null ? this.#next : this.#resume + 1;
-    const rest = store.count(this.#listener.filter, from);
-    this.#basis = rest + this.#lastsLeft - stream.storedFor(this.#listener);
-    this.#isAhead = this.#next > store.state.lastSequence + 1;
+    return yield* store.search.count(filter, lasts === null ? this.#next : this.#resume + 1);
+  }
+
+  #cancelScans(): void {
+    this.#counting?.[Symbol.dispose]();
+    this.#seeking?.[Symbol.dispose]();
+    this.#counting = null;
+    this.#seeking = null;
+  }
+
+  #notifyCounted(isStopped: boolean): void {
+    const waiting = this.#awaitingCount;
+    this.#awaitingCount = null;
+    for (const onCounted of waiting ?? []) {
+      onCounted(isStopped);
+    }
   }
 
   /** Recounts if the stream has reached a position that was ahead of it, or if the last count failed. */
   #catchUp(): void {
     const isReached = this.#isAhead && this.#next <= this.#stream.store.state.lastSequence;
-    if (isReached || this.#isUncounted) {
+    if (isReached || (this.#isUncounted && !this.#hasFailed)) {
       this.recount();
     }
   }
@@ -143,9 +257,14 @@ export class Cursor {
     return Math.max(0, this.#basis + stored) + (this.order?.heldBack ?? 0);
   }
 
+  /** While the count is under way, this is an upper bound: the number of messages on all subjects. */
   get pending(): number {
+    const { index, state } = this.#stream.store;
     this.#catchUp();
-    return this.#next > this.#stream.store.state.lastSequence
+    if (this.isCounting) {
+      return index.countBetween(this.#next, state.lastSequence) + (this.order?.heldBack ?? 0);
+    }
+    return this.#next > state.lastSequence
       ? (this.order?.heldBack ?? 0)
       : this.pendingOf(this.#stream.storedFor(this.#listener));
   }
@@ -155,22 +274,36 @@ export class Cursor {
     return this.order === null ? this.readInSequence(view) : this.order.read(view);
   }
 
-  /** Fills the view with the next visible message. */
-  readInSequence(view: MessageView): ReadResult {
+  /** Fills the view with the next visible message. "later" means that `onScanned` will be called. */
+  readInSequence(view: MessageView): ReadResult | "later" {
     const stream = this.#stream;
     if (this.#isAhead || this.#isUncounted) {
       this.#catchUp();
     }
-    if (this.#isUncounted) {
+    if (this.#isUncounted || this.#hasFailed) {
+      this.#hasFailed = false;
       return "unavailable";
     }
-    const listed = this.#lasts === null ? "absent" : this.#readListed(view);
+    if (this.#counting !== null || this.#seeking !== null) {
+      return "later";
+    }
+    const listed = this.#lasts === null ? "absent" : this.#readListed(this.#lasts, view);
     const visible = stream.visibleSequence;
     if (listed !== "absent" || this.#next > visible) {
       return listed;
     }
-    const from = stream.earliestFor(this.#listener, this.#next);
-    const result = readNext(stream.store, this.#listener.filter, this.#next, view, visible, from);
+    const { filter } = this.#listener;
+    const earliest = stream.earliestFor(this.#listener, this.#next);
+    const from =
+      filter.isAll || earliest > visible ? earliest : findNearby(stream.store, filter, earliest);
+    if (from === "unavailable") {
+      return from;
+    }
+    if (from === 0) {
+      this.#seek(earliest);
+      return this.readInSequence(view);
+    }
+    const result = readNext(stream.store, filter, this.#next, view, visible, from);
     if (result === "absent") {
       this.#next = visible + 1;
       if (visible === stream.store.state.lastSequence) {
@@ -178,6 +311,22 @@ export class Cursor {
       }
     }
     return result;
+  }
+
+  /** Moves to the next match, or past the visible messages if none of them matches. */
+  #seek(from: number): void {
+    const { store, scans } = this.#stream;
+    this.#seeking = scans.run(store.search.seekNext(this.#listener.filter, from), (found) => {
+      const wasSeeking = this.#seeking !== null;
+      const end = this.#stream.visibleSequence + 1;
+      const next = found === "unavailable" ? 0 : Math.min(found, end);
+      this.#seeking = null;
+      this.#hasFailed = next === 0 || isAwaited(store, this.#next, next);
+      this.#next = this.#hasFailed ? this.#next : Math.max(this.#next, next);
+      if (wasSeeking) {
+        this.onScanned?.();
+      }
+    });
   }
 
   /** Advances past the message that `read` returned, after it has been delivered. */
@@ -193,11 +342,7 @@ export class Cursor {
   advance(sequence: number): void {
     this.#next = sequence + 1;
     this.#basis--;
-    const lasts = this.#lasts;
-    if (lasts !== null && lasts[this.#lastsAt] === sequence) {
-      this.#lastsAt++;
-      this.#lastsLeft--;
-    }
+    this.#lasts?.remove(sequence);
   }
 
   /** Whether `read` returns every matching message in sequence order, so that the ones after it may be sent without reading them. */
@@ -217,14 +362,7 @@ export class Cursor {
       return;
     }
     const lasts = this.#lasts;
-    if (lasts === null || sequence > this.#resume) {
-      this.#basis--;
-      return;
-    }
-    const at = indexOf(lasts, this.#lastsAt, sequence);
-    if (at !== -1) {
-      lasts[at] = -sequence;
-      this.#lastsLeft--;
+    if (lasts === null || sequence > this.#resume || lasts.remove(sequence)) {
       this.#basis--;
     }
   }
@@ -254,33 +392,16 @@ export class Cursor {
     }
   }
 
-  #listLasts(): void {
+  #readListed(lasts: SequenceSet, view: MessageView): ReadResult {
     const { store } = this.#stream;
-    const found: number[] = [];
-    store.eachSubject(this.#listener.filter, (_subject, { last }) => {
-      if (last >= this.#next && last <= this.#resume) {
-        found.push(last);
-      }
-      return true;
-    });
-    this.#lasts = Float64Array.from(found).sort();
-    this.#lastsAt = 0;
-    this.#lastsLeft = found.length;
-  }
-
-  #readListed(view: MessageView): ReadResult {
-    const lasts = this.#lasts;
-    while (lasts !== null && this.#lastsAt < lasts.length) {
-      const sequence = lasts[this.#lastsAt] ?? 0;
-      const result = readListed(this.#stream.store, lasts, this.#lastsAt, view);
+    while (lasts.size > 0) {
+      const sequence = lasts.nextPresent(0);
+      const result = readMessage(store, sequence, view);
       if (result !== "absent") {
-        return result;
+        return result === "found" ? result : readListed(store, firstOf(lasts), 0, view);
       }
-      this.#lastsAt++;
-      if (sequence > 0) {
-        this.#lastsLeft--;
-        this.#basis--;
-      }
+      lasts.remove(sequence);
+      this.#basis--;
     }
     this.#lasts = null;
     this.#next = Math.max(this.#next, this.#resume + 1);
@@ -289,19 +410,14 @@ export class Cursor {
   }
 }
 
-/** Binary search in sequences that are sorted by absolute value. Returns -1 if `wanted` is not there. */
-function indexOf(sequences: Float64Array, from: number, wanted: number): number {
-  let low = from;
-  let high = sequences.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (Math.abs(sequences[middle] ?? 0) < wanted) {
-      low = middle + 1;
-    } else {
-      high = middle;
-    }
+/** Returns the first sequences, whose downloads can run together. */
+function firstOf(sequences: SequenceSet): number[] {
+  const first: number[] = [];
+  for (let at = sequences.nextPresent(0); at >= 0 && first.length < listedAtOnce; ) {
+    first.push(at);
+    at = sequences.nextPresent(at + 1);
   }
-  return sequences[low] === wanted ? low : -1;
+  return first;
 }
 
 /** Returns the sequence of the first message stored at or after this time. */

@@ -64,6 +64,7 @@ export class Delivery {
   constructor(core: ConsumerCore, receiver: Receiver) {
     this.#core = core;
     this.#receiver = receiver;
+    core.cursor.onScanned = (): void => core.owner.wantPump();
   }
 
   start(): void {
@@ -72,6 +73,7 @@ export class Delivery {
 
   stop(): void {
     this.#isRunning = false;
+    this.#core.cursor.stop();
     this.#pacingTimer?.stop();
     this.#retry?.[Symbol.dispose]();
     this.#setAwake(false);
@@ -84,7 +86,7 @@ export class Delivery {
       this.#receiver.ranDry(true, this.#core.now);
     }
     const isBlocked = this.isPaused || this.#isStalled || this.#retry?.isBackingOff === true;
-    if (!this.#isRunning || this.#isPumping || isBlocked) {
+    if (!this.#isRunning || this.#isPumping || isBlocked || this.#core.cursor.isCounting) {
       return;
     }
     if (!this.#checkLease()) {

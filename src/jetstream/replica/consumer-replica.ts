@@ -34,6 +34,8 @@ export class ConsumerReplica implements StreamListener {
   /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */
   resume = 0;
   #listening: Disposable | null = null;
+  #counting: Cursor | null = null;
+  #pending: number | null = null;
 
   constructor(stream: StreamAccess, clock: StateClock) {
     this.#stream = stream;
@@ -45,11 +47,24 @@ export class ConsumerReplica implements StreamListener {
     return snapshotOf(this.ledger, this.#clock, this.resume);
   }
 
-  /** How many messages are still to be delivered for the first time. */
+  /**
+   * How many messages are still to be delivered for the first time. If counting them takes long, this is the result of the previous
+   * count, and an upper bound before the first.
+   */
   get pending(): number {
-    const cursor = new Cursor(this.#stream, this);
-    cursor.moveTo(this.ledger.nextInStream, this.resume);
-    return cursor.pending + (this.ledger.order?.heldBack.size ?? 0);
+    if (this.#counting === null) {
+      const cursor = new Cursor(this.#stream, this);
+      const heldBack = this.ledger.order?.heldBack.size ?? 0;
+      cursor.moveTo(this.ledger.nextInStream, this.resume);
+      this.#counting = cursor;
+      this.#pending ??= cursor.pending + heldBack;
+      cursor.whenCounted(() => {
+        this.#counting = null;
+        this.#pending = cursor.pending + heldBack;
+        cursor.stop();
+      });
+    }
+    return this.#pending ?? 0;
   }
 
   /** Applies one `consumerChange`. Returns false if the bytes are malformed. */
@@ -80,6 +95,7 @@ export class ConsumerReplica implements StreamListener {
   }
 
   stop(): void {
+    this.#counting?.stop();
     this.#listening?.[Symbol.dispose]();
   }
 

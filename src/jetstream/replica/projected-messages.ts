@@ -245,9 +245,9 @@ export class ProjectedMessages {
 
   #purgeMatching(pattern: string, from: number, below: number): void {
     const filter = new SubjectFilter([pattern]);
-    let next = this.#nextStored(filter, from);
+    let next = this.#nextStored(filter, from, below - 1);
     while (next > 0 && next < below && this.remove(next)) {
-      next = this.#nextStored(filter, next + 1);
+      next = this.#nextStored(filter, next + 1, below - 1);
     }
     const rows = this.#rows;
     for (let row = rows.rowFrom(from); (rows.sequences[row] ?? below) < below; row++) {
@@ -292,10 +292,10 @@ export class ProjectedMessages {
   }
 
   /** The next remaining stored message from `from` on; 0 if there is none. */
-  #nextStored(filter: SubjectFilter, from: number): number {
+  #nextStored(filter: SubjectFilter, from: number, upTo: number = this.#lastStored): number {
     const message = this.#message;
     let next = Math.max(from, this.#floor);
-    while (next <= this.#lastStored && this.#store.describeNext(filter, next, message)) {
+    while (next <= this.#lastStored && this.#store.describeNext(filter, next, message, upTo)) {
       if (message.sequence <= this.#lastStored && !this.#removed.has(message.sequence)) {
         return message.sequence;
       }

@@ -2,6 +2,7 @@
 // the log handles the disk layout. Messages are read through a bounded cache; the store itself holds none.
 
 import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
+import { atOnce } from "../../base/gradual.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { TicketQueue } from "../../base/ticket-queue.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -11,6 +12,7 @@ import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
 import { type LogOwner, SegmentedLog } from "../../storage/log/segmented-log.ts";
 import { ReadAhead } from "../../storage/segment/read-ahead.ts";
+import type { WalkPosition } from "../../subjects/subject-walk.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
 import { FileIntegrity } from "./file-integrity.ts";
@@ -52,7 +54,7 @@ export class FileStore implements MessageStore {
   #owesFirstTime = false;
   readonly #firstTimeRetry: RetryTimer;
   readonly index: MessageIndex;
-  readonly #search: MessageSearch = new MessageSearch(this);
+  readonly search: MessageSearch = new MessageSearch(this);
   readonly #log: SegmentedLog;
   readonly #deps: LogDeps;
   readonly #cost: CostKind;
@@ -68,7 +70,7 @@ export class FileStore implements MessageStore {
   constructor(context: FileStoreContext, { recovered, tier, failure }: RecoveryResult) {
     const { index, lost, list, nextSequence, tail } = recovered;
     this.index = index;
-    index.attach(this.#search);
+    index.attach(this.search);
     this.wasPurged = recovered.wasPurged;
     this.#lost = lost;
     const { deps, directory, sealer, isRelaxed } = context;
@@ -107,7 +109,7 @@ export class FileStore implements MessageStore {
       readErrors: this.#readErrors,
       store: this,
       tier: () => this.tier.active,
-      search: this.#search,
+      search: this.search,
       onFirstMoved: () => this.#readFirstTime(),
     });
     this.tier = this.#openTier(context, tier);
@@ -352,15 +354,15 @@ export class FileStore implements MessageStore {
     return this.index.isPresent(sequence) && this.describePresent(sequence, into);
   }
 
-  describeNext(filter: SubjectFilter, from: number, into: MessageView): boolean {
+  describeNext(filter: SubjectFilter, from: number, into: MessageView, upTo?: number): boolean {
     if (this.#owesFirstTime) {
       this.#readFirstTime();
     }
-    return this.#search.next(filter, from, into);
+    return this.search.next(filter, from, into, upTo);
   }
 
   describePrevious(filter: SubjectFilter, upTo: number, into: MessageView): boolean {
-    return this.#search.previous(filter, upTo, into);
+    return this.search.previous(filter, upTo, into);
   }
 
   whenReadable(onReadable: () => void): Disposable | null {
@@ -418,7 +420,7 @@ export class FileStore implements MessageStore {
   }
 
   nextOf(subject: TextBytes, from: number): number {
-    return this.#search.nextOf(subject, from);
+    return this.search.nextOf(subject, from);
   }
 
   firstAbove(subject: TextBytes, max: number): number {
@@ -428,13 +430,13 @@ export class FileStore implements MessageStore {
   eachSubject(
     filter: SubjectFilter,
     visit: (subject: string, totals: SubjectTotals) => boolean | undefined,
-    after?: string,
+    position?: WalkPosition,
   ): void {
-    this.index.eachSubject(filter, visit, after);
+    this.index.eachSubject(filter, visit, position);
   }
 
   count(filter: SubjectFilter, from: number): number {
-    return this.index.count(filter, from);
+    return this.index.countAtOnce(filter, from) ?? atOnce(this.search.count(filter, from));
   }
 
   async close(): Promise<void> {

@@ -3,7 +3,9 @@
 
 import { type CopyBytes, copyBytes } from "../../base/bytes.ts";
 import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
+import { atOnce } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
+import type { WalkPosition } from "../../subjects/subject-walk.ts";
 import { BlockSlabs, type Pages } from "./block-slabs.ts";
 import { farAway } from "./memory-block.ts";
 import { MemoryBlocks } from "./memory-blocks.ts";
@@ -33,8 +35,6 @@ export interface MemoryStoreOptions {
   readonly onWritten: (store: MemoryStore) => void;
 }
 
-/** The number of messages that are scanned before the index is used to skip ahead. */
-const scanLimit = 2048;
 /** Limits the back links followed from a subject's last message to find the next one. A waiting consumer is rarely far behind. */
 const stepsBack = 16;
 
@@ -45,7 +45,7 @@ export class MemoryStore implements MessageStore {
   onDurable: () => void = () => {};
   onFailed: (reason: string) => void = () => {};
   readonly index: MessageIndex;
-  readonly #search: MessageSearch = new MessageSearch(this, scanLimit);
+  readonly search: MessageSearch = new MessageSearch(this);
   readonly #blocks: MemoryBlocks;
   readonly #options: MemoryStoreOptions;
   /** A scratch view for internal reads. */
@@ -59,7 +59,7 @@ export class MemoryStore implements MessageStore {
     this.#options = options;
     const slabs = new BlockSlabs(options.pages ?? null);
     this.#blocks = new MemoryBlocks(options.copyBytes ?? copyBytes, slabs);
-    this.index = new MessageIndex(this.#search, Math.max(1, options.firstSequence));
+    this.index = new MessageIndex(this.search, Math.max(1, options.firstSequence));
   }
 
   get state(): StoreState {
@@ -169,44 +169,16 @@ export class MemoryStore implements MessageStore {
     return this.index.isPresent(sequence) && this.describePresent(sequence, into);
   }
 
-  next(filter: SubjectFilter, from: number, into: MessageView): boolean {
-    const { state } = this.index;
-    let sequence = this.index.nextPresent(from);
-    if (filter.literal !== null && sequence <= state.lastSequence) {
-      this.describePresent(sequence, into);
-      if (filter.matchesAt(into.bytes, into.subjectStart, into.subjectLength)) {
-        return true;
-      }
-      const known = this.#nextOfSubject(filter.literal, from, into);
-      if (known !== unknownNeighbour) {
-        return known > 0 && this.read(known, into);
-      }
-    }
-    for (let left = scanLimit; sequence <= state.lastSequence; left--) {
-      if (left === 0) {
-        sequence = this.index.firstPossible(filter, sequence);
-        if (sequence === 0) {
-          break;
-        }
-        left = scanLimit;
-        sequence = this.index.nextPresent(sequence);
-      }
-      this.describePresent(sequence, into);
-      if (filter.matchesAt(into.bytes, into.subjectStart, into.subjectLength)) {
-        return true;
-      }
-      sequence = this.index.nextPresent(sequence + 1);
-    }
-    into.sequence = 0;
-    return false;
+  next(filter: SubjectFilter, from: number, into: MessageView, upTo?: number): boolean {
+    return this.search.next(filter, from, into, upTo);
   }
 
   describe(sequence: number, into: MessageView): boolean {
     return this.read(sequence, into);
   }
 
-  describeNext(filter: SubjectFilter, from: number, into: MessageView): boolean {
-    return this.next(filter, from, into);
+  describeNext(filter: SubjectFilter, from: number, into: MessageView, upTo?: number): boolean {
+    return this.next(filter, from, into, upTo);
   }
 
   describePrevious(filter: SubjectFilter, upTo: number, into: MessageView): boolean {
@@ -226,7 +198,7 @@ export class MemoryStore implements MessageStore {
   }
 
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean {
-    return this.#search.previous(filter, upTo, into);
+    return this.search.previous(filter, upTo, into);
   }
 
   sequenceAt(timeMicros: number, from = 0): number {
@@ -238,7 +210,7 @@ export class MemoryStore implements MessageStore {
   }
 
   nextOf(subject: TextBytes, from: number): number {
-    return this.#search.nextOf(subject, from);
+    return this.search.nextOf(subject, from);
   }
 
   firstAbove(subject: TextBytes, max: number): number {
@@ -248,13 +220,13 @@ export class MemoryStore implements MessageStore {
   eachSubject(
     filter: SubjectFilter,
     visit: (subject: string, totals: SubjectTotals) => boolean | undefined,
-    after?: string,
+    position?: WalkPosition,
   ): void {
-    this.index.eachSubject(filter, visit, after);
+    this.index.eachSubject(filter, visit, position);
   }
 
   count(filter: SubjectFilter, from: number): number {
-    return this.index.count(filter, from);
+    return this.index.countAtOnce(filter, from) ?? atOnce(this.search.count(filter, from));
   }
 
   close(): Promise<void> {
@@ -327,8 +299,9 @@ export class MemoryStore implements MessageStore {
   }
 
   /** Returns the subject's first message at or after `from`: 0 if there is none, or `unknownNeighbour` if a scan is needed. */
-  #nextOfSubject(subject: string, from: number, into: MessageView): number {
-    const index = this.index;
+  nextLinked(subject: string, from: number): number {
+    const { index } = this;
+    const into = this.#own;
     const last = index.lastOf(subject);
     if (last <= from) {
       return last === from ? last : 0;

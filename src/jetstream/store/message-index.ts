@@ -9,8 +9,8 @@ import { SequenceSet } from "../../base/sequence-set.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageContent } from "../../storage/log/record.ts";
 import { SubjectTree } from "../../subjects/subject-tree.ts";
+import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { ClockShifts } from "./clock-shifts.ts";
-import { CountCache } from "./count-cache.ts";
 import { type IndexParts, IndexState, loadIndex, snapshotIndex } from "./index-dump.ts";
 import {
   messageTag,
@@ -22,33 +22,34 @@ import type { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 import { TimeSpans } from "./time-spans.ts";
 
-/** Following one back link costs as much as scanning this many consecutive messages. */
-export const hopCost = 5;
-/** The extra steps allowed for removed messages when following a subject's back links. */
-export const maxRemoved: number = 64;
-
 /** The queries that the index makes to its store. */
 export interface IndexedStore {
   /** The first message on a literal subject from `from` to its last one, `to`; 0 if there is none. */
   firstOf(subject: TextBytes, from: number, to: number): number;
   /** The last message on a literal subject from `from` to `to`; 0 if there is none. */
   lastOf(subject: TextBytes, from: number, to: number): number;
-  /** Counts the messages from `from` to `to` that match the filter. */
-  countOf(filter: SubjectFilter, from: number, to: number): number;
-  /**
-   * Counts a subject's messages from `from` to its last one, `last`, by following at most `max` back links. Returns -1 if that
-   * fails.
-   */
-  countFrom(subject: TextBytes, last: number, from: number, max: number): number;
 }
+
+/** Follows the changes of the index while counts are under way. */
+export interface IndexObserver {
+  /** `delta` messages of the subject, all from `first` to `last`, were added or removed. */
+  changed(subject: string, first: number, last: number, delta: number): void;
+  /** Messages of unknown subjects have changed. */
+  invalidated(): void;
+}
+
+/** `first` and `last` are bounds for the subject's sequences, which need no read. Returning false ends the walk. */
+export type BoundsVisit = (
+  messages: number,
+  first: number,
+  last: number,
+  subject: { readonly text: string },
+) => boolean;
 
 /** Stands for a neighbouring message on the same subject whose sequence the store does not know. */
 export const unknownNeighbour: number = -1;
 
 const tags: readonly number[] = Object.values(messageTag);
-
-/** After this many subjects, the attempt to narrow a search is abandoned. */
-const maxBounds = 4096;
 
 export class MessageIndex implements StoreIndex {
   readonly state: IndexState;
@@ -64,9 +65,11 @@ export class MessageIndex implements StoreIndex {
   #deletes: SequenceSet = new SequenceSet();
   #subjects: SubjectTree = new SubjectTree();
   readonly #key: TextBytes = new TextBytes();
-  #counted: CountCache | null = null;
+  observer: IndexObserver | null = null;
   /** The number of interior deletes and restored messages so far. */
-  #gaps = 0;
+  gaps = 0;
+  /** The number of restored messages so far. A search that has passed their sequences must begin again. */
+  restorations = 0;
   readonly #expiry: DeadlineQueue = new DeadlineQueue((sequence) => this.isPresent(sequence));
   /** The messages with each tag, in the order of `tags`. */
   #tagged: SequenceSet[] = tags.map(() => new SequenceSet());
@@ -155,6 +158,7 @@ export class MessageIndex implements StoreIndex {
     if (message.tags !== 0) {
       this.#tag(sequence, state.lastSequence, message.tags);
     }
+    this.observer?.changed(subject.text, sequence, state.lastSequence, count);
     return this.#count(subject, sequence, count);
   }
 
@@ -186,6 +190,7 @@ export class MessageIndex implements StoreIndex {
   ): boolean {
     const { state } = this;
     const { sequence } = view;
+    this.observer?.changed(view.subject, sequence, sequence, -1);
     this.#uncount(view, previous, next);
     if (this.recount?.isPresent(sequence)) {
       this.recount.removed(view, cost, previous, next);
@@ -204,6 +209,7 @@ export class MessageIndex implements StoreIndex {
     const subjects = this.#subjects;
     const entry = subjects.findBytes(subject);
     assert(entry !== 0, "the subject of a message is not in the index");
+    this.observer?.changed(subject.text, this.state.firstSequence, below - 1, -count);
     const messages = subjects.messages(entry) - count;
     if (messages === 0) {
       subjects.removeAt(subject.bytes, subject.start, subject.length);
@@ -238,6 +244,7 @@ export class MessageIndex implements StoreIndex {
   vanished(sequence: number): boolean {
     assert(this.isPresent(sequence), "the message reported as missing is not in the index");
     this.miscounted.add(sequence);
+    this.observer?.invalidated();
     this.recount = null;
     this.#untag(sequence);
     this.state.messages--;
@@ -264,7 +271,9 @@ export class MessageIndex implements StoreIndex {
     }
     this.times.restored(sequence, timeMicros);
     this.#deletes.remove(sequence);
-    this.#gaps++;
+    this.gaps++;
+    this.restorations++;
+    this.observer?.invalidated();
     state.deleted = this.#deletes.size;
     state.messages++;
     this.#tag(sequence, sequence, message.tags);
@@ -281,7 +290,8 @@ export class MessageIndex implements StoreIndex {
   /** Takes the subject totals and the byte count from a recount that has seen every message. */
   adopt(recount: MessageIndex): void {
     this.#subjects = recount.#subjects;
-    this.#counted = null;
+    this.gaps++;
+    this.observer?.invalidated();
     this.state.bytes = recount.state.bytes;
     this.state.subjects = recount.state.subjects;
     this.miscounted.clear();
@@ -322,7 +332,9 @@ export class MessageIndex implements StoreIndex {
     if (entry === 0) {
       return 0;
     }
-    this.#settle(entry, key);
+    if (this.#subjects.isLastStale(entry)) {
+      this.#settle(entry, key);
+    }
     return this.#subjects.last(entry);
   }
 
@@ -354,64 +366,44 @@ export class MessageIndex implements StoreIndex {
   eachSubject(
     filter: SubjectFilter,
     visit: (subject: string, totals: SubjectTotals) => boolean | undefined,
-    after = "",
+    position: WalkPosition = new WalkPosition(),
   ): void {
     const totals = new VisitedTotals(this.#subjects, (entry, text) =>
       this.#settle(entry, this.#key.set(text)),
     );
-    this.#eachEntry(filter, (entry, { text }) => visit(text, totals.visit(entry, text)), after);
+    this.#eachEntry(filter, (entry, { text }) => visit(text, totals.visit(entry, text)), position);
   }
 
-  /**
-   * Returns a lower bound for the first match at or after `from`, or 0 if there is no match. It costs more than scanning a few
-   * messages, and is meant for filters that do not match everything.
-   */
-  firstPossible(filter: SubjectFilter, from: number): number {
+  /** Like `eachSubject`, but never reads a message, and creates no string. */
+  eachBounds(filter: SubjectFilter, position: WalkPosition, visit: BoundsVisit): void {
     const subjects = this.#subjects;
-    let lowest = 0;
-    let left = maxBounds;
-    this.#eachEntry(filter, (entry) => {
-      left--;
-      if (subjects.last(entry) >= from) {
-        const first = Math.max(subjects.first(entry), from);
-        lowest = lowest === 0 ? first : Math.min(lowest, first);
-      }
-      if (left === 0) {
-        lowest = from;
-      }
-      return lowest !== from;
-    });
-    return lowest;
+    this.#eachEntry(
+      filter,
+      (entry, subject) =>
+        visit(subjects.messages(entry), subjects.first(entry), subjects.last(entry), subject),
+      position,
+    );
   }
 
-  /** Like `firstPossible`, backwards: returns an upper bound for the last match at or before `upTo`. */
-  lastPossible(filter: SubjectFilter, upTo: number): number {
+  /** Returns a lower bound for the literal subject's first message at or after `from`, or Infinity if there is none. */
+  firstPossible(subject: string, from: number): number {
     const subjects = this.#subjects;
-    let highest = 0;
-    let left = maxBounds;
-    this.#eachEntry(filter, (entry) => {
-      left--;
-      if (subjects.first(entry) <= upTo) {
-        highest = Math.max(highest, Math.min(subjects.last(entry), upTo));
-      }
-      if (left === 0) {
-        highest = upTo;
-      }
-      return highest !== upTo;
-    });
-    return highest;
+    const entry = subjects.find(subject);
+    return entry === 0 || subjects.last(entry) < from
+      ? Number.POSITIVE_INFINITY
+      : Math.max(subjects.first(entry), from);
   }
 
-  /** Counts the matching messages from `from` on. */
-  count(filter: SubjectFilter, from: number): number {
-    const { state } = this;
-    const start = Math.max(from, state.firstSequence);
-    if (start > state.lastSequence) {
+  /** Counts the matching messages from `from` on, or returns null if that needs more than the root of the subject tree. */
+  countAtOnce(filter: SubjectFilter, from: number): number | null {
+    const { firstSequence, lastSequence, messages } = this.state;
+    if (from > lastSequence || messages === 0) {
       return 0;
     }
-    return filter.isAll || this.#subjects.allBegin(filter.prefix)
-      ? this.#presentFrom(start)
-      : this.#countMatching(filter, start);
+    if (!filter.isAll && !this.#subjects.allBegin(filter.prefix)) {
+      return null;
+    }
+    return from <= firstSequence ? messages : this.countBetween(from, lastSequence);
   }
 
   // --- expiry and tags
@@ -499,7 +491,7 @@ export class MessageIndex implements StoreIndex {
       }
     } else {
       this.#deletes.add(sequence);
-      this.#gaps++;
+      this.gaps++;
     }
     state.deleted = this.#deletes.size;
     return isFirst;
@@ -516,6 +508,7 @@ export class MessageIndex implements StoreIndex {
   #emptied(next: number): void {
     const { state } = this;
     this.recount = null;
+    this.observer?.invalidated();
     this.miscounted.clear();
     state.bytes = 0;
     state.firstSequence = next;
@@ -626,84 +619,20 @@ export class MessageIndex implements StoreIndex {
   #eachEntry(
     filter: SubjectFilter,
     visit: (entry: number, subject: { readonly text: string }) => boolean | undefined,
-    after = "",
+    position: WalkPosition,
   ): void {
     const { literal } = filter;
     if (filter.isAll) {
-      this.#subjects.each(visit, after);
+      this.#subjects.each(visit, position);
     } else if (literal === null) {
-      this.#subjects.match(filter.patterns, visit, after);
-    } else if (literal > after) {
-      const entry = this.#subjects.find(literal);
+      this.#subjects.match(filter.patterns, visit, position);
+    } else {
+      const entry = literal > position.after ? this.#subjects.find(literal) : 0;
+      position.isComplete = true;
       if (entry !== 0) {
         visit(entry, { text: literal });
       }
     }
-  }
-
-  /** Counts all messages from `from` on, regardless of subject. */
-  #presentFrom(from: number): number {
-    const { firstSequence, lastSequence, messages } = this.state;
-    return from === firstSequence ? messages : this.countBetween(from, lastSequence);
-  }
-
-  /** Counts the matching messages from `from` on, by the cheapest method. `from` must lie between the first and last sequence. */
-  #countMatching(filter: SubjectFilter, from: number): number {
-    const subjects = this.#subjects;
-    const { firstSequence, lastSequence, messages } = this.state;
-    const shorter = Math.min(from - firstSequence, lastSequence - from);
-    let total = 0;
-    let after = 0;
-    let divided = 0;
-    const followed: string[] = [];
-    this.#eachEntry(filter, (entry, subject) => {
-      const own = subjects.messages(entry);
-      total += own;
-      if (subjects.first(entry) >= from) {
-        after += own;
-      } else if (subjects.last(entry) >= from) {
-        divided += own;
-        if (divided * hopCost < shorter) {
-          followed.push(subject.text);
-        }
-      }
-      return true;
-    });
-    if (from === firstSequence || divided === 0) {
-      return from === firstSequence ? total : after;
-    }
-    if (total === messages) {
-      return this.#presentFrom(from);
-    }
-    const found = divided * hopCost < shorter ? this.#countFollowed(followed, from) : -1;
-    if (found >= 0) {
-      return after + found;
-    }
-    const query = { filter, from, firstSequence, lastSequence, gaps: this.#gaps, max: shorter };
-    const scan = (first: number, last: number): number =>
-      first > last ? 0 : this.#store.countOf(filter, first, last);
-    this.#counted ??= new CountCache();
-    return this.#counted.count(query, scan, () =>
-      from - firstSequence < lastSequence - from
-        ? total - scan(firstSequence, from - 1)
-        : scan(from, lastSequence),
-    );
-  }
-
-  /** Counts the messages of these subjects by following their back links. Returns -1 if a chain is broken or too long. */
-  #countFollowed(followed: readonly string[], from: number): number {
-    let count = 0;
-    for (const subject of followed) {
-      const last = this.lastOf(subject);
-      const key = this.#key.set(subject);
-      const max = this.messagesOf(key) * 2 + maxRemoved;
-      const found = last < from ? 0 : this.#store.countFrom(key, last, from, max);
-      if (found < 0) {
-        return -1;
-      }
-      count += found;
-    }
-    return count;
   }
 }
 

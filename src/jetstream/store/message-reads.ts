@@ -14,7 +14,7 @@ export type ReadResult = "found" | "absent" | "unavailable";
 
 const end: number = Number.MAX_SAFE_INTEGER;
 /** The number of listed messages whose downloads run together. */
-const listedAtOnce = 32;
+export const listedAtOnce = 32;
 
 export function readMessage(store: MessageStore, sequence: number, into: MessageView): ReadResult {
   try {
@@ -82,6 +82,19 @@ export function readNext(
     const isFound =
       searchFrom <= upTo && store.next(filter, searchFrom, into) && into.sequence <= upTo;
     return resultOf(store, isFound, from, isFound ? into.sequence : upTo + 1);
+  } catch (failure) {
+    return unavailableOrRethrow(failure);
+  }
+}
+
+/** Like `StoreSearch.nextNearby`. */
+export function findNearby(
+  store: MessageStore,
+  filter: SubjectFilter,
+  from: number,
+): number | "unavailable" {
+  try {
+    return store.search.nextNearby(filter, from);
   } catch (failure) {
     return unavailableOrRethrow(failure);
   }

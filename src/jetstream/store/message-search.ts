@@ -1,9 +1,16 @@
-// Searches a store's messages by subject, using the index and a source that reads single messages. It holds no messages.
+// Searches a store's messages by subject, using the index and a source that reads single messages. It holds no messages. A long
+// search alternates between a scan of the records and a walk of the subject tree, and so costs about as much as the cheaper one.
 
+import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
-import { hopCost, type IndexedStore, type MessageIndex, maxRemoved } from "./message-index.ts";
+import { firstStepCost, lowerBound, upperBound } from "./match-bounds.ts";
+import { MatchCounter } from "./match-counter.ts";
+import type { IndexedStore, MessageIndex } from "./message-index.ts";
+import type { StoreSearch } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
-import { type ChainSource, firstLinked, messageBefore, walkChain } from "./subject-chains.ts";
+import { RecentResults } from "./recent-results.ts";
+import { maxStepCost, recordCost } from "./search-costs.ts";
+import { type ChainSource, firstLinked, followChain, messageBefore } from "./subject-chains.ts";
 import { SubjectFilter } from "./subject-filter.ts";
 
 export type SubjectMatcher = Pick<SubjectFilter, "matchesAt">;
@@ -11,8 +18,12 @@ export type SubjectMatcher = Pick<SubjectFilter, "matchesAt">;
 /** Searches the present messages below `firstLocalSequence`, and skips whole objects by their totals per subject. */
 export interface RemoteSearch {
   readonly firstLocalSequence: number;
-  /** Returns the first match at or after `from`, or `firstLocalSequence` if there is none. */
-  nextMatch(index: MessageIndex, matcher: SubjectMatcher, from: number): number;
+  /** Returns the first object whose last sequence is at least `sequence`. */
+  objectFrom(
+    sequence: number,
+  ): { readonly firstSequence: number; readonly lastSequence: number } | null;
+  /** Returns the first match at or after `from`. If there is none before `below` or `firstLocalSequence`, returns the lower of those. */
+  nextMatch(index: MessageIndex, matcher: SubjectMatcher, from: number, below: number): number;
   /** Returns the last match at or before `upTo`, or 0. Objects that end before `from` are not searched. */
   previousMatch(index: MessageIndex, matcher: SubjectMatcher, from: number, upTo: number): number;
   countMatches(index: MessageIndex, matcher: SubjectMatcher, from: number, to: number): number;
@@ -24,18 +35,27 @@ export interface MessageSource extends ChainSource {
   readonly remote?: RemoteSearch | null;
   /** Fills the view with a present message's metadata. Returns false if it is damaged, which removes it from the index. */
   describePresent(sequence: number, into: MessageView): boolean;
+  /** Returns the subject's first message at or after `from` if links lead to it quickly, 0 if there is none, and otherwise -1. */
+  nextLinked?(subject: string, from: number): number;
 }
 
-/** The number of messages that are scanned before the index is used to skip ahead. It doubles each time, up to `maxScanLimit`. */
-const scanLimit = 64;
-const maxScanLimit = 4096;
-/** The lower scan limit for a literal subject, whose next message can be located directly. */
+const none: number = Number.POSITIVE_INFINITY;
+/** The number of messages that are scanned for one subject before its back links or the remote totals are used. */
 const singleSubjectScanLimit = 16;
 /** Limits the back links that are followed to find a subject's first message. With more messages, the store is scanned instead. */
 const maxHops = 256;
-/** Limits on the subjects and back links that are followed to skip non-matching messages. */
-const maxSubjects = 64;
-const maxSteps = 512;
+/** A back link whose result is cached is worth a scan of this many messages. */
+const hopCost = 5;
+
+/** Bounds the scan that precedes a walk, which may well succeed after a longer gap. */
+const maxWalkDelay = 16_384;
+
+/** No message after `found` and up to `upTo` matches, unless a lost one has been restored since. */
+interface LastMatch {
+  readonly upTo: number;
+  readonly found: number;
+  readonly restorations: number;
+}
 
 /** The number of sequences cached per subject. The lowest ones are kept. */
 export const maxPositions = 1024;
@@ -52,51 +72,90 @@ interface Known {
 
 const nothing: Float64Array = new Float64Array(0);
 
-export class MessageSearch implements IndexedStore {
+export class MessageSearch implements IndexedStore, StoreSearch {
+  cost = 0;
   readonly #source: MessageSource;
-  readonly #backScanLimit: number;
   readonly #positions: SubjectPositions = new SubjectPositions();
+  readonly #lastMatches: RecentResults<LastMatch> = new RecentResults();
+  /** For a filter whose matches are found before a walk of the subject tree ends, the cost to scan before another walk begins. */
+  readonly #walkDelays: WeakMap<SubjectFilter, number> = new WeakMap();
   readonly #view: MessageView = new MessageView();
-  readonly #key: TextBytes = new TextBytes();
+  #counter: MatchCounter | null = null;
 
-  /** `backScanLimit` is the number of messages that a backward search scans before it uses the index to skip some. */
-  constructor(source: MessageSource, backScanLimit: number = scanLimit) {
+  constructor(source: MessageSource) {
     this.#source = source;
-    this.#backScanLimit = backScanLimit;
   }
 
-  next(filter: SubjectFilter, from: number, into: MessageView): boolean {
+  next(filter: SubjectFilter, from: number, into: MessageView, upTo: number = none): boolean {
+    let found = this.#nearby(filter, from, upTo, into);
+    if (found === 0) {
+      found = atOnce(this.seekNext(filter, from, upTo));
+      return found === none ? absent(into) : this.#source.describePresent(found, into);
+    }
+    return found !== none || absent(into);
+  }
+
+  nextNearby(filter: SubjectFilter, from: number): number {
+    return this.#nearby(filter, from, none, this.#view);
+  }
+
+  *seekNext(filter: SubjectFilter, from: number, upTo: number = none): Gradual<number> {
     const { index } = this.#source;
-    const { state } = index;
-    let sequence = index.nextPresent(from);
-    const { literal } = filter;
-    if (literal !== null && sequence <= state.lastSequence) {
-      if (this.#isWanted(filter, sequence, into)) {
-        return true;
+    let { restorations } = index;
+    let sequence = yield* this.#skipToSubject(filter, from, upTo);
+    let bounding: Gradual<number> | null = null;
+    const delay = this.#walkDelays.get(filter) ?? 0;
+    for (let [cost, spent] = [firstStepCost, 0]; ; cost = Math.min(cost * 2, maxStepCost)) {
+      if (restorations !== index.restorations) {
+        [restorations, sequence, bounding] = [index.restorations, from, null];
       }
-      sequence = index.nextPresent(this.#startOf(filter, literal, sequence + 1));
+      bounding ??= spent < delay ? null : lowerBound(this.#source, filter, sequence);
+      const bound: IteratorResult<undefined, number> | undefined = bounding?.next();
+      if (bound?.done === true) {
+        sequence = Math.max(sequence, bound.value);
+        bounding = null;
+      }
+      const start = this.#skipObject(filter, sequence);
+      sequence = this.#scanForwards(filter, start, upTo, cost, this.#view);
+      spent += cost;
+      if (sequence > 0) {
+        this.#walkDelays.set(filter, bounding === null ? delay : Math.min(spent, maxWalkDelay));
+        return sequence;
+      }
+      sequence = -sequence;
+      yield;
     }
-    let stretch = literal === null ? scanLimit : singleSubjectScanLimit;
-    for (let left = stretch; sequence <= state.lastSequence; left--) {
-      if (left === 0) {
-        const possible = this.#firstPossible(filter, sequence);
-        if (possible === 0) {
-          break;
-        }
-        sequence = index.nextPresent(possible);
-        if (sequence > state.lastSequence) {
-          break;
-        }
-        stretch = Math.min(stretch * 2, maxScanLimit);
-        left = stretch;
+  }
+
+  *seekPrevious(filter: SubjectFilter, upTo: number): Gradual<number> {
+    const { index } = this.#source;
+    const end = Math.min(upTo, index.state.lastSequence);
+    let { restorations } = index;
+    let sequence = this.#lastPossible(filter, end);
+    let bounding: Gradual<number> | null = null;
+    for (let cost = firstStepCost; ; cost = Math.min(cost * 2, maxStepCost)) {
+      if (restorations !== index.restorations) {
+        [restorations, sequence, bounding] = [index.restorations, end, null];
       }
-      if (this.#isWanted(filter, sequence, into)) {
-        return true;
+      sequence = this.#scanBackwards(filter, sequence, cost, this.#view);
+      if (sequence >= 0) {
+        if (cost > firstStepCost) {
+          this.#lastMatches.set(filter, { upTo: end, found: sequence, restorations });
+        }
+        return sequence;
       }
-      sequence = index.nextPresent(sequence + 1);
+      bounding ??= upperBound(index, filter, -sequence);
+      const bound: IteratorResult<undefined, number> = bounding.next();
+      sequence = bound.done === true ? Math.min(-sequence, bound.value) : -sequence;
+      bounding = bound.done === true ? null : bounding;
+      sequence = this.#skipObjectBackwards(filter, this.#lastPossible(filter, sequence));
+      yield;
     }
-    into.sequence = 0;
-    return false;
+  }
+
+  count(filter: SubjectFilter, from: number): Gradual<number> {
+    this.#counter ??= new MatchCounter(this.#source);
+    return this.#counter.count(filter, from);
   }
 
   /** Returns the literal subject's first sequence at or after `from`, or 0. It allocates only for a long search in a long history. */
@@ -118,6 +177,7 @@ export class MessageSearch implements IndexedStore {
       return 0;
     }
     const isShort = index.messagesOf(subject) < maxHops;
+    this.cost += isShort ? index.messagesOf(subject) : 0;
     const linked = isShort ? firstLinked(this.#source, subject, last, next, 2 * maxHops) : 0;
     if (linked > 0 && index.isPresent(linked)) {
       return linked;
@@ -135,54 +195,20 @@ export class MessageSearch implements IndexedStore {
   }
 
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean {
-    const { index } = this.#source;
-    const { state } = index;
-    let sequence = index.previousPresent(upTo);
-    if (filter.literal !== null) {
-      // The index does not know a lost message's subject, and may still list it as the subject's last.
-      sequence = index.previousPresent(Math.min(sequence, index.lastOf(filter.literal)));
+    const start = this.#lastPossible(filter, upTo);
+    const nearby = this.#scanBackwards(filter, start, singleSubjectScanLimit, into);
+    if (nearby >= 0) {
+      return nearby > 0 || absent(into);
     }
-    let left = this.#backScanLimit;
-    for (; sequence >= state.firstSequence && state.messages > 0; left--) {
-      if (left === 0) {
-        left = this.#backScanLimit;
-        sequence = index.previousPresent(index.lastPossible(filter, sequence));
-        sequence = this.#remoteAt(sequence)?.previousMatch(index, filter, 0, sequence) ?? sequence;
-        if (sequence < state.firstSequence) {
-          break;
-        }
-      }
-      if (this.#isWanted(filter, sequence, into)) {
-        return true;
-      }
-      sequence = index.previousPresent(sequence - 1);
-    }
-    into.sequence = 0;
-    return false;
-  }
-
-  countOf(filter: SubjectFilter, from: number, to: number): number {
-    const { index } = this.#source;
-    const remote = this.#remoteAt(from);
-    const firstLocal = remote?.firstLocalSequence ?? from;
-    let count = remote?.countMatches(index, filter, from, Math.min(to, firstLocal - 1)) ?? 0;
-    for (let at = index.nextPresent(firstLocal); at <= to; at = index.nextPresent(at + 1)) {
-      if (this.#isWanted(filter, at, this.#view)) {
-        count++;
-      }
-    }
-    return count;
-  }
-
-  countFrom(subject: TextBytes, last: number, from: number, max: number): number {
-    let count = 0;
-    return walkChain(this.#source, subject, last, from, max, () => count++) ? count : -1;
+    const found = atOnce(this.seekPrevious(filter, upTo));
+    return found === 0 ? absent(into) : this.#source.describePresent(found, into);
   }
 
   firstOf(subject: TextBytes, from: number, to: number): number {
     const { index } = this.#source;
     const hops = index.messagesOf(subject) - 1;
     const isShorter = hops < maxHops && hops * maxHops < to - from;
+    this.cost += isShorter ? hops : 0;
     const linked = isShorter ? messageBefore(this.#source, subject, to, hops) : 0;
     if (linked > 0) {
       return linked;
@@ -191,7 +217,7 @@ export class MessageSearch implements IndexedStore {
     for (let at = index.nextPresent(from); at <= to; at = index.nextPresent(at + 1)) {
       const remote = left-- === 0 ? this.#remoteAt(at) : null;
       if (remote !== null) {
-        at = index.nextPresent(remote.nextMatch(index, matcherOf(subject), at));
+        at = index.nextPresent(remote.nextMatch(index, matcherOf(subject), at, none));
       }
       if (at <= to && this.#hasSubject(at, subject)) {
         return at;
@@ -215,73 +241,112 @@ export class MessageSearch implements IndexedStore {
     return 0;
   }
 
-  /** Returns where to start searching for a literal subject, using its bounds in the index and any cached positions. */
-  #startOf(filter: SubjectFilter, subject: string, from: number): number {
-    const possible = this.#source.index.firstPossible(filter, from);
-    if (possible === 0) {
-      return this.#source.index.state.lastSequence + 1;
-    }
-    return Math.max(possible, this.#positions.next(subject, possible));
-  }
-
-  /** Returns a lower bound for the next matching message, or 0 if there is none. */
-  #firstPossible(filter: SubjectFilter, from: number): number {
+  /** Like `nextNearby`. The view has the message that was found. */
+  #nearby(filter: SubjectFilter, from: number, upTo: number, into: MessageView): number {
     const { index } = this.#source;
-    const possible = index.firstPossible(filter, from);
-    const remote = possible === 0 ? null : this.#remoteAt(possible);
-    if (remote !== null) {
-      return remote.nextMatch(index, filter, possible);
-    }
-    if (possible !== from) {
-      return possible;
-    }
     const { literal } = filter;
-    return literal === null
-      ? this.#nextOfFew(filter, from)
-      : Math.max(from, this.#positionFrom(filter, literal, from));
+    let start = from;
+    if (literal !== null) {
+      const first = this.#scanForwards(filter, from, upTo, 1, into);
+      if (first > 0) {
+        return first;
+      }
+      const linked = this.#source.nextLinked?.(literal, from) ?? -1;
+      start = linked < 0 ? index.firstPossible(literal, -first) : linked || none;
+      start = Math.max(start, this.#positions.next(literal, start));
+    }
+    return Math.max(0, this.#scanForwards(filter, start, upTo, firstStepCost, into));
   }
 
-  /** Returns the subject's next cached position, loading the positions if that is worthwhile. Returns 0 if it is unknown. */
-  #positionFrom(filter: SubjectFilter, subject: string, from: number): number {
+  /** Returns the first match, Infinity if there is none, or the negated sequence to continue with once `maxCost` is spent. */
+  #scanForwards(
+    filter: SubjectFilter,
+    from: number,
+    upTo: number,
+    maxCost: number,
+    into: MessageView,
+  ): number {
     const { index } = this.#source;
-    const known = this.#positions.next(subject, from);
-    if (known > 0) {
-      return known;
+    const last = Math.min(upTo, index.state.lastSequence);
+    let sequence = from > last ? from : index.nextPresent(from);
+    for (let cost = 0; sequence <= last; cost += recordCost(into)) {
+      if (cost >= maxCost) {
+        return -sequence;
+      }
+      if (this.#isWanted(filter, sequence, into)) {
+        return sequence;
+      }
+      sequence = index.nextPresent(sequence + 1);
     }
-    const last = index.lastPossible(filter, index.state.lastSequence);
-    const key = this.#key.set(subject);
-    const messages = index.messagesOf(key);
-    if (!this.#positions.isWorthIt(messages, (last - from) / messages)) {
-      return 0;
+    return none;
+  }
+
+  /** Like `#scanForwards`, but returns 0 if there is no match. */
+  #scanBackwards(filter: SubjectFilter, upTo: number, maxCost: number, into: MessageView): number {
+    const { index } = this.#source;
+    const { state } = index;
+    let sequence = index.previousPresent(upTo);
+    for (let cost = 0; sequence >= state.firstSequence; cost += recordCost(into)) {
+      if (cost >= maxCost) {
+        return -sequence;
+      }
+      if (this.#isWanted(filter, sequence, into)) {
+        return sequence;
+      }
+      sequence = index.previousPresent(sequence - 1);
+    }
+    return 0;
+  }
+
+  /** Returns an upper bound for the last match, without a search. */
+  #lastPossible(filter: SubjectFilter, upTo: number): number {
+    const { index } = this.#source;
+    const known = this.#lastMatches.get(filter);
+    const isKnown = known?.restorations === index.restorations && upTo <= known.upTo;
+    const possible = isKnown ? Math.min(upTo, known.found) : upTo;
+    // The index does not know a lost message's subject, and may still list it as the subject's last.
+    return filter.literal === null ? possible : Math.min(possible, index.lastOf(filter.literal));
+  }
+
+  /** For a literal subject, returns its next position, after loading the positions from its back links if that is worthwhile. */
+  *#skipToSubject({ literal }: SubjectFilter, from: number, upTo: number): Gradual<number> {
+    const { index } = this.#source;
+    if (literal === null || this.#remoteAt(from) !== null) {
+      return from;
+    }
+    const known = this.#positions.next(literal, from);
+    const key = new TextBytes().set(literal);
+    const [last, messages] = [index.lastOf(literal), index.messagesOf(key)];
+    const isWorthIt =
+      last >= from &&
+      messages * hopCost < upTo - from &&
+      this.#positions.isWorthIt(messages, (last - from) / messages);
+    if (known > 0 || !isWorthIt) {
+      return Math.max(from, known);
     }
     const ring = new PositionRing();
     const add = (sequence: number): void => ring.add(sequence);
-    const isComplete = walkChain(this.#source, key, last, from, messages * 2 + maxRemoved, add);
-    return isComplete ? this.#positions.learn(subject, from, ring.sequences) : 0;
+    const isComplete = yield* followChain(this.#source, key, last, from, messages, add);
+    return isComplete ? Math.max(from, this.#positions.learn(literal, from, ring.sequences)) : from;
   }
 
-  /** Finds the next match through back links if few matching messages remain. Otherwise returns `from`. */
-  #nextOfFew(filter: SubjectFilter, from: number): number {
-    let lowest = Number.MAX_SAFE_INTEGER;
-    let subjects = maxSubjects;
-    let steps = maxSteps;
-    this.#source.index.eachSubject(filter, (subject, { messages, first, last }) => {
-      subjects--;
-      if (last < from) {
-        return subjects > 0;
-      }
-      steps -= messages;
-      const isPossible = subjects > 0 && steps > 0;
-      const next =
-        first >= from
-          ? first
-          : isPossible
-            ? firstLinked(this.#source, this.#key.set(subject), last, from, messages + 1)
-            : 0;
-      lowest = next === 0 ? from : Math.min(lowest, next);
-      return isPossible && next > 0;
-    });
-    return subjects > 0 && steps > 0 && lowest < Number.MAX_SAFE_INTEGER ? lowest : from;
+  /** If the sequence is remote, skips to the next match in its object, or else to the end of that. */
+  #skipObject(filter: SubjectFilter, from: number): number {
+    const { index } = this.#source;
+    const start = index.nextPresent(from);
+    const remote = this.#remoteAt(start);
+    const object = remote?.objectFrom(start) ?? null;
+    return remote === null || object === null
+      ? from
+      : remote.nextMatch(index, filter, start, object.lastSequence + 1);
+  }
+
+  #skipObjectBackwards(filter: SubjectFilter, upTo: number): number {
+    const remote = this.#remoteAt(upTo);
+    const first = remote?.objectFrom(upTo)?.firstSequence ?? none;
+    return remote === null || first > upTo
+      ? upTo
+      : remote.previousMatch(this.#source.index, filter, first, upTo) || first - 1;
   }
 
   /** Returns null if the sequence is local. */
@@ -291,6 +356,7 @@ export class MessageSearch implements IndexedStore {
   }
 
   #isWanted(filter: SubjectFilter, sequence: number, into: MessageView): boolean {
+    this.cost++;
     return (
       this.#source.describePresent(sequence, into) &&
       filter.matchesAt(into.bytes, into.subjectStart, into.subjectLength)
@@ -299,11 +365,17 @@ export class MessageSearch implements IndexedStore {
 
   #hasSubject(sequence: number, subject: TextBytes): boolean {
     const view = this.#view;
+    this.cost++;
     return (
       this.#source.describePresent(sequence, view) &&
       subject.equalsAt(view.bytes, view.subjectStart, view.subjectLength)
     );
   }
+}
+
+function absent(view: MessageView): false {
+  view.sequence = 0;
+  return false;
 }
 
 /** Unlike a filter, the matcher takes wildcard characters literally. */

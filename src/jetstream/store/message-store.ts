@@ -3,8 +3,10 @@
 // tickets.
 
 import type { RecordRange } from "../../base/delivery-batch.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageContent } from "../../storage/log/record.ts";
+import type { WalkPosition } from "../../subjects/subject-walk.ts";
 import type { ClockShifts } from "./clock-shifts.ts";
 import type { MessageView } from "./message-view.ts";
 import type { StoreCheckpoints } from "./store-checkpoints.ts";
@@ -129,6 +131,23 @@ export interface StoreIndex {
   expired(nowMicros: number, max: number): readonly number[];
 }
 
+/**
+ * The searches whose cost grows with the stream. They run in short steps (stream/scans.ts), between which the store may change. A
+ * result is right for the moment of the last step. All throw UnreadableError, and none downloads.
+ */
+export interface StoreSearch {
+  /** The work of all searches so far (search-costs.ts), including those that a removal needs. It does not include counts. */
+  readonly cost: number;
+  /** Returns the first match at or after `from`, Infinity if there is none, or 0 if only `seekNext` can tell. */
+  nextNearby(filter: SubjectFilter, from: number): number;
+  /** Returns the first match from `from` to `upTo`, or Infinity. */
+  seekNext(filter: SubjectFilter, from: number, upTo?: number): Gradual<number>;
+  /** Returns the last match at or before `upTo`, or 0. Repeating a long search with `previous` is then cheap. */
+  seekPrevious(filter: SubjectFilter, upTo: number): Gradual<number>;
+  /** Counts the matching messages from `from` on. Counts that run at the same time share their scans. */
+  count(filter: SubjectFilter, from: number): Gradual<number>;
+}
+
 export interface MessageStore {
   readonly state: StoreState;
   /** Null if no message is lost, even if other records were damaged. */
@@ -193,11 +212,13 @@ export interface MessageStore {
   // --- reading. A read fills the view and returns true, or returns false if there is no such message. Every method of this group
   // throws UnreadableError (unreadable.ts) if the disk fails. message-reads.ts has variants that return "unavailable" instead.
   // A read of a remote message that is not cached starts its download and throws too; see `whenReadable`.
+  // The methods that take a filter search to the end in one call, so callers use `search` unless they know that a match is near.
+  readonly search: StoreSearch;
   read(sequence: number, into: MessageView): boolean;
   /** Like `read`, but never downloads. The view has the subject, times and lengths; its headers and body must not be used. */
   describe(sequence: number, into: MessageView): boolean;
-  /** Like `next`, with a view as for `describe`. */
-  describeNext(filter: SubjectFilter, from: number, into: MessageView): boolean;
+  /** Like `next`, with a view as for `describe`. It searches no further than `upTo`. */
+  describeNext(filter: SubjectFilter, from: number, into: MessageView, upTo?: number): boolean;
   /** Like `previous`, with a view as for `describe`. */
   describePrevious(filter: SubjectFilter, upTo: number, into: MessageView): boolean;
   /**
@@ -230,13 +251,13 @@ export interface MessageStore {
   /** Returns the literal subject's first sequence at or after `from`, or 0 if there is none. */
   nextOf(subject: TextBytes, from: number): number;
   /**
-   * Visits the matching subjects in byte order, starting after `after` if it is given, until `visit` returns false. The totals
+   * Visits the matching subjects in byte order, from the position on, until `visit` returns false or the position allows no more. The totals
    * are valid only during that call. Only their `first` and `last` may read from disk.
    */
   eachSubject(
     filter: SubjectFilter,
     visit: (subject: string, totals: SubjectTotals) => boolean | undefined,
-    after?: string,
+    position?: WalkPosition,
   ): void;
   /** Counts the matching messages from `from` on. */
   count(filter: SubjectFilter, from: number): number;

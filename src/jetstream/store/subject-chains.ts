@@ -1,7 +1,12 @@
 // Follows the back links in stored records, each of which points to the previous message with the same subject. In a file, removed
 // messages still link the chain while their records exist. If the chain is broken, the caller has to scan.
 
+import type { Gradual } from "../../base/gradual.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
+import { linkCost, maxStepCost } from "./search-costs.ts";
+
+/** The extra links that may be followed for removed messages, besides one for each present message. */
+const maxRemovedLinks = 64;
 
 /** The result of `backLink` if the record is missing or has another subject. */
 export const noRecord: number = -2;
@@ -50,18 +55,28 @@ export function firstLinked(
 }
 
 /**
- * Visits the subject's messages from `last` down to `from`. Returns false if the chain is broken or longer than `maxSteps`; the
- * visited messages are then incomplete.
+ * Visits a subject's messages from `last` down to `from`; `messages` is their number in the store. Returns false if the chain is
+ * broken or too long, and the visited messages are then incomplete.
  */
-export function walkChain(
+export function* followChain(
   source: ChainSource,
   subject: TextBytes,
   last: number,
   from: number,
-  maxSteps: number,
+  messages: number,
   visit: (sequence: number) => void,
-): boolean {
-  for (let sequence = last, left = maxSteps; sequence >= from; left--) {
+): Gradual<boolean> {
+  let cost = 0;
+  for (let sequence = last, left = messages * 2 + maxRemovedLinks; sequence >= from; left--) {
+    if (cost >= maxStepCost) {
+      const wasPresent = source.isPresent(sequence);
+      cost = 0;
+      yield;
+      // A memory store takes a removed message out of its chain.
+      if (wasPresent && !source.isPresent(sequence)) {
+        return false;
+      }
+    }
     const previous = left > 0 ? source.backLink(subject, sequence) : noRecord;
     if (previous < 0) {
       return false;
@@ -70,6 +85,7 @@ export function walkChain(
       visit(sequence);
     }
     sequence = previous;
+    cost += linkCost;
   }
   return true;
 }

@@ -15,6 +15,7 @@ export class SubjectFilter {
   /** The literal prefix, if the filter matches exactly the subjects that start with it (`a.b.` for `a.b.>`); otherwise null. */
   readonly prefix: string | null;
   #steps: PatternSteps | null = null;
+  #key: string | null = null;
   #joined: Uint8Array | null = null;
 
   constructor(patterns: readonly string[]) {
@@ -24,6 +25,12 @@ export class SubjectFilter {
     const isPrefix = patterns.length === 1 && only?.endsWith(".>") === true;
     this.prefix = isPrefix && !hasWildcard(only.slice(0, -2)) ? only.slice(0, -1) : null;
     this.literal = only !== undefined && patterns.length === 1 && !hasWildcard(only) ? only : null;
+  }
+
+  /** Is the same for filters with the same patterns. */
+  get key(): string {
+    this.#key ??= this.isAll ? "" : this.patterns.toSorted().join(" ");
+    return this.#key;
   }
 
   /** The patterns separated by spaces, as `DeliveryBatch.filter` takes them. Empty if all subjects match. */

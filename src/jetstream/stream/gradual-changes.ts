@@ -1,10 +1,13 @@
 // Runs changes that touch too many messages for one turn: at most one step per turn, and one change after the other.
 
 import type { TurnWork } from "../../base/turn-work.ts";
+import type { StoreSearch } from "../store/message-store.ts";
+import { maxStepCost } from "../store/search-costs.ts";
+import type { Committer } from "./committer.ts";
 
 /** The most messages that one step removes. That takes a few milliseconds at most. */
 export const maxRemovalsPerStep = 250;
-/** After this many steps, the next one waits until their entries are applied. This bounds the work of one commit. */
+/** After this many steps, or one step's worth of searching, the next one waits until their entries are applied. This bounds the work of one commit. */
 const maxUnappliedSteps = 16;
 
 /** Returns whether there is more to do. */
@@ -12,15 +15,22 @@ type Step = () => boolean;
 
 export class GradualChanges {
   readonly #work: Pick<TurnWork, "add">;
-  readonly #whenApplied: (onDone: () => void) => void;
+  readonly #committer: Pick<Committer, "whenApplied">;
   readonly #changes: Step[] = [];
   #isScheduled = false;
+  readonly #search: Pick<StoreSearch, "cost">;
   #unappliedSteps = 0;
+  #unappliedCost = 0;
 
-  /** `work` is shared with other streams. `whenApplied` is that of the stream's committer. */
-  constructor(work: Pick<TurnWork, "add">, whenApplied: (onDone: () => void) => void) {
+  /** `work` is shared with other streams. */
+  constructor(
+    work: Pick<TurnWork, "add">,
+    committer: Pick<Committer, "whenApplied">,
+    search: Pick<StoreSearch, "cost">,
+  ) {
+    this.#search = search;
     this.#work = work;
-    this.#whenApplied = whenApplied;
+    this.#committer = committer;
   }
 
   /** `step` is called in the next turn at the earliest, and again until it returns false. */
@@ -32,11 +42,11 @@ export class GradualChanges {
   /** Calls back when the changes added so far have ended and their entries are applied or abandoned. */
   whenDone(onDone: () => void): void {
     if (this.#changes.length === 0) {
-      this.#whenApplied(onDone);
+      this.#committer.whenApplied(onDone);
       return;
     }
     this.add(() => {
-      this.#whenApplied(onDone);
+      this.#committer.whenApplied(onDone);
       return false;
     });
   }
@@ -56,6 +66,7 @@ export class GradualChanges {
   }
 
   #step(): boolean {
+    const { cost } = this.#search;
     if (this.#changes[0]?.() !== true) {
       this.#changes.shift();
     }
@@ -63,11 +74,13 @@ export class GradualChanges {
       this.#isScheduled = false;
       return false;
     }
-    if (++this.#unappliedSteps < maxUnappliedSteps) {
+    this.#unappliedCost += this.#search.cost - cost;
+    if (++this.#unappliedSteps < maxUnappliedSteps && this.#unappliedCost < maxStepCost) {
       return true;
     }
     this.#unappliedSteps = 0;
-    this.#whenApplied(() => {
+    this.#unappliedCost = 0;
+    this.#committer.whenApplied(() => {
       this.#isScheduled = false;
       this.#schedule();
     });

@@ -4,7 +4,9 @@
 
 import { TextBytes } from "../../base/text-bytes.ts";
 import { hasWildcardBytes } from "../../subjects/subject.ts";
+import { WalkPosition } from "../../subjects/subject-walk.ts";
 import type { MessageStore, SubjectTotals } from "../store/message-store.ts";
+import { maxStepCost } from "../store/search-costs.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { Committer, OnCommitted } from "./committer.ts";
@@ -159,14 +161,17 @@ export class LimitPlanner {
     }
     this.#isUnreadable = false;
     this.#scanSubjects();
+    const maxCost = this.#store.search.cost + maxStepCost;
     let left = maxRemovalsPerStep - this.#evictOldest(null, maxRemovalsPerStep);
     while (left > 0 && !this.#isUnreadable) {
       const subject = this.#subjectsOver.at(-1);
       if (subject === undefined) {
         break;
       }
-      left -= Math.max(this.#evictOldest(this.#key.set(subject), left), 1);
-      if (left > 0 && !this.#isUnreadable) {
+      const evicted = this.#evictOldest(this.#key.set(subject), 1);
+      // Finding the subject's next message may take a scan.
+      left = this.#store.search.cost < maxCost ? left - 1 : 0;
+      if (evicted === 0 && !this.#isUnreadable) {
         this.#subjectsOver.pop();
       }
     }
@@ -258,7 +263,7 @@ export class LimitPlanner {
       this.#scanAfter = subject;
       return --left > 0;
     };
-    this.#store.eachSubject(SubjectFilter.all, visit, after);
+    this.#store.eachSubject(SubjectFilter.all, visit, new WalkPosition(after));
     this.#scanAfter = left > 0 ? null : this.#scanAfter;
   }
 }

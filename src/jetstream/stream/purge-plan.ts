@@ -66,7 +66,7 @@ export function cutBehind(
   const message = new MessageView();
   let below = from;
   let messages = 0;
-  while (messages < max && store.describeNext(wanted, below, message) && message.sequence < limit) {
+  while (messages < max && store.describeNext(wanted, below, message, limit - 1)) {
     below = message.sequence + 1;
     messages++;
   }

@@ -1,11 +1,14 @@
 // Handles requests to delete one message or to purge a stream. The caller is notified when the removal is durable, or with an
 // error if some messages could not be read.
 
+import type { Gradual } from "../../base/gradual.ts";
 import type { Timers } from "../../ports/timers.ts";
+import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { describeMessage } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
+import { averageRecordCost, maxStepCost } from "../store/search-costs.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { OnCommitted } from "./committer.ts";
@@ -27,8 +30,8 @@ export interface RemovalTarget {
   whenDurable(onDone: OnStreamDone): void;
 }
 
-/** The most sequences that one step scans when few of them match. That takes a few milliseconds. */
-const maxScanned = 10_000;
+/** Bounds the scan for one entry. A follower applies many entries in one turn. */
+const maxEntryCost = 512;
 
 type Propose = (entry: ClearEntry | PurgedEntry, onCommitted?: OnCommitted) => void;
 
@@ -115,6 +118,7 @@ export function purgeRequested(
     const isUnfinished =
       target.isAlive && wide.step((entry, onCommitted) => target.propose(entry, onCommitted));
     if (!isUnfinished) {
+      wide.cancel();
       const refusal = wide.isDone ? null : apiErrors.streamPurgeFailed("stream closed");
       target.whenDurable((failure) => finish(wide.removed, failure ?? refusal));
     }
@@ -130,81 +134,95 @@ class WidePurge {
   readonly #store: MessageStore;
   readonly #filter: string;
   readonly #wanted: SubjectFilter;
-  readonly #below: number;
-  /** The matching messages below this sequence were covered by earlier steps. */
-  #from = 1;
-  #left: number;
+  readonly #request: PurgeRequest;
+  #steps: Gradual<void> | null = null;
+  #hasProposed = false;
 
-  private constructor(store: MessageStore, filter: string, below: number, max: number) {
+  private constructor(store: MessageStore, request: PurgeRequest, wanted: SubjectFilter) {
+    const { sequence } = request;
+    const below = sequence > 0 ? sequence : store.state.lastSequence + 1;
     this.#store = store;
-    this.#filter = filter;
-    this.#wanted = wantedBy(filter);
-    this.#below = below;
-    this.#left = max;
+    this.#filter = wanted.isAll ? "" : request.filter;
+    this.#wanted = wanted;
+    this.#request = { ...request, sequence: below };
   }
 
   /** Returns null if the purge is fast enough as a single entry. Throws UnreadableError. */
-  static of({ filter, sequence, keep }: PurgeRequest, store: MessageStore): WidePurge | null {
+  static of(request: PurgeRequest, store: MessageStore): WidePurge | null {
+    const { filter, sequence, keep } = request;
     const { messages, lastSequence } = store.state;
-    const isAll = filter === "" || filter === ">";
-    const isWhole = isAll && keep === 0 && (sequence === 0 || sequence > lastSequence);
+    const wanted = new SubjectFilter(filter === "" ? [] : [filter]);
+    const isWhole = wanted.isAll && keep === 0 && (sequence === 0 || sequence > lastSequence);
     if (messages <= maxRemovalsPerStep || isWhole || sequence === 1) {
       return null;
     }
-    const below = sequence > 0 ? sequence : lastSequence + 1;
-    const wanted = wantedBy(filter);
-    if (!isAll && keep === 0) {
-      // The matches are not counted in full, because a wildcard may match a very large number of subjects.
-      return hasMore(store, wanted, maxRemovalsPerStep)
-        ? new WidePurge(store, filter, below, Number.POSITIVE_INFINITY)
-        : null;
-    }
-    const matching = isAll ? messages : store.count(wanted, 1);
-    return matching - keep <= maxRemovalsPerStep
-      ? null
-      : new WidePurge(store, isAll ? "" : filter, below, matching - keep);
+    // The messages to keep are found by a scan, unless they have one subject.
+    const mayScanFar = keep > 0 && wanted.literal === null && messages > maxStepCost;
+    const isShort = wanted.isAll
+      ? messages - keep <= maxRemovalsPerStep
+      : !mayScanFar && hasFew(store, wanted);
+    return isShort ? null : new WidePurge(store, request, wanted);
   }
 
-  /** Proposes the next step. Returns whether there is more to do. */
+  /** Searches for the next messages, or proposes their removal. Returns whether there is more to do. */
   step(propose: Propose): boolean {
-    const filter = this.#filter;
-    const from = Math.min(this.#store.nextPresent(this.#from), this.#below);
-    const end = Math.min(this.#below, from + maxScanned);
-    const max = Math.min(this.#left, maxRemovalsPerStep);
-    const cut = attemptRead(() => cutBehind(this.#store, this.#wanted, from, max, end));
-    if (cut === "unavailable") {
-      this.removed = cut;
-      return this.#finish(propose);
+    const steps = this.#steps ?? this.#plan(propose);
+    this.#steps = steps;
+    const isOver = attemptRead(() => steps.next().done === true);
+    if (isOver === false) {
+      return true;
     }
-    const { below, messages } = cut;
-    if (messages > 0) {
+    this.removed = isOver === "unavailable" ? isOver : this.removed;
+    if (this.#hasProposed) {
+      propose({ kind: "purged", filter: this.#filter });
+    }
+    this.isDone = true;
+    return false;
+  }
+
+  cancel(): void {
+    this.#steps?.return();
+  }
+
+  *#plan(propose: Propose): Gradual<void> {
+    const [store, wanted, filter] = [this.#store, this.#wanted, this.#filter];
+    const { keep, sequence: limit } = this.#request;
+    let left = Number.POSITIVE_INFINITY;
+    if (keep > 0) {
+      // The messages from `limit` on were stored after the request, so there are few of them.
+      left = (yield* store.search.count(wanted, 1)) - store.count(wanted, limit) - keep;
+    }
+    for (let next = 1; left > 0 && next < limit; ) {
+      const from = yield* store.search.seekNext(wanted, next, limit - 1);
+      if (from >= limit) {
+        return;
+      }
+      // Every replica scans the entry's range when it applies it.
+      const span = Math.ceil(maxEntryCost / averageRecordCost(store.state));
+      const end = Math.min(limit, from + Math.max(span, wanted.isAll ? maxRemovalsPerStep : 0));
+      const max = Math.min(left, maxRemovalsPerStep);
+      const { below, messages } = cutBehind(store, wanted, from, max, end);
+      this.#hasProposed = true;
       propose({ kind: "clear", filter, from, below }, (removed) => {
         const sum = this.removed;
         this.removed =
           sum === "unavailable" || removed === "unavailable" ? "unavailable" : sum + removed;
       });
-      this.#left -= messages;
+      left -= messages;
+      next = messages === max ? below : end;
+      yield;
     }
-    this.#from = messages === max ? below : end;
-    return (this.#left > 0 && this.#from < this.#below) || this.#finish(propose);
-  }
-
-  #finish(propose: Propose): false {
-    propose({ kind: "purged", filter: this.#filter });
-    this.isDone = true;
-    return false;
   }
 }
 
-function hasMore(store: MessageStore, wanted: SubjectFilter, max: number): boolean {
+/** Whether one step of a walk finds all matching subjects, and one step can remove their messages. */
+function hasFew(store: MessageStore, wanted: SubjectFilter): boolean {
+  const position = new WalkPosition().allow(maxStepCost);
   let found = 0;
-  store.eachSubject(wanted, (_subject, { messages }) => {
+  const visit = (_subject: string, { messages }: { readonly messages: number }): boolean => {
     found += messages;
-    return found <= max;
-  });
-  return found > max;
-}
-
-function wantedBy(filter: string): SubjectFilter {
-  return new SubjectFilter(filter === "" || filter === ">" ? [] : [filter]);
+    return found <= maxRemovalsPerStep;
+  };
+  store.eachSubject(wanted, visit, position);
+  return position.isComplete && found <= maxRemovalsPerStep;
 }

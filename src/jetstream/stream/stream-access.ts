@@ -7,6 +7,7 @@ import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { HeldMessages } from "./held-messages.ts";
 import type { ReadGate } from "./read/read-gate.ts";
+import type { Scans } from "./scans.ts";
 import type { StreamListener } from "./stream-listener.ts";
 import type { TierStatus } from "./tier/tier-status.ts";
 
@@ -26,6 +27,8 @@ export interface StreamAccess {
   readonly createdNanos: bigint;
   /** For reading only. All writes go through stream/apply.ts. */
   readonly store: MessageStore;
+  /** Runs the searches and counts of `store.search`. */
+  readonly scans: Scans;
   readonly accountClient: AccountClient;
   /** Timers whose actions are `guarded`. Absent if the stream is offline. */
   readonly timers?: Timers;

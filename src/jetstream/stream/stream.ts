@@ -5,7 +5,7 @@ import { assert } from "../../base/assert.ts";
 import { atOnce } from "../../base/gradual.ts";
 import { haltReason, traceUnlessFatal } from "../../base/input-guard.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
-import type { Step } from "../../base/turn-work.ts";
+import type { Step, TurnWork } from "../../base/turn-work.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
@@ -42,6 +42,7 @@ import { type RecoveredStream, recoverStreamState, unfinishedRollups } from "./r
 import { Removal } from "./removal.ts";
 import { purgeRequested, removeRequested } from "./requested-removals.ts";
 import { Retention } from "./retention.ts";
+import { Scans } from "./scans.ts";
 import { ScheduleTable } from "./schedule/schedule-table.ts";
 import type { ScheduleTimes } from "./schedule/schedule-times.ts";
 import { Origins } from "./source/source-origins.ts";
@@ -78,6 +79,7 @@ export class Stream implements StreamCore {
   readonly #tierDeps: Pick<TieringDeps, "storage" | "obstacle" | "longWork">;
   /** Only `reconfigure` replaces them. */
   settings: StreamSettings;
+  readonly scans: Scans;
   readonly ages: MessageAges;
   readonly #view: StoredView;
   readonly #groups: FilterGroups = new FilterGroups();
@@ -113,15 +115,15 @@ export class Stream implements StreamCore {
   /** Recovers the stored state. The stream accepts no messages until `start` is called. */
   constructor(deps: StreamDeps, recovered: RecoveredStream = atOnce(recoverStreamState(deps))) {
     const { config, store, tieredStorage: storage = null, tierObstacle: obstacle } = deps;
-    const timers = this.#guardedTimers(deps.timers);
-    const longWork = { add: (step: Step): void => deps.longWork.add(this.guarded(step)) };
+    const longWork = this.#guardedWork(deps.longWork);
+    this.scans = new Scans(longWork);
     this.account = deps.location.account;
     this.name = deps.location.stream;
     this.createdNanos = deps.createdNanos;
     this.store = store;
     this.accountClient = deps.accountClient;
     this.clock = deps.clock;
-    this.timers = timers;
+    this.timers = this.#guardedTimers(deps.timers);
     this.random = deps.random;
     this.log = deps.log;
     this.events = deps.events;
@@ -146,7 +148,7 @@ export class Stream implements StreamCore {
     const committer =
       deps.makeCommitter?.(target) ?? new LocalCommitter(target, deps.entries ?? null);
     this.committer = committer;
-    this.#changes = new GradualChanges(longWork, (onDone) => committer.whenApplied(onDone));
+    this.#changes = new GradualChanges(longWork, committer, store.search);
     const commit = (entry: StreamEntry, onCommitted?: OnCommitted): Removed =>
       this.propose(entry, onCommitted);
     const removing = { store, stored: view, changes: this.#changes, isAlive: () => this.isAlive };
@@ -167,7 +169,7 @@ export class Stream implements StreamCore {
       held: this.held,
       view,
       ages: this.ages,
-      timers,
+      timers: this.timers,
       longWork,
       committer,
       commit,
@@ -186,6 +188,15 @@ export class Stream implements StreamCore {
     this.direct = new DirectGet(this, this.#queue);
     this.#scheduleTimes = recovered.schedules;
     this.#recover(longWork);
+  }
+
+  #guardedWork(work: TurnWork): Pick<TurnWork, "add" | "isSpent"> {
+    return {
+      add: (step) => work.add(this.guarded(step)),
+      get isSpent(): boolean {
+        return work.isSpent;
+      },
+    };
   }
 
   #guardedTimers(timers: Timers): Timers {
@@ -380,6 +391,7 @@ export class Stream implements StreamCore {
     this.ages.clock.nowMicros();
     this.#isClosed = true;
     this.direct.end();
+    this.scans.failAll();
     this.#later[Symbol.dispose]();
     this.#tiering?.[Symbol.dispose]();
     await this.store.close();
@@ -549,6 +561,7 @@ export class Stream implements StreamCore {
 
   #onFailed(reason: string): void {
     this.#queue.fail(reason);
+    this.timers.endOfTurn(() => this.scans.failAll());
     this.#tiering?.stop();
     this.#visibility.fail(apiErrors.streamStoreFailed(reason));
     this.events.onFailed(reason);

@@ -7,6 +7,7 @@ import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
+import { Scans } from "../../../src/jetstream/stream/scans.ts";
 import type { OnStreamDone, StreamAccess } from "../../../src/jetstream/stream/stream-access.ts";
 import type { StreamListener } from "../../../src/jetstream/stream/stream-listener.ts";
 
@@ -29,6 +30,7 @@ export class FakeStream implements StreamAccess {
     onWritten: () => undefined,
   });
   readonly accountClient: AccountClient;
+  readonly scans: Scans = Scans.immediate();
   visibleSequence = 0;
   readonly guarded: StreamAccess["guarded"] = (work) => work;
   readonly acknowledgements: number[] = [];

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { atOnce } from "../../../src/base/gradual.ts";
 import { matches } from "../../../src/subjects/overlap.ts";
 import { SubjectTree } from "../../../src/subjects/subject-tree.ts";
-import type { SubjectVisit } from "../../../src/subjects/subject-walk.ts";
+import { type SubjectVisit, WalkPosition } from "../../../src/subjects/subject-walk.ts";
 import { BytesSource, bytesOf } from "../../support/byte-snapshots.ts";
 import { scaled } from "../../support/seeds.ts";
 
@@ -39,8 +39,10 @@ function treeOf(...subjects: readonly string[]): SubjectTree {
   return tree;
 }
 
-/** Checks that a walk gives the same result in one pass as when it is restarted after every subject. */
-function alsoInParts(walk: (visit: SubjectVisit, after?: string) => void): readonly string[] {
+/** Checks that a walk gives the same result in one pass as when it is restarted after every subject or node. */
+function alsoInParts(
+  walk: (visit: SubjectVisit, position?: WalkPosition) => void,
+): readonly string[] {
   const whole: string[] = [];
   walk((_, subject) => {
     whole.push(subject.text);
@@ -50,12 +52,20 @@ function alsoInParts(walk: (visit: SubjectVisit, after?: string) => void): reado
   let count: number;
   do {
     count = parts.length;
-    walk((_, subject) => {
-      parts.push(subject.text);
-      return false;
-    }, parts.at(-1));
+    walk(
+      (_, subject) => {
+        parts.push(subject.text);
+        return false;
+      },
+      new WalkPosition(parts.at(-1)),
+    );
   } while (parts.length > count);
   expect(parts).toEqual(whole);
+  const stepped: string[] = [];
+  for (const position = new WalkPosition(); !position.isComplete; ) {
+    walk((_, subject) => stepped.push(subject.text) > 0, position.allow(1));
+  }
+  expect(stepped).toEqual(whole);
   return whole;
 }
 
@@ -113,7 +123,7 @@ describe("a tree of subjects", () => {
           tree.each((_, subject) => {
             behind.push(subject.text);
             return true;
-          }, other);
+          }, new WalkPosition(other));
           expect(behind).toEqual(all.filter((subject) => subject > other));
         },
       ),

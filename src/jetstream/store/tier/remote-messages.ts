@@ -108,8 +108,8 @@ export class RemoteMessages implements RemoteSearch {
 
   // --- searching
 
-  nextMatch(index: MessageIndex, matcher: SubjectMatcher, from: number): number {
-    const upTo = this.firstLocalSequence - 1;
+  nextMatch(index: MessageIndex, matcher: SubjectMatcher, from: number, below: number): number {
+    const upTo = Math.min(below, this.firstLocalSequence) - 1;
     for (const object of this.between(from, upTo)) {
       const start = index.nextPresent(Math.max(from, object.firstSequence));
       const matches = start <= object.lastSequence ? this.#matchesOf(object, matcher) : null;

@@ -1,18 +1,33 @@
 // Serves direct gets for multiple messages: a batch from a start position, or the last messages of several subjects. A response
 // pauses while the client's connection has too much buffered output, and while a message is being downloaded.
 
+import type { Gradual } from "../../../base/gradual.ts";
 import type { ReplyTo } from "../../../base/stored-reply.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
-import { isAwaited, type ReadResult, readListed, readNext } from "../../store/message-reads.ts";
+import {
+  findNearby,
+  isAwaited,
+  type ReadResult,
+  readListed,
+  readNext,
+} from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
 import { type DirectResponder, keptReply, missingStatus, noHeaders } from "./direct-responder.ts";
+import { findLastMessages } from "./last-messages.ts";
+import { locateNext } from "./located-get.ts";
 
-/** The most messages that a `multi_last` request may match. */
-const maxLastMessages = 1024;
+/** After this many messages, a response continues in the background. */
+const maxSentAtOnce = 1024;
+
+/** A search or count that the response waits for. */
+interface AwaitedScan<Result> {
+  readonly work: Gradual<Result>;
+  result: Result | "unavailable";
+}
 
 /** A read that was "unavailable". `repeat` reads into `message` again. */
 interface BlockedRead {
@@ -20,8 +35,22 @@ interface BlockedRead {
   readonly repeat: () => ReadResult;
 }
 
-/** Sends a response. It yields null wherever it may pause, and a blocked read, for whose final result it waits. */
-type Steps = Generator<BlockedRead | null, void, ReadResult>;
+/** Sends a response. It yields null wherever it may pause, and a blocked read or a scan, for whose result it waits. */
+type Steps<Result = void> = Generator<
+  BlockedRead | AwaitedScan<unknown> | null,
+  Result,
+  ReadResult
+>;
+
+function* scanned<Result>(work: Gradual<Result>): Steps<Result | "unavailable"> {
+  const scan: AwaitedScan<Result> = { work, result: "unavailable" };
+  yield scan;
+  return scan.result;
+}
+
+function* nextStep(): Gradual<void> {
+  yield;
+}
 
 /** Returns the sequence at which a request starts, or 0 if it gives none. */
 export function startOf(store: MessageStore, request: DirectGetRequest): number | "unavailable" {
@@ -35,7 +64,7 @@ export function serveMany(
   to: ReplyTo,
   request: DirectGetRequest,
 ): void {
-  const { store, accountClient } = responder.stream;
+  const { store, accountClient, scans } = responder.stream;
   const sender = new BatchSender(responder, to, request);
   const steps = (request.multi_last.length > 0 ? sendLastOfEach : sendBatch)(
     sender,
@@ -47,12 +76,29 @@ export function serveMany(
       resume("found");
     }
   };
+  /** Returns true if the scan has ended at once. Otherwise the response resumes when it ends. */
+  const endsAtOnce = (scan: AwaitedScan<unknown>): boolean => {
+    let [hasEnded, isWaiting] = [false, false];
+    scans.request(scan.work, (result) => {
+      scan.result = result;
+      hasEnded = true;
+      if (isWaiting) {
+        resume("found");
+      }
+    });
+    isWaiting = true;
+    return hasEnded;
+  };
+  const mayContinue = (awaited: BlockedRead | AwaitedScan<unknown> | null): boolean =>
+    awaited === null
+      ? !accountClient.mustWait(onWritable)
+      : "work" in awaited && endsAtOnce(awaited);
   const resume = (result: ReadResult): void => {
     let step = steps.next(result);
-    while (step.value === null && !accountClient.mustWait(onWritable)) {
+    while (step.done !== true && mayContinue(step.value)) {
       step = steps.next(result);
     }
-    if (step.value) {
+    if (step.value && "repeat" in step.value) {
       const { message, repeat } = step.value;
       const attempt = (): boolean => {
         const repeated = repeat();
@@ -118,11 +164,9 @@ class BatchSender {
 function* sendBatch(sender: BatchSender, store: MessageStore, request: DirectGetRequest): Steps {
   const { next_by_subj: subject, batch } = request;
   const filter = subject === "" ? SubjectFilter.all : new SubjectFilter([subject]);
-  const countFrom = (from: number): number | "unavailable" =>
-    attemptRead(() => store.count(filter, from));
   const start = startOf(store, request);
   let next = start === "unavailable" ? 1 : Math.max(1, start);
-  const matching = countFrom(next);
+  const matching = yield* scanned(store.search.count(filter, next));
   if (start === "unavailable" || matching === "unavailable") {
     return sender.status(missingStatus.unavailable);
   }
@@ -133,6 +177,11 @@ function* sendBatch(sender: BatchSender, store: MessageStore, request: DirectGet
     if (sender.sent > 0) {
       yield null;
     }
+    const located = yield* locatedFrom(store, filter, next, sender.sent);
+    if (located === "unavailable") {
+      return sender.status(missingStatus.unavailable);
+    }
+    next = located;
     const first = repeat();
     const result = first === "unavailable" ? yield { message, repeat } : first;
     if (result === "absent" && sender.sent > 0) {
@@ -145,8 +194,26 @@ function* sendBatch(sender: BatchSender, store: MessageStore, request: DirectGet
     hasRoom = sender.send(message, Math.max(0, matching - sender.sent - 1));
   }
   const hasGrown = store.state.lastSequence > lastSequence;
-  const pending = hasGrown ? countFrom(next) : Math.max(0, matching - sender.sent);
+  const pending = hasGrown
+    ? yield* scanned(store.search.count(filter, next))
+    : Math.max(0, matching - sender.sent);
   return pending === "unavailable" ? sender.status(missingStatus.unavailable) : sender.end(pending);
+}
+
+/** Returns a sequence from which the next match is near. */
+function* locatedFrom(
+  store: MessageStore,
+  filter: SubjectFilter,
+  from: number,
+  sent: number,
+): Steps<number | "unavailable"> {
+  const nearby = filter.isAll ? from : findNearby(store, filter, from);
+  // A filter may pass many records for each match.
+  const maxSent = filter.isAll ? maxSentAtOnce : maxSentAtOnce / 16;
+  if (sent % maxSent === maxSent - 1 && (yield* scanned(nextStep())) === "unavailable") {
+    return "unavailable";
+  }
+  return nearby === 0 ? yield* scanned(locateNext(store, filter, from)) : from;
 }
 
 function* sendLastOfEach(
@@ -154,17 +221,18 @@ function* sendLastOfEach(
   store: MessageStore,
   request: DirectGetRequest,
 ): Steps {
-  let upTo = 0;
-  const found = attemptRead(() => {
-    upTo = ceilingOf(store, request);
-    return upTo > 0 ? lastSequences(store, request, upTo) : [];
-  });
-  if (found === "unavailable" || isAwaited(store, 0)) {
+  const ceiling = attemptRead(() => ceilingOf(store, request));
+  const lasts =
+    ceiling === "unavailable"
+      ? ceiling
+      : yield* scanned(findLastMessages(store, request.multi_last, ceiling));
+  if (lasts === "unavailable" || isAwaited(store, 0)) {
     return sender.status(missingStatus.unavailable);
   }
-  if (found === null || found.length === 0) {
-    return sender.status(found === null ? "413 Too Many Results" : "404 No Results");
+  if (lasts === null || lasts.sequences.length === 0) {
+    return sender.status(lasts === null ? "413 Too Many Results" : "404 No Results");
   }
+  const { sequences: found, upTo } = lasts;
   const message = new MessageView();
   let pending = found.length;
   const repeat = (): ReadResult => readListed(store, found, found.length - 1 - pending, message);
@@ -182,44 +250,13 @@ function* sendLastOfEach(
   sender.end(pending, `\r\nNats-UpTo-Sequence: ${upTo}`);
 }
 
-/** Returns the highest sequence to consider, or 0 if no message is old enough. */
-function ceilingOf(store: MessageStore, request: DirectGetRequest): number {
+/** Returns the highest sequence to consider, 0 if no message is old enough, or null for all. */
+function ceilingOf(store: MessageStore, request: DirectGetRequest): number | null {
   if (request.up_to_time === null) {
-    return request.up_to_seq || store.state.lastSequence;
+    return request.up_to_seq || null;
   }
   const after = sequenceAtNanos(store, request.up_to_time);
   return after <= store.state.firstSequence ? 0 : after - 1;
-}
-
-/** Returns the matching sequences in ascending order without duplicates, or null if there are too many. */
-function lastSequences(
-  store: MessageStore,
-  request: DirectGetRequest,
-  upTo: number,
-): readonly number[] | null {
-  const found = new Set<number>();
-  const newer: string[] = [];
-  const message = new MessageView();
-  for (const pattern of request.multi_last) {
-    store.eachSubject(new SubjectFilter([pattern]), (subject, totals) => {
-      if (totals.last <= upTo) {
-        found.add(totals.last);
-      } else if (totals.first <= upTo) {
-        newer.push(subject);
-      }
-      return found.size + newer.length <= maxLastMessages * 2;
-    });
-    // These subjects have messages after `upTo`, so their last one at or before it must be searched for.
-    for (const subject of newer.splice(0)) {
-      if (store.describePrevious(new SubjectFilter([subject]), upTo, message)) {
-        found.add(message.sequence);
-      }
-    }
-    if (found.size > maxLastMessages) {
-      return null;
-    }
-  }
-  return [...found].sort((one, other) => one - other);
 }
 
 /**

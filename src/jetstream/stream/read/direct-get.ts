@@ -29,6 +29,7 @@ import {
   readRequest,
 } from "./direct-get-request.ts";
 import { DirectResponder, keptReply, missingStatus, noHeaders } from "./direct-responder.ts";
+import { locate, needsSearch } from "./located-get.ts";
 import type { ReadGate } from "./read-gate.ts";
 
 const requiredLevel = "412 Required Api Level";
@@ -233,6 +234,23 @@ export class DirectGet {
 
   /** `wanted` is a request for one message, or the subject whose last message is wanted. */
   #serveOne(to: ReplyTo, wanted: DirectGetRequest | string): void {
+    const { store, scans } = this.#stream;
+    const isSubject = typeof wanted === "string";
+    const get = isSubject ? { last_by_subj: wanted, next_by_subj: "" } : wanted;
+    const from = isSubject || !needsSearch(get) ? 0 : startOf(store, wanted);
+    if (!needsSearch(get) || from === "unavailable") {
+      this.#serveLocated(to, wanted);
+      return;
+    }
+    const kept = keptReply(to);
+    scans.request(locate(store, get, from, store.state.lastSequence), (seq) =>
+      seq === "unavailable"
+        ? this.#responder.sendStatus(kept, missingStatus.unavailable)
+        : this.#serveLocated(kept, isSubject ? wanted : { ...wanted, seq, start_time: null }),
+    );
+  }
+
+  #serveLocated(to: ReplyTo, wanted: DirectGetRequest | string): void {
     if (!this.#attempt(to, wanted, this.#message)) {
       const kept = keptReply(to);
       const message = new MessageView();

@@ -22,10 +22,13 @@ import { Advisories } from "../../../../src/jetstream/client/advisories.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import type { ConsumerStatus } from "../../../../src/jetstream/consumer/consumer-status.ts";
 import { LocalCatalog } from "../../../../src/jetstream/control/local-catalog.ts";
+import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
+import { Scans } from "../../../../src/jetstream/stream/scans.ts";
 import type { SourceStatus } from "../../../../src/jetstream/stream/source/source-reader.ts";
 import type { OnPurged, StreamAccess } from "../../../../src/jetstream/stream/stream-access.ts";
 import type { Log } from "../../../../src/ports/log.ts";
+import type { WalkPosition } from "../../../../src/subjects/subject-walk.ts";
 import { passing, StageAccountClient } from "./stage-account-client.ts";
 
 export const nowNanos = 1_700_000_000_123_456_789n;
@@ -109,7 +112,10 @@ export class StageStream implements ApiStream {
       config,
       createdNanos: nowNanos,
       visibleSequence: 0,
+      scans: Scans.immediate(),
       store: {
+        search: new MemoryStore({ firstSequence: 1, cost: "memory", onWritten: () => undefined })
+          .search,
         state: emptyState,
         lost: null,
         read: () => false,
@@ -122,10 +128,14 @@ export class StageStream implements ApiStream {
         eachSubject: (
           _filter: unknown,
           visit: (subject: string, totals: { messages: number }) => boolean,
-          after = "",
+          position: WalkPosition,
         ) => {
-          const wanted = this.subjects.filter(([subject]) => subject > after);
-          wanted.every(([subject, messages]) => visit(subject, { messages }));
+          const wanted = this.subjects.filter(([subject]) => subject > position.after);
+          for (const [subject, messages] of wanted.slice(0, position.nodesLeft)) {
+            visit(subject, { messages });
+            position.after = subject;
+          }
+          position.isComplete = wanted.length <= position.nodesLeft;
         },
       },
       removeMessage: (sequence: number, _erases: boolean, onDone: OnApiDone) => {

@@ -16,7 +16,11 @@ function sending(): {
   new SnapshotSender({
     accountClient,
     timers: time,
-    writer: { take: () => new TextEncoder().encode("all of it"), whenReadable: () => null },
+    writer: {
+      prepare: () => true,
+      take: () => new TextEncoder().encode("all of it"),
+      whenReadable: () => null,
+    },
     deliverSubject,
     ackSubject: "$JS.SNAPSHOT.ACK.S.x",
     chunkBytes: 1024,

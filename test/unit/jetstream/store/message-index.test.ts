@@ -1,9 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import { atOnce } from "../../../../src/base/gradual.ts";
 import { TextBytes } from "../../../../src/base/text-bytes.ts";
+import { lowerBound, upperBound } from "../../../../src/jetstream/store/match-bounds.ts";
 import { type IndexedStore, MessageIndex } from "../../../../src/jetstream/store/message-index.ts";
 import { messageTag } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
+import { noRecord } from "../../../../src/jetstream/store/subject-chains.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
 import { BytesSource, bytesOf } from "../../../support/byte-snapshots.ts";
@@ -42,17 +44,6 @@ class Listed implements IndexedStore {
   lastOf({ text: subject }: TextBytes, from: number, to: number): number {
     this.asked++;
     return this.#of(subject, from, to).at(-1) ?? 0;
-  }
-
-  countOf(filter: SubjectFilter, from: number, to: number): number {
-    const wanted = [...this.subjects].filter(
-      ([sequence, subject]) => sequence >= from && sequence <= to && filter.matches(subject),
-    );
-    return wanted.length;
-  }
-
-  countFrom(): number {
-    return -1;
   }
 
   #of(subject: string, from: number, to: number): readonly number[] {
@@ -113,11 +104,13 @@ describe("the index of a store without per-subject links", () => {
     store.add(70, "a.2");
     store.add(80, "b");
     const filter = new SubjectFilter(["a.*"]);
-    expect(store.index.firstPossible(filter, 2)).toBe(70);
-    expect(store.index.firstPossible(filter, 71)).toBe(0);
-    expect(store.index.lastPossible(filter, 60)).toBe(1);
-    expect(store.index.lastPossible(filter, 75)).toBe(70);
-    expect(store.index.firstPossible(new SubjectFilter(["b"]), 60)).toBe(60);
+    const { index } = store;
+    const source = { index, isPresent: () => true, backLink: () => noRecord };
+    expect(atOnce(lowerBound(source, filter, 2))).toBe(70);
+    expect(atOnce(lowerBound(source, filter, 71))).toBe(81);
+    expect(atOnce(upperBound(index, filter, 60))).toBe(1);
+    expect(atOnce(upperBound(index, filter, 75))).toBe(70);
+    expect(index.firstPossible("b", 60)).toBe(60);
   });
 });
 

@@ -115,9 +115,9 @@ export class BreakableStore extends MemoryStore {
     return super.read(sequence, into);
   }
 
-  override next(filter: SubjectFilter, from: number, into: MessageView): boolean {
+  override next(filter: SubjectFilter, from: number, into: MessageView, upTo?: number): boolean {
     this.#failIf(from <= this.state.lastSequence);
-    return super.next(filter, from, into);
+    return super.next(filter, from, into, upTo);
   }
 
   override previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean {

@@ -1,0 +1,238 @@
+// Counts the messages that match a filter, in steps and by the cheapest method: the totals in the subject tree, the back links of
+// the subjects that lie on both sides of the start, or a scan of the records before or after it.
+
+import type { Gradual } from "../../base/gradual.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
+import { WalkPosition } from "../../subjects/subject-walk.ts";
+import type { BoundsVisit } from "./message-index.ts";
+import type { MessageSource } from "./message-search.ts";
+import { MessageView } from "./message-view.ts";
+import { RecentResults } from "./recent-results.ts";
+import { RunningCount, RunningCounts } from "./running-counts.ts";
+import {
+  averageRecordCost,
+  linkCost,
+  maxStepCost,
+  maxStepNodes,
+  nodeCost,
+} from "./search-costs.ts";
+import { followChain } from "./subject-chains.ts";
+import type { SubjectFilter } from "./subject-filter.ts";
+
+interface Counted {
+  readonly from: number;
+  readonly upTo: number;
+  readonly count: number;
+  /** `MessageIndex.gaps` at that time. */
+  readonly gaps: number;
+}
+
+/** What one count has found out about its costs. */
+interface Effort {
+  /** The messages of the subjects that have some on both sides of the start. */
+  divided: number;
+  /** The work since the last pause, and whether there was one. */
+  cost: number;
+  hasPaused: boolean;
+}
+
+export class MatchCounter {
+  readonly #source: MessageSource;
+  readonly #running: RunningCounts;
+  readonly #recent: RecentResults<Counted> = new RecentResults();
+
+  constructor(source: MessageSource) {
+    this.#source = source;
+    this.#running = new RunningCounts(source);
+  }
+
+  /** See `StoreSearch.count`. */
+  *count(filter: SubjectFilter, from: number): Gradual<number> {
+    const { index } = this.#source;
+    const effort: Effort = { divided: 0, cost: 0, hasPaused: false };
+    for (;;) {
+      const start = Math.max(from, index.state.firstSequence);
+      const known = index.countAtOnce(filter, start) ?? this.#fromRecent(filter, start);
+      if (known !== null) {
+        return known;
+      }
+      const count = new RunningCount(filter, start);
+      this.#running.add(count);
+      try {
+        yield* this.#measure(count, effort);
+      } finally {
+        this.#running.remove(count);
+      }
+      if (!count.isStale) {
+        if (effort.hasPaused) {
+          this.#remember(filter, Math.max(start, index.state.firstSequence), count.value);
+        }
+        return count.value;
+      }
+    }
+  }
+
+  *#measure(count: RunningCount, effort: Effort): Gradual<void> {
+    const { index } = this.#source;
+    const { state } = index;
+    const { from } = count;
+    const isWalked = yield* this.#walkTotals(count, effort);
+    if (count.isStale || (isWalked && effort.divided === 0)) {
+      return;
+    }
+    const { total } = count;
+    if (isWalked && total === state.messages) {
+      count.value = index.countBetween(from, state.lastSequence);
+      return;
+    }
+    const costAfter = this.#scanCost(from, state.lastSequence);
+    const costBefore = isWalked ? this.#scanCost(0, from - 1) : Number.POSITIVE_INFINITY;
+    const chainCost = isWalked ? effort.divided * linkCost : Number.POSITIVE_INFINITY;
+    if (Math.min(costAfter, costBefore, chainCost) > maxStepCost && !effort.hasPaused) {
+      // Counts that begin in the same turn can share a pass, so the method is chosen after them.
+      yield* pause(effort);
+    }
+    if (chainCost < Math.min(costAfter, costBefore) / this.#running.size) {
+      if (!(yield* this.#followChains(count, effort))) {
+        yield* this.#scan(count, effort, false);
+      }
+    } else {
+      yield* this.#scan(count, effort, costBefore < costAfter);
+    }
+  }
+
+  /** Adds up the subjects that lie wholly after the start. Returns false as soon as its share of a scan would have cost less. */
+  *#walkTotals(count: RunningCount, effort: Effort): Gradual<boolean> {
+    const { index } = this.#source;
+    const { filter, from } = count;
+    const walk = new WalkPosition();
+    const visit: BoundsVisit = (messages, first, last) => {
+      count.total += messages;
+      if (first >= from || from <= index.state.firstSequence) {
+        count.value += messages;
+      } else if (last >= from) {
+        effort.divided += messages;
+      }
+      return true;
+    };
+    count.walk = walk;
+    effort.divided = 0;
+    for (let nodes = maxStepNodes; !count.isStale; nodes += maxStepNodes) {
+      index.eachBounds(filter, walk.allow(maxStepNodes), visit);
+      if (walk.isComplete) {
+        return true;
+      }
+      if (nodes * nodeCost * this.#running.size > this.#scanCost(from, index.state.lastSequence)) {
+        break;
+      }
+      yield* pause(effort);
+    }
+    return false;
+  }
+
+  /** Walks the subjects again, and follows the back links of the divided ones. Returns false if a chain is broken. */
+  *#followChains(count: RunningCount, effort: Effort): Gradual<boolean> {
+    const { index } = this.#source;
+    const { filter, from } = count;
+    const walk = new WalkPosition();
+    const visit: BoundsVisit = (messages, first, last, subject) => {
+      count.value += first >= from ? messages : 0;
+      count.chainSubject = first < from && last >= from ? subject.text : "";
+      return count.chainSubject === "";
+    };
+    count.walk = walk;
+    count.value = 0;
+    while (!walk.isComplete && !count.isStale) {
+      index.eachBounds(filter, walk.allow(maxStepNodes), visit);
+      effort.cost += (maxStepNodes - walk.nodesLeft) * nodeCost + linkCost;
+      if (count.chainSubject !== "" && !(yield* this.#followChain(count, effort))) {
+        return false;
+      }
+      if (effort.cost >= maxStepCost) {
+        yield* pause(effort);
+      }
+    }
+    return true;
+  }
+
+  *#followChain(count: RunningCount, effort: Effort): Gradual<boolean> {
+    const { index } = this.#source;
+    const subject = new TextBytes().set(count.chainSubject);
+    const last = index.lastOf(count.chainSubject);
+    count.chainFrom = last + 1;
+    const visit = (sequence: number): void => {
+      count.value++;
+      count.chainFrom = sequence;
+      effort.cost += linkCost;
+    };
+    const messages = index.messagesOf(subject);
+    const isWhole = yield* followChain(this.#source, subject, last, count.from, messages, visit);
+    count.chainSubject = "";
+    return isWhole;
+  }
+
+  /** Scans the records after the start, or subtracts those before it from the total. */
+  *#scan(count: RunningCount, effort: Effort, isBefore: boolean): Gradual<void> {
+    const { state } = this.#source.index;
+    count.walk = null;
+    count.value = isBefore ? count.total : 0;
+    count.next = isBefore ? Math.min(state.firstSequence, count.from) : count.from;
+    count.below = isBefore ? count.from : state.lastSequence + 1;
+    if (count.isScanning && this.#scanCost(count.next, count.below - 1) <= maxStepCost) {
+      this.#running.scan([count], count.next, count.below);
+    }
+    while (count.isScanning) {
+      yield* pause(effort);
+      if (count.isScanning) {
+        this.#running.step();
+      }
+    }
+  }
+
+  #scanCost(first: number, last: number): number {
+    const { index } = this.#source;
+    return index.countBetween(first, last) * averageRecordCost(index.state);
+  }
+
+  #remember(filter: SubjectFilter, from: number, count: number): void {
+    const { gaps, state } = this.#source.index;
+    this.#recent.set(filter, { from, upTo: state.lastSequence, count, gaps });
+  }
+
+  /** Derives the count from an earlier one, if that takes one step. Clients that read in batches repeat a count for each. */
+  #fromRecent(filter: SubjectFilter, from: number): number | null {
+    const { gaps, state } = this.#source.index;
+    const known = this.#recent.get(filter);
+    if (known?.gaps !== gaps || known.from < state.firstSequence) {
+      return null;
+    }
+    const [low, high] = [Math.min(from, known.from), Math.max(from, known.from) - 1];
+    const { lastSequence } = state;
+    if (this.#scanCost(low, high) + this.#scanCost(known.upTo + 1, lastSequence) > maxStepCost) {
+      return null;
+    }
+    const between = this.#countIn(filter, low, high);
+    const added = this.#countIn(filter, known.upTo + 1, lastSequence);
+    const count = known.count + (from < known.from ? between : -between) + added;
+    this.#recent.set(filter, { from, upTo: lastSequence, count, gaps });
+    return count;
+  }
+
+  #countIn(filter: SubjectFilter, first: number, last: number): number {
+    const { index } = this.#source;
+    const view = new MessageView();
+    let count = 0;
+    for (let at = index.nextPresent(first); at <= last; at = index.nextPresent(at + 1)) {
+      const isRead = this.#source.describePresent(at, view);
+      count +=
+        isRead && filter.matchesAt(view.bytes, view.subjectStart, view.subjectLength) ? 1 : 0;
+    }
+    return count;
+  }
+}
+
+function* pause(effort: Effort): Gradual<void> {
+  effort.cost = 0;
+  effort.hasPaused = true;
+  yield;
+}

@@ -1,0 +1,218 @@
+// Keeps unfinished counts exact while messages are stored and removed, and scans the records for all of them in one pass.
+
+import { byteTextAt } from "../../base/byte-text.ts";
+import { PatternTrie } from "../../subjects/pattern-trie.ts";
+import type { WalkPosition } from "../../subjects/subject-walk.ts";
+import type { IndexObserver } from "./message-index.ts";
+import type { MessageSource, RemoteSearch } from "./message-search.ts";
+import { MessageView } from "./message-view.ts";
+import { maxStepCost, recordCost } from "./search-costs.ts";
+import type { SubjectFilter } from "./subject-filter.ts";
+
+/** Up to this many filters, a subject is compared with each of them. */
+const maxComparedFilters = 4;
+/** The number of subjects whose matching filters are cached. */
+const maxMatchedSubjects = 8192;
+/** A remote object has at most this many subjects, and one step compares twice as many with a filter. */
+const maxObjectSubjects = 65_536;
+
+/** A count of the matching messages from `from` on. `value` is exact for the part that has been examined. */
+export class RunningCount {
+  readonly filter: SubjectFilter;
+  readonly from: number;
+  value = 0;
+  /** A change could not be accounted for, so the count must begin again. */
+  isStale = false;
+  /** While the subject tree is walked, the subjects up to this position are examined, and have `total` messages. */
+  walk: WalkPosition | null = null;
+  total = 0;
+  /** Of the subject whose back links are being followed, only the messages from `chainFrom` on are examined. */
+  chainSubject = "";
+  chainFrom = 0;
+  /** The sequences from `next` up to `below` have yet to be scanned. Those before `from` are part of `value` until then. */
+  next = 0;
+  below = 0;
+
+  constructor(filter: SubjectFilter, from: number) {
+    this.filter = filter;
+    this.from = from;
+  }
+
+  get isScanning(): boolean {
+    return this.next < this.below && !this.isStale;
+  }
+
+  /** `delta` messages of a matching subject, all from `first` to `last`, were added or removed. */
+  changed(subject: string, first: number, last: number, delta: number): void {
+    const { walk, from } = this;
+    const isChained = walk !== null && subject === this.chainSubject;
+    if (walk !== null && !isChained && !walk.isComplete && subject > walk.after) {
+      return;
+    }
+    const includes = (sequence: number): boolean =>
+      isChained
+        ? sequence >= Math.max(from, this.chainFrom)
+        : sequence >= from !== (sequence >= this.next && sequence < this.below);
+    const edges = [from, this.next, this.below, isChained ? this.chainFrom : 0];
+    this.isStale ||= edges.some((edge) => first < edge && edge <= last);
+    this.total += delta;
+    this.value += includes(first) ? delta : 0;
+  }
+}
+
+/** The counts with the same filter. */
+interface Group {
+  readonly filter: SubjectFilter;
+  readonly counts: Set<RunningCount>;
+  /** The matches in the current step of the pass. */
+  matches: number;
+}
+
+export class RunningCounts implements IndexObserver {
+  readonly #source: MessageSource;
+  readonly #counts: Set<RunningCount> = new Set();
+  readonly #groups: Map<string, Group> = new Map();
+  readonly #patterns: PatternTrie<Group> = new PatternTrie();
+  readonly #matched: Map<string, readonly Group[]> = new Map();
+  readonly #view: MessageView = new MessageView();
+  /** The pass moves towards the end of the store, and then returns to the lowest sequence that a count still needs. */
+  #position = 0;
+
+  constructor(source: MessageSource) {
+    this.#source = source;
+  }
+
+  get size(): number {
+    return this.#counts.size;
+  }
+
+  add(count: RunningCount): void {
+    const { filter } = count;
+    let group = this.#groups.get(filter.key);
+    if (group === undefined) {
+      group = { filter, counts: new Set(), matches: 0 };
+      this.#groups.set(filter.key, group);
+      for (const pattern of filter.patterns) {
+        this.#patterns.add(pattern, group);
+      }
+      this.#matched.clear();
+    }
+    group.counts.add(count);
+    this.#counts.add(count);
+    this.#source.index.observer = this;
+  }
+
+  remove(count: RunningCount): void {
+    const group = this.#groups.get(count.filter.key);
+    this.#counts.delete(count);
+    if (group?.counts.delete(count) && group.counts.size === 0) {
+      this.#groups.delete(count.filter.key);
+      for (const pattern of group.filter.patterns) {
+        this.#patterns.remove(pattern, group);
+      }
+      this.#matched.clear();
+    }
+    if (this.#counts.size === 0) {
+      this.#source.index.observer = null;
+      this.#position = 0;
+    }
+  }
+
+  changed(subject: string, first: number, last: number, delta: number): void {
+    for (const group of this.#matching(subject)) {
+      for (const count of group.counts) {
+        count.changed(subject, first, last, delta);
+      }
+    }
+  }
+
+  invalidated(): void {
+    for (const count of this.#counts) {
+      count.isStale = true;
+    }
+  }
+
+  /** Advances the shared pass by one step. Throws UnreadableError. */
+  step(): void {
+    const scanning = [...this.#counts].filter((count) => count.isScanning);
+    const ahead = scanning.filter(({ next }) => next >= this.#position);
+    const from = lowest((ahead.length > 0 ? ahead : scanning).map(({ next }) => next));
+    const present = scanning.filter(({ next }) => next === from);
+    // The step ends where another count joins the pass or leaves it.
+    const ends = scanning.map(({ next, below }) => (next > from ? next : below));
+    this.#position = this.scan(present, from, lowest(ends.filter((end) => end > from)));
+  }
+
+  /** Scans for one step, for counts that all continue at `from`. Returns the sequence at which it stopped. Throws UnreadableError. */
+  scan(counts: readonly RunningCount[], from: number, below: number): number {
+    const { index, remote = null } = this.#source;
+    const groups = [...new Set(counts.map(({ filter }) => this.#groups.get(filter.key) as Group))];
+    for (const group of groups) {
+      group.matches = 0;
+    }
+    const start = Math.min(index.nextPresent(from), below);
+    const comparisons = groups.length * Math.min(index.state.subjects, maxObjectSubjects);
+    const end =
+      remote !== null && start < remote.firstLocalSequence && comparisons <= 2 * maxObjectSubjects
+        ? this.#scanObject(remote, groups, start, below)
+        : this.#scanRecords(groups, start, below);
+    for (const count of counts) {
+      const matches = this.#groups.get(count.filter.key)?.matches ?? 0;
+      count.value += from < count.from ? -matches : matches;
+      count.next = end;
+    }
+    return end;
+  }
+
+  /** Uses the totals per subject of one remote object. */
+  #scanObject(remote: RemoteSearch, groups: readonly Group[], from: number, below: number): number {
+    const last = remote.objectFrom(from)?.lastSequence ?? below;
+    const end = Math.min(below, last + 1, remote.firstLocalSequence);
+    for (const group of groups) {
+      group.matches = remote.countMatches(this.#source.index, group.filter, from, end - 1);
+    }
+    return end;
+  }
+
+  #scanRecords(groups: readonly Group[], from: number, below: number): number {
+    const source = this.#source;
+    const view = this.#view;
+    let sequence = from;
+    for (let cost = 0; sequence < below && cost < maxStepCost; cost += recordCost(view)) {
+      if (source.describePresent(sequence, view)) {
+        this.#countRecord(groups, view);
+      }
+      sequence = source.index.nextPresent(sequence + 1);
+    }
+    return Math.min(sequence, below);
+  }
+
+  #countRecord(groups: readonly Group[], view: MessageView): void {
+    const { bytes, subjectStart, subjectLength } = view;
+    if (groups.length <= maxComparedFilters) {
+      for (const group of groups) {
+        group.matches += group.filter.matchesAt(bytes, subjectStart, subjectLength) ? 1 : 0;
+      }
+    } else {
+      for (const group of this.#matching(byteTextAt(bytes, subjectStart, subjectLength))) {
+        group.matches++;
+      }
+    }
+  }
+
+  #matching(subject: string): readonly Group[] {
+    let groups = this.#matched.get(subject);
+    if (groups === undefined) {
+      const found = this.#patterns.match(subject);
+      groups = found.length > 1 ? [...new Set(found)] : found;
+      if (this.#matched.size < maxMatchedSubjects) {
+        this.#matched.set(subject, groups);
+      }
+    }
+    return groups;
+  }
+}
+
+function lowest(sequences: readonly number[]): number {
+  return sequences.reduce((min, other) => Math.min(min, other), Number.POSITIVE_INFINITY);
+}

@@ -1,0 +1,48 @@
+// Prepares a get by subject filter, so that the read that follows it finds its message at once.
+
+import type { Gradual } from "../../../base/gradual.ts";
+import { hasWildcard } from "../../../subjects/subject.ts";
+import { isAwaited } from "../../store/message-reads.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
+import { UnreadableError } from "../../store/unreadable.ts";
+
+/** The fields that direct gets and `STREAM.MSG.GET` share. */
+interface FilteredGet {
+  readonly last_by_subj: string;
+  readonly next_by_subj: string;
+}
+
+/** Whether the get may have to search far. */
+export function needsSearch({ last_by_subj: last, next_by_subj: next }: FilteredGet): boolean {
+  return next !== "" || hasWildcard(last);
+}
+
+/** Returns the sequence from which to read the next match. Throws UnreadableError. */
+export function* locateNext(
+  store: MessageStore,
+  filter: SubjectFilter,
+  from: number,
+): Gradual<number> {
+  const found =
+    store.search.nextNearby(filter, from) || (yield* store.search.seekNext(filter, from));
+  const next = Math.max(from, Math.min(found, store.state.lastSequence + 1));
+  if (isAwaited(store, from, next)) {
+    throw new UnreadableError("a lost message is being restored");
+  }
+  return next;
+}
+
+/** Searches for the last match up to `upTo`, which the store then remembers, or returns where the next one is from `from` on. */
+export function* locate(
+  store: MessageStore,
+  { last_by_subj: last, next_by_subj: next }: FilteredGet,
+  from: number,
+  upTo: number,
+): Gradual<number> {
+  if (next !== "") {
+    return yield* locateNext(store, new SubjectFilter([next]), Math.max(from, 1));
+  }
+  yield* store.search.seekPrevious(new SubjectFilter([last]), upTo);
+  return from;
+}

@@ -1,0 +1,83 @@
+// Counts the records and subject tree nodes that each callback of a simulation visits. Every visit takes simulated time, so that the
+// servers' turn budgets work as on a real machine.
+
+import { FileStore } from "../../../src/jetstream/store/file-store.ts";
+import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
+import { MessageIndex } from "../../../src/jetstream/store/message-index.ts";
+import { ObjectIndex } from "../../../src/jetstream/store/tier/object-index.ts";
+import { SubjectBytes } from "../../../src/subjects/subject-walk.ts";
+import type { SimulatedTime } from "../host/simulated-time.ts";
+
+const millisPerVisit = 0.001;
+
+const visits: readonly (readonly [object, readonly string[]])[] = [
+  [FileStore.prototype, ["describePresent", "read", "backLink"]],
+  [MemoryStore.prototype, ["describePresent", "backLink"]],
+  [MessageIndex.prototype, ["added", "removed"]],
+  [ObjectIndex.prototype, ["subjectAt"]],
+  [SubjectBytes.prototype, ["addByte"]],
+];
+
+type Method = (this: unknown, ...parameters: unknown[]) => unknown;
+
+export class VisitMeter implements Disposable {
+  /** Since the last `reset`: the most visits of one callback, the stack at that point, and the sum. */
+  longest = 0;
+  where = "";
+  total = 0;
+  #current = 0;
+  readonly #patches: DisposableStack = new DisposableStack();
+
+  constructor(time: SimulatedTime) {
+    for (const [owner, names] of visits) {
+      for (const name of names) {
+        this.#patch(owner, name, (parameters) => {
+          this.#visit();
+          time.spend(millisPerVisit);
+          return parameters;
+        });
+      }
+    }
+    for (const name of ["after", "endOfTurn"]) {
+      this.#patch(time, name, (parameters) => {
+        const action = parameters.at(-1) as () => void;
+        const counted = (): void => {
+          this.#current = 0;
+          action();
+        };
+        return [...parameters.slice(0, -1), counted];
+      });
+    }
+  }
+
+  reset(): void {
+    this.longest = 0;
+    this.total = 0;
+  }
+
+  [Symbol.dispose](): void {
+    this.#patches.dispose();
+  }
+
+  #visit(): void {
+    this.total++;
+    if (++this.#current > this.longest) {
+      this.longest = this.#current;
+      this.where = this.longest % 1000 === 0 ? (new Error().stack ?? "") : this.where;
+    }
+  }
+
+  #patch(owner: object, name: string, before: (parameters: unknown[]) => unknown[]): void {
+    const methods = owner as Record<string, Method>;
+    const original = methods[name];
+    if (original === undefined) {
+      throw new Error(`there is no method ${name} to count`);
+    }
+    methods[name] = function counted(this: unknown, ...parameters: unknown[]): unknown {
+      return original.apply(this, before(parameters));
+    };
+    this.#patches.defer(() => {
+      methods[name] = original;
+    });
+  }
+}

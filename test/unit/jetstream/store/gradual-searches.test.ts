@@ -1,0 +1,139 @@
+// Counts and searches that run in steps are exact, whatever is stored or removed between the steps.
+
+import { expect, test } from "bun:test";
+import type { Gradual } from "../../../../src/base/gradual.ts";
+import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
+import { type MessageStore, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
+import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
+import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
+import { SimulatedDisk } from "../../../simulation/host/simulated-disk.ts";
+import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
+import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
+import { location, openStores } from "../../../simulation/storage/store-stage.ts";
+
+const size = 24_000;
+const patterns = [
+  ["*.*.rare"],
+  ["hot.>"],
+  ["hot.1.x"],
+  ["slow.*.x"],
+  ["slow.1.x"],
+  ["one.*.x"],
+  ["*.*.x"],
+  ["slow.0.x", "slow.*.x", "*.*.rare"],
+  ["none.*"],
+];
+
+function open(storage: string, random: SimulatedRandom): MessageStore {
+  if (storage === "memory") {
+    return new MemoryStore({ firstSequence: 1, cost: "memory", onWritten: () => undefined });
+  }
+  const time = new SimulatedTime();
+  const disk = new SimulatedDisk({ random, timers: time });
+  disk.makeDirectory("/data");
+  const config = {
+    storage: "file",
+    compression: "none",
+    firstSequence: 1,
+    isAsync: false,
+  } as const;
+  return openStores(disk, time, random, {}).openMessages(location, config);
+}
+
+class Stage {
+  readonly random: SimulatedRandom;
+  readonly store: MessageStore;
+  /** By sequence. Removed messages are empty. */
+  readonly #subjects: string[] = [""];
+
+  constructor(storage: string, seed: number) {
+    this.random = new SimulatedRandom(seed);
+    this.store = open(storage, this.random);
+    while (this.#subjects.length <= size) {
+      this.#append();
+    }
+  }
+
+  matches(filter: SubjectFilter): number[] {
+    const source = filter.patterns.join("|").replaceAll(".", "\\.");
+    const wanted = new RegExp(`^(${source.replaceAll("*", "[^.]+").replaceAll(">", ".+")})$`);
+    return [...this.#subjects.keys()].filter((at) => wanted.test(this.#subjects[at] ?? ""));
+  }
+
+  /** Prefers the rare subjects, whose counts follow back links. */
+  change(): void {
+    const { random, store } = this;
+    for (let left = 4; left > 0; left--) {
+      this.#append(random.isOne(8) ? "slow.1.x" : undefined);
+      const near = random.below(this.#subjects.length);
+      const slow = random.isOne(16) ? this.#subjects.indexOf("slow.1.x", near) : -1;
+      const sequence = random.isOne(4) ? store.state.firstSequence : Math.max(near, slow);
+      store.remove(sequence, false);
+      this.#subjects[sequence] = "";
+    }
+  }
+
+  #append(subject: string = this.#pick()): void {
+    const sequence = this.#subjects.push(subject) - 1;
+    this.store.append(runOfOne(newMessage({ sequence, subject })));
+  }
+
+  #pick(): string {
+    const { random } = this;
+    if (random.isOne(5000)) {
+      return `one.${random.below(1e6)}.rare`;
+    }
+    if (random.isOne(100)) {
+      return `slow.${random.below(2)}.x`;
+    }
+    return random.isOne(2) ? `hot.${random.below(3)}.x` : `one.${random.below(1e6)}.x`;
+  }
+}
+
+interface Running {
+  readonly work: Gradual<number>;
+  readonly expected: () => number;
+}
+
+function begin(stage: Stage): Running {
+  const { random, store } = stage;
+  const filter = new SubjectFilter(patterns[random.below(patterns.length)] ?? []);
+  const at = [1, 3000, size / 2, size - 3000, random.below(size)][random.below(5)] ?? 0;
+  const after = (): number[] => stage.matches(filter).filter((sequence) => sequence >= at);
+  switch (random.below(4)) {
+    case 0:
+      return { work: store.search.seekNext(filter, at), expected: () => after()[0] ?? Infinity };
+    case 1:
+      return {
+        work: store.search.seekPrevious(filter, at),
+        expected: () => stage.matches(filter).findLast((sequence) => sequence <= at) ?? 0,
+      };
+    default:
+      return { work: store.search.count(filter, at), expected: () => after().length };
+  }
+}
+
+test.each([
+  ["file", 1],
+  ["file", 12],
+  ["memory", 1],
+  ["memory", 12],
+])("a %s store with %i at a time", (storage, together) => {
+  const stage = new Stage(storage, together);
+  const running = Array.from({ length: together }, () => begin(stage));
+  let pauses = 0;
+  for (let ended = 0; ended < 60; ) {
+    const at = stage.random.below(together);
+    const { work, expected } = running[at] as Running;
+    const part = work.next();
+    if (part.done === true) {
+      expect(part.value).toBe(expected());
+      running[at] = begin(stage);
+      ended++;
+    } else {
+      pauses++;
+      stage.change();
+    }
+  }
+  expect(pauses).toBeGreaterThan(60);
+});
