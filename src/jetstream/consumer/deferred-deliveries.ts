@@ -15,8 +15,8 @@ const maxDeferredStatuses = 4096;
 /** The messages of one turn. */
 interface Group {
   readonly messages: VarintWriter;
-  /** The subjects that they are sent to, as byte text. */
-  readonly destinations: Set<string>;
+  /** The subjects that they are sent to, as byte text, with the number of deliveries to each. */
+  readonly destinations: Map<string, number>;
   statuses: number;
 }
 
@@ -49,10 +49,10 @@ export class DeferredDeliveries {
       return false;
     }
     if (this.#open === null) {
-      this.#open = { messages: new VarintWriter(), destinations: new Set(), statuses: 0 };
+      this.#open = { messages: new VarintWriter(), destinations: new Map(), statuses: 0 };
       this.#groups.push(this.#open);
     }
-    this.#open.destinations.add(destination);
+    this.#open.destinations.set(destination, (this.#open.destinations.get(destination) ?? 0) + 1);
     this.#write(this.#open, message);
     return true;
   }
@@ -87,11 +87,17 @@ export class DeferredDeliveries {
     }
   }
 
-  /** Drops all messages, and returns the subjects that they were for. */
-  discard(): Set<string> {
+  /** Drops all messages, and returns how many there were for each subject. */
+  discard(): Map<string, number> {
     this.#open = null;
     this.#bytes = 0;
-    return new Set(this.#groups.splice(0).flatMap(({ destinations }) => [...destinations]));
+    const counts: Map<string, number> = new Map();
+    for (const [destination, count] of this.#groups
+      .splice(0)
+      .flatMap(({ destinations }) => [...destinations])) {
+      counts.set(destination, (counts.get(destination) ?? 0) + count);
+    }
+    return counts;
   }
 
   #write({ messages }: Group, message: OutgoingMessage): void {

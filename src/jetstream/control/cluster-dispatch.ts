@@ -287,12 +287,20 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     const { clock, routing } = this.#deps;
     for (const [id, { owned, peer }] of this.#offered) {
       const { isReadOnly } = owned.request;
-      const isSilent = !routing.isReachable(peer) && (isReadOnly || this.#isLate(owned));
+      const isSilent =
+        !routing.isReachable(peer) &&
+        (isReadOnly || this.#isLate(owned) || this.#hasOtherDestination(owned));
       const isLost = clock.monotonicMillis() - owned.sinceMillis > responseWaitMillis;
       if (isSilent || isLost || !this.#takesOffers(peer)) {
         this.#responded(id, { kind: isReadOnly ? "retry" : "unavailable" });
       }
     }
+  }
+
+  /** The server that was offered the request is unreachable, so any destination is a successor. */
+  #hasOtherDestination({ request }: Owned): boolean {
+    const { kind } = this.#deps.routing.destinationOf(request, false);
+    return kind === "here" || kind === "peers";
   }
 
   /** A stream drops its uncommitted work with its leadership. The catalog completes the meta leader's work by itself. */

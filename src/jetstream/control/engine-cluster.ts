@@ -288,16 +288,14 @@ export class EngineCluster {
   /** Transfers this server's leaderships where possible, and accepts none from the balancer any more. It may be called again. */
   async handOver(): Promise<void> {
     this.#timedServices.dispose();
-    await this.#transfer.all(
-      this.#replicas.replicated(),
-      this.#replicas.standalone(),
-      this.#service.meta.group,
-    );
+    await this.#transfer.all(this.#replicas.replicated(), this.#service.meta.group);
   }
 
   /** Call after `handOver`, when the API accepts no more requests. Nothing more is written once the promise resolves. */
   async stop(): Promise<void> {
     await this.dispatch.retire();
+    const replicas = [...this.#replicas.replicated()].map(({ local }) => local);
+    await this.#transfer.holdAll([...this.#replicas.standalone(), ...replicas]);
     for (const { replicated } of this.#replicas.replicated()) {
       replicated.stopLeading();
     }
@@ -333,7 +331,14 @@ export class EngineCluster {
 
   #reconcile(): void {
     const { meta, replicator } = this.#service;
-    this.#advisories.announceLeaders(this.#replicas.followAssignments());
+    const changed = this.#replicas.followAssignments();
+    this.#advisories.announceLeaders(changed);
+    for (const {
+      replicated: { group, stream },
+    } of changed) {
+      const assigned = group && meta.state?.streams.get(group.name)?.replicas;
+      stream.readGate.setLeaving?.(group !== null && assigned?.includes(group.id) === false);
+    }
     this.#replicas.unassigned.reconcile();
     if (meta.isLeading && meta.state?.servers.has(replicator.peer)) {
       this.#becomeReady();

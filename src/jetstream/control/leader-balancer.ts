@@ -36,7 +36,7 @@ const minMovesPerStep = 4;
 const maxMovesPerStep = 32;
 /** A stream stays this long with the server that the balancer gave it to. */
 const movedHoldMillis = 300_000;
-/** A stream is left alone this long after a step-down that named no server, or after a publish without a reply subject. */
+/** A stream is left alone this long after a step-down that named no server. */
 const longHoldMillis = 3_600_000;
 const maxHoldsPerReport = 1000;
 
@@ -95,8 +95,6 @@ interface Meter {
   /** The applied index in this round and the one before. A transferee must have reached the earlier one. */
   applied: number;
   appliedBefore: number;
-  unconfirmedPublishes: number;
-  fixedUntil: number;
   /** The last transfer from here. If the leadership comes back, or never left, it is not offered to the same process again soon. */
   offered: { readonly serverId: string; readonly until: number } | null;
 }
@@ -233,12 +231,6 @@ export class LeaderBalancer implements Disposable {
     meter.operations = operations;
     meter.appliedBefore = meter.applied;
     meter.applied = applied;
-    // A handover tells publishes apart by their reply subjects, and a publisher without one would not notice a loss.
-    const unconfirmed = local.stream?.ingest.unconfirmedPublishes ?? 0;
-    if (unconfirmed !== meter.unconfirmedPublishes) {
-      meter.unconfirmedPublishes = unconfirmed;
-      meter.fixedUntil = this.#now + longHoldMillis;
-    }
     return meter;
   }
 
@@ -311,7 +303,7 @@ export class LeaderBalancer implements Disposable {
   #targetsOf({ group, meter }: Leadership, accepting: readonly Report[]): readonly PeerId[] {
     const placed = this.#deps.meta.state?.streams.get(group.name);
     const isStable = placed?.origin === null && placed.leaving.length === 0;
-    if (!isStable || group.refusal !== null || meter.fixedUntil > this.#now) {
+    if (!isStable || group.refusal !== null) {
       return [];
     }
     const { offered, appliedBefore } = meter;
@@ -415,8 +407,6 @@ function newMeter(): Meter {
     isBusy: false,
     applied: 0,
     appliedBefore: 0,
-    unconfirmedPublishes: 0,
-    fixedUntil: 0,
     offered: null,
   };
 }

@@ -1,11 +1,12 @@
 // Makes up for what failed stream leaders have lost. Publishes without a response get an error, because they may or may not be
 // stored. Recent acknowledgements are repeated, and waiting pull requests end so that their clients pull again.
 
+import { byteTextBytes } from "../../base/byte-text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage } from "../../broker/message.ts";
 import type { ForwardedPulls } from "./forwarded-pulls.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
-import { AccountTraffic, type LostTenure } from "./lost-requests.ts";
+import { type LostTenure, lostRequests } from "./lost-requests.ts";
 import { refusePublish } from "./refusals.ts";
 
 /** The time for responses that are still on their way, and for the notice that the leader left in good order. */
@@ -46,14 +47,7 @@ export class Failovers implements Disposable {
     for (const [account, failovers] of Map.groupBy(due, ({ stream }) => stream.account)) {
       const client = clientOf(account);
       if (client !== null) {
-        const from = failovers.reduce(
-          (least, one) => Math.min(least, one.from),
-          Number.POSITIVE_INFINITY,
-        );
-        const traffic = new AccountTraffic(client, from);
-        for (const failover of failovers) {
-          makeUp(failover, traffic, client);
-        }
+        makeUp(failovers, client);
       }
     }
   }
@@ -64,13 +58,17 @@ export class Failovers implements Disposable {
   }
 }
 
-function makeUp(failover: Failover, traffic: AccountTraffic, client: InternalClient): void {
-  const { publishes, acks } = traffic.lostIn(failover);
-  for (const reply of publishes) {
-    refusePublish(client, failover.stream, reply);
+/** The acknowledgements come first, so that the new pull requests do not get their messages again. */
+function makeUp(failovers: readonly Failover[], client: InternalClient): void {
+  for (const { kind, tenure, logged } of lostRequests(client, failovers)) {
+    const { subject, reply, body } = logged;
+    if (kind === "publish") {
+      refusePublish(client, tenure.stream, reply);
+    } else {
+      tenure.repeat(client.messageOf(subject, reply, byteTextBytes(body)), client);
+    }
   }
-  for (const ack of acks) {
-    failover.repeat(ack, client);
+  for (const { pulls, noticedMillis } of failovers) {
+    pulls?.expire(noticedMillis);
   }
-  failover.pulls?.expire(failover.noticedMillis);
 }

@@ -22,6 +22,10 @@ export function ackPatternsOf({ domain, name }: StreamName): readonly string[] {
   return [`$JS.ACK.${name}.*.*.*.*.*.*`, `$JS.ACK.${domain || "_"}.*.${name}.*.*.*.*.*.>`];
 }
 
+export function pullPatternOf({ name }: StreamName): string {
+  return `${pullPrefix}${name}.*`;
+}
+
 export function getPatternsOf({ domain, name }: StreamName): readonly string[] {
   const roots = domain === "" ? ["$JS"] : ["$JS", `$JS.${domain}`];
   return roots.flatMap((root) => [

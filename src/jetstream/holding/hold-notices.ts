@@ -5,6 +5,7 @@
 //   wants to hand over     -- leaving -->  holds the stream's messages
 //                         <-- holding --   after all earlier messages have arrived
 //   has replied to all     -- left ----->  has nothing to make up for
+//   or stopped too early   -- deposed -->  holds, confirms with "holding", and makes up for what is lost
 //                         <-- wanted ---   repeated while it holds
 
 import type { InternalClient } from "../../broker/internal-client.ts";
@@ -21,7 +22,7 @@ export interface Sender {
   readonly cluster: string;
 }
 
-/** `tenure` counts the times that the sender has begun to lead a stream. `round` pairs "holding" with "leaving". `id` is that of a stream. */
+/** `tenure` counts the times that the sender has begun to lead a stream. `round` pairs "holding" with its request. `id` is that of a stream. */
 export type Notice =
   | { readonly kind: "leading"; readonly stream: HeldStream; readonly tenure: number }
   | {
@@ -30,6 +31,8 @@ export type Notice =
       readonly tenure: number;
       readonly round: number;
     }
+  /** The leader has stopped without a complete handover. */
+  | { readonly kind: "deposed"; readonly id: string; readonly round: number }
   | { readonly kind: "holding"; readonly id: string; readonly round: number }
   | { readonly kind: "left"; readonly id: string; readonly tenure: number }
   /** The stream was deleted, or its messages cannot be held. */
@@ -55,6 +58,7 @@ const codec = record<{ readonly from: Sender; readonly notices: readonly Notice[
       left: [3, { id: text(), tenure: number }],
       gone: [4, { id: text() }],
       wanted: [5, { id: text() }],
+      deposed: [6, { id: text(), round: number }],
     }),
   ),
 });

@@ -27,6 +27,7 @@ export class Holding implements NoticeListener, Disposable {
     this.#deps = deps;
     this.#notices = this.#resources.use(new HoldNotices(deps.timers, deps.self, this));
     this.#led = new LedStreams(deps, this.#notices);
+    this.#resources.defer(() => this.#led.dropPlaceholders());
     this.#known = this.#resources.use(new KnownStreams(deps, this.#notices));
   }
 
@@ -98,6 +99,7 @@ export class Holding implements NoticeListener, Disposable {
 
   /** Call before the account is closed. */
   dropAccount(name: string, client: InternalClient): void {
+    this.#led.dropPlaceholders();
     this.#known.dropAccount(name, client);
   }
 
@@ -144,6 +146,10 @@ export class Holding implements NoticeListener, Disposable {
             id: idOf(notice.stream),
             round: notice.round,
           });
+      case "deposed":
+        this.#known.deposed(from, notice.id);
+        return () =>
+          this.#notices.send(from.id, { kind: "holding", id: notice.id, round: notice.round });
       case "holding":
         this.#led.onHolding(
           from.id,

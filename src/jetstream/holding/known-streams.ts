@@ -74,13 +74,15 @@ export class KnownStreams implements Disposable {
 
   /** Returns a function to call when the leader's subscription interest has arrived, or null if nothing waits for that. */
   leading(leader: Sender, stream: HeldStream, number: number): (() => void) | null {
+    const hasNewSubjects =
+      `${this.#known.get(idOf(stream))?.stream.subjects}` !== `${stream.subjects}`;
     const known = this.#note(leader, stream, number);
     const { hold, outages } = known;
     if (hold?.isReopening && leader.id !== this.#deps.self().id) {
       // The new leader has its own copy of some of these messages.
       this.#abandon(known);
     }
-    for (const other of this.#holding) {
+    for (const other of hasNewSubjects ? this.#holding : []) {
       if (other !== known && overlap(other.stream, stream)) {
         this.#forget(other);
       }
@@ -132,11 +134,22 @@ export class KnownStreams implements Disposable {
   lost(server: string): void {
     for (const known of this.#known.values()) {
       if (known.tenure.leader.id === server) {
-        this.#hold(known, false);
-        this.#failOver(known);
-        known.tenure.logFrom = this.#logPosition(known);
+        this.#failed(known);
       }
     }
+  }
+
+  deposed(leader: Sender, id: string): void {
+    const known = this.#known.get(id);
+    if (known?.tenure.leader.id === leader.id) {
+      this.#failed(known);
+    }
+  }
+
+  #failed(known: Known): void {
+    this.#hold(known, false);
+    this.#failOver(known);
+    known.tenure.logFrom = this.#logPosition(known);
   }
 
   // --- streams of this server
@@ -201,6 +214,10 @@ export class KnownStreams implements Disposable {
   #failOver(known: Known): void {
     const { stream, tenure, pulls } = known;
     known.pulls = null;
+    if (tenure.leader.id === this.#deps.self().id) {
+      // The log has only the copies that went to plain subscribers. The stream has answered its own clients.
+      return;
+    }
     this.#failovers.add({
       stream,
       from: tenure.logFrom,

@@ -4,6 +4,7 @@ import { idOf, type StreamName } from "../stream/stream-name.ts";
 import type { HeldStream } from "./held-stream.ts";
 import type { HoldNotices, Notice } from "./hold-notices.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
+import { openPlaceholder } from "./placeholder.ts";
 
 /** A leader waits this long for the other servers to confirm that they hold a stream's messages. */
 const maxConfirmMillis = 1000;
@@ -30,6 +31,8 @@ export class LedStreams {
   readonly #deps: HoldingDeps;
   readonly #notices: HoldNotices;
   readonly #led: Map<string, Led> = new Map();
+  /** By round, for the streams that have stopped here without a complete handover. */
+  readonly #deposed: Map<number, Handover> = new Map();
   #lastNumber = 0;
   #isSupported = true;
 
@@ -75,25 +78,27 @@ export class LedStreams {
    * first. Returns false, without a later call, if the messages cannot be held.
    */
   handOver(stream: StreamName, onHeld: () => void): boolean {
-    const { timers, isSilent } = this.#deps;
     const led = this.#led.get(idOf(stream));
     this.review();
     if (led === undefined || !this.#isSupported) {
       return false;
     }
     this.#cancel(led);
+    led.handover = this.#begin(onHeld);
+    this.#notices.broadcast(this.#noticeOf(led));
+    return true;
+  }
+
+  #begin(onHeld: () => void): Handover {
+    const { timers, isSilent, self } = this.#deps;
     const handover: Handover = {
       round: ++this.#lastNumber,
-      awaited: new Set(
-        [this.#deps.self().id, ...this.#notices.servers].filter((id) => !isSilent(id)),
-      ),
+      awaited: new Set([self().id, ...this.#notices.servers].filter((id) => !isSilent(id))),
       isFar: false,
       onHeld,
       timer: timers.after(maxConfirmMillis, () => this.#conclude(handover)),
     };
-    led.handover = handover;
-    this.#notices.broadcast(this.#noticeOf(led));
-    return true;
+    return handover;
   }
 
   /** The handover has failed, and this server goes on leading. */
@@ -113,7 +118,7 @@ export class LedStreams {
       return;
     }
     const { tenure, handover } = led;
-    const isHandedOver = handover?.onHeld === null;
+    const isHandedOver = handover?.onHeld === null && handover.awaited.size === 0;
     this.#cancel(led);
     this.#led.delete(id);
     if (!this.#isSupported || this.#deps.exists(stream) === false || !(hasSuccessor || handover)) {
@@ -121,7 +126,25 @@ export class LedStreams {
     } else if (isHandedOver) {
       this.#notices.broadcast({ kind: "left", id, tenure });
     } else {
-      this.#notices.broadcast({ kind: "leaving", stream: led.stream, tenure, round: 0 });
+      this.#depose(led.stream);
+    }
+  }
+
+  #depose(stream: HeldStream): void {
+    const client = this.#deps.clientOf(stream.account);
+    const placeholder = client === null ? null : openPlaceholder(client, stream);
+    const handover = this.#begin(() => {
+      this.#deposed.delete(handover.round);
+      placeholder?.[Symbol.dispose]();
+    });
+    this.#deposed.set(handover.round, handover);
+    this.#notices.broadcast({ kind: "deposed", id: idOf(stream), round: handover.round });
+  }
+
+  /** Call before an account is closed. */
+  dropPlaceholders(): void {
+    for (const handover of this.#deposed.values()) {
+      this.#conclude(handover);
     }
   }
 
@@ -158,7 +181,7 @@ export class LedStreams {
   }
 
   onHolding(server: string, isFar: boolean, id: string, round: number): void {
-    const handover = this.#led.get(id)?.handover;
+    const handover = this.#deposed.get(round) ?? this.#led.get(id)?.handover;
     if (handover?.round === round) {
       handover.isFar ||= isFar;
       this.#confirm(handover, server);

@@ -1,11 +1,9 @@
 // Finds, in the fabric's traffic log, what this server had sent to stream leaders that failed: publishes without a response, and
 // acknowledgements that may not have been replicated.
 
-import { byteTextBytes } from "../../base/byte-text.ts";
 import type { LoggedMessage } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
-import type { KeptMessage } from "../../broker/message.ts";
-import { matches } from "../../subjects/overlap.ts";
+import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { ackPatternsOf, type HeldStream } from "./held-stream.ts";
 
 /** Acknowledgements are repeated from this long before the failure was noticed, which takes up to three seconds. */
@@ -21,61 +19,47 @@ export interface LostTenure {
   readonly noticedMillis: number;
 }
 
-export interface LostRequests {
-  /** The reply subjects of the publishes. */
-  readonly publishes: readonly string[];
-  readonly acks: readonly KeptMessage[];
+export interface LostRequest<Tenure> {
+  readonly kind: "publish" | "ack";
+  readonly tenure: Tenure;
+  readonly logged: LoggedMessage;
 }
 
-/** Reads the log of one account once, for any number of its streams. */
-export class AccountTraffic {
-  readonly #client: InternalClient;
-  /** The acknowledgements without a reply subject, and the requests without a response, by the token that selects a stream. */
-  readonly #open: Map<string, readonly LoggedMessage[]>;
-
-  constructor(client: InternalClient, from: number) {
-    const logged = client.readLog(from);
-    const answeredAt: Map<string, number> = new Map();
-    for (const { isResponse, subject, position } of logged) {
-      if (isResponse) {
-        answeredAt.set(subject, position);
-      }
+/** Reads the log of one account once, for any number of its streams. The result is in the order of sending. */
+export function lostRequests<Tenure extends LostTenure>(
+  client: InternalClient,
+  tenures: readonly Tenure[],
+): readonly LostRequest<Tenure>[] {
+  const wanted: PatternTrie<Omit<LostRequest<Tenure>, "logged">> = new PatternTrie();
+  let from = Number.POSITIVE_INFINITY;
+  for (const tenure of tenures) {
+    from = Math.min(from, tenure.from);
+    for (const pattern of tenure.stream.subjects) {
+      wanted.add(pattern, { kind: "publish", tenure });
     }
-    const open = logged.filter(
+    for (const pattern of ackPatternsOf(tenure.stream)) {
+      wanted.add(pattern, { kind: "ack", tenure });
+    }
+  }
+  const all = client.readLog(from);
+  const answeredAt = new Map(
+    all.flatMap(({ isResponse, subject, position }) => (isResponse ? [[subject, position]] : [])),
+  );
+  return all
+    .filter(
       ({ isResponse, reply, position }) => !isResponse && (answeredAt.get(reply) ?? -1) < position,
-    );
-    this.#client = client;
-    this.#open = Map.groupBy(open, ({ subject }) => ackedStreamOf(subject));
-  }
-
-  lostIn({ stream, from, until, noticedMillis }: LostTenure): LostRequests {
-    const sentOn = (group: string, patterns: readonly string[]): readonly LoggedMessage[] =>
-      (this.#open.get(group) ?? []).filter(
-        ({ position, subject }) =>
-          position >= from &&
-          position < until &&
-          patterns.some((pattern) => matches(pattern, subject)),
-      );
-    // Most messages of a fast batch get no response of their own.
-    const publishes = sentOn("", stream.subjects).flatMap(({ reply }) =>
-      reply.endsWith(".$FI") ? [] : reply,
-    );
-    const acks = sentOn(stream.name, ackPatternsOf(stream))
-      .filter(
-        ({ millis, body }) =>
-          millis >= noticedMillis - maxRepeatedAckMillis && finalAcks.includes(body),
-      )
-      .map(({ subject, reply, body }) =>
-        this.#client.messageOf(subject, reply, byteTextBytes(body)),
-      );
-    return { publishes, acks };
-  }
+    )
+    .flatMap((logged) => wanted.match(logged.subject).map((found) => ({ ...found, logged })))
+    .filter(isLost);
 }
 
-const shortAckTokens = 9;
-
-/** Returns "" unless the subject is that of an acknowledgement. */
-function ackedStreamOf(subject: string): string {
-  const tokens = subject.startsWith("$JS.ACK.") ? subject.split(".") : [];
-  return tokens[tokens.length === shortAckTokens ? 2 : 4] ?? "";
+function isLost({ kind, tenure, logged }: LostRequest<LostTenure>): boolean {
+  if (logged.position < tenure.from || logged.position >= tenure.until) {
+    return false;
+  }
+  // Most messages of a fast batch get no response of their own.
+  return kind === "publish"
+    ? !logged.reply.endsWith(".$FI")
+    : logged.millis >= tenure.noticedMillis - maxRepeatedAckMillis &&
+        finalAcks.includes(logged.body);
 }

@@ -314,10 +314,14 @@ export class PlacedReplicas {
   #mayLeave(replica: ReplicaId): boolean {
     const { host, scheduleReconcile } = this.#deps;
     let isReady = host.prepareToLeave === undefined;
+    let hasReturned = false;
     host.prepareToLeave?.(replica, () => {
       isReady = true;
-      scheduleReconcile();
+      if (hasReturned) {
+        scheduleReconcile();
+      }
     });
+    hasReturned = true;
     return isReady;
   }
 

@@ -14,6 +14,9 @@ const renewMillis = 1000;
 /** Where stale reads are allowed, a read waits this long for the entries that the replica has already received. */
 const maxStaleWaitMillis = 250;
 
+/** A replica that is to be removed goes on serving this long as a follower, until a new leader has subscribed. */
+const leaveMillis = 200;
+
 /** After a download from the bucket has failed, a follower leaves direct gets to the other replicas for this long. */
 const bucketPauseMillis = 30_000;
 
@@ -31,6 +34,7 @@ export class ReplicaReads implements ReadGate {
   #isServing = false;
   /** A read timed out. The replica leaves direct gets to the others until it has caught up with a read index. */
   #isSuspended = false;
+  #isLeaving = false;
   #leaderSeenMillis = 0;
   #confirmed: Confirmed | null = null;
   #failedDownloads = 0;
@@ -70,7 +74,7 @@ export class ReplicaReads implements ReadGate {
     const now = this.#now;
     if (group?.isServed) {
       this.#leaderSeenMillis = now;
-      this.#isServing ||= group.isWhole && group.isUpToDate;
+      this.#isServing ||= !this.#isLeaving && group.isWhole && group.isUpToDate;
     }
     if (this.#isSuspended) {
       this.#isSuspended = !this.#hasAppliedRecentIndex(now);
@@ -101,6 +105,25 @@ export class ReplicaReads implements ReadGate {
 
   stopLeading(): void {
     this.#leaderSeenMillis = this.#now;
+    this.#stopIfLeaving();
+  }
+
+  /** A removed follower gets no read index any more, so it leaves its gets to the other replicas beforehand. */
+  setLeaving(isLeaving: boolean): void {
+    if (isLeaving !== this.#isLeaving) {
+      this.#isLeaving = isLeaving;
+      this.#stopIfLeaving();
+    }
+  }
+
+  #stopIfLeaving(): void {
+    if (this.#isLeaving) {
+      this.#stream.timers.after(leaveMillis, () => {
+        if (this.#isLeaving && this.#queue.group?.isLeading !== true) {
+          this.stop();
+        }
+      });
+    }
   }
 
   /** The replica is halted, or a snapshot is replacing its contents. */

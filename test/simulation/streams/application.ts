@@ -5,6 +5,7 @@ import type { StreamCluster } from "./stream-cluster.ts";
 
 const stepMillis = 12;
 const timeoutMillis = 5000;
+const minPauseMillis = 1000;
 const batch = 20;
 const pullBody = JSON.stringify({ batch, expires: 30e9 });
 
@@ -16,8 +17,12 @@ export class Application {
   readonly acknowledged: Map<string, number> = new Map();
   /** The bodies of the deliveries to its worker. */
   readonly jobs: string[] = [];
-  /** The longest wait for a response, or between two jobs. */
-  longestPauseMillis = 0;
+  /** The long waits for a response, or between two jobs. */
+  readonly pauses: {
+    readonly what: string;
+    readonly millis: number;
+    readonly endMillis: number;
+  }[] = [];
   readonly #cluster: StreamCluster;
   readonly #client: SimulatedClient;
   readonly #requests: Promise<void>[] = [];
@@ -72,7 +77,7 @@ export class Application {
   #request(subject: string, body: string, onReply?: (reply: Received) => void): void {
     const since = this.#now;
     const conclude = (reply: Received | null): void => {
-      this.longestPauseMillis = Math.max(this.longestPauseMillis, this.#now - since);
+      this.#waited(subject, since);
       if (
         reply === null ||
         isStatus(reply) ||
@@ -91,6 +96,13 @@ export class Application {
     this.#requests.push(this.#client.request(subject, body, "", timeoutMillis).then(conclude));
   }
 
+  #waited(what: string, sinceMillis: number): void {
+    const millis = this.#now - sinceMillis;
+    if (millis >= minPauseMillis) {
+      this.pauses.push({ what, millis, endMillis: this.#now });
+    }
+  }
+
   #pull(): void {
     this.#wanted = batch;
     this.#client.publish(
@@ -104,7 +116,7 @@ export class Application {
   #work(message: Received): void {
     if (!isStatus(message)) {
       if (!this.#isStopped) {
-        this.longestPauseMillis = Math.max(this.longestPauseMillis, this.#now - this.#jobMillis);
+        this.#waited("job", this.#jobMillis);
       }
       this.#jobMillis = this.#now;
       this.jobs.push(message.body);

@@ -179,7 +179,7 @@ test.each(seeds(4))(
   120_000,
 );
 
-test("a stream whose publishers ask for no acknowledgement is not moved, and misses nothing", async () => {
+test("a stream whose publishers ask for no acknowledgement is moved too, and misses nothing", async () => {
   const cluster = new StreamCluster(3);
   await cluster.play(async () => {
     const names = await create(cluster, "R", 6);
@@ -190,7 +190,7 @@ test("a stream whose publishers ask for no acknowledgement is not moved, and mis
       }
       await cluster.pause(500);
     }
-    expect(await leadersOf(cluster, names)).not.toContain("three");
+    expect(await leadersOf(cluster, names)).toContain("three");
     for (const name of names) {
       expect((await infoOf(cluster, name)).state?.messages).toBe(80);
     }

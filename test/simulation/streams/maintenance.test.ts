@@ -1,8 +1,15 @@
 // Checks what applications without retries notice of maintenance, which must be nothing, and of a failed leader.
 
-import { expect, test } from "bun:test";
-import { maxHoldMillis } from "../../../src/jetstream/holding/stream-hold.ts";
-import type { SimulatedClient } from "../host/simulated-client.ts";
+import { expect, spyOn, test } from "bun:test";
+import {
+  type AccountOptions,
+  emptyAccount,
+  unlimitedJetStream,
+} from "../../../src/config/options/options.ts";
+import { LeadershipTransfer } from "../../../src/jetstream/control/hosting/leadership-transfer.ts";
+import { maxHoldMillis, StreamHold } from "../../../src/jetstream/holding/stream-hold.ts";
+import { Server } from "../../../src/server/server.ts";
+import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { Application } from "./application.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";
@@ -100,12 +107,12 @@ async function expectUnnoticed(
   reader.subscribe("s.*", ({ body }) => seen.push(body));
   const applications = await runDuring(cluster, clients, event);
   const stored = await storedBodies(cluster, reader);
-  for (const [index, { errors, published, longestPauseMillis }] of applications.entries()) {
+  for (const [index, { errors, published, pauses }] of applications.entries()) {
     const isOwn = (body: string): boolean => body.startsWith(`${clients[index]?.name} `);
     expect(errors).toEqual([]);
     expect(stored.filter(isOwn)).toEqual(published);
     expect(seen.filter(isOwn)).toEqual(published);
-    expect(longestPauseMillis).toBeLessThan(1000);
+    expect(pauses).toEqual([]);
   }
   expect(applications.flatMap(({ jobs }) => jobs).sort()).toEqual(stored.slice(1).sort());
 }
@@ -197,6 +204,83 @@ test("no client of a leaf node or of a server without JetStream notices a step-d
   });
 }, 120_000);
 
+test.each(["service", "stream"] as const)(
+  "publishes through a %s import are stored once and in order across step-downs",
+  async (kind) => {
+    const cluster = new StreamCluster(580, []);
+    const offer = {
+      kind,
+      subject: "in.*",
+      accounts: [],
+      accountTokenPosition: 0,
+      responseType: "single",
+      thresholdMillis: null,
+      latency: null,
+      allowTrace: false,
+    } as const;
+    const use = { kind, subject: "in.*", to: null, prefix: null, share: false, allowTrace: false };
+    const account = (name: string, other: string, isExporting: boolean): AccountOptions => ({
+      ...emptyAccount(name),
+      users: [{ name, password: name, nkey: null, permissions: null, allowedConnectionTypes: [] }],
+      ...(isExporting ? { exports: [offer] } : { imports: [{ ...use, account: other }] }),
+    });
+    const accounts = [
+      { ...account("A", "B", kind === "service"), jetStream: unlimitedJetStream },
+      account("B", "A", kind === "stream"),
+    ];
+    await cluster.play(async () => {
+      for (const at of [0, 1, 2]) {
+        cluster.start(at, { accounts: [...cluster.options(at).accounts, ...accounts] });
+      }
+      const [owner, publisher] = [cluster.user(0, "A"), cluster.user(1, "B")];
+      await prepare(cluster, { subjects: ["s.*", "in.*"] }, {}, owner);
+      const events = stepDown(cluster, owner).then(() => stepDown(cluster, owner));
+      const bodies = Array.from({ length: 400 }, (_, at) => `${at}`);
+      const replies: Promise<Received | null>[] = [];
+      for (const body of bodies) {
+        if (kind === "service") {
+          replies.push(publisher.request("in.a", body));
+        } else {
+          publisher.publish("in.a", body);
+        }
+        await cluster.pause(4);
+      }
+      await events;
+      expect(
+        (await Promise.all(replies)).filter((reply) => reply === null || succeeded(reply) === null),
+      ).toEqual([]);
+      expect(await storedBodies(cluster, owner)).toEqual(["fixed", ...bodies]);
+    });
+  },
+  120_000,
+);
+
+test("beside a server of an older release nothing is held, and no acknowledged publish is lost or stored twice", async () => {
+  const { jetStreamInfo } = Server.prototype;
+  using _older = spyOn(Server.prototype, "jetStreamInfo").mockImplementation(function (
+    this: Server,
+  ) {
+    return { ...jetStreamInfo.call(this), holdsMessages: false };
+  });
+  using holds = spyOn(StreamHold.prototype, "hold");
+  const cluster = new StreamCluster(581);
+  await cluster.play(async () => {
+    await prepare(cluster);
+    const applications = await runDuring(cluster, clientsAt(cluster, [0, 1, 2]), () =>
+      stepDown(cluster),
+    );
+    const stored = await storedBodies(cluster, cluster.client(0));
+    expect(holds).not.toHaveBeenCalled();
+    expect(new Set(stored).size).toBe(stored.length);
+    for (const { errors, acknowledged } of applications) {
+      expect(errors.filter((error) => error !== "publish 503")).toEqual([]);
+      expect([...acknowledged.values()].map((sequence) => stored[sequence - 1])).toEqual([
+        ...acknowledged.keys(),
+      ]);
+    }
+  });
+}, 120_000);
+
 test.each([
   ["is killed", 2000, (cluster: StreamCluster, at: number): void => cluster.kill(at)],
   ["freezes", 4000, (cluster: StreamCluster, at: number): void => cluster.machine(at).freeze()],
@@ -217,7 +301,7 @@ test.each([
       });
       const stored = await storedBodies(cluster, clients[0] ?? cluster.client(0));
       expect(new Set(stored).size).toBe(stored.length);
-      for (const { errors, acknowledged, published, longestPauseMillis } of applications) {
+      for (const { errors, acknowledged, published, pauses } of applications) {
         expect(errors.filter((error) => error !== "publish 10008")).toEqual([]);
         expect([...acknowledged.values()].map((sequence) => stored[sequence - 1])).toEqual([
           ...acknowledged.keys(),
@@ -225,13 +309,44 @@ test.each([
         expect(stored.filter((body) => published.includes(body))).toEqual(
           published.filter((body) => stored.includes(body)),
         );
-        expect(longestPauseMillis).toBeLessThan(limit);
+        expect(pauses.filter(({ millis }) => millis >= limit)).toEqual([]);
       }
       expect(applications.flatMap(({ jobs }) => jobs).sort()).toEqual(stored.slice(1).sort());
     });
   },
   120_000,
 );
+
+test('a leader that is deposed without a handover causes no "no responders"', async () => {
+  const cluster = new StreamCluster(579);
+  await cluster.play(async () => {
+    await prepare(cluster);
+    const leader = await leaderOf(cluster);
+    // The step-down is replaced by a message from a later term.
+    using _deposing = spyOn(LeadershipTransfer.prototype, "begin").mockImplementation(
+      ({ replicated: { group } }) => {
+        group?.receiveMessage(group.peers[0] ?? group.id, {
+          kind: "takeOver",
+          term: group.term + 1,
+        });
+        return true;
+      },
+    );
+    cluster.delayAll(20);
+    const applications = await runDuring(cluster, clientsAt(cluster, [0, 1, 2]), async () => {
+      await cluster.client(leader).request("$JS.API.STREAM.LEADER.STEPDOWN.S");
+      await cluster.pause(3000);
+    });
+    const stored = await storedBodies(cluster, cluster.client(0));
+    expect(new Set(stored).size).toBe(stored.length);
+    expect(new Set(applications.flatMap(({ errors }) => errors))).toEqual(
+      new Set(["publish 10008"]),
+    );
+    expect(
+      applications.flatMap(({ pauses }) => pauses).filter(({ millis }) => millis > 3000),
+    ).toEqual([]);
+  });
+}, 120_000);
 
 test("without a quorum, publishes get an error and never no responders, and workers resume with the stream", async () => {
   const cluster = new StreamCluster(577);
@@ -266,4 +381,4 @@ test("a deleted stream's subjects get no responders on every server", async () =
       expect((await client.request("s.a", "", "", 20))?.headers).toContain("503");
     }
   });
-});
+}, 120_000);

@@ -45,7 +45,7 @@ test.each(consumers)("%s consumer serves no pull after its peers saw a reset", (
     await story.until(() => received.length > 0);
     await cluster.pause(100);
     expect(bodiesOf(received)).toEqual([]);
-    expect(statusesOf(received)).toEqual(["409 Leadership Change"]);
+    expect(statusesOf(received)).toEqual(["408 Request Timeout"]);
   }),
 );
 

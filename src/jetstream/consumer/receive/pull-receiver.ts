@@ -249,10 +249,10 @@ export class PullReceiver implements Receiver {
   }
 
   /**
-   * Ends the waiting requests because the consumer is stopping or was deleted. `unserved` holds the reply subjects of requests whose
-   * messages will not be sent after all, so they get the same status.
+   * Ends the waiting requests because the consumer is stopping or was deleted. `unserved` counts, by reply subject, the
+   * messages that will not be sent after all. Their requests get the same status.
    */
-  endAll(reason: "shutdown" | "deleted", unserved: Set<string> = new Set()): void {
+  endAll(reason: "shutdown" | "deleted", unserved: Map<string, number> = new Map()): void {
     for (const { to, left, bytesLeft } of this.#takeAll(unserved)) {
       const header =
         reason === "shutdown"
@@ -268,7 +268,7 @@ export class PullReceiver implements Receiver {
   }
 
   /** Like `expireAll`, once the next leader accepts requests. For `unserved`, see `endAll`. */
-  expireWhenServed(requestSubject: string, unserved: Set<string> = new Set()): void {
+  expireWhenServed(requestSubject: string, unserved: Map<string, number> = new Map()): void {
     const { deps, accountClient, sender } = this.#core;
     const subject = byteTextOf(requestSubject);
     const requests = this.#takeAll(unserved);
@@ -289,12 +289,18 @@ export class PullReceiver implements Receiver {
     }
   }
 
-  #takeAll(unserved: Set<string>): readonly Pick<PullRequest, "to" | "left" | "bytesLeft">[] {
-    const waiting = [...this.#queue.drain()];
-    const complete = unserved.difference(new Set(waiting.map(({ reply }) => reply)));
+  /** Clients count the messages that they are owed, and pull again only if the status releases enough of them. */
+  #takeAll(
+    unserved: Map<string, number>,
+  ): readonly Pick<PullRequest, "to" | "left" | "bytesLeft">[] {
+    const waiting = [...this.#queue.drain()].map(({ to, reply, left, bytesLeft }) => {
+      const unsent = unserved.get(reply) ?? 0;
+      unserved.delete(reply);
+      return { to, left: left + unsent, bytesLeft };
+    });
     return [
       ...waiting,
-      ...[...complete].map((reply) => ({ to: byteTextBytes(reply), left: 0, bytesLeft: 0 })),
+      ...[...unserved].map(([reply, left]) => ({ to: byteTextBytes(reply), left, bytesLeft: 0 })),
     ];
   }
 

@@ -127,38 +127,34 @@ export class LeadershipTransfer {
     }
   }
 
-  /**
-   * For a server that stops. Resolves when other servers lead all groups that can have another leader, and hold the messages of
-   * the remaining streams, or after a timeout.
-   */
-  async all(
-    replicas: Iterable<LocalReplica>,
-    unreplicated: Iterable<AccountStream>,
-    meta: ReplicaGroup | null,
-  ): Promise<void> {
-    const led = [...replicas].filter(({ replicated }) => replicated.isLeading);
-    const leaving = new Set(led.filter((one) => this.begin(one)));
-    const groups = [...leaving].map((one) => one.replicated.group);
+  /** For a server that stops. Resolves when other servers lead all groups that can have another leader, or after a timeout. */
+  async all(replicas: Iterable<LocalReplica>, meta: ReplicaGroup | null): Promise<void> {
+    const leaving = [...replicas].filter((one) => this.begin(one));
+    const groups = leaving.map((one) => one.replicated.group);
     if (meta?.transferLeadership()) {
       groups.push(meta);
     }
-    const staying = new Set([
-      ...unreplicated,
-      ...led.flatMap((one) => (leaving.has(one) ? [] : one.local)),
-    ]);
-    for (const local of staying) {
+    await this.#while(() => groups.some((group) => group?.isLeading));
+    if (leaving.some(({ local }) => !this.#holding.hidesHandovers(local.access.account))) {
+      await this.#pause(pullsMillis);
+    }
+  }
+
+  /** For the streams that stop with this server. Resolves when the other servers hold their messages, or after a timeout. */
+  holdAll(streams: Iterable<AccountStream>): Promise<void> {
+    const running: Set<AccountStream> = new Set();
+    for (const local of streams) {
       if (local.stream?.ingest.isListening && this.#holding.hidesHandovers(local.stream.account)) {
-        this.#quieten(local, () => staying.delete(local));
-      } else {
-        staying.delete(local);
+        running.add(local);
+        this.#quieten(local, () => running.delete(local));
       }
     }
-    const isAnyLeft = (): boolean => staying.size > 0 || groups.some((group) => group?.isLeading);
-    for (let waited = 0; isAnyLeft() && waited < maxStopMillis; waited += pollMillis) {
+    return this.#while(() => running.values().some(({ stream }) => stream?.ingest.isListening));
+  }
+
+  async #while(isWaiting: () => boolean): Promise<void> {
+    for (let waited = 0; isWaiting() && waited < maxStopMillis; waited += pollMillis) {
       await this.#pause(pollMillis);
-    }
-    if ([...leaving].some(({ local }) => !this.#holding.hidesHandovers(local.access.account))) {
-      await this.#pause(pullsMillis);
     }
   }
 

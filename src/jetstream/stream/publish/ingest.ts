@@ -31,8 +31,6 @@ export class Ingest implements Subscriber {
   readonly #subscriptions: Map<string, Disposable> = new Map();
   /** The length of the next run. It follows what the rules admit, so that a stream that admits few does not collect many in vain. */
   #runLength: number = maxRunMessages;
-  /** Increases with publishes that have no reply subject. Only the first message of a run is counted. */
-  unconfirmedPublishes = 0;
   /** Whether the stream is running on this server. */
   isListening = false;
   /** Called when the stream has started, stopped or been reconfigured. */
@@ -116,7 +114,6 @@ export class Ingest implements Subscriber {
     const { bytes } = rows;
     draft.clear();
     draft.round = message.round;
-    this.unconfirmedPublishes += rows.replyLength(row) === 0 ? 1 : 0;
     if (message.isShown) {
       draft.subject = message.subject;
     } else {

@@ -16,6 +16,8 @@ export interface ReadGate {
   mustWait(): boolean;
   /** Calls back once, with true if the requests may be served from the local store, and with false if they must fail. */
   wait(size: WaitingSize, onDone: (mayServe: boolean) => void): void;
+  /** Says whether the replica is to be removed from its group. */
+  setLeaving?(isLeaving: boolean): void;
 }
 
 export interface ReadStream {

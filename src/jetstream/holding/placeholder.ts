@@ -1,0 +1,20 @@
+// Keeps a stream's subscription interest after its leader has stopped without a handover, until the other servers hold its messages.
+// They would answer "no responders" meanwhile. What the placeholder receives is dropped, and the sender makes up for it as after a
+// crash.
+
+import { holdRole } from "../../base/holds.ts";
+import type { InternalClient } from "../../broker/internal-client.ts";
+import { ackPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
+
+export function openPlaceholder(client: InternalClient, stream: HeldStream): Disposable {
+  const subscriptions = new DisposableStack();
+  // As an observer it is no responder on this server.
+  const subscriber = {
+    deliver: (): void => undefined,
+    holding: { role: holdRole.observer, key: 0 },
+  };
+  for (const pattern of [...stream.subjects, ...ackPatternsOf(stream), pullPatternOf(stream)]) {
+    subscriptions.use(client.subscribe(pattern, subscriber));
+  }
+  return subscriptions;
+}
