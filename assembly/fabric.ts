@@ -558,6 +558,8 @@ export function blockLength(): u32 {
   return <u32>LARGE_BLOCK;
 }
 
+export { bytesOnLoan } from "./connection/loan";
+
 export function outboxBytes(): usize {
   return outboxBytesOf();
 }

@@ -5,6 +5,7 @@ container:
     fullImageName: registry.example.com/midge:VERSION
   resources:
     requests: { cpu: "1", memory: 1Gi }
+    # Midge reads this limit from its cgroup, and slows publishers instead of exceeding it. See docs/memory.md.
     limits: { memory: 1Gi }
 
 podTemplate:

@@ -21,6 +21,10 @@ let offeredBytes: usize = 0;
 let openLoan: usize = 0;
 let sharedBytes: usize = 0;
 
+export function bytesOnLoan(): usize {
+  return sharedBytes;
+}
+
 /** Makes a buffer available for borrowing until its owner calls `withdraw`. */
 export function offer(piece: usize, bytes: usize): void {
   offered = piece;

@@ -15,6 +15,7 @@ export type RejectionCause =
   /** The message is delayed rather than rejected. */
   | "rateLimit"
   | "serverStorage"
+  | "serverMemory"
   | "accountStorage"
   | "streamFull"
   | "messageSize"

@@ -6,6 +6,7 @@ import type { AccountChanges, AccountRegistry } from "../accounts/account-regist
 import type { Authenticator } from "../auth/authenticator.ts";
 import { assert } from "../base/assert.ts";
 import { byteTextOf } from "../base/byte-text.ts";
+import { MemoryBudget } from "../base/memory-budget.ts";
 import { RecentRejections } from "../base/recent-rejections.ts";
 import { TurnWork } from "../base/turn-work.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -56,6 +57,8 @@ export interface BrokerDeps extends ClientSessionsDeps {
   readonly timers: Timers;
   readonly limits: BrokerLimits;
   readonly authenticator: Authenticator;
+  /** If omitted, memory is unlimited. */
+  readonly memoryBudget?: MemoryBudget;
 }
 
 /** Is notified when accounts are opened and closed in the fabric. */
@@ -86,6 +89,7 @@ interface TraceDeps {
 
 export class Broker {
   readonly fabric: Fabric;
+  readonly memory: MemoryBudget;
   readonly router: Router;
   readonly connections: ConnectionRegistry;
   readonly admissions: Admissions;
@@ -125,6 +129,7 @@ export class Broker {
     this.#limits = limits;
     this.#authenticator = deps.authenticator;
     this.fabric = fabric;
+    this.memory = deps.memoryBudget ?? new MemoryBudget();
     this.rejections = new RecentRejections(clock);
     this.router = new Router(fabric);
     this.connections = new ConnectionRegistry(limits.maxClosedClients);
@@ -141,13 +146,14 @@ export class Broker {
     this.requesters = new SlotRequesters(this.connections, this.keepalive);
     this.#linkShares = new LinkShares(fabric);
     this.silentPeers = new SilentPeers(fabric, log);
-    this.slowConsumers = new SlowConsumers(fabric, clock, timers, limits);
+    this.slowConsumers = new SlowConsumers(fabric, clock, timers, limits, this.memory);
     this.flushList = new FlushList({
       fabric,
       router: this.router,
       timers,
       targetOf: (slot) => this.connections.at(slot)?.connection,
       afterFlush: () => this.slowConsumers.releaseReady(),
+      onFlushed: () => this.slowConsumers.enforceBudget(),
     });
     const wantFlush = (): void => this.flushList.wantFlush();
     const whenWritable = writableWatch(this.connections, this.slowConsumers, timers);
@@ -457,7 +463,12 @@ export class Broker {
     const account = opened?.session.account?.name ?? "";
     this.#slowByAccount.set(account, (this.#slowByAccount.get(account) ?? 0) + 1);
     const limits = { ...this.#limits, ...connection.writeLimits };
-    const what = slowConsumerError(reason, limits, this.fabric.pendingBytes(connection.slot));
+    const what = slowConsumerError(
+      reason,
+      limits,
+      this.fabric.pendingBytes(connection.slot),
+      this.slowConsumers.isShedding,
+    );
     this.#deps.log.notice(`${connection.label} - Slow Consumer Detected: ${what}`);
   }
 }

@@ -4,6 +4,7 @@
 // Under load, outbox memory is pre-faulted instead: a stalled subscriber soon accumulates max_pending bytes, and other
 // subscribers should not wait while the kernel allocates that many pages.
 
+import { MemoryBudget } from "../base/memory-budget.ts";
 import type { Host } from "../ports/host.ts";
 import type { OutboxMemory } from "../wasm/fabric.ts";
 
@@ -46,6 +47,7 @@ export type MemoryHost = Pick<Host, "timers" | "clock" | "memory" | "process">;
 export class MemoryManager implements Disposable {
   readonly #host: MemoryHost;
   readonly #outboxMemory: OutboxMemory;
+  readonly #budget: MemoryBudget;
   readonly #timers: DisposableStack = new DisposableStack();
   /** The low points of resident memory since the last full collection, and since the last one of any kind. */
   #smallest: number;
@@ -56,19 +58,24 @@ export class MemoryManager implements Disposable {
   /** The time of the last full collection, on the monotonic clock. */
   #collectedMillis: number;
 
-  constructor(host: MemoryHost, outboxMemory: OutboxMemory) {
+  constructor(
+    host: MemoryHost,
+    outboxMemory: OutboxMemory,
+    budget: MemoryBudget = new MemoryBudget(),
+  ) {
     const { timers, memory, process } = host;
     this.#host = host;
     this.#outboxMemory = outboxMemory;
+    this.#budget = budget;
     this.#smallest = process.residentBytes();
     this.#smallestYoung = this.#smallest;
     this.#startBytes = this.#smallest;
     this.#collectedMillis = host.clock.monotonicMillis() - collectingMillis;
-    this.#timers.use(
-      timers.every(idleMillis, () =>
-        outboxMemory.releaseIdle((bytes, offset, length) => memory.release(bytes, offset, length)),
-      ),
-    );
+    const releaseIdle = (): void =>
+      outboxMemory.releaseIdle((bytes, offset, length) => memory.release(bytes, offset, length));
+    this.#timers.use(timers.every(idleMillis, releaseIdle));
+    budget.onTight.add(releaseIdle);
+    this.#timers.defer(() => budget.onTight.delete(releaseIdle));
     this.#timers.use(
       timers.every(watchMillis, () => {
         this.#watchTraffic();
@@ -79,7 +86,11 @@ export class MemoryManager implements Disposable {
 
   #watchTraffic(): void {
     const excess = Math.max(0, this.#outboxMemory.takenBytes() - quietBytes);
-    const wanted = Math.min(2 * excess, maxReadyBytes);
+    const wanted = Math.min(
+      2 * excess,
+      maxReadyBytes,
+      this.#budget.isTight ? 0 : this.#budget.share("outboxes") / 4,
+    );
     this.#readyBlocks = Math.floor(wanted / this.#outboxMemory.blockBytes);
     if (!this.#prepare()) {
       this.#preparing ??= this.#host.timers.every(stepMillis, () => {

@@ -5,7 +5,7 @@ import { DiskError, messageOf, ServerError } from "../base/server-error.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { withoutLogin } from "../config/options/link-url.ts";
 import { defaultJetStreamOptions } from "../config/options/options.ts";
-import { examineServer } from "../doctor/server-examination.ts";
+import { examineServerAndMemory } from "../doctor/server-examination.ts";
 import { examineStore, requireOwnStore } from "../doctor/store-examination.ts";
 import type { Diagnostic } from "../monitor/diagnosis/diagnostic.ts";
 import type { Host } from "../ports/host.ts";
@@ -91,7 +91,7 @@ function examine(
   ports: ConfigPorts,
 ): AsyncIterable<Diagnostic> {
   if (isUrl(target)) {
-    return examineServer(host.httpClient, target, host.clock.wallMillis());
+    return examineServerAndMemory(host.httpClient, target, host.clock.wallMillis());
   }
   const path = host.disk.absolute(target);
   const inner = storeDirectoryOf({ ...defaultJetStreamOptions, storeDir: path }, host).path;

@@ -7,6 +7,7 @@ import { isExposed } from "../config/options/listen-options.ts";
 import { Fields, parseJsonObject } from "../formats/json-fields.ts";
 import { type ConsumerSample, checkConsumer } from "../monitor/diagnosis/consumer-checks.ts";
 import { type Diagnostic, type Finding, readFindings } from "../monitor/diagnosis/diagnostic.ts";
+import { memoryNote } from "../monitor/diagnosis/memory-checks.ts";
 import { inside, objectsIn, timeIn } from "../monitor/diagnosis/page-fields.ts";
 import {
   checkCertificate,
@@ -70,6 +71,17 @@ export async function* examineServer(
       yield* checkStreamDetail(account.string("name", ""), stream, wallMillis);
     }
   }
+}
+
+/** Adds what the responding server uses its memory for to the results of `examineServer`. */
+export async function* examineServerAndMemory(
+  client: HttpClient,
+  url: string,
+  wallMillis: number,
+): AsyncGenerator<Diagnostic> {
+  yield* examineServer(client, url, wallMillis);
+  const options = { timeoutMillis, maxBytes: maxReplyBytes, tls: null };
+  yield* memoryNote((await client.get(`${trimEnd(url, "/")}/metrics?limit=1`, options)).body);
 }
 
 /** Runs the stream and consumer checks on one entry of `stream_detail` in a /jsz response. */

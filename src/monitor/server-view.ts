@@ -3,6 +3,7 @@
 import type { ImportsAndExports } from "../accounts/imports.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
 import type { HistogramView } from "../base/histogram.ts";
+import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
 import type {
   ClosedConnectionRecord,
@@ -164,6 +165,7 @@ export interface ServerView extends SystemView {
   operatorsExpiry(): string | null;
   /** The listeners that admit a peer from the network without a secret. `peer` is its kind, such as "MQTT client". */
   openListeners(): readonly { readonly peer: string; readonly host: string }[];
+  memory(): MemoryStatus;
   /** The recent rejections of clients and leaf nodes. Those of JetStream are kept by account. */
   rejections(): readonly RejectionSeries[];
   throttling(): RateLimiterStatus;

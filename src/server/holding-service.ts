@@ -34,6 +34,7 @@ export class HoldingService implements Service {
       clock,
       timers,
       log,
+      budgetBytes: () => deps.broker.memory.share("heldMessages"),
       self: () => ({ id: deps.id, cluster: deps.clusterName.text }),
       clientOf: (account) => this.#clientOf(account),
       isSupported: () =>
@@ -54,6 +55,7 @@ export class HoldingService implements Service {
 
   start(): void {
     const { options, accounts, broker, cluster } = this.#deps;
+    broker.memory.report("held_messages", () => this.holding.heldBytes);
     broker.internals.closeListeners.add((client) =>
       this.holding.dropAccount(this.#names.get(client) ?? "", client),
     );

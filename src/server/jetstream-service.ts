@@ -127,6 +127,7 @@ export class JetStreamService implements Service {
 
   constructor(deps: JetStreamServiceDeps) {
     this.#deps = deps;
+    deps.broker.memory.report("memory_streams", () => this.#engine?.resources.used.memory ?? 0);
   }
 
   /** Null when JetStream is disabled. */
@@ -296,9 +297,9 @@ export class JetStreamService implements Service {
   #applySettings(): void {
     const engine = this.#engine;
     if (engine !== null) {
-      const { options, host } = this.#deps;
+      const { options, broker } = this.#deps;
       const { maxMemory, maxStore } = engine.settings;
-      const next = engineSettingsOf(options(), maxStore, host);
+      const next = engineSettingsOf(options(), maxStore, broker.memory);
       const { jetStream } = options();
       engine.applySettings({
         ...next,
@@ -392,7 +393,14 @@ export class JetStreamService implements Service {
       checksum: new RecordChecksum(Checksum.shared(host.checksumModule)),
       copyBytes: host.memory.copy,
     };
-    return new TieredStorage({ bucket, url: bucketUrlOf(initial), settings, sealing, formatDeps });
+    return new TieredStorage({
+      bucket,
+      url: bucketUrlOf(initial),
+      settings,
+      sealing,
+      formatDeps,
+      budget: this.#deps.broker.memory,
+    });
   }
 
   /** Returns null if JetStream is not clustered. */
@@ -401,7 +409,7 @@ export class JetStreamService implements Service {
     if (accounts.system === null || !this.hasReplicas) {
       return null;
     }
-    const storage = openClusterStorage(host);
+    const storage = openClusterStorage(host, this.#deps.broker.memory);
     const directory = `${this.#storeDirectory}${clusterEnding}`;
     const client = broker.internalClient(accounts.system);
     const messages = new SystemTransport(client, messagesPrefix, host.timers, isNear);
@@ -455,7 +463,11 @@ export class JetStreamService implements Service {
     } else if (this.#storeDirectory !== "" && !disk.isDirectory(directory.path)) {
       throw new JetStreamError("storage", "storage directory is not a directory");
     }
-    const settings = engineSettingsOf(all, maxStoreOf(all.jetStream, directory.path, host), host);
+    const settings = engineSettingsOf(
+      all,
+      maxStoreOf(all.jetStream, directory.path, host),
+      this.#deps.broker.memory,
+    );
     this.#announce(settings, all);
     return settings;
   }
@@ -496,7 +508,13 @@ export class JetStreamService implements Service {
   #openStores(wake: () => void, tieredStorage: TieredStorage | null): Stores {
     const { host, options, serverId } = this.#deps;
     const { jetStream } = options();
-    const deps = { host, options: jetStream, wake, tieredStorage };
+    const deps = {
+      host,
+      options: jetStream,
+      wake,
+      tieredStorage,
+      budget: this.#deps.broker.memory,
+    };
     try {
       return openStores({ ...deps, directory: this.#storeDirectory });
     } catch (failure) {

@@ -1,6 +1,7 @@
 // Converts the JetStream configuration into engine settings. Unset limits are derived from the machine's resources.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
+import type { MemoryBudget } from "../base/memory-budget.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import { trimEnd } from "../base/trim.ts";
 import type {
@@ -85,13 +86,17 @@ export function ownDirectoryOf(shared: string, serverId: string): string {
 }
 
 /** `maxStore` is the storage limit that applies if none is configured. */
-export function engineSettingsOf(options: Options, maxStore: number, host: Host): EngineSettings {
+export function engineSettingsOf(
+  options: Options,
+  maxStore: number,
+  memory: MemoryBudget,
+): EngineSettings {
   const { jetStream, maxPayload, maxPending, featureFlags } = options;
   const { limits } = jetStream;
   const requestQueueLimit = positive(jetStream.requestQueueLimit, defaultRequestQueueLimit);
   const { batches, fastBatches, maxBufferedMessages, maxBufferedBytes } = defaultStreamSettings;
   return {
-    maxMemory: jetStream.maxMemory ?? Math.floor(host.process.memoryBytes * shareOfMachine),
+    maxMemory: jetStream.maxMemory ?? Math.floor(memory.limitBytes * shareOfMachine),
     maxStore: jetStream.maxStore ?? maxStore,
     domain: jetStream.domain ?? "",
     defaultDomains: options.defaultJetStreamDomains,
@@ -107,6 +112,7 @@ export function engineSettingsOf(options: Options, maxStore: number, host: Host)
       domain: jetStream.domain ?? "",
       maxPayload,
       maxPending,
+      memory,
       ...overridden({ maxBufferedMessages, maxBufferedBytes }, jetStream),
       batches: overridden(batches, limits.batch),
       fastBatches: overridden(fastBatches, limits.batch),

@@ -1,6 +1,7 @@
 // Opens stream storage: file stores under the JetStream store directory, and memory stores for memory streams.
 
 import { utf8Bytes } from "../base/bytes.ts";
+import { MemoryBudget } from "../base/memory-budget.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
 import type { NatsHashOf } from "../jetstream/backup/message-block.ts";
 import { openFileStores } from "../jetstream/store/file-stores.ts";
@@ -35,12 +36,14 @@ export interface StoresDeps {
   readonly options: JetStreamOptions;
   readonly directory: string;
   readonly wake: () => void;
+  /** If omitted, memory is unlimited. */
+  readonly budget?: MemoryBudget;
   readonly tieredStorage?: TieredStorage | null;
 }
 
 /** Opens the storage for Raft state, which is always synced regardless of sync_interval. */
-export function openClusterStorage(host: Host): LogDeps {
-  return makeStorage({ ...portsOf(host), syncIntervalMillis: 0, wake: () => undefined });
+export function openClusterStorage(host: Host, budget: MemoryBudget = new MemoryBudget()): LogDeps {
+  return makeStorage({ ...portsOf(host), budget, syncIntervalMillis: 0, wake: () => undefined });
 }
 
 function portsOf(host: StorageHost): Omit<StorageOptions, "syncIntervalMillis" | "wake"> {
@@ -93,7 +96,14 @@ export function sealingOf(
 
 /** Throws DiskError if the directory cannot be opened. */
 export function openStores(deps: StoresDeps): Stores {
-  const { host, options, directory, wake, tieredStorage = null } = deps;
+  const {
+    host,
+    options,
+    directory,
+    wake,
+    tieredStorage = null,
+    budget = new MemoryBudget(),
+  } = deps;
   const memory = new MemoryStores({ wake, copyBytes: host.memory.copy, pages: host.memory });
   if (options.isInMemory) {
     return memory;
@@ -102,6 +112,7 @@ export function openStores(deps: StoresDeps): Stores {
   return openFileStores({
     ...portsOf(host),
     pages: host.memory,
+    budget,
     directory,
     syncIntervalMillis,
     maxConcurrentIo,

@@ -4,6 +4,7 @@
 import type { Account } from "../accounts/account.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
+import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
 import type { Broker } from "../broker/broker.ts";
 import type {
@@ -380,6 +381,10 @@ export class ServerStatus implements ServerView {
 
   throttling(): RateLimiterStatus {
     return this.#from.broker.rates.status();
+  }
+
+  memory(): MemoryStatus {
+    return this.#from.broker.memory.status();
   }
 
   rejections(): readonly RejectionSeries[] {

@@ -4,12 +4,14 @@
 import { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeServerIdentity } from "../auth/server-identity.ts";
 import type { Gradual } from "../base/gradual.ts";
+import { MemoryBudget } from "../base/memory-budget.ts";
 import { messageOf } from "../base/server-error.ts";
 import { StartError } from "../base/start-error.ts";
 import { Broker } from "../broker/broker.ts";
 import { LameDuck } from "../broker/lame-duck.ts";
 import { LogThrottle } from "../broker/log-throttle.ts";
 import { MemoryManager } from "../broker/memory-manager.ts";
+import { MemoryWatch } from "../broker/memory-watch.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { featureFlagLines } from "../config/options/feature-flags.ts";
 import type { Options } from "../config/options/options.ts";
@@ -124,7 +126,11 @@ export class Server implements RunningState {
     const { host, broker, tls } = this;
     return new Services([
       [this.reloads, "background"],
-      [backgroundTask(() => new MemoryManager(host, broker.fabric.outboxMemory)), "background"],
+      [
+        backgroundTask(() => new MemoryManager(host, broker.fabric.outboxMemory, broker.memory)),
+        "background",
+      ],
+      [backgroundTask(() => new MemoryWatch(host, broker.memory)), "background"],
       [backgroundTask(() => watchDescriptors(host, broker)), "background"],
       [this.monitor, "monitoring"],
       [this.system ?? {}, "system"],
@@ -356,6 +362,12 @@ export class Server implements RunningState {
     return new Broker({
       ...this.host,
       fabric: openFabric(this.host, seed),
+      memoryBudget: new MemoryBudget(
+        Math.min(
+          this.#options.memoryBudget ?? Number.POSITIVE_INFINITY,
+          this.host.process.memoryBytes,
+        ),
+      ),
       limits: brokerLimitsOf(this.#options),
       accounts: this.accounts,
       security: this.tls.clients,

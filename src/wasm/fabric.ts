@@ -473,6 +473,8 @@ export interface MemoryStatistics {
   readonly arenaBytes: number;
   /** Bytes now in outbox blocks. */
   readonly outboxBytes: number;
+  /** Bytes in large messages that outboxes refer to instead of copying them. */
+  readonly sharedBytes: number;
 }
 
 export interface PublishOptions {

@@ -86,6 +86,7 @@ export interface FabricExports {
   arenaBytes(): number;
   arenaInUse(): number;
   outboxBytes(): number;
+  bytesOnLoan(): number;
   idleBlocks(): number;
   coolBlock(): number;
   idlePieces(): number;
@@ -373,7 +374,8 @@ function reserve(pages: number): WebAssembly.Memory {
 
 /** A process has limited address space for WASM memories. */
 function outOfAddresses(failure: unknown): unknown {
-  const text = "no address space left for another server in this process";
+  const text =
+    "no address space left for another server in this process, which reserves 4 GiB without using it: check ulimit -d and vm.overcommit_memory";
   return failure instanceof RangeError ? new FabricFull("fabric-full", text, failure) : failure;
 }
 

@@ -590,6 +590,7 @@ export class WasmFabric implements Fabric {
     return {
       arenaBytes: unsigned(this.#exports.arenaBytes()),
       outboxBytes: unsigned(this.#exports.outboxBytes()),
+      sharedBytes: unsigned(this.#exports.bytesOnLoan()),
     };
   }
 

@@ -100,6 +100,7 @@ export async function alertRuleTest(): Promise<string> {
     file_descriptors: "MidgeLimitReached",
     access_denied: "MidgeClientsRejected",
     storage_limit: "MidgeOtherFinding",
+    memory_limit: "MidgeOtherFinding",
   };
   const tests = [
     testCase("healthy", healthy, 15, []),

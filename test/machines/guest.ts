@@ -1,8 +1,10 @@
-// Runs inside an emulated machine, and checks that the executable in the first argument keeps subscriptions and stored messages there.
+// Runs inside an emulated machine, and checks that the executable in the first argument keeps subscriptions and stored messages there,
+// and that it stays within the memory limit of a real cgroup.
 // The server releases idle memory on a timer and reports nothing when it does, so this program has to sleep.
 
 import { strictEqual } from "node:assert";
-import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,6 +19,8 @@ const timeout = 300_000;
 /** Longer than the server keeps idle memory. */
 const idleMillis = 12_000;
 const messageCount = 400;
+const cgroup = "/sys/fs/cgroup/server";
+const limitBytes: number = 512 * 2 ** 20;
 
 function report(text: string): void {
   process.stdout.write(`guest: ${text}\n`);
@@ -39,7 +43,20 @@ async function start(): Promise<{ server: Bun.Subprocess; client: NatsConnection
     `listen: "127.0.0.1:${port}"\nhttp: "127.0.0.1:8222"\njetstream { ${store} }\n`,
   );
   writeFileSync(log, "");
-  const server = Bun.spawn([executable, "-c", config, "-l", log], { env: {}, stdout: "inherit" });
+  const server = Bun.spawn(
+    [
+      "sh",
+      "-c",
+      `echo $$ >${cgroup}/cgroup.procs; exec "$@"`,
+      "sh",
+      executable,
+      "-c",
+      config,
+      "-l",
+      log,
+    ],
+    { env: { PATH: "/usr/bin" }, stdout: "inherit" },
+  );
   const isReady = (): boolean => readFileSync(log, "utf8").includes("Server is ready");
   await waitUntil("the server", () => server.exitCode !== null || isReady(), timeout);
   return { server, client: await connect({ port, timeout, reconnect: false }) };
@@ -87,7 +104,26 @@ async function checkStored(client: NatsConnection): Promise<void> {
   strictEqual(count, messageCount);
 }
 
+/** The kernel charges their socket buffers to the server's cgroup, too. */
+async function publishToStuckSubscribers(client: NatsConnection): Promise<void> {
+  for (let count = 0; count < 300; count++) {
+    const socket = createConnection(port, "127.0.0.1").on("error", () => undefined);
+    socket.write('CONNECT {"verbose":false}\r\nSUB prices 1\r\n');
+    await once(socket, "data");
+    socket.pause();
+  }
+  const healthy = client.subscribe("prices", { callback: () => undefined });
+  for (let count = 0; count < 1024; count++) {
+    client.publish("prices", new Uint8Array(8192));
+    await (count % 64 === 63 ? client.flush() : null);
+  }
+  strictEqual(healthy.getReceived(), 1024);
+}
+
 report(describeMachine());
+writeFileSync("/sys/fs/cgroup/cgroup.subtree_control", "+memory");
+mkdirSync(cgroup);
+writeFileSync(`${cgroup}/memory.max`, String(limitBytes));
 const first = await start();
 const receivers = new Set<string>();
 const subjects = await subscribeBetweenLargeMessages(first.client, receivers);
@@ -118,5 +154,13 @@ await first.server.exited;
 const second = await start();
 await checkStored(second.client);
 report("ok: they are intact after a kill");
+await publishToStuckSubscribers(second.client);
+const metrics = await (await fetch("http://127.0.0.1:8222/metrics")).text();
+strictEqual(Number(/^midge_memory_limit_bytes\S+ (\d+)/m.exec(metrics)?.[1]), limitBytes);
+const peakBytes = Number(readFileSync(`${cgroup}/memory.peak`, "utf8"));
+report(
+  `with 300 stuck subscribers, the cgroup peaks at ${Math.round(peakBytes / 2 ** 20)} of 512 MiB`,
+);
+strictEqual(peakBytes < limitBytes, true);
 second.server.kill("SIGKILL");
 process.exit(0);

@@ -58,6 +58,7 @@ const init = `#!/usr/bin/busybox sh
 mkdir -p /proc /sys /dev /tmp
 mount -t proc proc /proc
 mount -t sysfs sys /sys
+mount -t cgroup2 cgroup /sys/fs/cgroup
 mount -t devtmpfs dev /dev
 ip link set lo up
 BUN_BE_BUN=1 /midge /guest.js /midge

@@ -572,7 +572,7 @@ export class PlainFabric implements Fabric {
   memoryStatistics(): MemoryStatistics {
     const slots = [...this.#state.slots.values()];
     const outboxBytes = slots.reduce((sum, slot) => sum + slot.outbox.pending, 0);
-    return { arenaBytes: 0, outboxBytes };
+    return { arenaBytes: 0, outboxBytes, sharedBytes: 0 };
   }
 
   #run(slot: PlainSlot): Outcome {

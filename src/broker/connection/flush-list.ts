@@ -26,6 +26,7 @@ export class FlushList {
   readonly #timers: Timers;
   readonly #targetOf: (slot: SlotIndex) => FlushTarget | undefined;
   readonly #afterFlush: () => void;
+  readonly #onFlushed: (() => void) | undefined;
   readonly #endOfTurn: () => void;
   readonly #beforeFlush: Set<(isEnd: boolean) => void> = new Set();
   readonly #late: Set<FlushTarget> = new Set();
@@ -42,12 +43,15 @@ export class FlushList {
     readonly targetOf: (slot: SlotIndex) => FlushTarget | undefined;
     /** Called after the flush of a turn, to resume stalled publishers. */
     readonly afterFlush: () => void;
+    /** Called after every flush, also within a turn. It may close connections. */
+    readonly onFlushed?: () => void;
   }) {
     this.#fabric = options.fabric;
     this.#router = options.router;
     this.#timers = options.timers;
     this.#targetOf = options.targetOf;
     this.#afterFlush = options.afterFlush;
+    this.#onFlushed = options.onFlushed;
     this.#endOfTurn = (): void => {
       this.#isWanted = false;
       this.#isEnding = true;
@@ -150,5 +154,6 @@ export class FlushList {
     for (let slot = fabric.takeOverflowed(); slot !== noSlot; slot = fabric.takeOverflowed()) {
       this.#targetOf(slot)?.overflowed();
     }
+    this.#onFlushed?.();
   }
 }

@@ -3,6 +3,7 @@
 // stalling them until the write deadline, because closing it loses the messages of all its clients.
 
 import { pushAll } from "../../base/lists.ts";
+import { MemoryBudget } from "../../base/memory-budget.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -10,6 +11,7 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
 import type { Backlog } from "../subscriber.ts";
 import { BacklogWaits, maxBacklogWaitMillis, maxSharedBacklogWaitMillis } from "./backlog-waits.ts";
+import { OutboxBudget } from "./outbox-budget.ts";
 
 /**
  * A blocked receiver that makes no progress for this long is declared stuck. The period is multiplied by the number of blocked
@@ -120,6 +122,8 @@ export interface Receiver {
   readonly writeLimits: WriteLimits | null;
   /** Writes pending bytes to the socket. */
   flush(): void;
+  /** Disconnects the receiver because its backlog is too large. */
+  overflowed(): void;
   /** Disconnects the receiver because it missed the write deadline. */
   missedDeadline(): void;
   /** Reports a missed write deadline without disconnecting. */
@@ -142,8 +146,12 @@ export class SlowConsumers {
   readonly #timers: Timers;
   readonly #blocked: Set<Receiver> = new Set();
   readonly #backlogs: BacklogWaits;
+  readonly #budget: OutboxBudget;
   #limits: SlowConsumerLimits;
+  #stallBytes = 0;
   #resumeBytes = 0;
+  #indirectBytes = 0;
+  #isShedding = false;
   #pauseBytes = 0;
   /** The bytes that all sockets have accepted. */
   #totalBytes = 0;
@@ -151,8 +159,16 @@ export class SlowConsumers {
   #ready: Waiter[] = [];
   #isReleasing = false;
 
-  constructor(fabric: Fabric, clock: Clock, timers: Timers, limits: SlowConsumerLimits) {
+  constructor(
+    fabric: Fabric,
+    clock: Clock,
+    timers: Timers,
+    limits: SlowConsumerLimits,
+    memory: MemoryBudget = new MemoryBudget(),
+  ) {
     this.#fabric = fabric;
+    this.#budget = new OutboxBudget(fabric, memory);
+    memory.report("outboxes", () => this.#budget.usedBytes);
     this.#clock = clock;
     this.#timers = timers;
     this.#backlogs = new BacklogWaits(clock, timers);
@@ -162,11 +178,45 @@ export class SlowConsumers {
 
   applyLimits(limits: SlowConsumerLimits): void {
     this.#limits = limits;
-    const stallBytes = Math.min(maxStallBytes, Math.floor((limits.maxPending / 4) * 3));
-    this.#resumeBytes = Math.floor(stallBytes * resumeShare);
-    this.#pauseBytes = Math.min(maxPauseBytes, Math.floor((limits.maxPending / 4) * 3));
-    this.#fabric.setStallBytes(stallBytes);
-    this.#fabric.setMaxPending(limits.maxPending, limits.maxPending + maxLinkExcessBytes);
+    const { maxPending } = limits;
+    const { maxLinkBytes, maxUnheldLinkBytes } = this.#budget;
+    this.#indirectBytes = Math.min(maxPending + maxIndirectBytes, maxUnheldLinkBytes);
+    this.#fabric.setMaxPending(
+      maxPending,
+      Math.min(maxPending + maxLinkExcessBytes, Math.max(maxPending, maxLinkBytes)),
+    );
+    this.#setThresholds();
+  }
+
+  /** The thresholds depend on the memory budget and on the number of blocked receivers. */
+  #setThresholds(): void {
+    const budget = this.#budget;
+    const maxBytes = Math.floor((this.#limits.maxPending / 4) * 3);
+    const stallBytes = Math.min(maxStallBytes, maxBytes, budget.stallBytes(this.#blocked.size));
+    this.#pauseBytes = Math.min(maxPauseBytes, maxBytes, budget.maxPauseBytes);
+    if (stallBytes !== this.#stallBytes) {
+      this.#stallBytes = stallBytes;
+      this.#resumeBytes = Math.floor(stallBytes * resumeShare);
+      this.#fabric.setStallBytes(stallBytes);
+    }
+  }
+
+  /** Called after outboxes were flushed, also in the middle of a read. Keeps the rest of their bytes within the memory budget. */
+  enforceBudget(): void {
+    if (this.#blocked.size > 0 && !this.#isShedding) {
+      this.#setThresholds();
+      this.#isShedding = true;
+      try {
+        this.#budget.enforce(this.#blocked, (receiver) => receiver.overflowed());
+      } finally {
+        this.#isShedding = false;
+      }
+    }
+  }
+
+  /** Whether a receiver that overflows now is disconnected for the memory budget rather than for max_pending. */
+  get isShedding(): boolean {
+    return this.#isShedding;
   }
 
   /**
@@ -276,6 +326,7 @@ export class SlowConsumers {
     this.#setSkipped(receiver, blockedState, false);
     this.#release(blockedState);
     if (this.#blocked.size === 0) {
+      this.#setThresholds();
       this.#probe?.[Symbol.dispose]();
       this.#probe = null;
     }
@@ -375,9 +426,7 @@ export class SlowConsumers {
     if (receiver.linkKind === null) {
       return pending * this.#blocked.size < this.#pauseBytes;
     }
-    return (
-      pending < (kind === "direct" ? this.#pauseBytes : this.#limits.maxPending + maxIndirectBytes)
-    );
+    return pending < (kind === "direct" ? this.#pauseBytes : this.#indirectBytes);
   }
 
   /** A leaf node must not slow other accounts for long, nor make the server behind a route miss its own write deadline. */
@@ -487,7 +536,11 @@ export function slowConsumerError(
   reason: ClosedReason,
   limits: { readonly maxPending: number; readonly writeDeadlineMillis: number },
   pendingBytes: number,
+  isShedding = false,
 ): string {
+  if (isShedding) {
+    return `Memory budget for outboxes exceeded, with ${pendingBytes} bytes pending`;
+  }
   return reason === closedReason.slowConsumerPendingBytes
     ? `MaxPending of ${limits.maxPending} Exceeded`
     : `WriteDeadline of ${goDuration(limits.writeDeadlineMillis * 1_000_000)} exceeded with 1 chunks of ${pendingBytes} total bytes.`;

@@ -300,6 +300,7 @@ function fixedOptions(options: Options): readonly (readonly [string, unknown])[]
     ["LogSizeLimit", options.log.sizeLimit],
     ["LogMaxFiles", options.log.maxFiles],
     ["WriteTimeout", options.writeTimeout],
+    ["MemoryBudget", options.memoryBudget ?? "none"],
     ["MaxClosedClients", options.maxClosedClients],
     ["AllowedAlgorithms", options.allowedAlgorithms],
     ["JsAccDefaultDomain", options.defaultJetStreamDomains],

@@ -277,6 +277,8 @@ export interface Options {
   readonly noFastProducerStall: boolean;
   readonly disableSublistCache: boolean;
   readonly maxClosedClients: number;
+  /** The memory that the server tries to stay within. Null means the limit of its cgroup, or the memory of the machine. */
+  readonly memoryBudget: number | null;
   readonly proxyProtocol: boolean;
   /** The public keys of trusted proxies. */
   /** The signature algorithms that keys and JWTs may use, by their JWT names. If it is empty, all are allowed. */
@@ -425,6 +427,7 @@ export const defaultOptions: Options = {
   noFastProducerStall: false,
   disableSublistCache: false,
   maxClosedClients: 10_000,
+  memoryBudget: null,
   proxyProtocol: false,
   allowedAlgorithms: [],
   trustedProxies: [],

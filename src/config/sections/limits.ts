@@ -12,6 +12,7 @@ import {
   exactDurationOf,
   integerBetween,
   integerOf,
+  sizeOf,
 } from "./expect.ts";
 import { decodeServerRateLimit } from "./rate-limit.ts";
 
@@ -24,6 +25,9 @@ type NumberKey = {
 const largestInt32 = 2 ** 31 - 1;
 const largestTokenCount = 255;
 const shortestLameDuckMillis = 30_000;
+
+/** An idle server uses about half of this. */
+const minMemoryBudget = 64 * 1024 * 1024;
 
 const sizeForm = "a size like 8MB";
 const sizeBelow2Gb = "a size like 8MB, below 2GB";
@@ -86,6 +90,15 @@ function readLameDuckGrace(draft: Draft, node: ConfigNode, diagnostics: Diagnost
   draft.lameDuckGraceMillis = millis || defaultOptions.lameDuckGraceMillis;
 }
 
+function readMemoryBudget(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
+  const bytes = sizeOf(node);
+  if (bytes !== 0 && bytes < minMemoryBudget) {
+    diagnostics.wrongValue(node, "a size of at least 64MB");
+    return;
+  }
+  draft.memoryBudget = bytes || null;
+}
+
 export const limitKeys: BlockKeys<Draft> = {
   max_control_line: readMaxControlLine,
   max_connect_line: field("maxConnectLine", (node) =>
@@ -111,6 +124,7 @@ export const limitKeys: BlockKeys<Draft> = {
   ),
   rate_limit: section("rateLimits", decodeServerRateLimit),
   max_closed_clients: count("maxClosedClients"),
+  memory_budget: readMemoryBudget,
   ping_interval: timeout("pingIntervalMillis", "ping_interval"),
   ping_max: count("pingMax"),
   write_deadline: timeout("writeDeadlineMillis", "write_deadline"),

@@ -11,6 +11,8 @@ export interface HoldingDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
+  /** The bytes that the memory budget now allows for held messages. */
+  readonly budgetBytes: () => number;
   readonly self: () => Sender;
   /** Returns null for an account that this server does not have. */
   readonly clientOf: (account: string) => InternalClient | null;

@@ -43,6 +43,7 @@ export interface StreamHoldDeps {
   readonly isReopening: boolean;
   /** Shared by all holds of the server. */
   readonly total: { bytes: number };
+  readonly budgetBytes: () => number;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -83,8 +84,14 @@ export class StreamHold implements Backlog {
     const isForwarding = this.#state === "forwarding";
     return (
       this.#bytes > 0 &&
-      (isForwarding ? this.#bytes > maxSliceBytes : this.#deps.total.bytes > maxHeldBytes / 2)
+      (isForwarding
+        ? this.#bytes > maxSliceBytes
+        : this.#deps.total.bytes > this.#maxTotalBytes / 2)
     );
+  }
+
+  get #maxTotalBytes(): number {
+    return Math.min(maxHeldBytes, this.#deps.budgetBytes());
   }
 
   get isEmpty(): boolean {
@@ -157,7 +164,10 @@ export class StreamHold implements Backlog {
     const bytes = overheadBytes + subject.length + reply.length + headers.length + body.length;
     const { total } = this.#deps;
     // A message of any size is held if it is the only one.
-    if (this.#state === "refusing" || (total.bytes > 0 && total.bytes + bytes > maxHeldBytes)) {
+    if (
+      this.#state === "refusing" ||
+      (total.bytes > 0 && total.bytes + bytes > this.#maxTotalBytes)
+    ) {
       this.#refuse(kind, message);
     } else {
       this.#queue.push({ kind, message, bytes });

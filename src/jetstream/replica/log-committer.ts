@@ -28,6 +28,8 @@ export interface ReplicatedLog {
   /** Whether every replica can read the entries of tiered storage. */
   readonly takesTier?: boolean;
   readonly refusal: CommitRefusal | null;
+  /** The size of the entries in memory. */
+  readonly memoryBytes?: () => number;
 }
 
 /** A log entry that is not applied yet. */
@@ -80,6 +82,10 @@ export class LogCommitter implements Committer {
       (onDone) => this.#whenCommitted(onDone),
       (name, ledger) => this.#addLedger(name, ledger),
     );
+  }
+
+  get logBytes(): number {
+    return this.#log.memoryBytes?.() ?? 0;
   }
 
   get refusal(): CommitRefusal | null {

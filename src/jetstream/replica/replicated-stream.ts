@@ -166,6 +166,7 @@ export class ReplicatedStream implements ReplicatedState {
         return this.group.append(entry);
       },
       commitTogether: (first, last) => this.group?.commitTogether(first, last),
+      memoryBytes: () => this.group?.memoryBytes ?? 0,
       wantAppend: () => this.group?.wantFlush(),
       get takesChanges() {
         return commonLevel() >= changesLevel;

@@ -44,6 +44,8 @@ export interface Committer {
   readonly waitingMessages: number;
   /** The size of the log entries that are proposed but not applied. */
   readonly waitingBytes: number;
+  /** The size of the Raft log in memory, which also has applied entries. Absent without a log. */
+  readonly logBytes?: number;
 }
 
 /** The parts of a stream that its committer uses. */

@@ -1,5 +1,6 @@
 // Defines the dependencies and settings that a stream is constructed with.
 
+import { MemoryBudget } from "../../base/memory-budget.ts";
 import type { RejectionCause } from "../../base/recent-rejections.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -66,6 +67,8 @@ export interface StreamSettings {
   /** Limits on publishes waiting to become durable (`max_buffered_msgs`, `max_buffered_size`). Further publishes are rejected. */
   readonly maxBufferedMessages: number;
   readonly maxBufferedBytes: number;
+  /** Limits the waiting publishes of all streams together. */
+  readonly memory: MemoryBudget;
   readonly batches: {
     readonly maxInflightPerStream: number;
     readonly maxInflightTotal: number;
@@ -86,6 +89,7 @@ export const defaultStreamSettings: StreamSettings = {
   maxPending: 64 * 1024 * 1024,
   maxBufferedMessages: 1_000_000,
   maxBufferedBytes: 128 * 1024 * 1024,
+  memory: new MemoryBudget(),
   batches: {
     maxInflightPerStream: 50,
     maxInflightTotal: 1000,

@@ -24,6 +24,7 @@ export const checkNames = [
   "slow_consumers",
   "no_authentication",
   "storage_limit",
+  "memory_limit",
   "stream_no_quorum",
   "stream_limit",
   "stream_origin",

@@ -18,6 +18,7 @@ import type { ServerView, TlsListener } from "../server-view.ts";
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
 import { type ConsumerSample, checkConsumer } from "./consumer-checks.ts";
 import type { Finding } from "./diagnostic.ts";
+import { checkMemory } from "./memory-checks.ts";
 import {
   checkAccountStorage,
   checkClientRejections,
@@ -139,6 +140,7 @@ export class LocalDiagnosis {
     yield* view.oidcIssuers().flatMap(checkOidcIssuer);
     yield* checkRoutes(general);
     yield* checkStorage(general);
+    yield* checkMemory(view.memory());
     yield* checkClientRejections(view.rejections());
     for (const remote of view.missedHubs()) {
       yield {

@@ -127,6 +127,13 @@ const rules: Readonly<Record<RejectionCause, Rule>> = {
     "the stream's size limit for messages is lower",
     "raise the stream's max_msg_size, or use an object store",
   ],
+  serverMemory: [
+    "publishes_rejected",
+    "error",
+    "message",
+    "the server has used up its memory budget",
+    "raise the memory limit or store less; midge_memory_used_bytes in /metrics shows what uses the memory",
+  ],
   publishBacklog: [
     "publishes_rejected",
     "warning",

@@ -41,6 +41,7 @@ export function* serverMetrics(scrape: Scrape, requests: RequestCounts): Generat
   yield* healthMetrics(scrape, "healthz_js_enabled_only", { isEnabledOnly: true });
   yield* healthMetrics(scrape, "healthz_js_server_only", { isServerOnly: true });
   yield* processMetrics(scrape);
+  yield* memoryMetrics(scrape);
   yield* throttlingMetrics(scrape);
   yield* oidcMetrics(scrape);
 }
@@ -57,6 +58,17 @@ function oidcMetrics({ exposition, view, serverLabel }: Scrape): Generator<strin
     },
     view.oidcIssuers(),
     ({ issuer }) => `${serverLabel},${labelled({ issuer })}`,
+  );
+}
+
+function* memoryMetrics(scrape: Scrape): Generator<string> {
+  const { limitBytes, uses } = scrape.view.memory();
+  yield scrape.single("midge_memory_limit_bytes", "The memory budget, in bytes", limitBytes);
+  yield* scrape.exposition.table(
+    "midge_memory_",
+    { used_bytes: ["Memory that counts towards the budget, by its use", ({ bytes }) => bytes] },
+    uses,
+    ({ use }) => `${scrape.serverLabel},${labelled({ use })}`,
   );
 }
 

@@ -4,6 +4,7 @@
 import { readFileSync } from "node:fs";
 import { AccountRegistry } from "../../../src/accounts/account-registry.ts";
 import { Authenticator } from "../../../src/auth/authenticator.ts";
+import { MemoryBudget } from "../../../src/base/memory-budget.ts";
 import { Broker } from "../../../src/broker/broker.ts";
 import type { ConnectionOrigin } from "../../../src/broker/connection/connection-origin.ts";
 import { brokerLimitsOf } from "../../../src/broker/session/session-deps.ts";
@@ -310,6 +311,7 @@ export function openRig(makeFabric: () => Fabric, changes: Partial<Options> = {}
     random,
     log,
     limits: brokerLimitsOf(options),
+    memoryBudget: new MemoryBudget(options.memoryBudget ?? undefined),
     accounts,
     authenticator: new Authenticator(options, crypto),
     security,

@@ -1,5 +1,6 @@
 // Implements a fake server view for the monitoring endpoints, with plain fields that a test sets.
 
+import { MemoryBudget, type MemoryStatus } from "../../../src/base/memory-budget.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
@@ -119,6 +120,10 @@ export class FakeView implements ServerView {
 
   oidcIssuers(): [] {
     return [];
+  }
+
+  memory(): MemoryStatus {
+    return new MemoryBudget(2 ** 30).status();
   }
 
   rejections(): [] {

@@ -85,6 +85,7 @@ export class DownloadCache {
   private constructor(storage: TieredStorage, timers: Host["timers"]) {
     this.#storage = storage;
     this.#timers = timers;
+    storage.budget.report("caches", () => this.bytes);
   }
 
   /** Returns the one cache of a server. */
@@ -106,7 +107,8 @@ export class DownloadCache {
   }
 
   get #maxBytes(): number {
-    return Math.max(this.#storage.settings.cacheBytes, minCacheBytes);
+    const { settings, budget } = this.#storage;
+    return Math.max(Math.min(settings.cacheBytes, budget.share("downloadCache")), minCacheBytes);
   }
 
   /** Starts or queues a download that a reader needs now. Returns false if the queue is full. */

@@ -1,6 +1,7 @@
 // Holds what all tiered streams of a server share: the bucket, its settings, and the keys that seal objects. It also defines the
 // layout of the bucket. A server without a `tiered_storage` block has no instance.
 
+import { MemoryBudget } from "../../../base/memory-budget.ts";
 import type { ObjectStore } from "../../../ports/object-store.ts";
 import { AssetSealer } from "../../../storage/crypto/asset-sealer.ts";
 import { KeyedSealers, type KeyedSealersOptions } from "../../../storage/crypto/keyed-sealers.ts";
@@ -26,6 +27,8 @@ export interface TierSettings {
 }
 
 export interface TieredStorageDeps {
+  /** If omitted, memory is unlimited. */
+  readonly budget?: MemoryBudget;
   readonly bucket: ObjectStore;
   readonly url: string;
   readonly settings: () => TierSettings;
@@ -39,6 +42,7 @@ const lineageDigits = 8;
 const noKey = new Uint8Array(0);
 
 export class TieredStorage {
+  readonly budget: MemoryBudget;
   readonly bucket: ObjectStore;
   /** `s3://bucket/prefix`, for logs and status. */
   readonly url: string;
@@ -49,6 +53,7 @@ export class TieredStorage {
 
   constructor(deps: TieredStorageDeps) {
     this.bucket = deps.bucket;
+    this.budget = deps.budget ?? new MemoryBudget();
     this.url = deps.url;
     this.formatDeps = deps.formatDeps;
     this.#deps = deps;

@@ -76,8 +76,19 @@ export class Publishing implements Backlog {
     const { failure, settings, committer } = this.#stream;
     const isHigh =
       committer.waitingBytes > maxUnheldBytes ||
-      this.#visibility.waitingBytes > settings.maxBufferedBytes / 2;
+      this.#visibility.waitingBytes > settings.maxBufferedBytes / 2 ||
+      this.#backlogBytes > settings.memory.maxUnheldBacklogBytes;
     return isHigh && failure === null;
+  }
+
+  /** The memory that this stream's messages use until they are in its files. */
+  get #backlogBytes(): number {
+    return Math.max(this.#visibility.waitingBytes, this.#stream.committer.logBytes ?? 0);
+  }
+
+  get #isOverBudget(): boolean {
+    const { memory } = this.#stream.settings;
+    return memory.isExhausted || this.#backlogBytes > memory.maxBacklogBytes;
   }
 
   /** Sets up the subject transform and republishing from the configuration. */
@@ -187,6 +198,13 @@ export class Publishing implements Backlog {
     }
   }
 
+  /** Like `storeFromOrigin`, for a message that its origin can send again when the server has memory for it. */
+  storeCopy(draft: MessageDraft): ApiError | null {
+    return this.#isOverBudget
+      ? apiErrors.streamStoreFailed("the memory budget is used up")
+      : this.storeFromOrigin(draft);
+  }
+
   /** Stores a message from a mirror, a source or the server itself. Duplicates are dropped silently. */
   storeFromOrigin(draft: MessageDraft): ApiError | null {
     const { failure, view } = this.#stream;
@@ -224,7 +242,13 @@ export class Publishing implements Backlog {
     const waiting = Math.max(waitingMessages + committer.waitingMessages, this.#queue.size);
     const messages = settings.maxBufferedMessages - waiting;
     const bytes = settings.maxBufferedBytes - waitingBytes;
-    if (failure !== null || refusal === "full" || messages <= 0 || bytes <= 0) {
+    if (
+      failure !== null ||
+      refusal === "full" ||
+      messages <= 0 ||
+      bytes <= 0 ||
+      this.#isOverBudget
+    ) {
       return 0;
     }
     if (refusal === "leaving") {
@@ -236,9 +260,10 @@ export class Publishing implements Backlog {
 
   /** Replies at once, because the queue must not grow. */
   #replyBusy(draft: MessageDraft): void {
-    const { failure, committer, events } = this.#stream;
+    const { failure, committer, events, settings } = this.#stream;
+    const { isExhausted } = settings.memory;
     if (failure === null && committer.refusal !== "leaving") {
-      events.onRejected?.("publishBacklog");
+      events.onRejected?.(isExhausted ? "serverMemory" : "publishBacklog");
     }
     if (!this.#wantsReply(draft)) {
       return;
@@ -247,7 +272,10 @@ export class Publishing implements Backlog {
       // Only a publish that no server could hold arrives now, such as one from an older server.
       this.#queue.sendNoResponders(replyOf(draft));
     } else if (failure === null) {
-      this.#queue.refuseNow(replyOf(draft), apiErrors.streamTooManyRequests);
+      this.#queue.refuseNow(
+        replyOf(draft),
+        isExhausted ? apiErrors.memoryResourcesExceeded : apiErrors.streamTooManyRequests,
+      );
     } else {
       this.#queue.refuseNow(replyOf(draft), apiErrors.streamStoreFailed(failure));
     }

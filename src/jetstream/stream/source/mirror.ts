@@ -109,7 +109,7 @@ export class Mirror implements OriginSink {
     draft.sequence = delivery.streamSequence + this.#position.offset;
     draft.timeMicros = delivery.timeMicros;
     draft.restNanos = delivery.restNanos;
-    const refusal = this.#core.publishing.storeFromOrigin(draft);
+    const refusal = this.#core.publishing.storeCopy(draft);
     if (this.#direct === null && refusal === null) {
       this.#serveDirect(delivery.pending);
     }

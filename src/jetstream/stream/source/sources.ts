@@ -148,7 +148,7 @@ class Source implements OriginSink {
       ? withoutHeader(draft.headerBlock, sourceHeaderName)
       : draft.headerBlock;
     draft.setHeaders(withHeader(block, sourceHeaderName, header));
-    const refusal = this.#core.publishing.storeFromOrigin(draft);
+    const refusal = this.#core.publishing.storeCopy(draft);
     if (refusal === null) {
       this.#positions.moved(this.#indexName, delivery.streamSequence);
     }

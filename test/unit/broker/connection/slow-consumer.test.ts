@@ -96,6 +96,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       longestPauseMillis: 0,
       writeLimits: null,
       flush: () => slowConsumers.onPutOff(receiver),
+      overflowed: () => undefined,
       missedDeadline: () => undefined,
       reportMissedDeadline: () => undefined,
     };

@@ -165,6 +165,12 @@ export const clientProbes: readonly Probe<Observe>[] = [
     effect: /"total": 1,/,
   },
   {
+    keys: "memory_budget",
+    config: `${monitored}«memory_budget: 1GB»`,
+    observe: page("/metrics"),
+    effect: /midge_memory_limit_bytes\S* 1073741824/,
+  },
+  {
     keys: "no_header_support",
     config: "«no_header_support: true»",
     observe: talk(),

@@ -1,0 +1,95 @@
+// Keeps all outboxes together within their share of the memory budget. It lowers the backlog at which receivers hold their
+// publishers, and chooses the slow consumers that are disconnected when that is not enough.
+
+import type { MemoryBudget } from "../../base/memory-budget.ts";
+import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
+
+/** However many receivers are blocked, each may have this backlog before it holds its publishers. */
+const minStallBytes: number = 32 * 1024;
+/**
+ * A client that makes progress is disconnected only above this backlog. It exceeds what a receiver collects while its publishers
+ * are held, so these messages come from a link, which does not wait.
+ */
+const maxSparedBytes: number = 2 * 1024 * 1024;
+/** Disconnections continue down to this fraction of the share, so that the search for the largest backlogs is rare. */
+const relievedShare = 15 / 16;
+
+export interface BlockedReceiver {
+  readonly slot: SlotIndex;
+  readonly linkKind: string | null;
+  readonly blockedState: { readonly isStuck: boolean } | null;
+}
+
+export class OutboxBudget {
+  readonly #fabric: Fabric;
+  readonly #memory: MemoryBudget;
+
+  constructor(fabric: Fabric, memory: MemoryBudget) {
+    this.#fabric = fabric;
+    this.#memory = memory;
+  }
+
+  /** Includes the large messages that outboxes share instead of copying them. */
+  get usedBytes(): number {
+    const { outboxBytes, sharedBytes } = this.#fabric.memoryStatistics();
+    return outboxBytes + sharedBytes;
+  }
+
+  /** The backlog at which a link is closed. It does not shrink with the other shares, because closing a link loses messages. */
+  get maxLinkBytes(): number {
+    return this.#memory.fullShare("outboxes");
+  }
+
+  /** The backlog at which a link holds every kind of publisher. */
+  get maxUnheldLinkBytes(): number {
+    return this.maxLinkBytes / 2;
+  }
+
+  /** The backlog of all paused receivers at which they hold their publishers. */
+  get maxPauseBytes(): number {
+    return this.#memory.share("outboxes") / 4;
+  }
+
+  /** The backlog at which each of so many receivers holds its publishers. A power of two, so that it rarely changes. */
+  stallBytes(blockedCount: number): number {
+    const even = this.maxPauseBytes / Math.max(1, blockedCount);
+    return Math.max(minStallBytes, 2 ** Math.floor(Math.log2(even)));
+  }
+
+  /**
+   * Disconnects clients until the outboxes fit their share: stuck ones first, and the largest backlog first. Links may displace only
+   * half of the share.
+   */
+  enforce<Receiver extends BlockedReceiver>(
+    blocked: Iterable<Receiver>,
+    disconnect: (receiver: Receiver) => void,
+  ): void {
+    const share = this.#memory.share("outboxes");
+    if (this.usedBytes <= share) {
+      return;
+    }
+    let linkBytes = 0;
+    const clients: { receiver: Receiver; isStuck: boolean; bytes: number }[] = [];
+    for (const receiver of blocked) {
+      const bytes = this.#fabric.pendingBytes(receiver.slot);
+      const isStuck = receiver.blockedState?.isStuck === true;
+      if (receiver.linkKind !== null) {
+        linkBytes += bytes;
+      } else if (isStuck || bytes > maxSparedBytes) {
+        clients.push({ receiver, isStuck, bytes });
+      }
+    }
+    const maxBytes = Math.max(share, linkBytes + share / 2);
+    if (this.usedBytes <= maxBytes) {
+      return;
+    }
+    clients.sort(
+      (one, other) => Number(other.isStuck) - Number(one.isStuck) || other.bytes - one.bytes,
+    );
+    for (const { receiver } of clients) {
+      if (this.usedBytes > maxBytes * relievedShare) {
+        disconnect(receiver);
+      }
+    }
+  }
+}

@@ -1,0 +1,90 @@
+// Floods replicated streams on servers with a small memory budget while a follower or all disks lag. Their write buffers and Raft logs
+// must stay within the budget, and no acknowledged message may be lost because of it.
+
+import { expect, spyOn, test } from "bun:test";
+import { MemoryBudget } from "../../../src/base/memory-budget.ts";
+import { untilReplicasAgree } from "./replica-comparison.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+const mebibyte = 2 ** 20;
+const memoryBudget = 24 * mebibyte;
+const streams = ["A", "B"];
+const body = "x".repeat(32 * 1024);
+const countEach = 300;
+
+function backlogOn(cluster: StreamCluster, at: number): number {
+  const memory = cluster.server(at)?.broker.memory;
+  return (memory?.writeBufferBytes ?? 0) + (memory?.raftLogBytes ?? 0);
+}
+
+function slowDisk(cluster: StreamCluster, at: number): void {
+  cluster.machine(at).disk.maxSyncMillis = 1500;
+}
+
+/** Keeps many publishes in flight, and returns the number of acknowledgements. */
+async function flood(cluster: StreamCluster, stream: string): Promise<number> {
+  let [left, acknowledged] = [countEach, 0];
+  const publisher = async (): Promise<void> => {
+    while (left-- > 0) {
+      const reply = await cluster.client(0).request(stream, body, "", 10_000);
+      acknowledged += reply?.body.includes(`{"stream":"${stream}"`) ? 1 : 0;
+    }
+  };
+  await Promise.all(Array.from({ length: 200 }, publisher));
+  return acknowledged;
+}
+
+test.each([
+  ["nothing", () => undefined, true],
+  ["a follower's disk", (cluster: StreamCluster) => slowDisk(cluster, 2), true],
+  [
+    "every disk",
+    (cluster: StreamCluster) => cluster.alive.map((at) => slowDisk(cluster, at)),
+    false,
+  ],
+])(
+  "while %s is slow, backlogs stay within the budget and are freed afterwards",
+  async (_, fault, isAllStored) => {
+    // A simulated process has a fixed size, which exceeds this budget.
+    using _unmeasured = spyOn(MemoryBudget.prototype, "measured").mockReturnValue();
+    const cluster = new StreamCluster(1, [], { balancesLeaders: false });
+    for (const at of [0, 1, 2]) {
+      cluster.start(at, { memoryBudget });
+    }
+    await cluster.play(async () => {
+      for (const name of streams) {
+        await cluster.ask(
+          0,
+          `$JS.API.STREAM.CREATE.${name}`,
+          { name, num_replicas: 3 },
+          (reply) => reply.body.includes('"leader"') || null,
+        );
+        const placement = { preferred: cluster.server(0)?.name };
+        await cluster
+          .client(0)
+          .request(`$JS.API.STREAM.LEADER.STEPDOWN.${name}`, JSON.stringify({ placement }));
+      }
+      await cluster.pause(2000);
+      fault(cluster);
+      let peak = 0;
+      using _sampler = cluster.simulation.time.every(5, () => {
+        peak = Math.max(peak, ...cluster.alive.map((at) => backlogOn(cluster, at)));
+      });
+      const acknowledged = await Promise.all(streams.map((stream) => flood(cluster, stream)));
+      cluster.limitSyncs(5);
+      for (const [at, stream] of streams.entries()) {
+        const stored = await untilReplicasAgree(cluster, stream);
+        expect(stored.length).toBeGreaterThanOrEqual(acknowledged[at] ?? 0);
+        expect(acknowledged[at]).toBeGreaterThanOrEqual(isAllStored ? countEach : 1);
+        await cluster.client(0).request(`$JS.API.STREAM.DELETE.${stream}`);
+      }
+      expect(peak).toBeLessThan(memoryBudget / 3);
+      await cluster.pause(15_000);
+      for (const at of cluster.alive) {
+        expect(cluster.server(at)?.broker.memory.writeBufferBytes).toBe(0);
+        expect(backlogOn(cluster, at)).toBeLessThan(16 * 1024);
+      }
+    });
+  },
+  120_000,
+);
