@@ -2,6 +2,7 @@
 // damaged segments. A restored message is readable immediately; if the server stops before the rewrite, it is lost and fetched
 // again.
 
+import { assert } from "../../base/assert.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
@@ -123,6 +124,12 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
 
   /** Throws DiskError. */
   beforeWrite(): void {
+    const { messages, firstSequence } = this.#index.state;
+    // A new segment's header records the log's first sequence, and recovery drops every message below it.
+    assert(
+      messages === 0 || this.log.firstSequence <= firstSequence,
+      "the log begins after a present message",
+    );
     // A message that came back from the tier is still listed, and recovery would ignore its tombstone.
     if (this.#lost.isUrgent || (this.#lost.isChanged && this.#deps.tier() !== null)) {
       this.#lost.save(this.#context.deps, this.#context.directory);

@@ -51,6 +51,7 @@ const harms: readonly (readonly [reason: string, harm: (log: SegmentedLog) => un
   ["a change is durable before it was written", (log) => log.synced++],
   ["a change is durable before it was synced", (log) => log.synced--],
   ["a block is not continued where it ends", (log) => log.active.table?.settle(0, 0)],
+  ["the log begins after a present message", (log) => log.firstSequence++],
   ["a removal ends before it begins", (log) => log.removeUncounted(2, 1)],
   ["the live bytes of the log and of its segments differ", (log) => log.liveBytes++],
 ];
