@@ -127,6 +127,10 @@ export class MessageIndex implements StoreIndex {
     return from > to ? 0 : to - from + 1 - this.#deletes.countBetween(from, to);
   }
 
+  copyGaps(): SequenceSet {
+    return this.#deletes.copy();
+  }
+
   eachGap(visit: (first: number, last: number) => boolean | undefined): void {
     this.#deletes.eachRun(visit);
   }

@@ -4,6 +4,7 @@
 
 import type { RecordRange } from "../../base/delivery-batch.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import type { SequenceSet } from "../../base/sequence-set.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageContent } from "../../storage/log/record.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
@@ -121,6 +122,8 @@ export interface StoreIndex {
   countBetween(first: number, last: number): number;
   /** Returns the number of messages on a literal subject. */
   messagesOf(subject: TextBytes): number;
+  /** Returns a copy of the deleted sequences between the first and the last. */
+  copyGaps(): SequenceSet;
   /** Visits the ranges of deleted sequences between the first and the last, in order. */
   eachGap(visit: (first: number, last: number) => boolean | undefined): void;
   /** Visits the messages with the tag in order, from `from` on. Used during recovery. */

@@ -184,3 +184,18 @@ describe("a set of sequences", () => {
     expect(SequenceSet.load(new Uint8Array(24).fill(255))).toBeNull();
   });
 });
+
+test("a copy keeps its runs, bitmaps and full spans when the original changes", () => {
+  const set = new SequenceSet();
+  set.addRange(10, 20);
+  for (let sequence = 70_000; sequence < 72_000; sequence += 2) {
+    set.add(sequence);
+  }
+  set.addRange(131_072, 400_000);
+  const [copy, before] = [set.copy(), set.dump()];
+  for (const sequence of [10, 70_000, 200_000]) {
+    set.remove(sequence);
+  }
+  expect(copy.dump()).toEqual(before);
+  expect(copy.size).toBe(set.size + 3);
+});

@@ -32,15 +32,9 @@ export function captureState(
     firstSequence,
     lastSequence,
     objects: (store.tier?.objects ?? []).filter((one) => one.firstSequence <= lastSequence),
-    removed: gapsOf(store),
+    removed: store.index.copyGaps(),
     messages: store.index.countBetween(firstSequence, lastSequence),
   };
-}
-
-function gapsOf({ index }: MessageStore): SequenceSet {
-  const gaps = new SequenceSet();
-  index.eachGap((first, last) => void gaps.addRange(first, last));
-  return gaps;
 }
 
 export function stateOfManifest(
