@@ -188,13 +188,13 @@ describe("a set of sequences", () => {
 test("a copy keeps its runs, bitmaps and full spans when the original changes", () => {
   const set = new SequenceSet();
   set.addRange(10, 20);
-  for (let sequence = 70_000; sequence < 72_000; sequence += 2) {
-    set.add(sequence);
+  for (let member = 70_000; member < 72_000; member += 2) {
+    set.add(member);
   }
   set.addRange(131_072, 400_000);
   const [copy, before] = [set.copy(), set.dump()];
-  for (const sequence of [10, 70_000, 200_000]) {
-    set.remove(sequence);
+  for (const member of [10, 70_000, 200_000]) {
+    set.remove(member);
   }
   expect(copy.dump()).toEqual(before);
   expect(copy.size).toBe(set.size + 3);

@@ -167,7 +167,10 @@ export class Uploader implements Disposable {
       lane.retryMillis = firstRetryMillis;
     }
     this.uploadNow();
-    return this.#finishing.promise;
+    // A later call waits for what has arrived since.
+    return this.#finishing.promise.then(() => {
+      [this.#finishing, this.#hasFinished] = [null, false];
+    });
   }
 
   /** Called in every turn in which the stream has changed. */
