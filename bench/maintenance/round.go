@@ -1,0 +1,128 @@
+// This file runs one occurrence of an event.
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// A round is one occurrence of an event, with a new client of each application on every server.
+type round struct {
+	target    *server // The event happens to this server.
+	bystander *server // This one stays up, and leads nothing at first.
+	operator  *operator
+	clients   []*client
+	durables  []string // Consumers, as stream.consumer.
+	jobs      *feed
+	updates   *feed
+	over      chan struct{}
+}
+
+// A client is one application on a connection of its own.
+type client struct {
+	record
+	app         string
+	round       *round
+	js          jetstream.JetStream
+	losesServer bool // Its own server goes away,
+	isCutOff    bool // and does so without warning.
+}
+
+func playRound(c *cluster, e event, apps []app, number int) []*client {
+	r := &round{target: c.server(number), bystander: c.server(number + 2), over: make(chan struct{})}
+	r.operator = newOperator(r.bystander)
+	defer r.operator.close()
+	r.jobs = &feed{prefix: fmt.Sprintf("jobs.r%d.", number)}
+	r.updates = &feed{prefix: fmt.Sprintf("$KV.STATE.r%d.", number)}
+
+	var programs []func()
+	for _, a := range apps {
+		for _, s := range c.servers {
+			one := &client{app: a.name, round: r, js: must(jetstream.New(must(nats.Connect(s.address))))}
+			defer one.js.Conn().Close()
+			one.name = fmt.Sprintf("%s-r%d-%s", a.name, number, s.name)
+			one.losesServer = e.stopsServer && s == r.target
+			one.isCutOff = one.losesServer && e.isFailure
+			r.clients = append(r.clients, one)
+			programs = append(programs, a.prepare(one))
+		}
+	}
+
+	// The target leads everything, except in every third round, in which it only follows.
+	leader := r.target
+	if number%3 == 2 {
+		leader = c.server(number + 1)
+	}
+	r.operator.leadMeta(leader)
+	r.leadAssets(leader)
+	time.Sleep(time.Second)
+
+	var group sync.WaitGroup
+	group.Go(func() { r.jobs.run(r) })
+	group.Go(func() { r.updates.run(r) })
+	for _, program := range programs {
+		group.Go(program)
+	}
+	time.Sleep(4*time.Second + rand.N(time.Second))
+	for _, one := range r.clients {
+		one.endWarmUp()
+	}
+	trace("round", number, "of", e.name, "with target", r.target.name, "and leader", leader.name)
+	e.happen(r)
+	c.awaitHealth()
+	r.awaitRecovery(r.clients)
+
+	trace("verifying")
+	close(r.over)
+	for _, one := range r.clients {
+		one.endPause()
+	}
+	watchdog := time.AfterFunc(2*time.Minute, func() { giveUp("an application hangs after", e.name) })
+	defer watchdog.Stop()
+	group.Wait()
+	return r.clients
+}
+
+// leadAssets makes a server the leader of all streams and durable consumers.
+func (r *round) leadAssets(to *server) {
+	inParallel(streams, func(name string) { r.operator.lead("STREAM", name, to) })
+	inParallel(r.durables, func(name string) { r.operator.lead("CONSUMER", name, to) })
+}
+
+func (r *round) survivors() []*client {
+	return slices.DeleteFunc(slices.Clone(r.clients), func(c *client) bool { return c.losesServer })
+}
+
+func (r *round) awaitRecovery(clients []*client) {
+	const atLeast = 3 * time.Second
+	time.Sleep(atLeast)
+	within(*patience-atLeast, func() bool { return !slices.ContainsFunc(clients, (*client).isTroubled) })
+}
+
+// pace takes steps until the round is over. The rests vary, so that clients do not fall into step.
+func (r *round) pace(rest time.Duration, step func(n int)) {
+	rest = time.Duration(float64(rest) / *speed)
+	time.Sleep(rand.N(min(rest, time.Second)))
+	for n := 0; ; n++ {
+		step(n)
+		select {
+		case <-time.After(rest/2 + rand.N(rest)):
+		case <-r.over:
+			return
+		}
+	}
+}
+
+// repeat measures one operation after another. One that fails is not tried again.
+func (c *client) repeat(rest time.Duration, operation func(n int) error) {
+	c.round.pace(rest, func(n int) {
+		began := c.await()
+		c.done(began, operation(n))
+	})
+}
