@@ -4,7 +4,6 @@
 import type { Log } from "../ports/log.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
-import { closedReason } from "../protocol/closed-reason.ts";
 import type { Broker } from "./broker.ts";
 import type { OpenClient } from "./connection/connection-registry.ts";
 
@@ -17,7 +16,9 @@ export interface LameDuckDeps {
   readonly log: Log;
   readonly durationMillis: number;
   readonly graceMillis: number;
-  /** Called when all clients are disconnected. */
+  /** Closes the client's connection, at once or soon. */
+  readonly disconnect: (client: OpenClient) => void;
+  /** Called when `disconnect` has been called for all clients. */
   readonly onDone: () => void;
 }
 
@@ -51,12 +52,12 @@ export class LameDuck implements Disposable {
 
   // Timers have millisecond resolution, so clients are closed in batches when there is less than a millisecond for each.
   #closeNext(clients: readonly OpenClient[], from: number, total: number): void {
-    const { durationMillis, graceMillis, timers, random, onDone } = this.#deps;
+    const { durationMillis, graceMillis, timers, random, disconnect, onDone } = this.#deps;
     const spread = Math.max(durationMillis - graceMillis, 1);
     const pause = Math.min(spread / Math.max(total, 1), longestPauseMillis);
     const batch = pause < 1 ? Math.ceil(1 / pause) : 1;
-    for (const { connection } of clients.slice(from, from + batch)) {
-      connection.closeFor(closedReason.serverShutdown);
+    for (const client of clients.slice(from, from + batch)) {
+      disconnect(client);
     }
     const next = from + batch;
     if (next >= clients.length) {

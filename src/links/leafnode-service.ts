@@ -272,6 +272,10 @@ export class LeafnodeService {
   }
 
   /** Stops accepting and dialling. Established links are closed when the broker stops. */
+  leave(): void {
+    this.#listener.stop();
+  }
+
   stop(): void {
     this.#listener.stop();
     this.#ticker?.[Symbol.dispose]();

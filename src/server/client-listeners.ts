@@ -54,6 +54,10 @@ export class TcpClients implements Service {
     this.stop();
   }
 
+  leave(): void {
+    this.stop();
+  }
+
   stop(): void {
     this.#listener?.stop();
     this.#listener = null;
@@ -109,6 +113,10 @@ export class WebsocketClients implements Service {
   }
 
   drain(): void {
+    this.stop();
+  }
+
+  leave(): void {
     this.stop();
   }
 

@@ -55,6 +55,8 @@ import {
 } from "./jetstream-stores.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
 
+const slowUploadMillis = 2000;
+
 /** Appended to the store directory's path to name the directory that holds the Raft state. */
 const clusterEnding = "-cluster";
 /** Below this much free space, a failed write means that storage is full for all streams, not just one. */
@@ -117,6 +119,8 @@ export class JetStreamService implements Service {
   #engine: Engine | null = null;
   #clusterImport: ClusterImport | null = null;
   /** Set while the engine is stopping. */
+  /** The upload before the handover was slow, so the shutdown does not wait for another. */
+  #isBucketSlow = false;
   #stopping: Promise<void> | null = null;
   /** The open bucket of `tiered_storage`. */
   #bucket: Disposable | null = null;
@@ -216,6 +220,22 @@ export class JetStreamService implements Service {
     return this.stop();
   }
 
+  /** A clustered engine keeps running after it has handed over, so that the clients' last requests get their replies. */
+  leave(): Pending {
+    const engine = this.#engine;
+    const isRunning =
+      engine?.cluster && this.#stopping === null && !this.#clusterImport?.holdsRequests;
+    return isRunning ? this.#handOver(engine) : this.#stopping;
+  }
+
+  async #handOver(engine: Engine): Promise<void> {
+    const { clock } = this.#deps.host;
+    const beganMillis = clock.monotonicMillis();
+    await engine.uploadBacklogs();
+    this.#isBucketSlow = clock.monotonicMillis() - beganMillis > slowUploadMillis;
+    await engine.handOver();
+  }
+
   stop(): Pending {
     return this.#engine === null ? null : this.#stop();
   }
@@ -238,7 +258,7 @@ export class JetStreamService implements Service {
       if (importing !== null) {
         await importing;
       }
-      const uploading = engine.uploadBacklogs();
+      const uploading = this.#isBucketSlow ? null : engine.uploadBacklogs();
       if (uploading !== null) {
         await uploading;
       }

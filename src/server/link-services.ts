@@ -107,6 +107,7 @@ export function routeService(cluster: Cluster): Service {
       }
     },
     drain: () => cluster.mesh.leave(),
+    leave: () => cluster.mesh.leave(),
     stop: () => cluster.stop(),
   };
 }
@@ -119,6 +120,7 @@ export function gatewayService(gateways: Gateways): Service {
         gateways.reauthenticate();
       }
     },
+    leave: () => gateways.stopAccepting(),
     stop: () => gateways[Symbol.dispose](),
   };
 }

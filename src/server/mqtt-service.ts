@@ -70,6 +70,10 @@ export class MqttService implements Service {
     }
   }
 
+  leave(): void {
+    this.#listener?.stop();
+  }
+
   stop(): void {
     this.#listener?.stop();
     this.broker?.stop();

@@ -22,6 +22,7 @@ import type { JetStreamInfo } from "../links/link-info.ts";
 import { ClusterName, clusterOfLeafnode } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
+import { closedReason } from "../protocol/closed-reason.ts";
 import { gitCommit, runtime, serverVersion } from "../protocol/version.ts";
 import { CertificateWatch } from "../tls/certificate-watch.ts";
 import { ServerTls } from "../tls/server-tls.ts";
@@ -41,6 +42,7 @@ import { MqttService } from "./mqtt-service.ts";
 import { ReloadQueue, reload } from "./reload.ts";
 import { type RunningState, ServerStatus } from "./server-status.ts";
 import { backgroundTask, type Pending, Services } from "./service.ts";
+import { ShutdownDrain } from "./shutdown-drain.ts";
 import { openSystemService, type SystemService } from "./system-service.ts";
 
 const seedBytes = 4;
@@ -72,6 +74,7 @@ export class Server implements RunningState {
   readonly #resolveStopped: (code: number) => void;
   readonly #tcpClients: TcpClients = new TcpClients(this);
   readonly #websocketClients: WebsocketClients = new WebsocketClients(this);
+  readonly #drain: ShutdownDrain = new ShutdownDrain(this);
   #options: Options;
   #configLoadNanos: bigint;
   #lameDuck: LameDuck | null = null;
@@ -291,6 +294,10 @@ export class Server implements RunningState {
       log,
       durationMillis: lameDuckDurationMillis,
       graceMillis: lameDuckGraceMillis,
+      disconnect: (client) =>
+        this.#drain.isWanted
+          ? this.#drain.disconnect(client)
+          : client.connection.closeFor(closedReason.serverShutdown),
       onDone: () => this.#stopNow(),
     });
     this.#after(this.services.drain(), () => this.#lameDuck?.begin());
@@ -310,7 +317,16 @@ export class Server implements RunningState {
     this.#isStopping = true;
     this.host.log.notice("Initiating Shutdown...");
     this.#lameDuck?.[Symbol.dispose]();
-    this.#after(this.services.stop(), () => this.#stopBroker());
+    this.#after(this.#drain.isWanted ? this.#leave() : null, () =>
+      this.#after(this.services.stop(), () =>
+        this.#after(this.#drain.flushLinks(), () => this.#stopBroker()),
+      ),
+    );
+  }
+
+  async #leave(): Promise<void> {
+    await this.services.leave();
+    await this.#drain.disconnectAll();
   }
 
   /** Calls `next` when the pending work is done and the messages that it sent, such as acknowledgements, have been flushed. */
@@ -324,6 +340,7 @@ export class Server implements RunningState {
 
   #stopBroker(): void {
     const { log, timers } = this.host;
+    this.#drain[Symbol.dispose]();
     this.broker.stop();
     this.services.close();
     // The last writes are flushed at the end of this turn.

@@ -36,7 +36,12 @@ export interface Service {
   reload?(change: ConfigChange): void;
   /** Enters lame duck mode. Clients are asked to leave when every service has drained. */
   drain?(): Promise<void> | null | void;
-  /** Called while connections are still open. It may be called twice, after `drain`, or without `start`. */
+  /**
+   * The first step of the shutdown of a server with links: stops accepting connections and hands work over to other servers. The
+   * clients are disconnected when every service has done so. It may be called after `drain`.
+   */
+  leave?(): Promise<void> | null | void;
+  /** Called while connections are still open, unless they have left. It may be called twice, after `drain`, or without `start`. */
   stop?(): Promise<void> | null | void;
   /** Releases what the connections needed. Called once, after the broker has closed them. */
   close?(): void;
@@ -59,7 +64,7 @@ const stopStages = [
 
 export type ServiceRow = readonly [service: Service, stopStage: (typeof stopStages)[number]];
 
-/** Services start in the order of their rows. They drain, stop and close stage by stage, and within a stage in reverse order. */
+/** Services start in the order of their rows. They drain, leave, stop and close stage by stage, and within a stage in reverse order. */
 export class Services {
   readonly inStartOrder: readonly Service[];
   readonly #inStopOrder: readonly Service[];
@@ -81,6 +86,11 @@ export class Services {
   /** Does not wait for one service before it calls the next. */
   drain(): Pending {
     return allOf(this.#inStopOrder.map((service) => service.drain?.() ?? null));
+  }
+
+  /** Does not wait for one service before it calls the next. */
+  leave(): Pending {
+    return allOf(this.#inStopOrder.map((service) => service.leave?.() ?? null));
   }
 
   /** Does not wait for one service before it calls the next. */

@@ -26,6 +26,7 @@ export const slowFiles: readonly string[] = [
   "test/simulation/tier/accounting.test.ts",
   "test/simulation/api/across-links.test.ts",
   "test/simulation/api/restart-oracle.test.ts",
+  "test/simulation/cluster/drain.test.ts",
   "test/simulation/cluster/mesh-healing.test.ts",
   "test/simulation/leafnodes/extension.test.ts",
   "test/simulation/leafnodes/flapping-mirror.test.ts",

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { LameDuck } from "../../../../src/broker/lame-duck.ts";
 import { defaultOptions, type Options } from "../../../../src/config/options/options.ts";
+import { closedReason } from "../../../../src/protocol/closed-reason.ts";
 import { lineSessions } from "../../../support/line-protocol.ts";
 import { account } from "../../accounts/account-options.ts";
 import { bytesOf, FakeSocket, fabrics, openRig, type Rig } from "../broker-rig.ts";
@@ -115,6 +116,7 @@ describe.each(fabrics)("a non-client session over %s", (_name, makeFabric) => {
     const client = rig.client();
     const peer = new LinePeer(rig);
     const lameDuck = new LameDuck({
+      disconnect: ({ connection }) => connection.closeFor(closedReason.serverShutdown),
       broker: rig.broker,
       timers: rig.time,
       random: { bytes: (length) => new Uint8Array(length), below: () => 0 },

@@ -1,0 +1,125 @@
+// Empties a server that is linked to others before it stops: first its clients, then the replies that pass through it, then the links
+// that it has accepted, and last the other links. Every step ends as soon as nothing is in flight, and has a time limit.
+
+import type { OpenConnection } from "../broker/connection/connection-registry.ts";
+import { Departures } from "../broker/leaving/departures.ts";
+import type { Cluster } from "../links/cluster.ts";
+import { standbyMeshVersion } from "../links/link-info.ts";
+import { LinkSession } from "../links/link-session.ts";
+import type { HoldingService } from "./holding-service.ts";
+import type { Pending, ServerParts } from "./service.ts";
+
+const pollMillis = 5;
+/** A stopping server waits this long for its clients to leave, and then as long for its leaf nodes and inbound gateways. */
+const maxDepartureMillis = 3500;
+/** A stopping server waits this long to forward or refuse the messages that it holds for streams without a leader. */
+const maxHeldWaitMillis = 4500;
+/** A stopping server waits this long for the responses to requests that it has passed through a service import. */
+const maxResponseWaitMillis = 1000;
+/** A stopping server waits this long, twice, for the other servers to confirm that they have read its links. */
+const maxFlushMillis = 300;
+
+/** These are read on each use. */
+export interface ShutdownDrainDeps extends ServerParts {
+  readonly cluster: Cluster;
+  readonly holding: HoldingService;
+}
+
+export class ShutdownDrain implements Disposable {
+  readonly #deps: ShutdownDrainDeps;
+  #departures: Departures | null = null;
+
+  constructor(deps: ShutdownDrainDeps) {
+    this.#deps = deps;
+  }
+
+  /** Without a link, no client can continue its requests on another server. */
+  get isWanted(): boolean {
+    return this.#links.length > 0;
+  }
+
+  /** The established links to servers that answer. */
+  get #links(): readonly LinkSession[] {
+    const { connections, silentPeers } = this.#deps.broker;
+    return [...connections.links].flatMap(({ connection, session }) =>
+      session instanceof LinkSession && session.isRegistered && !silentPeers.has(connection)
+        ? [session]
+        : [],
+    );
+  }
+
+  /** Begins to disconnect one client or accepted link. */
+  disconnect(opened: OpenConnection): void {
+    const { broker, host, cluster } = this.#deps;
+    this.#departures ??= new Departures({
+      ...host,
+      broker,
+      isSupportedByPeers: () =>
+        [...cluster.mesh.servers].every(({ info }) => info.meshVersion >= standbyMeshVersion),
+    });
+    this.#departures.begin(opened);
+  }
+
+  /** Resolves when the clients, leaf nodes and inbound gateways have left. No listener may accept new ones. */
+  async disconnectAll(): Promise<void> {
+    const { broker } = this.#deps;
+    await this.#disconnect([...broker.connections.clients]);
+    await this.#awaitResponses();
+    const accepted = this.#links.filter(({ kind, isDialled }) => kind !== "route" && !isDialled);
+    if (accepted.length > 0) {
+      await this.#disconnect(
+        accepted.map((session) => ({ session, connection: session.connection })),
+      );
+      await this.#awaitResponses();
+    }
+  }
+
+  #disconnect(all: readonly OpenConnection[]): Promise<void> {
+    for (const opened of all) {
+      this.disconnect(opened);
+    }
+    return this.#until(() => this.#departures?.isDone !== false, maxDepartureMillis);
+  }
+
+  /** Held messages and the responses of imported services depend on this server even if their client has reconnected elsewhere. */
+  async #awaitResponses(): Promise<void> {
+    const { broker, host, holding } = this.#deps;
+    await this.#until(() => holding.holding.heldBytes === 0, maxHeldWaitMillis);
+    const sinceMillis = (): number => host.clock.monotonicMillis() - maxResponseWaitMillis;
+    const { pending } = broker.imports.services;
+    await this.#until(
+      () => !pending.awaitsFirstResponseSince(sinceMillis()),
+      maxResponseWaitMillis,
+    );
+  }
+
+  /**
+   * Resolves when the other servers have read everything. After the first round trip they no longer send messages for this server's
+   * former subscriptions. The second one covers the messages that arrived until then and were passed on.
+   */
+  flushLinks(): Pending {
+    return this.isWanted ? this.#flush().then(() => this.#flush()) : null;
+  }
+
+  #flush(): Promise<void> {
+    const waiting = new Set(this.#links);
+    for (const link of [...waiting]) {
+      link.flush(() => waiting.delete(link));
+    }
+    const isDone = (): boolean => waiting.values().every(({ connection }) => connection.isClosed);
+    return this.#until(isDone, maxFlushMillis);
+  }
+
+  async #until(isDone: () => boolean, maxMillis: number): Promise<void> {
+    const { clock, timers } = this.#deps.host;
+    const endMillis = clock.monotonicMillis() + maxMillis;
+    while (!isDone() && clock.monotonicMillis() < endMillis) {
+      await new Promise<void>((resolve) => timers.after(pollMillis, resolve));
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#departures?.[Symbol.dispose]();
+    this.#departures = null;
+  }
+}
