@@ -146,15 +146,24 @@ export class ConsumerRecorder implements ConsumerLog {
   }
 
   #write(name: string, change: number, bytes: Uint8Array): void {
-    const writer = this.#writer;
-    writer.clear();
-    writer.byte(entryVersion);
-    writer.byte(entryKind.consumer);
-    writer.text(name);
-    writer.byte(change);
-    writer.range(bytes, 0, bytes.length);
-    this.#keep(writer.bytes.slice());
+    this.#keep(consumerEntry(this.#writer, name, change, bytes));
   }
+}
+
+/** `writer` is a scratch buffer. */
+export function consumerEntry(
+  writer: VarintWriter,
+  name: string,
+  change: number,
+  bytes: Uint8Array,
+): Uint8Array {
+  writer.clear();
+  writer.byte(entryVersion);
+  writer.byte(entryKind.consumer);
+  writer.text(name);
+  writer.byte(change);
+  writer.range(bytes, 0, bytes.length);
+  return writer.bytes.slice();
 }
 
 /** Returns the log entries that recreate these consumers, with their current state, on another server. */

@@ -1,9 +1,10 @@
 // Applies log entries to a replica of a stream and its consumers. On a follower, the log is the only source of changes.
 
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ChangesReader, hasConsumerChanges, isChanges } from "./changes-reader.ts";
-import { entriesOf } from "./consumer-recorder.ts";
+import { consumerEntry } from "./consumer-recorder.ts";
 import { ConsumerReplica } from "./consumer-replica.ts";
 import { consumerChange, entryKind } from "./entry-layout.ts";
 import { type ConsumerEntry, readEntry } from "./entry-reader.ts";
@@ -14,6 +15,8 @@ export class StreamReplica {
   readonly consumers: Map<string, ConsumerReplica> = new Map();
   readonly clock: StateClock;
   readonly #reader: ChangesReader = new ChangesReader();
+  /** Each consumer's last configuration entry. Encoding thousands of them for every save would stall the server. */
+  readonly #configured: WeakMap<ConsumerReplica, Uint8Array> = new WeakMap();
   #isLocalLeader = false;
 
   /** The stream must not be running. */
@@ -65,12 +68,18 @@ export class StreamReplica {
   }
 
   consumerEntries(): readonly Uint8Array[] {
-    const { clock } = this;
-    return entriesOf(
-      [...this.consumers].flatMap(([name, { config, createdNanos, ledger, resume }]) =>
-        config === null ? [] : { name, config, createdNanos, ledger, clock, resume },
-      ),
-    );
+    const writer = new VarintWriter();
+    const entries: Uint8Array[] = [];
+    for (const [name, consumer] of this.consumers) {
+      const configured = this.#configured.get(consumer);
+      if (configured !== undefined) {
+        entries.push(
+          configured,
+          consumerEntry(writer, name, consumerChange.moved, consumer.snapshot()),
+        );
+      }
+    }
+    return entries;
   }
 
   /**
@@ -136,6 +145,10 @@ export class StreamReplica {
     consumer.isLocalLeader = this.#isLocalLeader;
     this.consumers.set(name, consumer);
     consumer.index = index;
-    return consumer.apply(change, bytes);
+    const isValid = consumer.apply(change, bytes);
+    if (isValid && change === consumerChange.configured) {
+      this.#configured.set(consumer, consumerEntry(new VarintWriter(), name, change, bytes));
+    }
+    return isValid;
   }
 }

@@ -343,6 +343,7 @@ export function readSnapshot(
   const { pending } = ledger;
   let sequence = 0;
   let consumerSequence = 0;
+  let inOrderTime = Number.NEGATIVE_INFINITY;
   const count = reader.number();
   // An entry takes at least four bytes.
   pending.reserve(Math.min(count, Math.floor(snapshot.length / 4)));
@@ -355,7 +356,10 @@ export function readSnapshot(
     if (reader.isBroken || step === 0) {
       return null;
     }
-    pending.setOwnDue(pending.add(sequence, consumerSequence, time, deliveries), true);
+    // First deliveries whose times ascend need no entry in the redelivery heap.
+    const isInOrder = deliveries === 1 && time >= inOrderTime && time <= clock.now - gone;
+    inOrderTime = isInOrder ? time : inOrderTime;
+    pending.setOwnDue(pending.add(sequence, consumerSequence, time, deliveries), !isInOrder);
   }
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
     ledger.exceeded.set(reader.number(), reader.number());
@@ -521,7 +525,10 @@ class Replay {
       return this.#deliverRemoved();
     }
     ledger.deliver(sequence, this.#time);
-    ledger.pending.setOwnDue(ledger.pending.find(sequence), true);
+    if (this.#isReplicated) {
+      // A replica times nothing. This keeps later changes of the entry out of its redelivery heap.
+      ledger.pending.setOwnDue(ledger.pending.find(sequence), true);
+    }
     return true;
   }
 
