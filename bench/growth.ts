@@ -81,6 +81,17 @@ const loads: readonly Load[] = [
       idle_cpu_s: "10 more idle seconds, CPU s",
     },
   },
+  {
+    name: "devices",
+    shape: "consumers",
+    size: 20_000,
+    figures: {
+      create_cpu_s: "creating their consumers, CPU s",
+      create_wait_ms: "longest wait meanwhile, ms",
+      ...failover,
+      ...memory,
+    },
+  },
   { name: "slowdisk", shape: "slowdisk", size: 40, figures: memory },
 ];
 
