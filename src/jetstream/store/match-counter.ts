@@ -36,12 +36,20 @@ interface Effort {
   hasPaused: boolean;
 }
 
+/** `sequences` are the first matches from `from` on. */
+type OnFound = (filter: SubjectFilter, from: number, sequences: Float64Array) => void;
+
+/** Matches that are closer together than this are found quickly again, so their sequences are not kept. */
+const minKeptGap = 256;
+
 export class MatchCounter {
+  readonly #onFound: OnFound;
   readonly #source: MessageSource;
   readonly #running: RunningCounts;
   readonly #recent: RecentResults<Counted> = new RecentResults();
 
-  constructor(source: MessageSource) {
+  constructor(source: MessageSource, onFound: OnFound) {
+    this.#onFound = onFound;
     this.#source = source;
     this.#running = new RunningCounts(source);
   }
@@ -122,7 +130,10 @@ export class MatchCounter {
       if (walk.isComplete) {
         return true;
       }
-      if (nodes * nodeCost * this.#running.size > this.#scanCost(from, index.state.lastSequence)) {
+      const scanCost = this.#scanCost(from, index.state.lastSequence);
+      // If the whole tree costs more than the scan, the walk is less likely to be of use.
+      const share = this.#running.size * (index.state.subjects * nodeCost > scanCost ? 8 : 1);
+      if (nodes * nodeCost * share > scanCost) {
         break;
       }
       yield* pause(effort);
@@ -178,6 +189,7 @@ export class MatchCounter {
     count.value = isBefore ? count.total : 0;
     count.next = isBefore ? Math.min(state.firstSequence, count.from) : count.from;
     count.below = isBefore ? count.from : state.lastSequence + 1;
+    count.found = isBefore ? null : [];
     if (count.isScanning && this.#scanCost(count.next, count.below - 1) <= maxStepCost) {
       this.#running.scan([count], count.next, count.below);
     }
@@ -186,6 +198,10 @@ export class MatchCounter {
       if (count.isScanning) {
         this.#running.step();
       }
+    }
+    const { found, filter, from } = count;
+    if (found !== null && !count.isStale && (found.at(-1) ?? 0) - from > found.length * minKeptGap) {
+      this.#onFound(filter, from, Float64Array.from(found));
     }
   }
 

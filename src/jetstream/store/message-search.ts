@@ -5,6 +5,7 @@ import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { firstStepCost, lowerBound, upperBound } from "./match-bounds.ts";
 import { MatchCounter } from "./match-counter.ts";
+import { hopCost, MatchPositions, PositionRing } from "./match-positions.ts";
 import type { IndexedStore, MessageIndex } from "./message-index.ts";
 import type { StoreSearch } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
@@ -44,8 +45,6 @@ const none: number = Number.POSITIVE_INFINITY;
 const singleSubjectScanLimit = 16;
 /** Limits the back links that are followed to find a subject's first message. With more messages, the store is scanned instead. */
 const maxHops = 256;
-/** A back link whose result is cached is worth a scan of this many messages. */
-const hopCost = 5;
 
 /** Bounds the scan that precedes a walk, which may well succeed after a longer gap. */
 const maxWalkDelay = 16_384;
@@ -57,25 +56,11 @@ interface LastMatch {
   readonly restorations: number;
 }
 
-/** The number of sequences cached per subject. The lowest ones are kept. */
-export const maxPositions = 1024;
-/** The number of subjects whose sequences are cached. */
-const maxCachedSubjects = 256;
-
-/** The cached sequences of one subject. */
-interface Known {
-  /** `sequences` lists every message that the subject had from this sequence up to the list's last element. */
-  readonly from: number;
-  /** The sequences, in ascending order. */
-  readonly sequences: Float64Array;
-}
-
-const nothing: Float64Array = new Float64Array(0);
-
 export class MessageSearch implements IndexedStore, StoreSearch {
   cost = 0;
   readonly #source: MessageSource;
-  readonly #positions: SubjectPositions = new SubjectPositions();
+  readonly #cached: MatchPositions = new MatchPositions();
+  #cachedRestorations = 0;
   readonly #lastMatches: RecentResults<LastMatch> = new RecentResults();
   /** For a filter whose matches are found before a walk of the subject tree ends, the cost to scan before another walk begins. */
   readonly #walkDelays: WeakMap<SubjectFilter, number> = new WeakMap();
@@ -154,7 +139,9 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   }
 
   count(filter: SubjectFilter, from: number): Gradual<number> {
-    this.#counter ??= new MatchCounter(this.#source);
+    this.#counter ??= new MatchCounter(this.#source, (filter, from, sequences) =>
+      this.#positions.learn(filter.key, from, sequences),
+    );
     return this.#counter.count(filter, from);
   }
 
@@ -241,6 +228,16 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return 0;
   }
 
+  /** A restored message is missing from the positions that were cached before. */
+  get #positions(): MatchPositions {
+    const { restorations } = this.#source.index;
+    if (restorations !== this.#cachedRestorations) {
+      this.#cachedRestorations = restorations;
+      this.#cached.clear();
+    }
+    return this.#cached;
+  }
+
   /** Like `nextNearby`. The view has the message that was found. */
   #nearby(filter: SubjectFilter, from: number, upTo: number, into: MessageView): number {
     const { index } = this.#source;
@@ -253,8 +250,8 @@ export class MessageSearch implements IndexedStore, StoreSearch {
       }
       const linked = this.#source.nextLinked?.(literal, from) ?? -1;
       start = linked < 0 ? index.firstPossible(literal, -first) : linked || none;
-      start = Math.max(start, this.#positions.next(literal, start));
     }
+    start = filter.isAll ? start : Math.max(start, this.#positions.next(filter.key, start));
     return Math.max(0, this.#scanForwards(filter, start, upTo, firstStepCost, into));
   }
 
@@ -324,10 +321,11 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     if (known > 0 || !isWorthIt) {
       return Math.max(from, known);
     }
+    const { restorations } = index;
     const ring = new PositionRing();
     const add = (sequence: number): void => ring.add(sequence);
     const isComplete = yield* followChain(this.#source, key, last, from, messages, add);
-    return isComplete ? Math.max(from, this.#positions.learn(literal, from, ring.sequences)) : from;
+    return isComplete && restorations === index.restorations ? Math.max(from, this.#positions.learn(literal, from, ring.sequences)) : from;
   }
 
   /** If the sequence is remote, skips to the next match in its object, or else to the end of that. */
@@ -383,77 +381,3 @@ function matcherOf(subject: TextBytes): SubjectMatcher {
   return { matchesAt: (bytes, start, length) => subject.equalsAt(bytes, start, length) };
 }
 
-/**
- * Caches the next sequences of a subject, for readers that want a few messages from a large stream. They are found once by
- * following the subject's back links, and kept for a bounded number of subjects. The caller must check for messages that were
- * removed since.
- */
-export class SubjectPositions {
-  /** Null until first used, because most streams never need it. */
-  #known: Map<string, Known> | null = null;
-
-  /** Returns the subject's first cached sequence at or after `from`, or 0 if the cache does not cover `from`. */
-  next(subject: string, from: number): number {
-    const known = this.#known?.get(subject);
-    if (known === undefined || from < known.from) {
-      return 0;
-    }
-    const { sequences } = known;
-    let low = 0;
-    let high = sequences.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((sequences[middle] ?? 0) < from) {
-        low = middle + 1;
-      } else {
-        high = middle;
-      }
-    }
-    return sequences[low] ?? 0;
-  }
-
-  /**
-   * Whether following all `messages` back links of a subject is cheaper than scanning, if its messages are `gap` sequences apart.
-   */
-  isWorthIt(messages: number, gap: number): boolean {
-    return messages <= maxPositions || (messages / maxPositions) * hopCost < gap;
-  }
-
-  /** Caches a subject's sequences and returns the first one. */
-  learn(subject: string, from: number, sequences: Float64Array): number {
-    this.#known ??= new Map();
-    this.#known.delete(subject);
-    const [oldest] = this.#known.keys();
-    if (oldest !== undefined && this.#known.size >= maxCachedSubjects) {
-      this.#known.delete(oldest);
-    }
-    this.#known.set(subject, { from, sequences });
-    return sequences[0] ?? 0;
-  }
-}
-
-/** Collects sequences in descending order, and keeps the lowest `maxPositions` of them. */
-export class PositionRing {
-  #ring: Float64Array = nothing;
-  #count = 0;
-
-  add(sequence: number): void {
-    if (this.#count === this.#ring.length && this.#count < maxPositions) {
-      const longer = new Float64Array(Math.max(16, this.#count * 2));
-      longer.set(this.#ring);
-      this.#ring = longer;
-    }
-    this.#ring[this.#count % this.#ring.length] = sequence;
-    this.#count++;
-  }
-
-  /** The kept sequences, in ascending order. */
-  get sequences(): Float64Array {
-    const { length } = this.#ring;
-    const sequences = new Float64Array(Math.min(this.#count, length));
-    for (let at = 0; at < sequences.length; at++) {
-      sequences[at] = this.#ring[(this.#count - 1 - at) % length] ?? 0;
-    }
-    return sequences;
-  }
-}

@@ -1,8 +1,10 @@
 // Keeps unfinished counts exact while messages are stored and removed, and scans the records for all of them in one pass.
 
+import { required } from "../../base/assert.ts";
 import { byteTextAt } from "../../base/byte-text.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
+import { maxPositions } from "./match-positions.ts";
 import type { IndexObserver } from "./message-index.ts";
 import type { MessageSource, RemoteSearch } from "./message-search.ts";
 import { MessageView } from "./message-view.ts";
@@ -32,6 +34,8 @@ export class RunningCount {
   /** The sequences from `next` up to `below` have yet to be scanned. Those before `from` are part of `value` until then. */
   next = 0;
   below = 0;
+  /** The first matches that a scan of the records from `from` on has found. Null unless it has read all of those. */
+  found: number[] | null = null;
 
   constructor(filter: SubjectFilter, from: number) {
     this.filter = filter;
@@ -64,8 +68,9 @@ export class RunningCount {
 interface Group {
   readonly filter: SubjectFilter;
   readonly counts: Set<RunningCount>;
-  /** The matches in the current step of the pass. */
+  /** The matches in the current step of the pass, and their sequences if a count wants them. */
   matches: number;
+  found: number[] | null;
 }
 
 export class RunningCounts implements IndexObserver {
@@ -90,7 +95,7 @@ export class RunningCounts implements IndexObserver {
     const { filter } = count;
     let group = this.#groups.get(filter.key);
     if (group === undefined) {
-      group = { filter, counts: new Set(), matches: 0 };
+      group = { filter, counts: new Set(), matches: 0, found: null };
       this.#groups.set(filter.key, group);
       for (const pattern of filter.patterns) {
         this.#patterns.add(pattern, group);
@@ -146,9 +151,13 @@ export class RunningCounts implements IndexObserver {
   /** Scans for one step, for counts that all continue at `from`. Returns the sequence at which it stopped. Throws UnreadableError. */
   scan(counts: readonly RunningCount[], from: number, below: number): number {
     const { index, remote = null } = this.#source;
-    const groups = [...new Set(counts.map(({ filter }) => this.#groups.get(filter.key) as Group))];
+    const groups = [...new Set(counts.map(({ filter }) => this.#groupOf(filter)))];
     for (const group of groups) {
       group.matches = 0;
+    }
+    const collecting = counts.filter(({ found }) => found !== null && found.length < maxPositions);
+    for (const { filter } of collecting) {
+      this.#groupOf(filter).found = [];
     }
     const start = Math.min(index.nextPresent(from), below);
     const comparisons = groups.length * Math.min(index.state.subjects, maxObjectSubjects);
@@ -157,11 +166,22 @@ export class RunningCounts implements IndexObserver {
         ? this.#scanObject(remote, groups, start, below)
         : this.#scanRecords(groups, start, below);
     for (const count of counts) {
-      const matches = this.#groups.get(count.filter.key)?.matches ?? 0;
+      const { matches } = this.#groupOf(count.filter);
       count.value += from < count.from ? -matches : matches;
       count.next = end;
     }
+    for (const count of collecting) {
+      const { found } = this.#groupOf(count.filter);
+      count.found = found && (count.found ?? []).concat(found);
+    }
+    for (const group of groups) {
+      group.found = null;
+    }
     return end;
+  }
+
+  #groupOf(filter: SubjectFilter): Group {
+    return required(this.#groups.get(filter.key), "the group of a running count");
   }
 
   /** Uses the totals per subject of one remote object. */
@@ -170,6 +190,7 @@ export class RunningCounts implements IndexObserver {
     const end = Math.min(below, last + 1, remote.firstLocalSequence);
     for (const group of groups) {
       group.matches = remote.countMatches(this.#source.index, group.filter, from, end - 1);
+      group.found = null;
     }
     return end;
   }
@@ -191,11 +212,15 @@ export class RunningCounts implements IndexObserver {
     const { bytes, subjectStart, subjectLength } = view;
     if (groups.length <= maxComparedFilters) {
       for (const group of groups) {
-        group.matches += group.filter.matchesAt(bytes, subjectStart, subjectLength) ? 1 : 0;
+        if (group.filter.matchesAt(bytes, subjectStart, subjectLength)) {
+          group.matches++;
+          group.found?.push(view.sequence);
+        }
       }
     } else {
       for (const group of this.#matching(byteTextAt(bytes, subjectStart, subjectLength))) {
         group.matches++;
+        group.found?.push(view.sequence);
       }
     }
   }

@@ -14,6 +14,8 @@ export class SubjectFilter {
   readonly literal: string | null;
   /** The literal prefix, if the filter matches exactly the subjects that start with it (`a.b.` for `a.b.>`); otherwise null. */
   readonly prefix: string | null;
+  /** The bytes after the last wildcard of a single pattern. Comparing them rejects most subjects quickly. */
+  readonly #suffix: string;
   #steps: PatternSteps | null = null;
   #key: string | null = null;
   #joined: Uint8Array | null = null;
@@ -24,6 +26,8 @@ export class SubjectFilter {
     const [only] = patterns;
     const isPrefix = patterns.length === 1 && only?.endsWith(".>") === true;
     this.prefix = isPrefix && !hasWildcard(only.slice(0, -2)) ? only.slice(0, -1) : null;
+    const endsInWildcard = only === undefined || patterns.length > 1 || only.endsWith(">");
+    this.#suffix = endsInWildcard ? "" : only.slice(only.lastIndexOf("*") + 1);
     this.literal = only !== undefined && patterns.length === 1 && !hasWildcard(only) ? only : null;
   }
 
@@ -54,6 +58,10 @@ export class SubjectFilter {
     }
     if (prefix !== null) {
       return length > prefix.length && startsWith(bytes, start, prefix);
+    }
+    const suffix = this.#suffix;
+    if (length < suffix.length || !startsWith(bytes, start + length - suffix.length, suffix)) {
+      return false;
     }
     this.#steps ??= new PatternSteps(this.patterns);
     return this.#steps.matchesAt(bytes, start, length);

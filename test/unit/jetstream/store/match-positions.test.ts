@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import {
   maxPositions,
   PositionRing,
-  SubjectPositions,
-} from "../../../../src/jetstream/store/message-search.ts";
+  MatchPositions,
+} from "../../../../src/jetstream/store/match-positions.ts";
 
 function ringOf(places: readonly number[]): Float64Array {
   const ring = new PositionRing();
@@ -22,7 +22,7 @@ test("positions are added from last to first, and the earliest ones are kept in 
 });
 
 test("the next position is known only within the range that was scanned", () => {
-  const places = new SubjectPositions();
+  const places = new MatchPositions();
   expect(places.next("a", 1)).toBe(0);
   expect(places.learn("a", 100, ringOf([120, 140, 160]))).toBe(120);
   expect([99, 100, 120, 121, 160, 161].map((from) => places.next("a", from))).toEqual([
@@ -33,7 +33,7 @@ test("the next position is known only within the range that was scanned", () => 
 });
 
 test("only a limited number of subjects is cached, the most recent ones", () => {
-  const places = new SubjectPositions();
+  const places = new MatchPositions();
   for (let at = 0; at < 300; at++) {
     places.learn(`s.${at}`, 1, ringOf([at + 1]));
   }
@@ -43,7 +43,7 @@ test("only a limited number of subjects is cached, the most recent ones", () => 
 });
 
 test("a backward scan over many messages is used only if the matches are far apart", () => {
-  const places = new SubjectPositions();
+  const places = new MatchPositions();
   expect(places.isWorthIt(maxPositions, 20)).toBe(true);
   expect(places.isWorthIt(maxPositions * 100, 100)).toBe(false);
   expect(places.isWorthIt(maxPositions * 10, 100)).toBe(true);
