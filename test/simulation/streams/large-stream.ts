@@ -3,6 +3,7 @@
 
 import { expect } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";
+import { localReplicas } from "./replica-comparison.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
@@ -31,6 +32,10 @@ export class LargeStream {
     this.config = { name: "S", subjects: ["s.>"], allow_direct: true, ...config };
   }
 
+  get #isTiered(): boolean {
+    return "metadata" in this.config;
+  }
+
   async fill(): Promise<void> {
     const { cluster, size } = this;
     await untilHealthy(cluster);
@@ -39,6 +44,14 @@ export class LargeStream {
       const subjects = Array.from({ length: batchSize }, (_, at) => subjectOf(first + at, size));
       cluster.client(0).publishAll(subjects, "x".repeat(128));
       await this.#until("STREAM.INFO.S", `"last_seq":${first + batchSize},`);
+      // An object then holds a few batches, and so is much smaller than the stream.
+      await cluster.pause(this.#isTiered ? 250 : 0);
+    }
+    if (this.#isTiered) {
+      await cluster.pause(10_000);
+      for (const { store } of localReplicas(cluster, "S").values()) {
+        expect(store.tier?.firstLocalSequence).toBeGreaterThan(size * 0.9);
+      }
     }
   }
 

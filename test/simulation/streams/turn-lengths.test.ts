@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { routes } from "../../../src/jetstream/api/api-routes.ts";
+import { keepNothing, tierOptions } from "../tier/tier-world.ts";
 import { LargeStream, routeRequests, streamRequests } from "./large-stream.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";
@@ -88,6 +89,21 @@ test(
     ),
   300_000,
 );
+
+test("no search, count or purge of remote messages makes a turn long", () =>
+  atBothSizes(
+    () => StreamCluster.standalone(1, tierOptions()),
+    { metadata: keepNothing },
+    async (stream, measure) => {
+      const searches = /^(DIRECT|CONSUMER.(MSG|CREATE|DURABLE|LIST|RESET)|STREAM.(INFO|MSG|PURGE))/;
+      for (const [name, send] of Object.entries({ ...streamRequests, ...routeRequests })) {
+        if (searches.test(name)) {
+          await measure(name, () => send(stream));
+        }
+      }
+      await measure("STREAM.TIER.LIST", () => stream.api("STREAM.TIER.LIST"));
+    },
+  ), 300_000);
 
 test.each(["stop", "kill"] as const)(
   "recovery after a %s runs in steps",
