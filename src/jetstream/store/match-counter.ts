@@ -200,7 +200,11 @@ export class MatchCounter {
       }
     }
     const { found, filter, from } = count;
-    if (found !== null && !count.isStale && (found.at(-1) ?? 0) - from > found.length * minKeptGap) {
+    if (
+      found !== null &&
+      !count.isStale &&
+      (found.at(-1) ?? 0) - from > found.length * minKeptGap
+    ) {
       this.#onFound(filter, from, Float64Array.from(found));
     }
   }

@@ -325,7 +325,9 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     const ring = new PositionRing();
     const add = (sequence: number): void => ring.add(sequence);
     const isComplete = yield* followChain(this.#source, key, last, from, messages, add);
-    return isComplete && restorations === index.restorations ? Math.max(from, this.#positions.learn(literal, from, ring.sequences)) : from;
+    return isComplete && restorations === index.restorations
+      ? Math.max(from, this.#positions.learn(literal, from, ring.sequences))
+      : from;
   }
 
   /** If the sequence is remote, skips to the next match in its object, or else to the end of that. */
@@ -380,4 +382,3 @@ function absent(view: MessageView): false {
 function matcherOf(subject: TextBytes): SubjectMatcher {
   return { matchesAt: (bytes, start, length) => subject.equalsAt(bytes, start, length) };
 }
-

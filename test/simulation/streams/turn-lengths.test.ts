@@ -90,20 +90,25 @@ test(
   300_000,
 );
 
-test("no search, count or purge of remote messages makes a turn long", () =>
-  atBothSizes(
-    () => StreamCluster.standalone(1, tierOptions()),
-    { metadata: keepNothing },
-    async (stream, measure) => {
-      const searches = /^(DIRECT|CONSUMER.(MSG|CREATE|DURABLE|LIST|RESET)|STREAM.(INFO|MSG|PURGE))/;
-      for (const [name, send] of Object.entries({ ...streamRequests, ...routeRequests })) {
-        if (searches.test(name)) {
-          await measure(name, () => send(stream));
+test(
+  "no search, count or purge of remote messages makes a turn long",
+  () =>
+    atBothSizes(
+      () => StreamCluster.standalone(1, tierOptions()),
+      { metadata: keepNothing },
+      async (stream, measure) => {
+        const searches =
+          /^(DIRECT|CONSUMER.(MSG|CREATE|DURABLE|LIST|RESET)|STREAM.(INFO|MSG|PURGE))/;
+        for (const [name, send] of Object.entries({ ...streamRequests, ...routeRequests })) {
+          if (searches.test(name)) {
+            await measure(name, () => send(stream));
+          }
         }
-      }
-      await measure("STREAM.TIER.LIST", () => stream.api("STREAM.TIER.LIST"));
-    },
-  ), 300_000);
+        await measure("STREAM.TIER.LIST", () => stream.api("STREAM.TIER.LIST"));
+      },
+    ),
+  300_000,
+);
 
 test.each(["stop", "kill"] as const)(
   "recovery after a %s runs in steps",

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import {
+  MatchPositions,
   maxPositions,
   PositionRing,
-  MatchPositions,
 } from "../../../../src/jetstream/store/match-positions.ts";
 
 function ringOf(places: readonly number[]): Float64Array {
