@@ -52,6 +52,8 @@ export class Cursor {
   #basis = 0;
   /** The position is beyond the end of the stream, so messages stored before it must not be counted. */
   #isAhead = false;
+  /** Since the last count, it has read on from before the first message. A purge in steps may have removed those unannounced. */
+  #hasSkippedHead = false;
   /** The last count failed because of a read error and must be repeated. */
   #isUncounted = false;
   /** A scan has failed in the background. The next read reports that, so that it is repeated after a delay. */
@@ -163,6 +165,7 @@ export class Cursor {
     const awaitsFirst = this.#skipRemoved();
     this.#cancelScans();
     this.#hasFailed = false;
+    this.#hasSkippedHead = false;
     this.#isUncounted = false;
     this.#isAhead = false;
     this.#resume = this.#resume >= this.#next ? this.#resume : 0;
@@ -187,7 +190,8 @@ export class Cursor {
   purged(isPrefix: boolean): void {
     const { firstSequence } = this.#stream.store.state;
     const lasts = this.#lasts;
-    const isOvertaken = firstSequence > (lasts === null ? this.#next : this.#resume + 1);
+    const countedFrom = lasts === null ? this.#next : this.#resume + 1;
+    const isOvertaken = this.#hasSkippedHead || firstSequence > countedFrom;
     // A count that is under way follows all removals by itself, but the list of last messages does not.
     const isKept = isPrefix ? this.isCounting || !isOvertaken : this.isCounting && lasts === null;
     if (!isKept || this.#isUncounted || this.#isAhead || this.#skipRemoved()) {
@@ -292,6 +296,7 @@ export class Cursor {
     if (listed !== "absent" || this.#next > visible) {
       return listed;
     }
+    this.#hasSkippedHead ||= this.#next < stream.store.state.firstSequence;
     const { filter } = this.#listener;
     const earliest = stream.earliestFor(this.#listener, this.#next);
     const from =
@@ -321,6 +326,7 @@ export class Cursor {
       const end = this.#stream.visibleSequence + 1;
       const next = found === "unavailable" ? 0 : Math.min(found, end);
       this.#seeking = null;
+      this.#hasSkippedHead ||= this.#next < store.state.firstSequence;
       this.#hasFailed = next === 0 || isAwaited(store, this.#next, next);
       this.#next = this.#hasFailed ? this.#next : Math.max(this.#next, next);
       if (wasSeeking) {

@@ -139,8 +139,8 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   }
 
   count(filter: SubjectFilter, from: number): Gradual<number> {
-    this.#counter ??= new MatchCounter(this.#source, (filter, from, sequences) =>
-      this.#positions.learn(filter.key, from, sequences),
+    this.#counter ??= new MatchCounter(this.#source, ({ key }, start, sequences) =>
+      this.#positions.learn(key, start, sequences),
     );
     return this.#counter.count(filter, from);
   }
