@@ -17,10 +17,12 @@ const member = `
     B { users: [{ user: b, password: b }], exports: [{ service: slow }] }
   }`;
 
-async function cluster(seed = 1): Promise<ConfiguredServers> {
+const withStreams = `jetstream { store_dir: "/data" }\n${member.replace("A {", "A { jetstream: enabled,")}`;
+
+async function cluster(seed = 1, config = member): Promise<ConfiguredServers> {
   const servers = new ConfiguredServers(seed);
   for (const index of [0, 1, 2]) {
-    servers.start(index, member);
+    servers.start(index, config);
   }
   servers.delay(4, 1, 3);
   await servers.run(3000);
@@ -45,6 +47,31 @@ function roamingClient(servers: ConfiguredServers, reconnectMillis = 10): Simula
 
 function respond(client: SimulatedClient, subject: string): void {
   client.subscribe(subject, ({ reply, body }) => client.publish(reply, body));
+}
+
+/** Like a loop of fetches, it does not pull again after a reconnect. Returns the list to which it adds its jobs. */
+function work(client: SimulatedClient): number[] {
+  const jobs: number[] = [];
+  let wanted = 0;
+  const pull = (): void => {
+    wanted = 10;
+    client.publish(
+      "$JS.API.CONSUMER.MSG.NEXT.S.w",
+      '{"batch":10,"expires":30000000000}',
+      "_INBOX.work",
+    );
+  };
+  client.subscribe("_INBOX.work", ({ body, reply }) => {
+    if (reply !== "") {
+      jobs.push(Number(body));
+      client.publish(reply, "+ACK");
+    }
+    if (reply === "" || --wanted === 0) {
+      pull();
+    }
+  });
+  pull();
+  return jobs;
 }
 
 /** Calls `send` every millisecond, during and after the stop of the first server. Returns the numbers that it was given. */
@@ -111,6 +138,49 @@ describe.each([
     expect(client.connections).toBe(2);
     expect(received()).toEqual(sent);
   });
+
+  test.each([0, 1, 2])(
+    "a publisher and a worker notice nothing if server %d leads",
+    async (leader) => {
+      const servers = await cluster(leader + 1, withStreams);
+      const operator = servers.client(2);
+      await servers.run(50);
+      const api = (subject: string, body: object): Promise<Received | null> =>
+        servers.finish(operator.request(`$JS.API.${subject}`, JSON.stringify(body), "", 10_000));
+      const created = await api("STREAM.CREATE.S", {
+        name: "S",
+        subjects: ["jobs"],
+        num_replicas: 3,
+      });
+      expect(created?.body).toContain("did_create");
+      const config = { durable_name: "w", ack_policy: "explicit", ack_wait: 2e9 };
+      await api("CONSUMER.CREATE.S.w", { stream_name: "S", config });
+      await api("STREAM.LEADER.STEPDOWN.S", { placement: { preferred: `s${leader}` } });
+      await servers.run(1000);
+      const client = roamingClient(servers);
+      await servers.run(50);
+      const jobs = work(client);
+      const sequences: number[] = [];
+      client.subscribe("_INBOX.x.*", ({ subject, body }) => {
+        sequences[Number(subject.split(".")[2])] = body === "" ? -1 : JSON.parse(body).seq;
+      });
+      const sent = await duringStop(
+        servers,
+        () => stop(servers),
+        (number) => {
+          const isSent = number % 4 === 0 && client.isConnected;
+          if (isSent) {
+            client.publish("jobs", `${number}`, `_INBOX.x.${number}`);
+          }
+          return isSent;
+        },
+      );
+      await servers.run(3000);
+      expect(client.connections).toBe(2);
+      expect(sent.map((number) => sequences[number])).toEqual(sent.map((_, at) => at + 1));
+      expect(jobs.sort((a, b) => a - b)).toEqual(sent);
+    },
+  );
 
   test("every request to a queue group gets one reply", async () => {
     const servers = await cluster();

@@ -80,6 +80,17 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
     expect([seen(), await retained()]).toEqual([["gone"], "gone"]);
   });
 
+  test("is published once if its server stops while the client is connected", async () => {
+    const { world, seen } = await watched("a cluster");
+    await world.connect("device", fields, 1);
+    world.servers.delay(3, 2);
+    await world.servers.finish(world.servers.at(1).stop());
+    await world.run(100);
+    expect(seen()).toEqual(["gone"]);
+    await world.run(15_000);
+    expect(seen()).toEqual([]);
+  });
+
   test.each([0, 8])(
     "is published once if its server stops %d ms after losing the client",
     async (millis) => {
