@@ -101,7 +101,7 @@ export class LeaderConsumers implements ConsumerHost {
       if (config !== null) {
         consumers
           .adopt({ name, config, createdNanos }, consumer.snapshot())
-          .inherit(consumer.activity);
+          .inherit(consumer.activity, consumer.movedMillis);
       }
     }
     this.announced.lead();

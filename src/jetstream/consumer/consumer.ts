@@ -283,8 +283,9 @@ export class Consumer implements StreamListener, CoreOwner {
     return checkConsumerUpdate(this.config, config, isBound);
   }
 
-  /** Takes over the times of activity under the previous stream leader. */
-  inherit({ lastDelivered, lastAcknowledged }: ConsumerActivity): void {
+  /** Takes over the times of activity under the previous stream leader. `movedMillis` is when the consumer was last created or reset. */
+  inherit({ lastDelivered, lastAcknowledged }: ConsumerActivity, movedMillis: number): void {
+    this.#acks.expectLostDeliveries(movedMillis);
     this.#core.lastDelivered ||= lastDelivered;
     this.#core.lastAcknowledged ||= lastAcknowledged;
   }
@@ -345,6 +346,7 @@ export class Consumer implements StreamListener, CoreOwner {
       return;
     }
     const { firstNeeded } = core.ledger;
+    this.#acks.expectLostDeliveries(core.now);
     core.ledger.startAt(start);
     core.cursor.moveTo(start, 0);
     core.lastDelivered = 0;

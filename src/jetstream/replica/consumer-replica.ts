@@ -27,6 +27,8 @@ export class ConsumerReplica implements StreamListener {
   ledger: ConsumerLedger = new ConsumerLedger();
   /** When this replica applied the last delivery and acknowledgement. */
   readonly activity: ConsumerActivity = { lastDelivered: 0, lastAcknowledged: 0 };
+  /** When this replica last replaced the whole state, as at the creation or a reset. */
+  movedMillis = 0;
   /** The index of the last applied log entry. */
   index = 0;
   readonly #stream: StreamAccess;
@@ -77,6 +79,7 @@ export class ConsumerReplica implements StreamListener {
         const resume = readSnapshot(ledger, bytes, this.#clock);
         this.#noteActivity(this.ledger, ledger);
         this.ledger = ledger;
+        this.movedMillis = this.#clock.now;
         this.resume = resume ?? 0;
         dropMissingHeldBack(ledger, this.#stream.store);
         return resume !== null;

@@ -43,7 +43,7 @@ export class World {
   async publish(subject: string, body: string, headers = ""): Promise<string> {
     for (;;) {
       const answer = await this.cluster.client(this.at).request(subject, body, headers, 1000);
-      if (answer?.body.includes('"seq"')) {
+      if (answer?.body.includes('"seq"') && !answer.body.includes('"err_code":10008')) {
         return answer.body;
       }
       if (answer?.body.includes('"error"') && !answer.body.includes("10008")) {

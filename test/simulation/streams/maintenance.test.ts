@@ -9,7 +9,8 @@ import {
 import { LeadershipTransfer } from "../../../src/jetstream/control/hosting/leadership-transfer.ts";
 import { maxHoldMillis, StreamHold } from "../../../src/jetstream/holding/stream-hold.ts";
 import { Server } from "../../../src/server/server.ts";
-import type { Received, SimulatedClient } from "../host/simulated-client.ts";
+import { LogCommitter } from "../../../src/jetstream/replica/log-committer.ts";
+import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { Application } from "./application.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";

@@ -8,12 +8,15 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseJsonObject } from "../../../formats/json-fields.ts";
+import { MessageView } from "../../store/message-view.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { type NextHandler, replyOf } from "../receive/next-handler.ts";
 import { AckNumbers } from "./ack-subject.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const allPercent = 100;
+/** Longer than the time for which other servers repeat acknowledgements after a leader has failed (holding/lost-requests.ts). */
+const lostDeliveryMillis = 5000;
 /** All consumers in the process share one parser, because its result is only used while one message is handled. */
 const numbers: AckNumbers = new AckNumbers();
 
@@ -32,6 +35,7 @@ export class AckHandler {
   readonly #requests: NextHandler;
   #onAcknowledged: ((sequence: number) => void) | undefined;
   #samplePercent = 0;
+  #restoresUntil = 0;
   /** The text after -NAK or +TERM in the current acknowledgement, and the delay that it names. */
   #argument = "";
   #delayMillis: number | null = null;
@@ -103,6 +107,7 @@ export class AckHandler {
       case null:
         break;
       case "ack":
+        this.#restoreDelivery();
         if (this.acknowledge(numbers.streamSequence, numbers.consumerSequence)) {
           this.#replyLater(message);
         }
@@ -126,6 +131,30 @@ export class AckHandler {
         break;
       default:
         this.#replyNow(message);
+    }
+  }
+
+  /**
+   * A new leader calls this, because the last deliveries of its predecessor may not have been replicated. Soon after the consumer
+   * was created or reset, at `movedMillis`, an acknowledgement may be for its earlier state, so it proves nothing.
+   */
+  expectLostDeliveries(movedMillis: number): void {
+    const { now } = this.#core;
+    this.#restoresUntil = now - movedMillis > lostDeliveryMillis ? now + lostDeliveryMillis : 0;
+  }
+
+  /** Records the delivery that `numbers` acknowledges, if it is exactly the one that this consumer would make next. */
+  #restoreDelivery(): void {
+    const { ledger, cursor, config, order, now } = this.#core;
+    const { deliveries, streamSequence, consumerSequence } = numbers;
+    const isNext = deliveries === 1 && consumerSequence === ledger.deliveredConsumer + 1 && streamSequence >= cursor.next;
+    if (!isNext || now >= this.#restoresUntil || order !== null || config.ackPolicy !== "explicit" || cursor.isCounting) {
+      return;
+    }
+    const view = new MessageView();
+    if (cursor.read(view) === "found" && view.sequence === streamSequence) {
+      cursor.take(streamSequence);
+      ledger.deliver(streamSequence, now);
     }
   }
 
