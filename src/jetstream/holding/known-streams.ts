@@ -320,7 +320,7 @@ export class KnownStreams implements Disposable {
         continue;
       }
       hold.tick();
-      if (isAsking) {
+      if (isAsking && hold.ageMillis >= askTicks * tickMillis) {
         this.#notices.broadcast({ kind: "wanted", id });
       }
     }

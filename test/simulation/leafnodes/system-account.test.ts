@@ -72,6 +72,6 @@ test("a leaf node without JetStream creates streams in its hub's cluster", async
     const config = { name: "S", subjects: ["s"] };
     const made = await servers.ask(leaf, "$JS.API.STREAM.CREATE.S", config, success);
     expect(made).toContain('"name":"hub"');
-    await servers.ask(leaf, "s", "from below", ({ body }) => body.includes('"seq"') || null);
+    await servers.ask(leaf, "s", "from below", ({ body }) => /"seq":\s*[1-9]/.test(body) || null);
   });
 });

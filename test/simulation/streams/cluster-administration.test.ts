@@ -195,7 +195,7 @@ test("an account's usage and limits are totals across all servers", async () => 
       const subject = `$JS.API.CONSUMER.DURABLE.CREATE.S.${name}`;
       await cluster.ask(1, subject, { stream_name: "S", config }, done);
     }
-    await cluster.ask(1, "s.a", "m", ({ body }) => (body.includes('"seq"') ? true : null));
+    await cluster.ask(1, "s.a", "m", ({ body }) => (/"seq":\s*[1-9]/.test(body) ? true : null));
     await cluster.pause(4000);
     const { state } = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", done);
     const info = await cluster.ask(2, "$JS.API.INFO", "", ({ body }) => JSON.parse(body));
@@ -215,7 +215,7 @@ test("after a quorum is permanently lost, an operator can make the remaining ser
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
     for (const body of ["one", "two"]) {
       await cluster.ask(1, "s.a", body, ({ body: answer }) =>
-        answer.includes('"seq"') ? true : null,
+        /"seq":\s*[1-9]/.test(answer) ? true : null,
       );
     }
     const admin = cluster.administrator(2);
@@ -255,7 +255,7 @@ test("removing a dead server also removes the identity that it had before losing
     await cluster.ask(admin, "$JS.API.SERVER.REMOVE", { peer: "two" }, done);
     await cluster.ask(admin, "$JS.API.SERVER.REMOVE", { peer: "three" }, done);
     const reply = await cluster.ask(0, "s.a", "x", ({ body }) =>
-      body.includes('"seq"') ? body : null,
+      /"seq":\s*[1-9]/.test(body) ? body : null,
     );
     expect(JSON.parse(reply)).toMatchObject({ seq: 1 });
   });

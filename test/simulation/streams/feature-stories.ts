@@ -269,7 +269,7 @@ function batches(): Story {
         client.publish("batch", `b${next}.2`, "", headers(2));
         const last = `${headers(3)}Nats-Batch-Commit: 1\r\n`;
         const answer = await client.request("batch", `b${next}.3`, last, 1000);
-        isDone = answer?.body.includes('"seq"') === true;
+        isDone = /"seq":\s*[1-9]/.test(answer?.body ?? "");
         await world.cluster.pause(isDone ? 0 : 200);
       }
       whole.push(`b${next}`);

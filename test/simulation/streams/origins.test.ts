@@ -57,7 +57,7 @@ test.each(seeds(2))(
           const at = random.pick(cluster.alive);
           for (let isStored = false; !isStored; ) {
             const answer = await cluster.client(at).request("o.a", body, id, 1000);
-            isStored = answer?.body.includes('"seq"') === true;
+            isStored = /"seq":\s*[1-9]/.test(answer?.body ?? "");
             await cluster.pause(isStored ? 0 : 100);
           }
           expected.push(body);

@@ -42,7 +42,7 @@ test("an account that is removed and added again gets its replicated streams bac
       cluster.reload(at, withUser(cluster.options(at)));
     }
     const seq = await cluster.ask(user(1), "s", "after", ({ body }) =>
-      body.includes('"seq"') ? (JSON.parse(body).seq as number) : null,
+      /"seq":\s*[1-9]/.test(body) ? (JSON.parse(body).seq as number) : null,
     );
     expect(seq).toBe(2);
   });
@@ -151,7 +151,7 @@ test.each([
         cluster.reload(at, withUser(cluster.options(at)));
       }
       const seq = await cluster.ask(cluster.user(1, "u"), "s", "after", ({ body }) =>
-        body.includes('"seq"') ? (JSON.parse(body).seq as number) : null,
+        /"seq":\s*[1-9]/.test(body) ? (JSON.parse(body).seq as number) : null,
       );
       expect(seq).toBe(2);
     });

@@ -21,7 +21,7 @@ interface Info {
 
 const success = ({ body }: Received): Info | null =>
   body.includes('"error"') ? null : (JSON.parse(body) as Info);
-const stored = ({ body }: Received): true | null => (body.includes('"seq"') ? true : null);
+const stored = ({ body }: Received): true | null => (/"seq":\s*[1-9]/.test(body) ? true : null);
 
 function regionsOf(servers: StreamCluster, { cluster }: Info): readonly string[] {
   const names = [cluster.leader, ...(cluster.replicas ?? []).map(({ name }) => name)];
@@ -67,7 +67,7 @@ async function publish(
     const answer = await servers
       .client(at)
       .request(subject, body, `Nats-Msg-Id: ${body}\r\n`, 1000);
-    isStored = answer?.body.includes('"seq"') === true;
+    isStored = /"seq":\s*[1-9]/.test(answer?.body ?? "");
     await servers.pause(isStored ? 0 : 100);
   }
 }

@@ -18,7 +18,7 @@ interface Info {
 }
 
 const success = ({ body }: Received): true | null => (body.includes('"error"') ? null : true);
-const stored = ({ body }: Received): true | null => (body.includes('"seq"') ? true : null);
+const stored = ({ body }: Received): true | null => (/"seq":\s*[1-9]/.test(body) ? true : null);
 
 async function publish(
   cluster: StreamCluster,
@@ -243,7 +243,7 @@ test("publishers wait less than half a second while replicas are added and remov
     const publishing = (async (): Promise<void> => {
       for (let last = time.monotonicMillis(); !outcome.isOver; await cluster.pause(20)) {
         const answer = await cluster.client(2).request("s.a", "m", "", 200);
-        if (answer?.body.includes('"seq"')) {
+        if (answer !== null && /"seq":\s*[1-9]/.test(answer.body)) {
           const now = time.monotonicMillis();
           outcome.longestMillis = Math.max(outcome.longestMillis, now - last);
           last = now;

@@ -106,8 +106,12 @@ export class LeadershipTransfer {
 
   #quieten(local: AccountStream, onQuiet: () => void): void {
     const { stream } = local;
+    const isHidden = this.#holding.hidesHandovers(local.access.account);
+    if (stream !== null) {
+      stream.publishing.isHeldElsewhere = isHidden;
+    }
     const onHeld = (): void => {
-      if (stream !== null && this.#holding.hidesHandovers(stream.account)) {
+      if (isHidden) {
         local.consumerSet.expirePulls();
       }
       onQuiet();

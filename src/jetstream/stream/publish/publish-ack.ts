@@ -68,9 +68,11 @@ export class AckQueue implements Disposable {
     this.sendAcknowledgement(ticket, to, body);
   }
 
-  refuse(ticket: number, to: Uint8Array, error: ApiError): void {
+  /** `isTentative`: the reason may lie in entries that are not committed, so it is withheld if they fail. */
+  refuse(ticket: number, to: Uint8Array, error: ApiError, isTentative = false): void {
     const headers = error.errCode === busy ? tooManyRequests : none;
-    this.#answers.add(ticket, answerFate.refusal, to, headers, this.#refusalBody(error));
+    const fate = isTentative ? answerFate.promise : answerFate.refusal;
+    this.#answers.add(ticket, fate, to, headers, this.#refusalBody(error));
   }
 
   /** Sends an error immediately, bypassing the queue. Used when the queue must not grow. */
@@ -109,8 +111,9 @@ export class AckQueue implements Disposable {
     this.#answers.fail(this.#failure);
   }
 
-  /** Discards the queued messages without sending them. */
+  /** The leadership has ended. The next leader may or may not commit what is queued, and the publishers are told so. */
   forget(): void {
+    this.#answers.fail(this.#refusalBody(apiErrors.clusterNotAvail));
     this.#answers[Symbol.dispose]();
     this.#answers = this.#accountClient.openAnswers();
     this.setDomain(this.#domain);

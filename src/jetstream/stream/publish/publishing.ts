@@ -51,6 +51,8 @@ const maxUnheldBytes = 32 * 1024 * 1024;
 
 export class Publishing implements Backlog {
   readonly admission: Admission;
+  /** Whether all servers can hold publishes during a change of leader. Otherwise publishers are left to retry. */
+  isHeldElsewhere = false;
   #republisher: Republisher | null = null;
   readonly #stream: PublishedStream;
   readonly #clock: MessageClock;
@@ -229,7 +231,8 @@ export class Publishing implements Backlog {
 
   replyError(draft: MessageDraft, error: ApiError): void {
     if (this.#wantsReply(draft)) {
-      this.#queue.refuse(this.#stream.committer.proposed, replyOf(draft), error);
+      const { proposed, inFlight } = this.#stream.committer;
+      this.#queue.refuse(proposed, replyOf(draft), error, inFlight !== null);
       this.#releaseIdle();
     }
   }
@@ -268,8 +271,10 @@ export class Publishing implements Backlog {
     if (!this.#wantsReply(draft)) {
       return;
     }
-    if (committer.refusal === "leaving") {
-      // Only a publish that no server could hold arrives now, such as one from an older server.
+    if (committer.refusal === "leaving" && this.isHeldElsewhere) {
+      // Its server was late to hold it. After "no responders", the Go client would corrupt an upload.
+      this.#queue.refuseNow(replyOf(draft), apiErrors.clusterNotAvail);
+    } else if (committer.refusal === "leaving") {
       this.#queue.sendNoResponders(replyOf(draft));
     } else if (failure === null) {
       this.#queue.refuseNow(
