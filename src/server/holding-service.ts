@@ -10,9 +10,7 @@ import type { Gateways } from "../links/gateways.ts";
 import { flushAll } from "../links/link-session.ts";
 import { linkKind } from "../wasm/fabric.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
-import type { Pending, ServerParts, Service } from "./service.ts";
-
-const idlePollMillis = 10;
+import type { ServerParts, Service } from "./service.ts";
 
 /** These are read on each use, because the links and JetStream are created later. */
 export interface HoldingServiceDeps extends ServerParts {
@@ -70,14 +68,6 @@ export class HoldingService implements Service {
         this.holding.onLost(server.id);
       }
     });
-  }
-
-  /** Resolves when no message is held, which takes at most `maxHoldMillis` after the last one has arrived. */
-  whenIdle(): Pending {
-    const { timers } = this.#deps.host;
-    const poll = (resolve: () => void): unknown =>
-      this.holding.heldBytes === 0 ? resolve() : timers.after(idlePollMillis, () => poll(resolve));
-    return this.holding.heldBytes === 0 ? null : new Promise(poll);
   }
 
   close(): void {

@@ -1,16 +1,20 @@
 // Checks what applications without retries notice of maintenance, which must be nothing, and of a failed leader.
 
 import { expect, spyOn, test } from "bun:test";
+import { InternalClient } from "../../../src/broker/internal-client.ts";
 import {
   type AccountOptions,
   emptyAccount,
   unlimitedJetStream,
 } from "../../../src/config/options/options.ts";
 import { LeadershipTransfer } from "../../../src/jetstream/control/hosting/leadership-transfer.ts";
-import { InternalClient } from "../../../src/broker/internal-client.ts";
-import { maxHeldBytes, maxHoldMillis, StreamHold } from "../../../src/jetstream/holding/stream-hold.ts";
-import { Server } from "../../../src/server/server.ts";
+import {
+  maxHeldBytes,
+  maxHoldMillis,
+  StreamHold,
+} from "../../../src/jetstream/holding/stream-hold.ts";
 import { LogCommitter } from "../../../src/jetstream/replica/log-committer.ts";
+import { Server } from "../../../src/server/server.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { Application } from "./application.ts";
 import { untilHealthy } from "./server-health.ts";
@@ -321,33 +325,41 @@ test.each([
 
 test.each([
   ["does not come again", 6000, ["next"]],
-  ["comes again if the consumer is new, because the acknowledgement may be for its predecessor", 0, ["job", "next"]],
-])("an acknowledged job whose delivery the failed leader did not replicate %s", async (_, ageMillis, expected) => {
-  const cluster = new StreamCluster(582);
-  await cluster.play(async () => {
-    await prepare(cluster);
-    await cluster.pause(ageMillis);
-    const leader = await leaderOf(cluster);
-    const client = cluster.client((leader + 1) % 3);
-    const jobs: Received[] = [];
-    client.subscribe("jobs", (message) => isStatus(message) || jobs.push(message));
-    await cluster.ask(client, "s.a", "job", succeeded);
-    using lost = spyOn(LogCommitter.prototype, "flush").mockImplementation(() => undefined);
-    client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1", "jobs");
-    await cluster.pause(20);
-    const job = jobs.shift();
-    expect(job?.body).toBe("job");
-    client.publish(job?.reply ?? "", "+ACK");
-    await cluster.pause(20);
-    cluster.kill(leader);
-    lost.mockRestore();
-    await cluster.ask(client, "s.a", "next", succeeded);
-    await cluster.pause(500);
-    client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "2", "jobs");
-    await cluster.pause(200);
-    expect(jobs.map(({ body }) => body)).toEqual(expected);
-  });
-}, 120_000);
+  [
+    "comes again if the consumer is new, because the acknowledgement may be for its predecessor",
+    0,
+    ["job", "next"],
+  ],
+])(
+  "an acknowledged job whose delivery the failed leader did not replicate %s",
+  async (_, ageMillis, expected) => {
+    const cluster = new StreamCluster(582);
+    await cluster.play(async () => {
+      await prepare(cluster);
+      await cluster.pause(ageMillis);
+      const leader = await leaderOf(cluster);
+      const client = cluster.client((leader + 1) % 3);
+      const jobs: Received[] = [];
+      client.subscribe("jobs", (message) => isStatus(message) || jobs.push(message));
+      await cluster.ask(client, "s.a", "job", succeeded);
+      using lost = spyOn(LogCommitter.prototype, "flush").mockImplementation(() => undefined);
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1", "jobs");
+      await cluster.pause(20);
+      const job = jobs.shift();
+      expect(job?.body).toBe("job");
+      client.publish(job?.reply ?? "", "+ACK");
+      await cluster.pause(20);
+      cluster.kill(leader);
+      lost.mockRestore();
+      await cluster.ask(client, "s.a", "next", succeeded);
+      await cluster.pause(500);
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "2", "jobs");
+      await cluster.pause(200);
+      expect(jobs.map(({ body }) => body)).toEqual(expected);
+    });
+  },
+  120_000,
+);
 
 test("publishes beyond the memory limit get an error, and the held ones are stored in order", async () => {
   const cluster = new StreamCluster(583);
@@ -356,7 +368,9 @@ test("publishes beyond the memory limit get an error, and the held ones are stor
     const leader = await leaderOf(cluster);
     const client = cluster.client((leader + 1) % 3);
     const holding = cluster.server((leader + 1) % 3)?.holding.holding;
-    using _neverSlowed = spyOn(InternalClient.prototype, "slowPublisher").mockImplementation(() => undefined);
+    using _neverSlowed = spyOn(InternalClient.prototype, "slowPublisher").mockImplementation(
+      () => undefined,
+    );
     cluster.kill(leader);
     await cluster.pause(100);
     const body = "x".repeat(1_000_000);
@@ -368,7 +382,9 @@ test("publishes beyond the memory limit get an error, and the held ones are stor
     const stored = outcomes.filter(({ error }) => error === undefined).map(({ seq }) => seq);
     expect(stored.length).toBeGreaterThan(4);
     expect(stored).toEqual(stored.map((_, at) => at + 2));
-    expect(new Set(outcomes.slice(stored.length).map(({ error }) => error.err_code))).toEqual(new Set([10008]));
+    expect(new Set(outcomes.slice(stored.length).map(({ error }) => error.err_code))).toEqual(
+      new Set([10008]),
+    );
     expect(holding?.heldBytes).toBe(0);
   });
 }, 120_000);

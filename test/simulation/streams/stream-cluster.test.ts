@@ -27,7 +27,9 @@ async function publish(
   below: number,
 ): Promise<void> {
   for (let next = from; next < below; next++) {
-    await cluster.ask(at, "s.a", `m${next}`, ({ body }) => (/"seq":\s*[1-9]/.test(body) ? true : null));
+    await cluster.ask(at, "s.a", `m${next}`, ({ body }) =>
+      /"seq":\s*[1-9]/.test(body) ? true : null,
+    );
   }
 }
 

@@ -147,8 +147,17 @@ export class AckHandler {
   #restoreDelivery(): void {
     const { ledger, cursor, config, order, now } = this.#core;
     const { deliveries, streamSequence, consumerSequence } = numbers;
-    const isNext = deliveries === 1 && consumerSequence === ledger.deliveredConsumer + 1 && streamSequence >= cursor.next;
-    if (!isNext || now >= this.#restoresUntil || order !== null || config.ackPolicy !== "explicit" || cursor.isCounting) {
+    const isNext =
+      deliveries === 1 &&
+      consumerSequence === ledger.deliveredConsumer + 1 &&
+      streamSequence >= cursor.next;
+    if (
+      !isNext ||
+      now >= this.#restoresUntil ||
+      order !== null ||
+      config.ackPolicy !== "explicit" ||
+      cursor.isCounting
+    ) {
       return;
     }
     const view = new MessageView();
