@@ -134,7 +134,13 @@ type ServerHost = ConstructorParameters<typeof Server>[1];
 
 function withLog(host: BunHost, log: ServerHost["log"]): ServerHost {
   const { fabricModule, checksumModule } = host;
-  return { ...host, log, fabricModule, checksumModule, fabricBytes: embeddedFabricBytes };
+  return {
+    ...host,
+    log,
+    fabricModule,
+    checksumModule,
+    fabricBytes: Math.min(embeddedFabricBytes, host.fabricBytes / 2),
+  };
 }
 
 function* readOptions(wanted: CreateServerOptions, host: BunHost): Gradual<Options> {

@@ -11,7 +11,7 @@ import { BunCrypto } from "./bun-crypto.ts";
 import { BunDisk } from "./bun-disk.ts";
 import { BunHttp } from "./bun-http.ts";
 import { BunHttpClient } from "./bun-http-client.ts";
-import { BunMemory } from "./bun-memory.ts";
+import { BunMemory, fabricBytesFor } from "./bun-memory.ts";
 import { BunNetwork } from "./bun-network.ts";
 import { BunProcess } from "./bun-process.ts";
 import { BunRandom } from "./bun-random.ts";
@@ -52,16 +52,15 @@ export class BunHost implements Host {
   readonly xxh64 = (bytes: Uint8Array): bigint => Bun.hash.xxHash64(bytes);
   readonly process: BunProcess;
   readonly log: ConsoleLog;
+  readonly fabricBytes: number;
 
   /** `nameFromSource` is the program name to use when Bun runs the sources rather than the compiled executable. */
   constructor(nameFromSource?: string) {
     this.process = new BunProcess(nameFromSource);
+    this.fabricBytes = fabricBytesFor(this.process.memoryBytes);
     const { pid, executableName: program, hostName: machine } = this.process;
     this.log = new ConsoleLog({ clock: this.clock, disk: this.disk, pid, program, machine });
   }
-
-  /** The whole 32-bit address space of a WASM module. */
-  readonly fabricBytes: number = 2 ** 32;
 
   get fabricModule(): WebAssembly.Module {
     return fabricModule();

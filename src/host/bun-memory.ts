@@ -41,6 +41,17 @@ function systemPages(): Pages | null {
   return found && { pageBytes: found.getpagesize(), advise: found.madvise };
 }
 
+/** Address space for the checksum, compression and cipher modules. */
+const otherModulesBytes = 128 * 1024 * 1024;
+
+/**
+ * The size of the fabric's memory in a process that may use `memoryBytes`. WebKit limits all WASM memories together to three times that,
+ * and counts untouched pages too.
+ */
+export function fabricBytesFor(memoryBytes: number): number {
+  return Math.min(2 ** 32, 2.5 * memoryBytes, 3 * memoryBytes - otherModulesBytes);
+}
+
 function smallMemory(): WebAssembly.Memory {
   return new WebAssembly.Memory({ initial: 1, maximum: 1 });
 }

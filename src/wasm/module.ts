@@ -375,7 +375,7 @@ function reserve(pages: number): WebAssembly.Memory {
 /** A process has limited address space for WASM memories. */
 function outOfAddresses(failure: unknown): unknown {
   const text =
-    "no address space left for another server in this process, which reserves 4 GiB without using it: check ulimit -d and vm.overcommit_memory";
+    "no address space left for another server in this process: check ulimit -d, vm.overcommit_memory and the memory limit, which must be at least 128 MiB";
   return failure instanceof RangeError ? new FabricFull("fabric-full", text, failure) : failure;
 }
 

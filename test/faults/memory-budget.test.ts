@@ -15,7 +15,7 @@ import { flood } from "./flood.ts";
 
 const mebibyte = 2 ** 20;
 const budgetMiB = 512;
-const limitMillis = 240_000;
+const limitMillis = 360_000;
 const floodMillis = 15_000;
 const floodBytes = 1024 * mebibyte;
 const subjects = Array.from({ length: 40 }, (_, number) => `flood${number}`);
@@ -59,7 +59,10 @@ async function untilHealthy(servers: readonly ServerProcess[]): Promise<void> {
 
 async function addStreams(client: NatsConnection, replicas: number): Promise<void> {
   const manager = await jetstreamManager(client, { timeout: 30_000 });
-  await Promise.all(subjects.map((name) => manager.streams.add({ name, num_replicas: replicas })));
+  for (const name of subjects) {
+    const add = () => manager.streams.add({ name, num_replicas: replicas }).catch(() => null);
+    await waitUntil(name, add, 60_000, 200);
+  }
 }
 
 /** Resolves when every stream has stored a new message, and returns how many they hold. */

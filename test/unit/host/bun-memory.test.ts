@@ -3,7 +3,7 @@
 import { ptr } from "bun:ffi";
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { BunMemory } from "../../../src/host/bun-memory.ts";
+import { BunMemory, fabricBytesFor } from "../../../src/host/bun-memory.ts";
 import { usersEnvironment } from "../../support/server-process.ts";
 
 const memory = new BunMemory();
@@ -70,6 +70,12 @@ test.each([4096, 16_384, 65_536])(
     }
   },
 );
+
+test("the fabric leaves space for the other modules within three times the memory limit", () => {
+  const mebibyte = 2 ** 20;
+  const sizes = [128, 512, 1024, 2048].map((limit) => fabricBytesFor(limit * mebibyte) / mebibyte);
+  expect(sizes).toEqual([256, 1280, 2560, 4096]);
+});
 
 test("garbage of any age is collected while the program runs, even when no address space is left for another WASM memory", async () => {
   const program = Bun.spawn([process.execPath, join(import.meta.dir, "collecting.ts")], {
