@@ -29,7 +29,9 @@ async def work(js, durable):
             for job in await jobs.fetch():
                 report(f"got {job.metadata.sequence.stream} {job.data.decode()}")
                 await job.ack()
-        except (nats.errors.Error, asyncio.TimeoutError) as failure:
+        except asyncio.TimeoutError:
+            pass  # This is how the client reports a fetch that ended without a job. A stall still shows as a pause.
+        except nats.errors.Error as failure:
             report(f"error {text_of(failure)}")
             await asyncio.sleep(RETRY_SECONDS)
 
