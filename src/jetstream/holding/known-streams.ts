@@ -148,6 +148,7 @@ export class KnownStreams implements Disposable {
 
   #failed(known: Known): void {
     this.#hold(known, false);
+    known.hold?.leaderFailed();
     this.#failOver(known);
     known.tenure.logFrom = this.#logPosition(known);
   }

@@ -14,6 +14,7 @@ import type { Backlog } from "../../broker/subscriber.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
+import { headerValue } from "../../protocol/headers.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import { holdKeyOf } from "../stream/stream-name.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPrefix } from "./held-stream.ts";
@@ -66,6 +67,7 @@ export class StreamHold implements Backlog {
   #bytes = 0;
   #state: "holding" | "refusing" | "forwarding" | "ended" = "holding";
   #sinceMillis: number;
+  #hasLeaderFailed = false;
   #nextSlice: Disposable | null = null;
 
   constructor(deps: StreamHoldDeps) {
@@ -118,6 +120,16 @@ export class StreamHold implements Backlog {
     }
   }
 
+  /** The leader may have lost messages that were sent before the held ones. */
+  leaderFailed(): void {
+    if (!this.#hasLeaderFailed) {
+      this.#hasLeaderFailed = true;
+      for (const { kind, message } of this.#takeAll()) {
+        this.#add(kind, message);
+      }
+    }
+  }
+
   /** Any replica or mirror may serve a direct get, so gets are held only if there is none. */
   #coverGets(): void {
     const { client, stream, isReopening } = this.#deps;
@@ -166,6 +178,7 @@ export class StreamHold implements Backlog {
     // A message of any size is held if it is the only one.
     if (
       this.#state === "refusing" ||
+      (this.#hasLeaderFailed && kind === "publish" && isRepeatedInOrder(message)) ||
       (total.bytes > 0 && total.bytes + bytes > this.#maxTotalBytes)
     ) {
       this.#refuse(kind, message);
@@ -330,4 +343,12 @@ export class StreamHold implements Backlog {
     this.#getGates?.[Symbol.dispose]();
     this.#getGates = null;
   }
+}
+
+/**
+ * The server of an MQTT client repeats all its unacknowledged messages in order (mqtt/session/stream-acks.ts). A held one would
+ * overtake those that the leader has lost.
+ */
+function isRepeatedInOrder({ reply, headers }: KeptMessage): boolean {
+  return reply !== "" && headers.length > 0 && (headerValue(headers, "Nmqtt-Pub") ?? "0") !== "0";
 }

@@ -102,6 +102,24 @@ test("messages that a killed stream leader missed are stored once and in order, 
   expect(await bodiesIn(world, nats)).toEqual(bodies);
 });
 
+test("messages of every QoS are stored once and in order while the stream's leader steps down", async () => {
+  const { world, other } = await replicated();
+  const device = await world.connect("device", {}, other);
+  const nats = world.servers.client(other);
+  await world.run();
+  const bodies = Array.from({ length: 60 }, (_, at) => `${at}`);
+  for (const [at, body] of bodies.entries()) {
+    device.send(publish("s/a", body, at % 2 === 0 ? {} : { qos: 1, id: at }));
+    if (at === 3) {
+      nats.publish("$JS.API.STREAM.LEADER.STEPDOWN.S", "", "unread");
+    }
+    await world.run(2);
+  }
+  await world.run(200);
+  expect(device.take()).toEqual(bodies.flatMap((_, at) => (at % 2 === 0 ? [] : ack(puback, at))));
+  expect(await bodiesIn(world, nats)).toEqual(bodies);
+});
+
 test("a QoS 2 message is stored once, at whichever step its connection moves to another server", async () => {
   const { world } = await replicated();
   world.servers.delay(3, 2);
