@@ -76,8 +76,8 @@ describe("errors", () => {
   });
 });
 
-test("there are 40 reasons to close, all different", () => {
+test("there are 41 reasons to close, all different", () => {
   const reasons = Object.values(closedReason);
-  expect(reasons.length).toBe(40);
-  expect(new Set(reasons).size).toBe(40);
+  expect(reasons.length).toBe(41);
+  expect(new Set(reasons).size).toBe(41);
 });
