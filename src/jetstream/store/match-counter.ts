@@ -5,7 +5,7 @@ import type { Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
 import type { BoundsVisit } from "./message-index.ts";
-import type { MessageSource } from "./message-search.ts";
+import type { MessageSource } from "./message-source.ts";
 import { MessageView } from "./message-view.ts";
 import { RecentResults } from "./recent-results.ts";
 import { RunningCount, RunningCounts } from "./running-counts.ts";

@@ -6,7 +6,7 @@ import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
 import { maxPositions } from "./match-positions.ts";
 import type { IndexObserver } from "./message-index.ts";
-import type { MessageSource, RemoteSearch } from "./message-search.ts";
+import type { MessageSource, RemoteSearch } from "./message-source.ts";
 import { MessageView } from "./message-view.ts";
 import { maxStepCost, recordCost } from "./search-costs.ts";
 import type { SubjectFilter } from "./subject-filter.ts";

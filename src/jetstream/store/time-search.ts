@@ -1,6 +1,6 @@
 // Finds a store's messages by timestamp, with a binary search in each span of ascending timestamps (time-spans.ts).
 
-import type { MessageSource } from "./message-search.ts";
+import type { MessageSource } from "./message-source.ts";
 import { MessageView } from "./message-view.ts";
 import type { SearchedSpan } from "./time-spans.ts";
 

@@ -5,7 +5,7 @@ import type { SequenceSet } from "../../../base/sequence-set.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
 import { messageCost } from "../message-cost.ts";
 import type { MessageIndex } from "../message-index.ts";
-import type { RemoteSearch, SubjectMatcher } from "../message-search.ts";
+import type { RemoteSearch, SubjectMatcher } from "../message-source.ts";
 import { emptyMessage, type NewMessage } from "../message-store.ts";
 import { MessageView } from "../message-view.ts";
 import type { SequenceView } from "../store-integrity.ts";
