@@ -146,7 +146,9 @@ export class Broker {
     this.requesters = new SlotRequesters(this.connections, this.keepalive);
     this.#linkShares = new LinkShares(fabric);
     this.silentPeers = new SilentPeers(fabric, log);
-    this.slowConsumers = new SlowConsumers(fabric, clock, timers, limits, this.memory);
+    this.slowConsumers = new SlowConsumers(fabric, clock, timers, limits, this.memory, (slot) =>
+      this.#isSystemRoute(slot),
+    );
     this.flushList = new FlushList({
       fabric,
       router: this.router,
@@ -379,6 +381,15 @@ export class Broker {
   }
 
   // --- dependencies of connections
+
+  #isSystemRoute(slot: SlotIndex): boolean {
+    const session = this.connections.at(slot)?.session;
+    return (
+      session?.kind === "route" &&
+      session.account !== null &&
+      this.#deps.accounts.isSystem(session.account)
+    );
+  }
 
   #openRateLimiter(): RateLimiter {
     const { fabric, clock, timers, accounts } = this.#deps;

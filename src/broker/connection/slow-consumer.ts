@@ -147,6 +147,7 @@ export class SlowConsumers {
   readonly #blocked: Set<Receiver> = new Set();
   readonly #backlogs: BacklogWaits;
   readonly #budget: OutboxBudget;
+  readonly #isSystemRoute: (slot: SlotIndex) => boolean;
   #limits: SlowConsumerLimits;
   #stallBytes = 0;
   #resumeBytes = 0;
@@ -165,8 +166,10 @@ export class SlowConsumers {
     timers: Timers,
     limits: SlowConsumerLimits,
     memory: MemoryBudget = new MemoryBudget(),
+    isSystemRoute: (slot: SlotIndex) => boolean = () => false,
   ) {
     this.#fabric = fabric;
+    this.#isSystemRoute = isSystemRoute;
     this.#budget = new OutboxBudget(fabric, memory);
     memory.report("outboxes", () => this.#budget.usedBytes);
     this.#clock = clock;
@@ -426,7 +429,11 @@ export class SlowConsumers {
     if (receiver.linkKind === null) {
       return pending * this.#blocked.size < this.#pauseBytes;
     }
-    return pending < (kind === "direct" ? this.#pauseBytes : this.#indirectBytes);
+    if (kind === "direct") {
+      return pending < this.#pauseBytes;
+    }
+    // Raft frames fill the system route to a frozen peer. Holding other connections for it would stop the remaining replicas too.
+    return pending < this.#indirectBytes || (hasPaused && this.#isSystemRoute(receiver.slot));
   }
 
   /** A leaf node must not slow other accounts for long, nor make the server behind a route miss its own write deadline. */

@@ -2,6 +2,7 @@
 // must stay within the budget, and no acknowledged message may be lost because of it.
 
 import { expect, spyOn, test } from "bun:test";
+import { assert } from "../../../src/base/assert.ts";
 import { MemoryBudget } from "../../../src/base/memory-budget.ts";
 import { untilReplicasAgree } from "./replica-comparison.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -21,6 +22,10 @@ function slowDisk(cluster: StreamCluster, at: number): void {
   cluster.machine(at).disk.maxSyncMillis = 1500;
 }
 
+function freezeFollower(cluster: StreamCluster): void {
+  cluster.machine(2).freeze();
+}
+
 /** Keeps many publishes in flight, and returns the number of acknowledgements. */
 async function flood(cluster: StreamCluster, stream: string): Promise<number> {
   let [left, acknowledged] = [countEach, 0];
@@ -35,15 +40,16 @@ async function flood(cluster: StreamCluster, stream: string): Promise<number> {
 }
 
 test.each([
-  ["nothing", () => undefined, true],
-  ["a follower's disk", (cluster: StreamCluster) => slowDisk(cluster, 2), true],
+  ["no fault", () => undefined, true],
+  ["a slow disk on a follower", (cluster: StreamCluster) => slowDisk(cluster, 2), true],
+  ["a frozen follower", freezeFollower, true],
   [
-    "every disk",
+    "slow disks on all servers",
     (cluster: StreamCluster) => cluster.alive.map((at) => slowDisk(cluster, at)),
     false,
   ],
 ])(
-  "while %s is slow, backlogs stay within the budget and are freed afterwards",
+  "with %s, backlogs stay within the budget and are freed afterwards",
   async (_, fault, isAllStored) => {
     // A simulated process has a fixed size, which exceeds this budget.
     using _unmeasured = spyOn(MemoryBudget.prototype, "measured").mockReturnValue();
@@ -71,6 +77,7 @@ test.each([
         peak = Math.max(peak, ...cluster.alive.map((at) => backlogOn(cluster, at)));
       });
       const acknowledged = await Promise.all(streams.map((stream) => flood(cluster, stream)));
+      cluster.machine(2).thaw();
       cluster.limitSyncs(5);
       for (const [at, stream] of streams.entries()) {
         const stored = await untilReplicasAgree(cluster, stream);
@@ -88,3 +95,34 @@ test.each([
   },
   120_000,
 );
+
+test("while memory is exhausted, publishes are rejected and a mirror pauses, and both continue afterwards", async () => {
+  const cluster = StreamCluster.standalone(1);
+  const create = (config: { name: string; mirror?: object }): Promise<unknown> =>
+    cluster.ask(
+      0,
+      `$JS.API.STREAM.CREATE.${config.name}`,
+      config,
+      (reply) => reply.body.includes('"created"') || null,
+    );
+  const mirrored = (): Promise<number> =>
+    cluster.ask(0, "$JS.API.STREAM.INFO.M", "", (reply) => JSON.parse(reply.body).state.messages);
+  await cluster.play(async () => {
+    await create({ name: "A" });
+    await cluster.client(0).request("A", "before");
+    const { process } = cluster.server(0)?.host ?? {};
+    assert(process !== undefined, "the server is running");
+    const resident = spyOn(process, "residentBytes").mockReturnValue(process.memoryBytes);
+    await cluster.pause(6000);
+    await create({ name: "M", mirror: { name: "A" } });
+    expect((await cluster.client(0).request("A", "during"))?.body).toContain('"err_code":10028');
+    await cluster.pause(5000);
+    expect(await mirrored()).toBe(0);
+    expect(cluster.complaintsOf(0)).toContainEqual(expect.stringContaining("Memory is exhausted"));
+    resident.mockRestore();
+    await cluster.pause(100);
+    expect((await cluster.client(0).request("A", "after"))?.body).toContain('"seq":2');
+    await cluster.pause(10_000);
+    expect(await mirrored()).toBe(2);
+  });
+}, 120_000);
