@@ -20,7 +20,11 @@ const floodMillis = 15_000;
 const floodBytes = 1024 * mebibyte;
 const subjects = Array.from({ length: 40 }, (_, number) => `flood${number}`);
 /** The faults also take the leaders of some streams away. */
-const expectedErrors = ["too many requests", "no responders"];
+const expectedErrors = [
+  "too many requests",
+  "no responders",
+  "JetStream system temporarily unavailable",
+];
 const command = [
   process.execPath,
   `--preload=${join(import.meta.dir, "../support/slow-disk.ts")}`,
