@@ -36,7 +36,7 @@ import type { RecorderOf } from "./stream/stream-deps.ts";
 import { uploadBeforeStop } from "./stream/tier/final-uploads.ts";
 
 /** Recovery yields to other work after this long, so that monitoring requests are still served. */
-const recoverySliceMillis = 20;
+const recoverySliceMillis = 5;
 
 /** Hooks into the end of a turn, when the broker flushes its output. */
 interface TurnEnd {
