@@ -20,6 +20,10 @@ const never: number = Number.POSITIVE_INFINITY;
 export class ClockShifts {
   /** The last period is open: it has the future messages too. */
   #periods: ClockPeriod[] = [openPeriod(0)];
+  /** The messages below this sequence were stored before the store was opened. */
+  #inheritedBelow = 0;
+  /** The sum of the clock's steps since then. */
+  #steppedMicros = 0;
 
   get periods(): readonly Readonly<ClockPeriod>[] {
     return this.#periods;
@@ -57,13 +61,21 @@ export class ClockShifts {
     }
   }
 
-  /** The wall clock has stepped. The messages below `below` existed at `endMicros`, by the clock as it was before. */
-  stepped(below: number, endMicros: number, stepMicros: number): void {
+  /**
+   * The wall clock has stepped. The messages below `below` existed at `endMicros`, by the clock as it was before. A clock that goes
+   * further back than it was at the start may have been ahead then, so inherited periods keep the shifts that they had. Returns the
+   * part of the step that they do not take.
+   */
+  stepped(below: number, endMicros: number, stepMicros: number): number {
+    const before = Math.max(0, this.#steppedMicros);
+    this.#steppedMicros += stepMicros;
+    const inheritedStep = Math.max(0, this.#steppedMicros) - before;
     this.close(below, endMicros);
     for (const period of this.#periods.slice(0, -1)) {
-      period.shiftMicros += stepMicros;
+      period.shiftMicros += period.below <= this.#inheritedBelow ? inheritedStep : stepMicros;
       period.endMicros += stepMicros;
     }
+    return stepMicros - inheritedStep;
   }
 
   /**
@@ -71,6 +83,7 @@ export class ClockShifts {
    * the step that sets the clock does not count as a correction of their timestamps.
    */
   reopened(below: number, lastMicros: number, nowMicros: number): void {
+    [this.#inheritedBelow, this.#steppedMicros] = [below, 0];
     this.close(below, lastMicros + this.openShiftMicros);
     for (const period of this.#periods.slice(0, -1)) {
       period.shiftMicros -= Math.max(0, period.endMicros - nowMicros);

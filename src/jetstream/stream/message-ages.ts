@@ -4,7 +4,12 @@
 import { microsPerMilli, microsPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { type ClockShifts, storedTimeIn, timestampIn } from "../store/clock-shifts.ts";
+import {
+  type ClockPeriod,
+  type ClockShifts,
+  storedTimeIn,
+  timestampIn,
+} from "../store/clock-shifts.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -87,13 +92,7 @@ export class MessageAges {
 
   /** Like `storedAt`, but later during a probation. A message expires relative to this time. */
   agesFrom(sequence: number, timeMicros: number): number {
-    const probation = this.#probation;
-    const shift = probation !== null && sequence < probation.below ? probation.shiftMicros : 0;
-    const period = this.#shifts.periodOf(sequence);
-    return Math.max(
-      storedTimeIn(period, timeMicros),
-      Math.min(timeMicros + shift, period.endMicros),
-    );
+    return storedTimeIn(this.#agingPeriodOf(sequence), timeMicros);
   }
 
   /** Returns a lower bound for the timestamps of the messages that were stored at or after `micros`. */
@@ -108,18 +107,14 @@ export class MessageAges {
   firstSince(micros: number): number {
     const { store } = this.#deps;
     const { lastSequence } = store.state;
-    const probation = this.#probation;
     let from = store.state.firstSequence;
     while (from <= lastSequence) {
-      const period = this.#shifts.periodOf(from);
-      const isOnProbation = probation !== null && from < probation.below;
-      const shiftMicros = Math.max(period.shiftMicros, isOnProbation ? probation.shiftMicros : 0);
-      const below = Math.min(period.below, isOnProbation ? probation.below : period.below);
-      const found = store.sequenceAt(timestampIn({ ...period, shiftMicros }, micros), from);
-      if (found < below) {
+      const period = this.#agingPeriodOf(from);
+      const found = store.sequenceAt(timestampIn(period, micros), from);
+      if (found < period.below) {
         return Math.min(found, store.index.times.firstUnknown);
       }
-      from = below;
+      from = period.below;
     }
     return Math.min(lastSequence + 1, store.index.times.firstUnknown);
   }
@@ -161,7 +156,7 @@ export class MessageAges {
     const { store, clock, warn } = this.#deps;
     const { lastSequence, lastTimeMicros } = store.state;
     const now = this.clock.nowMicros();
-    const shiftMicros = now - lastTimeMicros;
+    const shiftMicros = now - this.storedAt(lastSequence, lastTimeMicros);
     if (now - dueMicros > maxOverdueMicros && shiftMicros > maxOverdueMicros) {
       const untilMillis = clock.monotonicMillis() + probationMillis;
       this.#probation = { below: lastSequence + 1, shiftMicros, untilMillis };
@@ -220,6 +215,20 @@ export class MessageAges {
     }
   }
 
+  /** Returns the message's period, with the shift of a probation added to its own. */
+  #agingPeriodOf(sequence: number): Readonly<ClockPeriod> {
+    const period = this.#shifts.periodOf(sequence);
+    const probation = this.#probation;
+    if (probation === null || sequence >= probation.below) {
+      return period;
+    }
+    return {
+      below: Math.min(period.below, probation.below),
+      shiftMicros: Math.max(0, period.shiftMicros) + Math.max(0, probation.shiftMicros),
+      endMicros: period.endMicros,
+    };
+  }
+
   #stepped(nowMicros: number, stepMicros: number): void {
     const { store, lastSequence, onStep } = this.#deps;
     const { lastStampMicros } = this.clock;
@@ -227,10 +236,10 @@ export class MessageAges {
     const isLastOwn =
       lastStampMicros === store.state.lastTimeMicros && lastSequence() === store.state.lastSequence;
     const endMicros = isLastOwn ? lastStampMicros : nowMicros - stepMicros;
-    this.#shifts.stepped(lastSequence() + 1, endMicros, stepMicros);
+    const restMicros = this.#shifts.stepped(lastSequence() + 1, endMicros, stepMicros);
     this.steppedMicros += stepMicros;
     if (this.#probation !== null) {
-      this.#probation.shiftMicros += stepMicros;
+      this.#probation.shiftMicros += restMicros;
     }
     if (stepMicros > maxSkewMicros && store.state.messages > 0) {
       store.saveShifts?.();

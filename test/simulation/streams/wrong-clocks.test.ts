@@ -48,6 +48,32 @@ test.each(["stop", "kill"] as const)(
   },
 );
 
+test.each([
+  ["early", "set"],
+  ["set", "early"],
+])("a start with the clock ahead keeps the corrections of earlier steps (%s, %s)", (...bodies) => {
+  const cluster = StreamCluster.standalone(1);
+  return cluster.play(async () => {
+    await createStream(cluster, "S", { ...config, num_replicas: 1 });
+    for (const body of bodies) {
+      await setClock(cluster, body === "early" ? -2 * hour : 0);
+      await publish(cluster, 0, "S", [body]);
+    }
+    await setClock(cluster, 0);
+    await cluster.pause(tenth);
+    await cluster.stop(0);
+    await setClock(cluster, 24 * hour);
+    cluster.start(0, noRoutes);
+    await cluster.pause(2 * tenth);
+    expect(bodiesOf(cluster)).toEqual(bodies);
+    await setClock(cluster, 0);
+    await cluster.pause(6 * tenth);
+    expect(bodiesOf(cluster)).toEqual(bodies);
+    await cluster.pause(3 * tenth);
+    expect(bodiesOf(cluster)).toEqual([]);
+  });
+});
+
 test("a timestamp far ahead does not block expiry, however often the server restarts", async () => {
   const cluster = StreamCluster.standalone(1);
   await cluster.play(async () => {
