@@ -262,6 +262,31 @@ test("damaged consumers fail the restore, unless they are left out", () =>
     expect(await tier(world, "restore S --no-consumers")).toContain("0 consumers, 20 messages");
   }));
 
+test("the consumers are saved again if their file has vanished", () =>
+  play(1, async (world) => {
+    await addConsumer(world, "C");
+    await drain(world, "S.C", (sequence) => sequence !== 4);
+    await world.cluster.pause(2000);
+    expect(world.bucket.objects.delete(world.bucket.keys("/consumers-")[0] ?? "")).toBe(true);
+    await world.cluster.pause(40_000);
+    await loseAll(world);
+    expect(await tier(world, "restore S")).toContain("1 consumer, 20 messages");
+    expect(await drain(world, "S.C")).toEqual([4]);
+  }));
+
+test("a stream whose root is missing from a listing is not left out silently", () =>
+  play(1, async (world) => {
+    await world.api("STREAM.CREATE.T", { name: "T", metadata: keepNothing });
+    await world.cluster.pause(2000);
+    await loseAll(world);
+    world.bucket.hidesEntry = (key) => /\/S\/.*\/root-/.test(key);
+    expect(await tier(world, "restore --all")).toMatch(
+      /^1 cannot restore S: .*no root.*restored T /s,
+    );
+    world.bucket.hidesEntry = () => false;
+    expect(await tier(world, "restore --all")).toMatch(/^0 restored S .*20 messages/);
+  }));
+
 test("a stream that cannot be restored does not stop the others", () =>
   play(1, async (world) => {
     await world.api("STREAM.CREATE.T", { name: "T", metadata: keepNothing });

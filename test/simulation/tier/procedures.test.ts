@@ -113,6 +113,23 @@ describe("an unreplicated stream", () => {
       await expectContinued(world);
     }));
 
+  test.each([
+    ["its newest copy", (key: string, copy: string) => key.endsWith(`/${copy}/`)],
+    ["the root of its newest copy", (key: string, copy: string) => key.includes(`/${copy}/root-`)],
+    ["all roots", (key: string) => key.includes("/root-")],
+  ])("does not go back to an earlier state if listings lack %s", (_, hides) =>
+    play(3, async (world) => {
+      replaceHome(world);
+      await expectContinued(world);
+      const { copy = "" } = (await copies(world)).find((one) => one.last_seq === 30) ?? {};
+      world.bucket.hidesEntry = (key) => hides(key, copy);
+      replaceHome(world);
+      await world.cluster.pause(30_000);
+      world.bucket.hidesEntry = () => false;
+      await expectContinued(world);
+    }),
+  );
+
   test("starts empty if it never reached the bucket", async () => {
     const world = TierWorld.of(3);
     await world.cluster.play(async () => {
@@ -168,6 +185,17 @@ test("a stream that a client creates again after a loss reports its earlier hist
     expect(await tier(world, "restore S")).toContain("20 messages");
     await world.cluster.pause(4000);
     expect(await findings(world)).toEqual([]);
+  }));
+
+test("an earlier history is reported although the first listings lack it", () =>
+  play(1, async (world) => {
+    await loseAll(world);
+    world.bucket.hidesEntry = () => true;
+    await world.create();
+    await world.cluster.pause(4000);
+    world.bucket.hidesEntry = () => false;
+    await world.cluster.pause(35_000);
+    expect(await findings(world)).toEqual([expect.stringContaining("tier_forked")]);
   }));
 
 test.each([1, 3])("deleting a stream and creating it again is no fork (%i servers)", (servers) =>

@@ -240,6 +240,18 @@ test("a power failure does not take back a message that an object holds", async 
   }
 });
 
+test.each([1, 3])("local_age holds after the clock has stepped back (%i replicas)", (replicas) => {
+  const world = TierWorld.of(replicas);
+  return world.cluster.play(async () => {
+    await world.create({ num_replicas: replicas, metadata: { "midge.tier.local_age": "10s" } });
+    await world.publish(10);
+    world.cluster.simulation.time.setWall(-86_400_000);
+    await world.cluster.pause(1000);
+    await world.publish(10);
+    await world.untilRemote(replicas);
+  });
+});
+
 test("local_age and max_upload_delay decide when a few messages are uploaded", async () => {
   const world = TierWorld.of(1, 1, tierOptions({ maxUploadDelayMillis: 30_000 }));
   await world.cluster.play(async () => {

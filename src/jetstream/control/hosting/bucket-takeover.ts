@@ -6,6 +6,7 @@ import type { ChangeResult, StreamRestore } from "../../api/api-context.ts";
 import { restoreFromBucket } from "../../api/bucket-restore.ts";
 import type { ArchiveCatalog, StreamCopy } from "../../store/tier/archive-catalog.ts";
 import { noProgress } from "../../store/tier/archive-restore.ts";
+import { isSuccessorOf } from "../../store/tier/tiered-storage.ts";
 import type { StreamDescription } from "../../stream/config/stream-config-json.ts";
 import type { Replica, ReplicaRegistry } from "./replica-registry.ts";
 
@@ -90,8 +91,12 @@ async function lostCopy(
   if (own.length > 1) {
     return `the bucket has several copies: ${own.map(({ owner }) => owner).join(", ")}`;
   }
-  const unreadable = copies.find((copy) => copy.createdNanos === null);
-  return own[0] ?? (unreadable === undefined ? null : `copy ${unreadable.owner} cannot be read`);
+  // An unreadable copy next to the stream's own may be the one that has continued it.
+  const [found = null] = own;
+  const unreadable = copies.find(
+    (one) => one.createdNanos === null && (found === null || isSuccessorOf(one.owner, found.owner)),
+  );
+  return unreadable === undefined ? found : `copy ${unreadable.owner} cannot be read`;
 }
 
 /** Resolves to the reason for a failure, or to null. */

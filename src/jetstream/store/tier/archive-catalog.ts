@@ -7,13 +7,13 @@ import { decodeText, shape, subjectText, timeNanos } from "../../../formats/json
 import type { Timers } from "../../../ports/timers.ts";
 import type { StreamLocation } from "../stores.ts";
 import type { ArchiveDeletions } from "./archive-deletions.ts";
+import { markerKey, namedOwners, unlistedRootProblem } from "./archive-owners.ts";
 import type { RestoreProgress } from "./archive-restore.ts";
 import { BucketError, BucketRequests, inParallel } from "./bucket-requests.ts";
 import {
   type ManifestLocation,
   type ManifestRoot,
   type ManifestSummary,
-  manifestsPrefix,
   summaryOf,
   withRoot,
 } from "./manifest.ts";
@@ -216,7 +216,7 @@ export class ArchiveCatalog implements Disposable {
     isWanted: (owner: string) => boolean = () => true,
   ): Promise<StreamCopy[]> {
     const roots = new Map<string, ManifestRoot | string>();
-    for (const owner of await requests.directories(manifestsPrefix(directory))) {
+    for (const owner of await namedOwners(requests, { directory })) {
       // The manifest of a restore in progress, or of a deletion that has not reached the bucket, is not a copy to restore.
       const isCopy = isWanted(owner) && !this.deletions.has(owner);
       const root = isCopy ? await rootAt(requests, { directory, owner }) : null;
@@ -278,13 +278,18 @@ async function archivesUnder(
   return (await requests.directories(prefix)).map((id) => `${prefix}${id}/`);
 }
 
-/** Returns the reason if the root is damaged, and null if the owner has none. */
+/** Returns the reason if the root is damaged or no listing shows it, and null if the owner has none. */
 async function rootAt(
   requests: BucketRequests,
   at: ManifestLocation,
 ): Promise<ManifestRoot | string | null> {
+  const current = (): Promise<ManifestRoot | null> => withRoot(requests, at, (root) => root);
   try {
-    return await withRoot(requests, at, (root) => root);
+    const root = await current();
+    // The marker is written after the first root, and is deleted before the last one.
+    return root !== null || !(await requests.exists(markerKey(at)))
+      ? root
+      : ((await current()) ?? unlistedRootProblem(at));
   } catch (failure) {
     if (failure instanceof BucketError && failure.code === "damaged") {
       return failure.message;

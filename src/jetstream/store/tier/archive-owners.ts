@@ -30,14 +30,27 @@ export async function ensureMarker(requests: BucketRequests, at: ManifestLocatio
   }
 }
 
+/** Returns the IDs that a listing or the file names. Not all of them need have a manifest. Rejects with BucketError. */
+export async function namedOwners(
+  requests: BucketRequests,
+  at: Pick<ManifestLocation, "directory">,
+): Promise<ReadonlySet<string>> {
+  const listed = await requests.directories(manifestsPrefix(at.directory));
+  return new Set([...listed, ...(await readOwners(requests, at))]);
+}
+
+/** Describes an owner that has a marker, but no root in a listing. */
+export function unlistedRootProblem(at: ManifestLocation): string {
+  return `no root of the copy ${at.owner} is listed; if its manifest is lost, delete ${markerKey(at)}`;
+}
+
 /** Returns the other owners that have a manifest. `known` are further IDs to look up. Rejects with BucketError. */
 export async function otherOwners(
   requests: BucketRequests,
   at: ManifestLocation,
   known: Iterable<string>,
 ): Promise<readonly FoundOwner[]> {
-  const listed = await requests.directories(manifestsPrefix(at.directory));
-  const candidates = new Set([...listed, ...(await readOwners(requests, at)), ...known]);
+  const candidates = new Set([...(await namedOwners(requests, at)), ...known]);
   candidates.delete(at.owner);
   const found: FoundOwner[] = [];
   for (const owner of candidates) {
@@ -84,7 +97,7 @@ export async function registerOwners(
 
 async function readOwners(
   requests: BucketRequests,
-  at: ManifestLocation,
+  at: Pick<ManifestLocation, "directory">,
 ): Promise<readonly string[]> {
   try {
     const text = new TextDecoder().decode(await requests.get(ownersKey(at), maxOwnersFileBytes));

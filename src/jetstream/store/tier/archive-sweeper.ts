@@ -2,7 +2,7 @@
 // must have stopped listing them before. A restore takes the opposite order (its own manifest first, then the source's again), so
 // at least one of the two notices the other.
 
-import { markerKey, otherOwners, ownersKey } from "./archive-owners.ts";
+import { markerKey, otherOwners, ownersKey, unlistedRootProblem } from "./archive-owners.ts";
 import { BucketError, type BucketRequests, inParallel } from "./bucket-requests.ts";
 import { type ManifestLocation, ownerPrefix, readObjectNames, withRoot } from "./manifest.ts";
 import { objectKey, objectsPrefix } from "./tiered-storage.ts";
@@ -138,8 +138,7 @@ export class ArchiveSweeper {
       const at = { directory: this.#at.directory, owner };
       await withRoot(this.#requests, at, async (root) => {
         if (root === null) {
-          const advice = `if its manifest is lost, delete ${markerKey(at)}`;
-          throw new BucketError("unreachable", `no root of the copy ${owner} is listed; ${advice}`);
+          throw new BucketError("unreachable", unlistedRootProblem(at));
         }
         for (const key of [...root.pageKeys, ...root.retiredKeys]) {
           const known = pages.get(key) ?? this.#pages.get(key);

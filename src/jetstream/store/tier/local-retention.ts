@@ -6,6 +6,7 @@ import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { recordOverhead } from "../../../storage/log/record.ts";
 import type { SegmentedLog } from "../../../storage/log/segmented-log.ts";
 import type { Segment } from "../../../storage/segment/segment.ts";
+import { storedTimeIn } from "../clock-shifts.ts";
 import { messageCost } from "../message-cost.ts";
 import type { MessageIndex } from "../message-index.ts";
 import type { MessageStore } from "../message-store.ts";
@@ -164,7 +165,7 @@ export class LocalRetention {
 
   /** Schedules a review for the time when the message becomes old. */
   #isOld(sequence: number): boolean {
-    const { deps, store } = this.#deps;
+    const { deps, store, index } = this.#deps;
     const isFound =
       this.#maxAgeMicros > 0 && attemptRead(() => store.describe(sequence, this.#view));
     if (isFound !== true) {
@@ -173,7 +174,8 @@ export class LocalRetention {
       }
       return false;
     }
-    const dueMillis = (this.#view.timeMicros + this.#maxAgeMicros) / microsPerMilli;
+    const storedMicros = storedTimeIn(index.shifts.periodOf(sequence), this.#view.timeMicros);
+    const dueMillis = (storedMicros + this.#maxAgeMicros) / microsPerMilli;
     const leftMillis = dueMillis - deps.clock.wallMillis();
     if (leftMillis > 0) {
       this.#reviewLater(Math.min(leftMillis, maxAgeWaitMillis));

@@ -51,6 +51,8 @@ export class ConsumerSaver implements Disposable {
   readonly #requests: BucketRequests;
   /** The content of the current file. Null while that is unknown. */
   #saved: readonly SavedConsumer[] | null = null;
+  /** The root that was the latest when the current file was last written or looked up. */
+  #checkedAt: ManifestSummary | null = null;
   /** Positions that wait for a root. */
   #waiting: Positions | null = null;
   #serial = 0;
@@ -113,10 +115,10 @@ export class ConsumerSaver implements Disposable {
     this.#dueMillis =
       stream.clock.monotonicMillis() + Math.max(interval, durable.length * saveMillisPerConsumer);
     const consumers = await overTurns(this.#positionsFor(summary, durable), longWork);
-    if (consumers === null || this.#isSaved(consumers)) {
+    const former = consumerFileKey(archive, this.#serial);
+    if (consumers === null || (this.#isSaved(consumers) && (await this.#isKept(former, summary)))) {
       return;
     }
-    const former = consumerFileKey(archive, this.#serial);
     const key = consumerFileKey(archive, ++this.#serial);
     const now = stream.clock.monotonicMillis();
     const isSearch = now >= this.#searchMillis;
@@ -128,7 +130,7 @@ export class ConsumerSaver implements Disposable {
     if (consumers.length > 0 || older.length > 0 || this.#serial > 1) {
       await writeConsumerFile(this.#requests, key, storage.sealerOf(archive, "s2"), consumers);
     }
-    this.#saved = consumers;
+    [this.#saved, this.#checkedAt] = [consumers, summary];
     await this.#deleteAll(older.filter((one) => one < key));
   }
 
@@ -183,6 +185,16 @@ export class ConsumerSaver implements Disposable {
         );
       })
     );
+  }
+
+  /** Looks the file up once for each root, which is at least once an hour. Rejects with BucketError. */
+  async #isKept(key: string, root: ManifestSummary): Promise<boolean> {
+    const isDue = root !== this.#checkedAt && this.#saved?.length !== 0;
+    if (isDue && !(await this.#requests.exists(key))) {
+      return false;
+    }
+    this.#checkedAt = root;
+    return true;
   }
 
   /** A file that cannot be deleted does no harm. */

@@ -1,9 +1,10 @@
 // Finds the copies in the bucket that hold another history of a running stream: the other side of a fork, or an earlier stream of
-// the same name. The leader looks once for each owner ID, and repeats that only while it has found some or cannot reach the bucket.
+// the same name. A listing may be incomplete, so the leader keeps looking, at growing intervals while it finds none.
 
 import { plural } from "../../../base/plural.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import type { ArchiveCatalog, StreamCopy } from "../../store/tier/archive-catalog.ts";
+import { maxSweepMillis } from "../../store/tier/archive-sweeper.ts";
 import type { Archive } from "../../store/tier/store-tier.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { OtherCopy } from "./tier-status.ts";
@@ -16,8 +17,9 @@ export class CopyWatch implements Disposable {
   found: readonly OtherCopy[] = [];
   readonly #stream: StreamCore;
   readonly #archives: () => ArchiveCatalog | null;
-  /** The owner for which the last look found nothing. */
+  /** The owner for which the last look found nothing, and the pause after the next such look. */
   #clearOwner = "";
+  #clearPauseMillis = repeatLookMillis;
   #dueMillis: number;
   #isDisposed = false;
 
@@ -32,7 +34,9 @@ export class CopyWatch implements Disposable {
     const stream = this.#stream;
     const archive = stream.store.tier?.archive ?? null;
     const isDue = stream.clock.monotonicMillis() >= this.#dueMillis;
-    if (isDue && archive !== null && archive.owner !== this.#clearOwner) {
+    const isNewOwner = this.#clearOwner !== "" && archive?.owner !== this.#clearOwner;
+    if (archive !== null && (isDue || isNewOwner)) {
+      this.#clearOwner = "";
       this.#dueMillis = Number.POSITIVE_INFINITY;
       this.#look(archive).catch((error: unknown) => stream.halt(error));
     }
@@ -58,7 +62,8 @@ export class CopyWatch implements Disposable {
     }
     if (copies.length === 0) {
       this.#clearOwner = archive.owner;
-      this.#dueMillis = 0;
+      this.#dueMillis = clock.monotonicMillis() + this.#clearPauseMillis;
+      this.#clearPauseMillis = Math.min(2 * this.#clearPauseMillis, maxSweepMillis);
     }
   }
 }
