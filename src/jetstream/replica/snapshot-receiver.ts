@@ -52,6 +52,11 @@ export class SnapshotReceiver {
       this.#beforeObject(entry);
     }
     this.#stream.replay(entry);
+    if (entry.kind === "tier") {
+      // The epoch follows the messages. A snapshot does not say which of the absent ones were erased.
+      const { tier, state } = this.#stream.store;
+      tier?.assumeErased(state.lastSequence);
+    }
     return true;
   }
 

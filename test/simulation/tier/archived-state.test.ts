@@ -129,6 +129,17 @@ test.each([
   }),
 );
 
+test("a cluster that stops at once reports the backlog that a slow bucket has not taken", () =>
+  play(3, {}, async (world) => {
+    const { cluster, bucket } = world;
+    await lead(cluster, 0, "S");
+    await world.publish(2);
+    bucket.onRequest = () => "stall";
+    using _ = cluster.simulation.time.every(10, () => undefined);
+    await Promise.all(cluster.alive.map((at) => cluster.stop(at)));
+    expect(cluster.complaintsOf(0).join()).toContain("stops before the backlog of 1 tiered stream");
+  }));
+
 test("the manifest follows a key-value stream that is never idle", async () => {
   const world = TierWorld.of(1);
   await world.cluster.play(async () => {

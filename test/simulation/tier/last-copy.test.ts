@@ -90,6 +90,20 @@ describe.each([1, 3])("with %i replicas", (replicas) => {
       expect(world.objectsWith(bodyOf(9))).toEqual([]);
     }));
 
+  test("objects that became unused just before a crash are retired", () =>
+    play(replicas, {}, async (world) => {
+      const { cluster, bucket } = world;
+      await world.api("STREAM.MSG.DELETE.S", { seq: 1 });
+      await cluster.pause(3000);
+      bucket.isDown = true;
+      await world.api("STREAM.PURGE.S");
+      await world.restartAll();
+      bucket.isDown = false;
+      await cluster.pause(deletionDelayMillis / 2);
+      expect(world.objectsWith(bodyOf(11))).toHaveLength(1);
+      await world.until("it is deleted", () => world.objectKeys.length === 0, deletionDelayMillis);
+    }));
+
   test("an erasure that a crash interrupts does not leave a retired object", () =>
     play(replicas, {}, async (world) => {
       await world.api("STREAM.PURGE.S", { seq: 10 });
@@ -186,6 +200,25 @@ test("a follower that catches up from a snapshot keeps its copy of a missing obj
     await world.until("it is uploaded again", () => keyWith(world, 1) !== "", 100_000);
     await world.until("the follower deletes its copy", () => !world.hasLocally(2, bodyOf(1)));
     await world.expectMessages(numbers(1, 29));
+  }));
+
+test("a leader that has missed an erasure and caught up from a snapshot does not retire its object", () =>
+  play(3, {}, async (world) => {
+    const { cluster, bucket } = world;
+    await lead(cluster, 0, "S");
+    await cluster.stop(2);
+    await world.publish(1);
+    await cluster.pause(3000);
+    bucket.isDown = true;
+    // An erasure compacts the log.
+    await world.api("STREAM.MSG.DELETE.S", { seq: 21 });
+    await cluster.pause(15_000);
+    cluster.start(2);
+    await cluster.pause(5000);
+    await lead(cluster, 2, "S");
+    expect(world.objectsWith(bodyOf(21))).toHaveLength(1);
+    bucket.isDown = false;
+    await world.until("it is erased", () => world.objectsWith(bodyOf(21)).length === 0, 20_000);
   }));
 
 test("a follower that alone cannot reach the bucket does not fill its disk", () =>

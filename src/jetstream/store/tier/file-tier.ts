@@ -55,6 +55,8 @@ export class FileTier {
   remoteBytes = 0;
   /** See `StoreTier.keyProblem`. */
   keyProblem: string | null = null;
+  /** See `StoreTier.lastErasedSequence`. Null until `start` if the catalog does not have it. */
+  lastErasedSequence: number | null;
   readonly #deps: FileTierDeps;
   readonly #owner: Pick<StoreTier, "onChanged" | "onErased" | "beforeEviction">;
   readonly #pendingErasures: SequenceSet;
@@ -86,7 +88,14 @@ export class FileTier {
     this.objects = [...remote.objects];
     const shared = { ...deps, deps: context.deps, remote };
     const firstSegment = saved?.firstSegment ?? 0;
-    this.saving = new TierSaving({ ...shared, catalog, pendingErasures, firstSegment });
+    this.lastErasedSequence = saved === null ? 0 : saved.lastErasedSequence;
+    this.saving = new TierSaving({
+      ...shared,
+      catalog,
+      pendingErasures,
+      firstSegment,
+      lastErasedSequence: () => this.lastErasedSequence,
+    });
     this.retention = new LocalRetention({
       ...shared,
       awaited: deps.integrity.awaited,
@@ -112,6 +121,7 @@ export class FileTier {
 
   /** Called once, when the store is usable. Recovery may have moved the first local sequence. */
   start(firstLocalSequence: number, wantsCheckpoint: boolean): void {
+    this.lastErasedSequence ??= this.#deps.index.state.lastSequence;
     this.remote.indexes.onFetched = (): void => this.reclaimLost();
     this.remote.indexes.directory.onResized = (): void => this.#notify();
     if (this.remote.archive !== null) {
@@ -264,9 +274,17 @@ export class FileTier {
   /** Records the erasure of a removed message. */
   onErased(sequence: number): void {
     this.#owner.onErased(sequence);
+    this.assumeErased(sequence);
     if (this.#mayBeHeld(sequence) && this.#pendingErasures.add(sequence)) {
       this.saving.changed();
       this.#notify();
+    }
+  }
+
+  assumeErased(sequence: number): void {
+    if (this.lastErasedSequence !== null && sequence > this.lastErasedSequence) {
+      this.lastErasedSequence = sequence;
+      this.saving.changed();
     }
   }
 

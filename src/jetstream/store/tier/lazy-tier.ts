@@ -96,6 +96,10 @@ export class LazyTier implements StoreTier {
     return this.active?.remoteBytes ?? 0;
   }
 
+  get lastErasedSequence(): number {
+    return this.active?.lastErasedSequence ?? 0;
+  }
+
   get reads(): RemoteReadStatus {
     return this.active?.reader.status ?? noReads;
   }
@@ -110,6 +114,10 @@ export class LazyTier implements StoreTier {
 
   adopt(object: RemoteObject, index: Uint8Array, removed: SequenceView): void {
     this.#forChange()?.adopt(object, index, removed);
+  }
+
+  assumeErased(sequence: number): void {
+    this.active?.assumeErased(sequence);
   }
 
   indexOf(object: RemoteObject): Uint8Array {

@@ -73,11 +73,14 @@ export class ObjectLedger {
   }
 
   /**
-   * Takes over the objects of an earlier uploader's manifest. An erasure may be the reason why the store has dropped one of them since,
-   * so such an object is deleted without a delay, and so are the retired objects in its range.
+   * Takes over the objects of an earlier uploader's manifest. If an erasure may be the reason why the store has dropped one of them
+   * since, that object is deleted without a delay, and so are the retired objects in its range.
    */
   inherit(listed: readonly RemoteObject[], retired: readonly RetiredObject[]): void {
-    const dropped = listed.filter((object) => !this.#isInStore(object));
+    const { lastErasedSequence } = this.#tier;
+    const dropped = listed.filter(
+      (object) => object.firstSequence <= lastErasedSequence && !this.#isInStore(object),
+    );
     this.#use(listed);
     for (const object of dropped) {
       this.condemn(object);

@@ -97,6 +97,8 @@ export interface StoreTier {
   readonly remoteBytes: number;
   /** Erased messages that an object still holds, or that an upload in progress may hold. They survive a restart. */
   readonly pendingErasures: SequenceView;
+  /** No later message has been erased, so an object after it was not dropped because of an erasure. It survives a restart. */
+  readonly lastErasedSequence: number;
   readonly reads: RemoteReadStatus;
   /**
    * Called when an object was added or dropped, an uploaded message was removed, or `localBytesOf` has changed
@@ -123,6 +125,8 @@ export interface StoreTier {
    * are in `removed`, or if the objects so far lack them. Throws UnreadableError if such a removal fails.
    */
   adopt(object: RemoteObject, index: Uint8Array, removed: SequenceView): void;
+  /** Raises `lastErasedSequence`, because the store may have missed erasures up to this sequence. */
+  assumeErased(sequence: number): void;
   /** Reads an object's encoded index from the local disk. Throws UnreadableError. */
   indexOf(object: RemoteObject): Uint8Array;
   /**

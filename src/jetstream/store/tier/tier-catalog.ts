@@ -35,7 +35,14 @@ export interface CatalogEntry {
   /** Sequences without a message, in addition to those of earlier entries. */
   readonly removed: SequenceSet;
   readonly pendingErasures: SequenceSet;
+  /** See `StoreTier.lastErasedSequence`. Null if an earlier release wrote the entry. */
+  readonly lastErasedSequence: number | null;
 }
+
+type EntryFields = Omit<CatalogEntry, "lastErasedSequence">;
+
+/** `lastErasedSequence` is stored as a forgotten name with this prefix. No object has such a name, so earlier releases ignore it. */
+const lastErasedPrefix = "erased:";
 
 const sequences: Codec<SequenceSet> = {
   write: (writer, set) => bytes.write(writer, set.dump()),
@@ -46,7 +53,7 @@ const sequences: Codec<SequenceSet> = {
   },
 };
 
-const entryCodec: Codec<CatalogEntry> = record<CatalogEntry>({
+const fieldsCodec: Codec<EntryFields> = record<EntryFields>({
   archive: nullable(
     record<Archive>({ directory: text(), owner: text(), epoch: number, wrappedKey: bytes }),
   ),
@@ -71,6 +78,25 @@ const entryCodec: Codec<CatalogEntry> = record<CatalogEntry>({
   removed: sequences,
   pendingErasures: sequences,
 });
+
+const entryCodec: Codec<CatalogEntry> = {
+  write: (writer, entry) => {
+    const { forgotten, lastErasedSequence: last } = entry;
+    const names = last === null ? forgotten : [...forgotten, `${lastErasedPrefix}${last}`];
+    fieldsCodec.write(writer, { ...entry, forgotten: names });
+  },
+  read: (reader) => {
+    const fields = fieldsCodec.read(reader);
+    const name = fields.forgotten.at(-1);
+    return name?.startsWith(lastErasedPrefix)
+      ? {
+          ...fields,
+          forgotten: fields.forgotten.slice(0, -1),
+          lastErasedSequence: Number(name.slice(lastErasedPrefix.length)),
+        }
+      : { ...fields, lastErasedSequence: null };
+  },
+};
 
 /** The directory of the catalog and the index files, given that of the segments. */
 export function tierDirectory(messagesDirectory: string): string {

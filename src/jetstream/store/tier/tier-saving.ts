@@ -20,6 +20,7 @@ export interface TierSavingDeps {
   readonly remote: RemoteMessages;
   readonly catalog: TierCatalog;
   readonly pendingErasures: SequenceSet;
+  readonly lastErasedSequence: () => number | null;
   readonly firstSegment: number;
   /** Calls back when the log's changes so far are synced, unless the log fails first. */
   readonly whenLogSynced: (onSynced: () => void) => void;
@@ -233,6 +234,7 @@ export class TierSaving implements RemoteHead {
         : remote.indexes.unsaved.map(({ object }) => object),
       removed,
       pendingErasures: SequenceSet.load(pendingErasures.dump()) ?? pendingErasures,
+      lastErasedSequence: this.#deps.lastErasedSequence(),
     };
   }
 }

@@ -14,6 +14,8 @@ export function uploadBeforeStop(
   streams: readonly StreamTiering[],
   { timers, log }: { readonly timers: Timers; readonly log: Log },
 ): Promise<void> | null {
+  // A leader loses its quorum, and with it its uploader, if its followers stop at the same time.
+  const led = new Set(streams.filter(({ status }) => status.isUploading));
   const uploads = streams.flatMap((tiering) => tiering.finishUploads() ?? []);
   if (uploads.length === 0) {
     return null;
@@ -23,7 +25,9 @@ export function uploadBeforeStop(
   void Promise.all(uploads).then(resolve);
   return promise.then(() => {
     timer[Symbol.dispose]();
-    const behind = streams.filter(({ status }) => status.isUploading && status.lagMessages > 0);
+    const behind = streams.filter(
+      (one) => (led.has(one) || one.status.isUploading) && one.status.lagMessages > 0,
+    );
     if (behind.length > 0) {
       log.warn(
         `JetStream stops before the backlog of ${plural(behind.length, "tiered stream")} is uploaded`,
