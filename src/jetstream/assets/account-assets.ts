@@ -235,7 +235,7 @@ export class AccountAssets implements ApiAccount {
   /** Called when the server stops or the account is removed. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#closeStreams(() => true);
+    await Promise.all([this.#closeStreams(() => true), ...this.host.erasing]);
   }
 
   async #closeStreams(isMeant: (local: AccountStream) => boolean): Promise<void> {

@@ -50,6 +50,8 @@ export interface PreparedStream {
 export class StreamHost {
   /** The subjects and reservations that the streams hold. A stream that is being updated holds those of both configurations. */
   readonly claims: ConfigIndex = new ConfigIndex();
+  /** Each resolves when an erased stream is closed and the stores have begun to remove it. They must stay open until then. */
+  readonly erasing: Set<Promise<void>> = new Set();
   readonly #account: HostAccount;
   readonly #deps: AccountDeps;
   readonly #streams: Map<string, AccountStream> = new Map();
@@ -305,10 +307,13 @@ export class StreamHost {
       await local.stream?.close();
       local.budget[Symbol.dispose]();
     };
-    release().then(
-      () => this.#deps.stores.removeStream(files, onDone, isDeleted),
-      (failure: unknown) => onDone(messageOf(failure)),
-    );
+    const erasing = release()
+      .then(
+        () => this.#deps.stores.removeStream(files, onDone, isDeleted),
+        (failure: unknown) => onDone(messageOf(failure)),
+      )
+      .finally(() => this.erasing.delete(erasing));
+    this.erasing.add(erasing);
   }
 
   /** Gives the stream the subjects and the reservation of this configuration. */

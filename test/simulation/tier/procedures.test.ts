@@ -206,3 +206,20 @@ test.each([1, 3])("deleting a stream and creating it again is no fork (%i server
     expect(world.leader[1].tiering?.status.otherCopies).toEqual([]);
   }),
 );
+
+test("a stream that is deleted while the server stops leaves the bucket", () =>
+  play(1, async (world) => {
+    const { cluster, bucket } = world;
+    bucket.onRequest = () => "stall";
+    await world.publish(1);
+    using _ = cluster.simulation.time.every(10, () => undefined);
+    const client = cluster.client(0);
+    const stopped = cluster.stop(0);
+    await cluster.pause(500);
+    client.publish("$JS.API.STREAM.DELETE.S", "", "unread");
+    await stopped;
+    bucket.onRequest = () => null;
+    start(world, 0);
+    await cluster.pause(4000);
+    expect([world.replicas.size, bucket.keys()]).toEqual([0, []]);
+  }));
