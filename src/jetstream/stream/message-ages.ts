@@ -135,6 +135,7 @@ export class MessageAges {
     const shift = behind > maxSkewMicros ? behind : 0;
     if (Math.abs(Math.max(0, behind) - shifts.openShiftMicros) > maxSkewMicros) {
       shifts.close(sequence, now, shift);
+      this.#deps.store.saveShifts?.();
     }
   }
 

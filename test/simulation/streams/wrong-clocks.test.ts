@@ -51,28 +51,32 @@ test.each(["stop", "kill"] as const)(
 test.each([
   ["early", "set"],
   ["set", "early"],
-])("a start with the clock ahead keeps the corrections of earlier steps (%s, %s)", (...bodies) => {
-  const cluster = StreamCluster.standalone(1);
-  return cluster.play(async () => {
-    await createStream(cluster, "S", { ...config, num_replicas: 1 });
-    for (const body of bodies) {
-      await setClock(cluster, body === "early" ? -2 * hour : 0);
-      await publish(cluster, 0, "S", [body]);
-    }
-    await setClock(cluster, 0);
-    await cluster.pause(tenth);
-    await cluster.stop(0);
-    await setClock(cluster, 24 * hour);
-    cluster.start(0, noRoutes);
-    await cluster.pause(2 * tenth);
-    expect(bodiesOf(cluster)).toEqual(bodies);
-    await setClock(cluster, 0);
-    await cluster.pause(6 * tenth);
-    expect(bodiesOf(cluster)).toEqual(bodies);
-    await cluster.pause(3 * tenth);
-    expect(bodiesOf(cluster)).toEqual([]);
-  });
-});
+])(
+  "a start with the clock ahead keeps the corrections of earlier steps (%s, %s)",
+  (first, second) => {
+    const bodies = [first, second];
+    const cluster = StreamCluster.standalone(1);
+    return cluster.play(async () => {
+      await createStream(cluster, "S", { ...config, num_replicas: 1 });
+      for (const body of bodies) {
+        await setClock(cluster, body === "early" ? -2 * hour : 0);
+        await publish(cluster, 0, "S", [body]);
+      }
+      await setClock(cluster, 0);
+      await cluster.pause(tenth);
+      await cluster.stop(0);
+      await setClock(cluster, 24 * hour);
+      cluster.start(0, noRoutes);
+      await cluster.pause(2 * tenth);
+      expect(bodiesOf(cluster)).toEqual(bodies);
+      await setClock(cluster, 0);
+      await cluster.pause(6 * tenth);
+      expect(bodiesOf(cluster)).toEqual(bodies);
+      await cluster.pause(3 * tenth);
+      expect(bodiesOf(cluster)).toEqual([]);
+    });
+  },
+);
 
 test("a timestamp far ahead does not block expiry, however often the server restarts", async () => {
   const cluster = StreamCluster.standalone(1);
@@ -126,3 +130,20 @@ test.each([2 * hour, 8 * tenth, -2 * hour, year])(
     });
   },
 );
+
+test("a follower whose clock is ahead remembers that after a crash", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    cluster.machine(1).wallOffsetMillis = 10 * tenth + 60_000;
+    await createStream(cluster, "S", { ...config, num_replicas: 3 });
+    await lead(cluster, 0, "S");
+    await publish(cluster, 0, "S", ["a", "b"]);
+    await cluster.pause(2000);
+    cluster.kill(1);
+    cluster.start(1);
+    await untilHealthy(cluster);
+    await lead(cluster, 1, "S");
+    await cluster.pause(tenth);
+    expect(bodiesOf(cluster)).toEqual(["a", "b"]);
+  });
+});

@@ -252,6 +252,20 @@ test.each([1, 3])("local_age holds after the clock has stepped back (%i replicas
   });
 });
 
+test("followers do not keep local copies until the time of a leader whose clock is ahead", () => {
+  const world = TierWorld.of(3);
+  return world.cluster.play(async () => {
+    await world.create({ num_replicas: 3, metadata: { "midge.tier.local_age": "10s" } });
+    await world.until("a server uploads", () =>
+      world.tiers.some(({ archive }) => archive !== null),
+    );
+    world.cluster.machine(world.leader[0]).wallOffsetMillis = 86_400_000;
+    await world.cluster.pause(1000);
+    await world.publish(10);
+    await world.untilRemote(3);
+  });
+});
+
 test("local_age and max_upload_delay decide when a few messages are uploaded", async () => {
   const world = TierWorld.of(1, 1, tierOptions({ maxUploadDelayMillis: 30_000 }));
   await world.cluster.play(async () => {

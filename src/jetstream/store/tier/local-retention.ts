@@ -177,10 +177,12 @@ export class LocalRetention {
     const storedMicros = storedTimeIn(index.shifts.periodOf(sequence), this.#view.timeMicros);
     const dueMillis = (storedMicros + this.#maxAgeMicros) / microsPerMilli;
     const leftMillis = dueMillis - deps.clock.wallMillis();
-    if (leftMillis > 0) {
+    // A time that is further ahead than the age limit comes from a wrong clock, and would hold up all later segments.
+    const isOld = leftMillis <= 0 || leftMillis > (2 * this.#maxAgeMicros) / microsPerMilli;
+    if (!isOld) {
       this.#reviewLater(Math.min(leftMillis, maxAgeWaitMillis));
     }
-    return leftMillis <= 0;
+    return isOld;
   }
 }
 
