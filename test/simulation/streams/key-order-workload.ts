@@ -48,8 +48,8 @@ export class KeyOrderWorkload implements Workload {
   readonly #keyOf: Map<number, string> = new Map();
   /** The highest sequence that each key delivered. */
   readonly #current: Map<string, number> = new Map();
-  /** The messages whose acknowledgement was confirmed. */
-  readonly #confirmed: Set<number> = new Set();
+  /** The messages whose acknowledgement was confirmed, with the first confirmation. */
+  readonly #confirmed: Map<number, { client: SimulatedClient; millis: number }> = new Map();
   /** The messages that may have freed their key: a worker or operator ended them, or their removal was requested. */
   readonly #ended: Set<number> = new Set();
   readonly #removed: Set<number> = new Set();
@@ -161,11 +161,14 @@ export class KeyOrderWorkload implements Workload {
     while (await next()) {
       let left = 1 + this.#random.below(4);
       const request = JSON.stringify({ batch: left, expires: 300_000_000 });
-      const atRequest = { current: new Map(this.#current), confirmed: new Set(this.#confirmed) };
+      const atRequest = {
+        current: new Map(this.#current),
+        confirmed: new Set(this.#confirmed.keys()),
+      };
       const pulled = client.pull("$JS.API.CONSUMER.MSG.NEXT.S.C", request, ({ reply }) => {
         if (reply !== "") {
           const sequence = Number(reply.split(".")[5]);
-          this.#check(sequence, atRequest);
+          this.#check(client, sequence, atRequest);
           void this.#handle(client, reply, sequence);
         }
         return reply === "" || --left === 0;
@@ -195,7 +198,8 @@ export class KeyOrderWorkload implements Workload {
   async #acknowledge(client: SimulatedClient, subject: string, sequence: number): Promise<void> {
     for (let tries = 0; tries < maxAckTries && !this.#isOver; tries++) {
       if ((await client.request(subject, "+ACK", "", 300))?.headers === "") {
-        this.#confirmed.add(sequence);
+        const millis = this.#cluster.simulation.time.monotonicMillis();
+        this.#confirmed.set(sequence, this.#confirmed.get(sequence) ?? { client, millis });
         return;
       }
       await this.#cluster.pause(50);
@@ -204,16 +208,21 @@ export class KeyOrderWorkload implements Workload {
 
   /**
    * A frozen server or a cut link can hold back a delivery that was correct when it was sent. After such a fault, a delivery is
-   * judged by what had happened before its pull request.
+   * judged by what had happened before its pull request. The same applies if it arrives in the instant of the confirmation on another
+   * connection: a leader that commits a redelivery and then its acknowledgement sends both at once, on paths of different lengths.
    */
-  #check(sequence: number, atRequest: Progress): void {
+  #check(client: SimulatedClient, sequence: number, atRequest: Progress): void {
     const key = this.#keyOf.get(sequence) ?? "";
     const current = this.#current.get(key) ?? 0;
     const isDelayed = this.#load.mayDelayMessages;
     const floor = isDelayed ? (atRequest.current.get(key) ?? 0) : current;
     this.#expect(sequence >= floor, `${sequence} was delivered after ${floor}`);
+    const confirmation = this.#confirmed.get(sequence);
+    const isConcurrent =
+      confirmation?.millis === this.#cluster.simulation.time.monotonicMillis() &&
+      confirmation.client.name !== client.name;
     this.#expect(
-      !(isDelayed ? atRequest.confirmed : this.#confirmed).has(sequence),
+      !(isDelayed || isConcurrent ? atRequest.confirmed : this.#confirmed).has(sequence),
       `${sequence} was delivered after its acknowledgement was confirmed`,
     );
     for (let earlier = current; earlier < sequence; earlier++) {
