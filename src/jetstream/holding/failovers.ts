@@ -16,7 +16,7 @@ export interface Failover extends LostTenure {
   readonly pulls: ForwardedPulls | null;
   /** Whether the failover has become unnecessary. */
   readonly isSettled: () => boolean;
-  readonly repeat: (ack: KeptMessage, client: InternalClient) => void;
+  readonly repeat: (ack: KeptMessage, sentMillis: number, client: InternalClient) => void;
 }
 
 export class Failovers implements Disposable {
@@ -61,11 +61,11 @@ export class Failovers implements Disposable {
 /** The acknowledgements come first, so that the new pull requests do not get their messages again. */
 function makeUp(failovers: readonly Failover[], client: InternalClient): void {
   for (const { kind, tenure, logged } of lostRequests(client, failovers)) {
-    const { subject, reply, body } = logged;
+    const { subject, reply, body, millis } = logged;
     if (kind === "publish") {
       refusePublish(client, tenure.stream, reply);
     } else {
-      tenure.repeat(client.messageOf(subject, reply, byteTextBytes(body)), client);
+      tenure.repeat(client.messageOf(subject, reply, byteTextBytes(body)), millis, client);
     }
   }
   for (const { pulls, noticedMillis } of failovers) {

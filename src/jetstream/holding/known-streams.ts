@@ -4,6 +4,7 @@
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { collide } from "../../subjects/overlap.ts";
+import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
 import { holdKeyOf, idOf } from "../stream/stream-name.ts";
 import { Failovers } from "./failovers.ts";
 import { ForwardedPulls } from "./forwarded-pulls.ts";
@@ -214,6 +215,7 @@ export class KnownStreams implements Disposable {
 
   #failOver(known: Known): void {
     const { stream, tenure, pulls } = known;
+    const { clock } = this.#deps;
     known.pulls = null;
     if (tenure.leader.id === this.#deps.self().id) {
       // The log has only the copies that went to plain subscribers. The stream has answered its own clients.
@@ -223,13 +225,17 @@ export class KnownStreams implements Disposable {
       stream,
       from: tenure.logFrom,
       until: this.#logPosition(known),
-      noticedMillis: this.#deps.clock.monotonicMillis(),
+      noticedMillis: clock.monotonicMillis(),
       pulls,
       isSettled: () => tenure.isSettled || this.#known.get(known.id) !== known,
-      repeat: (ack, client) =>
+      repeat: (ack, sentMillis, client) =>
         known.hold === null
-          ? client.release(ack, holdKeyOf(stream), false)
-          : known.hold.repeatAck(ack),
+          ? client.release(
+              repeatedAck(ack, clock.monotonicMillis() - sentMillis),
+              holdKeyOf(stream),
+              false,
+            )
+          : known.hold.repeatAck(ack, sentMillis),
     });
   }
 

@@ -16,6 +16,7 @@ import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
+import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
 import { holdKeyOf } from "../stream/stream-name.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPrefix } from "./held-stream.ts";
 import { refusePublish, sendNoResponders } from "./refusals.ts";
@@ -31,9 +32,14 @@ const maxSliceBytes = 1024 * 1024;
 
 type HeldKind = "publish" | "ack" | "pull" | "get";
 
+interface HeldMessage extends KeptMessage {
+  /** For a repeated acknowledgement, when it was first sent. */
+  readonly sentMillis?: number;
+}
+
 interface Held {
   readonly kind: HeldKind;
-  readonly message: KeptMessage;
+  readonly message: HeldMessage;
   readonly bytes: number;
 }
 
@@ -167,11 +173,11 @@ export class StreamHold implements Backlog {
   }
 
   /** Adds an acknowledgement that the former leader may have lost. */
-  repeatAck(message: KeptMessage): void {
-    this.#add("ack", message);
+  repeatAck(message: KeptMessage, sentMillis: number): void {
+    this.#add("ack", { ...message, sentMillis });
   }
 
-  #add(kind: HeldKind, message: KeptMessage): void {
+  #add(kind: HeldKind, message: HeldMessage): void {
     const { subject, reply, headers, body } = message;
     const bytes = overheadBytes + subject.length + reply.length + headers.length + body.length;
     const { total } = this.#deps;
@@ -271,8 +277,13 @@ export class StreamHold implements Backlog {
 
   /** Returns false, and holds on, if a publish finds no way to the leader. */
   #send(held: Held): boolean {
-    const { client, isReopening } = this.#deps;
-    const { kind, message } = held;
+    const { client, isReopening, clock } = this.#deps;
+    const { kind } = held;
+    const { sentMillis } = held.message;
+    const message =
+      sentMillis === undefined
+        ? held.message
+        : repeatedAck(held.message, clock.monotonicMillis() - sentMillis);
     const { subject, reply, headers, body } = message;
     const receivers =
       kind === "get"

@@ -35,6 +35,8 @@ const consumer = {
   deliver_policy: "new",
 };
 
+const fromSecond = { deliver_policy: "by_start_sequence", opt_start_seq: 2 };
+
 async function prepare(
   cluster: StreamCluster,
   config: object = {},
@@ -356,6 +358,46 @@ test.each([
       client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "2", "jobs");
       await cluster.pause(200);
       expect(jobs.map(({ body }) => body)).toEqual(expected);
+    });
+  },
+  120_000,
+);
+
+test.each([
+  ["reset", [["RESET", { seq: 2 }]]],
+  [
+    "deleted and created again",
+    [
+      ["DELETE", ""],
+      ["CREATE", { stream_name: "S", config: { ...consumer, ...fromSecond } }],
+    ],
+  ],
+] as const)(
+  "an acknowledgement that is repeated after a crash does not apply to a consumer that was %s since",
+  async (_, requests) => {
+    const cluster = new StreamCluster(584);
+    await cluster.play(async () => {
+      await prepare(cluster, {}, fromSecond);
+      const leader = await leaderOf(cluster);
+      const client = cluster.client((leader + 1) % 3);
+      const jobs: Received[] = [];
+      client.subscribe("jobs", (message) => isStatus(message) || jobs.push(message));
+      const pull = async (): Promise<Received | undefined> => {
+        client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1", "jobs");
+        await cluster.pause(100);
+        return jobs.shift();
+      };
+      await cluster.ask(client, "s.a", "job", succeeded);
+      client.publish((await pull())?.reply ?? "", "+ACK");
+      await cluster.pause(20);
+      for (const [verb, body] of requests) {
+        await cluster.ask(client, `$JS.API.CONSUMER.${verb}.S.w`, body, succeeded);
+      }
+      expect((await pull())?.body).toBe("job");
+      await cluster.pause(200);
+      cluster.kill(leader);
+      await cluster.pause(4000);
+      expect((await pull())?.body).toBe("job");
     });
   },
   120_000,

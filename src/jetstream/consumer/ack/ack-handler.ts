@@ -12,10 +12,11 @@ import { MessageView } from "../../store/message-view.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { type NextHandler, replyOf } from "../receive/next-handler.ts";
 import { AckNumbers } from "./ack-subject.ts";
+import { isRepeatedFromBefore } from "./repeated-ack.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const allPercent = 100;
-/** Longer than the time for which other servers repeat acknowledgements after a leader has failed (holding/lost-requests.ts). */
+/** Longer than the time for which other servers hold or repeat acknowledgements after a leader has failed (holding/). */
 const lostDeliveryMillis = 5000;
 /** All consumers in the process share one parser, because its result is only used while one message is handled. */
 const numbers: AckNumbers = new AckNumbers();
@@ -36,6 +37,8 @@ export class AckHandler {
   #onAcknowledged: ((sequence: number) => void) | undefined;
   #samplePercent = 0;
   #restoresUntil = 0;
+  /** When the consumer was created or last reset, or a later time if that is not known. */
+  #movedMillis: number;
   /** The text after -NAK or +TERM in the current acknowledgement, and the delay that it names. */
   #argument = "";
   #delayMillis: number | null = null;
@@ -46,6 +49,7 @@ export class AckHandler {
   constructor(core: ConsumerCore, requests: NextHandler) {
     this.#core = core;
     this.#requests = requests;
+    this.#movedMillis = core.now;
   }
 
   /** `frequency` is a percentage such as "30%" or "30". */
@@ -84,7 +88,11 @@ export class AckHandler {
   #decode(message: PassingMessage, prefixLength: number): AckVerb | null {
     const { bytes, subjectStart, subjectLength, bodyStart, bodyLength } = message;
     try {
-      if (!numbers.read(bytes, subjectStart + prefixLength, subjectStart + subjectLength)) {
+      if (
+        !numbers.read(bytes, subjectStart + prefixLength, subjectStart + subjectLength) ||
+        (message.headerLength > 0 &&
+          isRepeatedFromBefore(message, this.#core.now - this.#movedMillis))
+      ) {
         return null;
       }
       const verb = ackVerbOf(bytes, bodyStart, bodyLength);
@@ -140,6 +148,7 @@ export class AckHandler {
    */
   expectLostDeliveries(movedMillis: number): void {
     const { now } = this.#core;
+    this.#movedMillis = movedMillis;
     this.#restoresUntil = now - movedMillis > lostDeliveryMillis ? now + lostDeliveryMillis : 0;
   }
 

@@ -1,0 +1,27 @@
+// Marks an acknowledgement that a server sends again after a stream's leader has failed. It carries its age, so that it does not
+// apply to a consumer that was reset or created after the client had sent it.
+
+import { utf8Bytes } from "../../../base/bytes.ts";
+import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
+import { headerValue } from "../../../protocol/headers.ts";
+
+const ageHeader = "Midge-Ack-Age";
+/** The age leaves out the way to the leader, for which this much is allowed. */
+const transitMillis = 500;
+/** It means the same as `+ACK`, but is not applied in ranges, which would skip the header. */
+const ok: Uint8Array = utf8Bytes("+OK");
+
+/** `ack` is a `+TERM`, a `+ACK` or empty. */
+export function repeatedAck(ack: KeptMessage, ageMillis: number): KeptMessage {
+  return {
+    ...ack,
+    headers: utf8Bytes(`NATS/1.0\r\n${ageHeader}: ${Math.ceil(ageMillis)}\r\n\r\n`),
+    body: ack.body.length === "+TERM".length ? ack.body : ok,
+  };
+}
+
+/** Whether the acknowledgement is a repeated one that its client may have sent more than `millis` ago. */
+export function isRepeatedFromBefore(ack: PassingMessage, millis: number): boolean {
+  const age = headerValue(ack.headers, ageHeader);
+  return age !== null && Number(age) + transitMillis >= millis;
+}
