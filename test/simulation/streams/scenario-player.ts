@@ -129,7 +129,7 @@ export class ScenarioPlayer {
     return places.join(", ");
   }
 
-  /** Retries until there is a response. The message id makes that safe. */
+  /** Retries after a timeout or error 10008, which both leave the outcome open. The message id makes that safe. */
   async #publishOne(word: string): Promise<string> {
     const { alive } = this.#cluster;
     for (let tries = 0; tries < 100; tries++) {
@@ -138,7 +138,8 @@ export class ScenarioPlayer {
       const answer = await client.request(this.#stream.toLowerCase(), word, id, 500);
       const place = /"seq":\s*(\d+)/.exec(answer?.body ?? "")?.[1];
       const refusal = /"description":\s*"([^"]*)"/.exec(answer?.body ?? "")?.[1];
-      if (refusal !== undefined || place !== undefined) {
+      const isOpen = /"err_code":\s*10008/.test(answer?.body ?? "");
+      if (!isOpen && (refusal !== undefined || place !== undefined)) {
         const isAgain = answer?.body.includes('"duplicate"');
         return refusal ?? `${place}${isAgain ? " again" : ""}`;
       }
