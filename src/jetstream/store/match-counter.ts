@@ -29,7 +29,7 @@ interface Counted {
 
 /** What one count has found out about its costs. */
 interface Effort {
-  /** The messages of the subjects that have some on both sides of the start. */
+  /** The estimated number of messages after the start, on the subjects that have some on both sides of it. */
   divided: number;
   /** The work since the last pause, and whether there was one. */
   cost: number;
@@ -119,7 +119,7 @@ export class MatchCounter {
       if (first >= from || from <= index.state.firstSequence) {
         count.value += messages;
       } else if (last >= from) {
-        effort.divided += messages;
+        effort.divided += Math.ceil((messages * (last - from + 1)) / (last - first + 1));
       }
       return true;
     };
