@@ -1,9 +1,11 @@
 // Translates a purge request, which may give a number of messages to keep, into an entry that removes all messages on the
 // filter's subjects below a sequence.
 
+import type { Gradual } from "../../base/gradual.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
+import { maxStepCost } from "../store/search-costs.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { largestJump } from "./publish/rules/limits.ts";
 import { maxIndividualNotifications } from "./removal.ts";
@@ -71,4 +73,31 @@ export function cutBehind(
     messages++;
   }
   return { below, messages };
+}
+
+/** Returns the oldest of the newest `keep` matches below `limit`: 1 if there are fewer, and `limit` if `keep` is 0. */
+export function* firstKept(
+  { index, search }: MessageStore,
+  wanted: SubjectFilter,
+  keep: number,
+  limit: number,
+): Gradual<number> {
+  let first = limit;
+  if (wanted.isAll) {
+    // A binary search, which reads no message.
+    for (let low = 1; keep > 0 && low < first; ) {
+      const middle = low + Math.ceil((first - low) / 2);
+      [low, first] =
+        index.countBetween(middle, limit - 1) >= keep ? [middle, first] : [low, middle - 1];
+    }
+    return first;
+  }
+  for (let [left, spent] = [keep, search.cost]; left > 0 && first > 0; left--) {
+    first = yield* search.seekPrevious(wanted, first - 1);
+    if (search.cost - spent >= maxStepCost) {
+      yield;
+      spent = search.cost;
+    }
+  }
+  return Math.max(1, first);
 }

@@ -13,7 +13,7 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { OnCommitted } from "./committer.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
-import { cutBehind } from "./purge-plan.ts";
+import { cutBehind, firstKept } from "./purge-plan.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
 import type { ClearEntry, PurgedEntry, Removed, StreamEntry } from "./stream-entry.ts";
 
@@ -186,13 +186,10 @@ class WidePurge {
 
   *#plan(propose: Propose): Gradual<void> {
     const [store, wanted, filter] = [this.#store, this.#wanted, this.#filter];
-    const { keep, sequence: limit } = this.#request;
-    let left = Number.POSITIVE_INFINITY;
-    if (keep > 0) {
-      // The messages from `limit` on were stored after the request, so there are few of them.
-      left = (yield* store.search.count(wanted, 1)) - store.count(wanted, limit) - keep;
-    }
-    for (let next = 1; left > 0 && next < limit; ) {
+    const { keep, sequence } = this.#request;
+    // The boundary is a sequence and not a count, because limits and acknowledgements go on removing messages.
+    const limit = yield* firstKept(store, wanted, keep, sequence);
+    for (let next = 1; next < limit; ) {
       const from = yield* store.search.seekNext(wanted, next, limit - 1);
       if (from >= limit) {
         return;
@@ -200,16 +197,14 @@ class WidePurge {
       // Every replica scans the entry's range when it applies it.
       const span = Math.ceil(maxEntryCost / averageRecordCost(store.state));
       const end = Math.min(limit, from + Math.max(span, wanted.isAll ? maxRemovalsPerStep : 0));
-      const max = Math.min(left, maxRemovalsPerStep);
-      const { below, messages } = cutBehind(store, wanted, from, max, end);
+      const { below, messages } = cutBehind(store, wanted, from, maxRemovalsPerStep, end);
       this.#hasProposed = true;
       propose({ kind: "clear", filter, from, below }, (removed) => {
         const sum = this.removed;
         this.removed =
           sum === "unavailable" || removed === "unavailable" ? "unavailable" : sum + removed;
       });
-      left -= messages;
-      next = messages === max ? below : end;
+      next = messages === maxRemovalsPerStep ? below : end;
       yield;
     }
   }

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
 import type { PurgeRequest } from "../../../../src/jetstream/stream/stream-access.ts";
 import { StreamRig, TestListener } from "./stream-rig.ts";
@@ -73,6 +74,31 @@ describe("a purge of very many messages", () => {
       expect(rig.store.state.lastSequence).toBe(stored + steps.length);
       expect(rig.store.state.messages).toBe(kept.length + steps.length);
       expect(listener.heard.filter((word) => word === "purged")).toHaveLength(1);
+    },
+  );
+
+  test.each(["", "s.a", "s.b.*"])(
+    "on '%s' keeps the newest messages although older ones are removed meanwhile",
+    (filter) => {
+      const rig = filledRig();
+      const wanted = new SubjectFilter(filter === "" ? [] : [filter]);
+      const matching = (): number[] => rig.sequences.filter((at) => wanted.matches(subjectOf(at)));
+      const before = matching();
+      let isDone = false;
+      rig.stream.purge({ filter, sequence: 0, keep: 100 }, () => {
+        isDone = true;
+      });
+      const older = before.slice(0, -100);
+      const removeOlder = (): void => {
+        if (!isDone) {
+          rig.stream.removeMessage(older.pop() ?? 0, false, () => undefined);
+          rig.time.endOfTurn(removeOlder);
+        }
+      };
+      removeOlder();
+      rig.time.turn();
+      expect(isDone).toBe(true);
+      expect(matching()).toEqual(before.slice(-100));
     },
   );
 
