@@ -251,7 +251,7 @@ export class Engine {
     );
   }
 
-  /** Transfers this server's leaderships where possible, while it goes on serving. Null on a standalone server. */
+  /** Transfers this server's leaderships where possible, while it keeps serving. Null on a standalone server. */
   handOver(): Promise<void> | null {
     return this.#cluster?.handOver() ?? null;
   }

@@ -101,7 +101,7 @@ export class LedStreams {
     return handover;
   }
 
-  /** The handover has failed, and this server goes on leading. */
+  /** The handover has failed, and this server remains the leader. */
   resume(stream: StreamName): void {
     const led = this.#led.get(idOf(stream));
     if (led?.handover) {

@@ -14,7 +14,7 @@ const renewMillis = 1000;
 /** Where stale reads are allowed, a read waits this long for the entries that the replica has already received. */
 const maxStaleWaitMillis = 250;
 
-/** A replica that is to be removed goes on serving this long as a follower, until a new leader has subscribed. */
+/** A replica that is to be removed keeps serving this long as a follower, until a new leader has subscribed. */
 const leaveMillis = 200;
 
 /** After a download from the bucket has failed, a follower leaves direct gets to the other replicas for this long. */

@@ -1,5 +1,5 @@
 // Counts the messages that match a filter, in steps and by the cheapest method: the totals in the subject tree, the back links of
-// the subjects that lie on both sides of the start, or a scan of the records before or after it.
+// the subjects with messages on both sides of the start, or a scan of the records before or after it.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";

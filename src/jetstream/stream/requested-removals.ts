@@ -187,7 +187,7 @@ class WidePurge {
   *#plan(propose: Propose): Gradual<void> {
     const [store, wanted, filter] = [this.#store, this.#wanted, this.#filter];
     const { keep, sequence } = this.#request;
-    // The boundary is a sequence and not a count, because limits and acknowledgements go on removing messages.
+    // The boundary is a sequence and not a count, because limits and acknowledgements keep removing messages.
     const limit = yield* firstKept(store, wanted, keep, sequence);
     for (let next = 1; next < limit; ) {
       const from = yield* store.search.seekNext(wanted, next, limit - 1);

@@ -68,7 +68,7 @@ export class AckQueue implements Disposable {
     this.sendAcknowledgement(ticket, to, body);
   }
 
-  /** `isTentative`: the reason may lie in entries that are not committed, so it is withheld if they fail. */
+  /** `isTentative`: the reason may depend on entries that are not committed, so it is withheld if they fail. */
   refuse(ticket: number, to: Uint8Array, error: ApiError, isTentative = false): void {
     const headers = error.errCode === busy ? tooManyRequests : none;
     const fate = isTentative ? answerFate.promise : answerFate.refusal;

@@ -10,7 +10,7 @@ import { positionOf } from "../../store/tier/remote-messages.ts";
 import type { Archive, RemoteObject, StoreTier } from "../../store/tier/store-tier.ts";
 import type { TieredStorage } from "../../store/tier/tiered-storage.ts";
 import type { StreamCore } from "../stream-core.ts";
-import { lookUp, type ObjectCheck, type Verdict } from "./object-check.ts";
+import { type CheckResult, lookUp, type ObjectCheck } from "./object-check.ts";
 
 export interface EvictionGuardDeps {
   readonly stream: StreamCore;
@@ -37,7 +37,7 @@ const firstRetryMillis = 200;
 const maxRetryMillis = 5000;
 /** A wait is logged after this time. A short one is normal, because the manifest follows each upload. */
 const quietMillis = 60_000;
-const unlisted: Verdict = { kind: "damaged", reason: "the manifest does not list them yet" };
+const unlisted: CheckResult = { kind: "damaged", reason: "the manifest does not list them yet" };
 
 export class EvictionGuard implements Disposable {
   readonly #deps: EvictionGuardDeps;
@@ -86,7 +86,7 @@ export class EvictionGuard implements Disposable {
       .catch((error: unknown) => this.#isDisposed || this.#deps.stream.halt(error));
   }
 
-  #conclude(request: Request, verdict: Verdict): void {
+  #conclude(request: Request, verdict: CheckResult): void {
     const { stream, tier, uploader } = this.#deps;
     const isCutOff = verdict.kind === "unknown" && uploader() === null;
     request.unreachableAt = isCutOff ? (request.unreachableAt ?? tier.uploadedSequence) : null;
@@ -107,7 +107,7 @@ export class EvictionGuard implements Disposable {
     request.retryMillis = Math.min(2 * request.retryMillis, maxRetryMillis);
   }
 
-  async #verify(below: number): Promise<Verdict> {
+  async #verify(below: number): Promise<CheckResult> {
     const verdict = await this.#lookUpAll(this.#givenUp());
     return verdict.kind === "intact" ? this.#verifyLocal(below) : verdict;
   }
@@ -134,7 +134,7 @@ export class EvictionGuard implements Disposable {
     return found;
   }
 
-  async #verifyLocal(below: number): Promise<Verdict> {
+  async #verifyLocal(below: number): Promise<CheckResult> {
     const { stream, tier, uploader } = this.#deps;
     const { archive, objects } = tier;
     const first = stream.store.nextPresent(tier.firstLocalSequence);
@@ -158,7 +158,7 @@ export class EvictionGuard implements Disposable {
       : verdict;
   }
 
-  async #lookUpAll(objects: readonly RemoteObject[]): Promise<Verdict> {
+  async #lookUpAll(objects: readonly RemoteObject[]): Promise<CheckResult> {
     for await (const verdict of inParallel(objects, (object) => this.#lookUp(object))) {
       if (verdict.kind !== "intact") {
         return verdict;
@@ -168,12 +168,12 @@ export class EvictionGuard implements Disposable {
   }
 
   /** If the objects without a local copy are missing at both ends, the url may be wrong, and this bucket may not be the last one. */
-  async #checkEarlier(oldest: RemoteObject, newest: RemoteObject): Promise<Verdict> {
+  async #checkEarlier(oldest: RemoteObject, newest: RemoteObject): Promise<CheckResult> {
     const verdict = await this.#lookUp(newest);
     return verdict.kind === "damaged" ? this.#lookUp(oldest) : verdict;
   }
 
-  async #lookUp(object: RemoteObject): Promise<Verdict> {
+  async #lookUp(object: RemoteObject): Promise<CheckResult> {
     const verdict = await lookUp(this.#deps, object);
     if (verdict.kind === "damaged") {
       this.#deps.uploader()?.check.suspect([object]);
@@ -181,7 +181,7 @@ export class EvictionGuard implements Disposable {
     return about(object, verdict);
   }
 
-  async #checkManifest(archive: Archive, sequence: number): Promise<Verdict> {
+  async #checkManifest(archive: Archive, sequence: number): Promise<CheckResult> {
     const uploader = this.#deps.uploader();
     if (uploader !== null) {
       const { keeper } = uploader;
@@ -220,7 +220,7 @@ function lastPresent({ index }: StreamCore["store"], object: RemoteObject): numb
   return low;
 }
 
-function about({ name }: RemoteObject, verdict: Verdict): Verdict {
+function about({ name }: RemoteObject, verdict: CheckResult): CheckResult {
   return verdict.kind === "intact"
     ? verdict
     : { kind: verdict.kind, reason: `object ${name}: ${verdict.reason}` };

@@ -8,7 +8,7 @@ import { attemptRead } from "../../store/unreadable.ts";
 import type { StreamCore } from "../stream-core.ts";
 import { objectFrom } from "./upload-plan.ts";
 
-export type Verdict =
+export type CheckResult =
   | { readonly kind: "intact" }
   | { readonly kind: "damaged" | "unknown"; readonly reason: string };
 
@@ -29,13 +29,13 @@ const sampleMillis = 60_000;
 const recheckMillis = 30_000;
 const maxRechecks = 16;
 const damageLogMillis = 10_000;
-const intact: Verdict = { kind: "intact" };
+const intact: CheckResult = { kind: "intact" };
 
 /** Looks an object up by its key. Any replica may call it. */
 export async function lookUp(
   { storage, tier }: Pick<ObjectCheckDeps, "storage" | "tier">,
   object: RemoteObject,
-): Promise<Verdict> {
+): Promise<CheckResult> {
   const found = await storage.bucket.head(
     objectKey(tier.archive ?? { directory: "" }, object.name),
   );
@@ -136,29 +136,29 @@ export class ObjectCheck implements Disposable {
     for (const { object, block } of this.#queue.values()) {
       const first = this.#isInUse(object) ? await this.#check(object, block) : intact;
       // Bytes can be corrupted in transit.
-      const isDoubted = first.kind === "damaged" && block !== null && !this.#isDisposed;
-      const verdict = isDoubted ? await this.#check(object, block) : first;
+      const isRechecked = first.kind === "damaged" && block !== null && !this.#isDisposed;
+      const result = isRechecked ? await this.#check(object, block) : first;
       if (this.#isDisposed) {
         return;
       }
       this.#queue.delete(object.name);
-      if (verdict.kind === "intact") {
+      if (result.kind === "intact") {
         this.#damaged.delete(object.name);
-      } else if (verdict.kind === "damaged") {
-        this.#record({ object, block, reason: verdict.reason });
+      } else if (result.kind === "damaged") {
+        this.#record({ object, block, reason: result.reason });
       }
     }
     this.#isWorking = false;
   }
 
-  async #check(object: RemoteObject, block: number | null): Promise<Verdict> {
+  async #check(object: RemoteObject, block: number | null): Promise<CheckResult> {
     const { storage, tier } = this.#deps;
-    const verdict = await lookUp(this.#deps, object);
-    const isSampled = verdict.kind === "intact" && block !== null && !this.#isDisposed;
+    const result = await lookUp(this.#deps, object);
+    const isSampled = result.kind === "intact" && block !== null && !this.#isDisposed;
     const blocks = isSampled ? this.#indexOf(object)?.blocks : undefined;
     const [start, end] = blocks?.offsets.slice(block ?? 0, (block ?? 0) + 2) ?? [];
     if (block === null || start === undefined || end === undefined || tier.archive === null) {
-      return verdict;
+      return result;
     }
     const stored = await storage.bucket.getRange(
       objectKey(tier.archive, object.name),
