@@ -177,7 +177,16 @@ export class TierRun {
     await this.faults.untilOver();
     await this.#workload.editTier({ "midge.tier.local_bytes": "1GB" });
     await this.#workload.publish();
-    await this.#cluster.pause(2000);
+    await this.#cluster.pause(1500);
+    // No server can notice an object that vanishes between its lookup and the deletion that the lookup has allowed.
+    const { requests } = this.#world.bucket;
+    for (let isLookedUp = true; isLookedUp; ) {
+      const known = requests.length;
+      await this.#cluster.pause(500);
+      isLookedUp = requests
+        .slice(known)
+        .some(({ method, key }) => method === "head" && key.includes("/objects/"));
+    }
     this.faults.vanish();
     await this.#workload.editTier(keepNothing);
   }
