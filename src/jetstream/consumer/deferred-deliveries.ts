@@ -87,15 +87,20 @@ export class DeferredDeliveries {
     }
   }
 
-  /** Drops all messages, and returns how many there were for each subject. */
+  /**
+   * Drops all deliveries, and returns how many there were for each subject. The statuses that end pull requests are still sent,
+   * because their clients would otherwise wait for the rest of the batch.
+   */
   discard(): Map<string, number> {
     this.#open = null;
     this.#bytes = 0;
     const counts: Map<string, number> = new Map();
-    for (const [destination, count] of this.#groups
-      .splice(0)
-      .flatMap(({ destinations }) => [...destinations])) {
+    const groups = this.#groups.splice(0);
+    for (const [destination, count] of groups.flatMap(({ destinations }) => [...destinations])) {
       counts.set(destination, (counts.get(destination) ?? 0) + count);
+    }
+    for (const group of groups.filter(({ statuses }) => statuses > 0)) {
+      this.#deliver(group, isEndOfRequest);
     }
     return counts;
   }
@@ -112,17 +117,28 @@ export class DeferredDeliveries {
 
   #send(groupCount: number): void {
     this.#isSending = true;
-    for (const { messages } of this.#groups.splice(0, groupCount)) {
-      const { bytes } = messages;
-      const reader = new VarintReader(bytes);
-      this.#bytes -= bytes.length;
-      while (!reader.isAtEnd) {
-        readOutgoing(reader, bytes);
-        this.#accountClient.deliver(outgoing);
-      }
+    for (const group of this.#groups.splice(0, groupCount)) {
+      this.#bytes -= group.messages.length;
+      this.#deliver(group, null);
     }
     this.#isSending = false;
   }
+
+  #deliver({ messages }: Group, isWanted: ((message: OutgoingMessage) => boolean) | null): void {
+    const { bytes } = messages;
+    const reader = new VarintReader(bytes);
+    while (!reader.isAtEnd) {
+      readOutgoing(reader, bytes);
+      if (isWanted === null || isWanted(outgoing)) {
+        this.#accountClient.deliver(outgoing);
+      }
+    }
+  }
+}
+
+/** A stored message has no status line. */
+function isEndOfRequest({ headerBytes, headerStart, headerLength }: OutgoingMessage): boolean {
+  return byteTextAt(headerBytes, headerStart, headerLength).startsWith("NATS/1.0 4");
 }
 
 function readOutgoing(reader: VarintReader, bytes: Uint8Array): void {

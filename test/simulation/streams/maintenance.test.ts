@@ -403,6 +403,56 @@ test.each([
   120_000,
 );
 
+test("a pull request that ends while its delivery waits for a quorum releases its whole count if the leader is replaced", async () => {
+  const cluster = new StreamCluster(585);
+  await cluster.play(async () => {
+    await prepare(cluster);
+    const leader = await leaderOf(cluster);
+    const client = cluster.client(leader);
+    await cluster.ask(client, "s.a", "job", succeeded);
+    await cluster.pause(500);
+    let owed = 100;
+    client.subscribe("jobs", ({ headers }) => {
+      owed -= Number(/Pending-Messages: (\d+)/.exec(headers)?.[1]);
+    });
+    cluster.cutOff(leader);
+    const body = JSON.stringify({ batch: owed, expires: 20e6 });
+    client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", body, "jobs");
+    await cluster.pause(8000);
+    expect(owed).toBe(0);
+  });
+}, 120_000);
+
+test("every acknowledgement is confirmed across step-downs when commits take longer than the lease", async () => {
+  const cluster = new StreamCluster(586);
+  await cluster.play(async () => {
+    await prepare(cluster, {}, { ack_wait: 60e9 });
+    const client = cluster.client(0);
+    const count = 300;
+    const jobs: Received[] = [];
+    client.subscribe("jobs", (message) => isStatus(message) || jobs.push(message));
+    client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", `${count}`, "jobs");
+    await Promise.all(Array.from({ length: count }, () => client.request("s.a", "job")));
+    await cluster.pause(500);
+    cluster.delayAll(40);
+    cluster.limitSyncs(150);
+    const stepping = (async (): Promise<void> => {
+      for (let round = 0; round < 3; round++) {
+        await cluster.pause(300);
+        await client.request("$JS.API.STREAM.LEADER.STEPDOWN.S", "", "", 5000);
+        await cluster.pause(1500);
+      }
+    })();
+    const replies: Promise<Received | null>[] = [];
+    for (const [at, { reply }] of jobs.entries()) {
+      replies.push(cluster.client(at % 3).request(reply, "+ACK", "", 5000));
+      await cluster.pause(20);
+    }
+    await stepping;
+    expect((await Promise.all(replies)).filter((one) => one?.headers === "").length).toBe(count);
+  });
+}, 120_000);
+
 test("publishes beyond the memory limit get an error, and the held ones are stored in order", async () => {
   const cluster = new StreamCluster(583);
   await cluster.play(async () => {
