@@ -1,8 +1,16 @@
 import { afterAll, describe, expect, test } from "bun:test";
-import { mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { BunProcess, findProcesses } from "../../../src/host/bun-process.ts";
+import { waitUntil } from "../../support/wait-until.ts";
 
 describe("the process", () => {
   test("knows its id, memory, cores and host", () => {
@@ -63,23 +71,27 @@ writeFileSync(script, "await Bun.stdin.text();");
 afterAll(() => rmSync(directory, { recursive: true }));
 
 /** The process waits for input until it is disposed of. */
-function start(command: string[], argv0: string = command[0] ?? ""): Bun.Subprocess {
-  return Bun.spawn(command, { argv0, cwd: directory, stdin: "pipe" });
+async function start(command: string[], argv0: string = command[0] ?? ""): Promise<Bun.Subprocess> {
+  const child = Bun.spawn(command, { argv0, cwd: directory, stdin: "pipe" });
+  // Linux lets the parent continue before it has set up the arguments of the new program.
+  const path = `/proc/${child.pid}/cmdline`;
+  await waitUntil("the arguments", () => !existsSync(path) || readFileSync(path).length > 0);
+  return child;
 }
 
 test("finds an executable by its name, and not the wrappers that mention the name", async () => {
-  await using server = start(["cat"], `/usr/local/bin/${name}`);
-  await using _npm = start(["cat"], `npm exec ${name} -sd /var/lib/${name}`);
-  await using _shell = start(["sh", "-c", "read line", name]);
-  await using _similar = start(["cat"], `${name}-exporter`);
+  await using server = await start(["cat"], `/usr/local/bin/${name}`);
+  await using _npm = await start(["cat"], `npm exec ${name} -sd /var/lib/${name}`);
+  await using _shell = await start(["sh", "-c", "read line", name]);
+  await using _similar = await start(["cat"], `${name}-exporter`);
   expect(findProcesses(name, null)).toEqual([server.pid]);
 });
 
 test("finds Bun by the script that it runs, however the path is written", async () => {
   const path = `${directory}/../${name}/main.js`;
-  await using packaged = start([process.execPath, "--no-env-file", path], "/x/bun.exe");
-  await using relative = start([process.execPath, "main.js"], "bun");
-  await using _other = start(["sh", "-c", "read line", script]);
+  await using packaged = await start([process.execPath, "--no-env-file", path], "/x/bun.exe");
+  await using relative = await start([process.execPath, "main.js"], "bun");
+  await using _other = await start(["sh", "-c", "read line", script]);
   expect(new Set(findProcesses(name, script))).toEqual(new Set([packaged.pid, relative.pid]));
   expect(findProcesses(name, null)).toEqual([]);
 });
