@@ -26,7 +26,11 @@ export const pointers: readonly Pointer[] = [
   ["oidc: issuer audience jwks_file", "unit/auth/oidc/token", "a token is checked only against"],
   ["oidc: jwks_url", "unit/auth/oidc/issuer-keys", "come from jwks_url"],
   ["oidc: ca_file", "acceptance/oidc", "a provider with a private CA"],
-  ["oidc: cache_dir", "unit/auth/oidc/issuer-keys", "the keys in cache_dir are used"],
+  [
+    "oidc: cache_dir",
+    "unit/auth/oidc/issuer-keys",
+    "during an outage, the keys in cache_dir are used",
+  ],
   ["oidc.rules: match account permissions", oidc, "joins the account of the first matching rule"],
   ["oidc.rules: allowed_connection_types", oidc, "is admitted only if its rule allows"],
   ["oidc.rules: rate_limit", "acceptance/oidc", "oidc explain prints"],

@@ -207,7 +207,7 @@ test("a work queue acknowledgement is logged before the removal that it causes",
   expect(inbox.take()).toHaveLength(1);
 });
 
-test("a deposed leader answers none of its proposals, and starts clean when it is elected again", () => {
+test("a deposed leader acknowledges none of its proposals, and starts clean when it is elected again", () => {
   const held = new HeldRig({ maxMessages: 2 });
   const lost = held.ask("s.a", "lost");
   const failures: (string | undefined)[] = [];
@@ -223,7 +223,7 @@ test("a deposed leader answers none of its proposals, and starts clean when it i
   const answers = ["1", "2", "3"].map((body) => held.ask("s.a", body));
   held.commit();
   expect(answers.flatMap(bodies)).toEqual([1, 2, 3].map((seq) => `{"stream":"S","seq":${seq}}`));
-  expect(lost).toEqual([]);
+  expect(bodies(lost)).toEqual([expect.stringContaining('"err_code":10008')]);
   expect(held.sequences).toEqual([2, 3]);
   endFollowing(held.stream);
 });
