@@ -96,6 +96,9 @@ test("saved schedules are not read at a restart, and fire or stay cancelled as t
     `s.${name}`,
     `Nats-Schedule: @every ${every}\r\nNats-Schedule-Target: s.due\r\n`,
   ];
+  // The times are absolute, because the simulated clock can jump to the next timers while a server stops.
+  const untilSecond = (second: number): Promise<void> =>
+    cluster.pause(second * 1000 - cluster.simulation.time.monotonicMillis());
   const fired = async (): Promise<number> => {
     const request = { subjects_filter: "s.due" };
     const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", request, succeeded);
@@ -103,17 +106,17 @@ test("saved schedules are not read at a restart, and fire or stay cancelled as t
   };
   await cluster.play(async () => {
     await createStream(cluster, "S", { subjects: ["s.>"], allow_msg_schedules: true });
-    await pour(cluster, 1, 3000, (n) => schedule(`${n}`, n <= 4 ? "40s" : "24h"));
-    await cluster.pause(50_000);
+    await pour(cluster, 1, 3000, (n) => schedule(`${n}`, n <= 4 ? "100s" : "24h"));
+    await untilSecond(110);
     expect(await fired()).toBe(4);
     expect(await restart(cluster, "stop")).toBe(0);
     await cluster.ask(0, "s.1", "replaces the schedule", succeeded);
     await cluster.ask(0, "$JS.API.STREAM.MSG.DELETE.S", { seq: 2, no_erase: true }, succeeded);
-    await pour(cluster, 1, 1, () => schedule("new", "25s"));
+    await pour(cluster, 1, 1, () => schedule("new", "85s"));
     expect(await restart(cluster, "kill")).toBeLessThan(10);
-    await cluster.pause(20_000);
+    await untilSecond(190);
     expect(await fired()).toBe(4);
-    await cluster.pause(15_000);
+    await untilSecond(250);
     expect(await fired()).toBe(7);
   });
 });
