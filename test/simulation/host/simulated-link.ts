@@ -1,6 +1,7 @@
-// Simulates one direction of the network path between two machines. The link has latency and can be cut. Data sent during a cut
-// is held back, as if TCP retransmitted it until it got through.
+// Simulates one direction of the network path between two machines. The link has latency, may lead over a line of limited
+// bandwidth, and can be cut. Data sent during a cut is held back, as if TCP retransmitted it until it got through.
 
+import { minWindowBytes, type SimulatedLine } from "./simulated-line.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
 import type { SimulatedTime } from "./simulated-time.ts";
 
@@ -11,6 +12,8 @@ export class SimulatedLink {
   /** The minimum latency. `jitterMillis` is the maximum random addition to it. */
   delayMillis = 0;
   jitterMillis = 0;
+  /** The bottleneck, which other links may share. Null means unlimited bandwidth. */
+  line: SimulatedLine | null = null;
   #isCut = false;
   readonly #waiting: Set<SimulatedFlow> = new Set();
   readonly time: SimulatedTime;
@@ -63,6 +66,9 @@ export class SimulatedFlow {
   onStuck: () => void = () => undefined;
   readonly #link: SimulatedLink;
   readonly #segments: Segment[] = [];
+  /** The socket's send buffer: segments that wait for space in the line's queue. */
+  readonly #unsent: { readonly bytes: number; readonly arrive: () => void }[] = [];
+  #isQueueFull = false;
   #lastDue = 0;
   #held: Disposable | null = null;
 
@@ -70,8 +76,51 @@ export class SimulatedFlow {
     this.#link = link;
   }
 
-  send(arrive: () => void): void {
-    const due = Math.max(this.#lastDue, this.#link.time.monotonicMillis() + this.#link.latency);
+  get windowBytes(): number {
+    return this.#link.line?.windowBytes ?? minWindowBytes;
+  }
+
+  get packetBytes(): number {
+    return this.#link.line?.packetBytes ?? Number.POSITIVE_INFINITY;
+  }
+
+  send(arrive: () => void, bytes = 0): void {
+    this.#unsent.push({ bytes, arrive });
+    this.#transmitUnsent();
+  }
+
+  /** Sends a TCP acknowledgement, which passes the send buffer but not the line's queue. */
+  acknowledge(arrive: () => void): void {
+    this.#transmit(arrive, this.#link.line?.enqueue(0, this.#link.time.monotonicMillis()) ?? 0);
+  }
+
+  #transmitUnsent(): void {
+    const { line, time } = this.#link;
+    while (!this.#isQueueFull && (line === null || this.#held === null)) {
+      const next = this.#unsent.shift();
+      if (next === undefined) {
+        return;
+      }
+      const queuedMillis = line?.enqueue(next.bytes, time.monotonicMillis()) ?? 0;
+      this.#transmit(next.arrive, queuedMillis);
+      if (line !== null && queuedMillis > line.queueMillis) {
+        this.#isQueueFull = true;
+        time.after(queuedMillis - line.queueMillis, () => {
+          this.#isQueueFull = false;
+          this.#transmitUnsent();
+        });
+      }
+    }
+  }
+
+  /** Empties the send buffer, as a reset does. */
+  discardUnsent(): void {
+    this.#unsent.length = 0;
+  }
+
+  #transmit(arrive: () => void, queuedMillis: number): void {
+    const sent = this.#link.time.monotonicMillis() + queuedMillis;
+    const due = Math.max(this.#lastDue, sent + this.#link.latency);
     this.#lastDue = due;
     this.#segments.push({ due, arrive });
     if (this.#segments.length === 1) {
@@ -102,6 +151,7 @@ export class SimulatedFlow {
     this.#held?.[Symbol.dispose]();
     this.#held = null;
     this.#arm(this.#link.time.monotonicMillis() + this.#link.latency);
+    this.#transmitUnsent();
   }
 
   #arm(due: number): void {

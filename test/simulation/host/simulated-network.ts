@@ -9,6 +9,7 @@ import {
 } from "../../../src/host/network-failure.ts";
 import type { DialAddress, ListenAddress, Listener, Network } from "../../../src/ports/network.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
+import { type LineConditions, SimulatedLine } from "./simulated-line.ts";
 import { SimulatedFlow, SimulatedLink } from "./simulated-link.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
 import { SimulatedScheduler } from "./simulated-scheduler.ts";
@@ -82,6 +83,23 @@ export class SimulatedNetwork {
       this.#links.set(name, link);
     }
     return link;
+  }
+
+  /** Puts one line between two sites, which all their connections share. Returns its directions: from `one`, and from `other`. */
+  connectSites(
+    one: readonly string[],
+    other: readonly string[],
+    conditions: LineConditions,
+  ): [SimulatedLine, SimulatedLine] {
+    const [there, back] = [new SimulatedLine(conditions), new SimulatedLine(conditions)];
+    const delayMillis = conditions.roundTripMillis / 2;
+    for (const from of one) {
+      for (const to of other) {
+        Object.assign(this.link(from, to), { line: there, delayMillis });
+        Object.assign(this.link(to, from), { line: back, delayMillis });
+      }
+    }
+    return [there, back];
   }
 
   /** Cuts the links between two machines in both directions. */

@@ -22,8 +22,7 @@ export interface SocketOwner {
   closed(socket: SimulatedSocket): void;
 }
 
-const windowBytes = 256 * 1024;
-/** A window update is sent after this many bytes have been read. */
+/** A window update is sent after this many bytes have been read, or after a quarter of a smaller window. */
 const ackBytes = 64 * 1024;
 /** The retransmission interval for a peer that does not respond. */
 const retryMillis = 1000;
@@ -100,12 +99,14 @@ export class SimulatedSocket implements Socket {
     if (this.#isClosed || this.#isShutDown) {
       return -1;
     }
-    const taken = Math.min(length, windowBytes - this.#outstanding);
+    const { windowBytes, packetBytes } = this.#flow;
+    const taken = Math.max(0, Math.min(length, windowBytes - this.#outstanding));
     this.#wantsDrain ||= taken < length;
-    if (taken > 0) {
-      this.#outstanding += taken;
-      const chunk = new Uint8Array(bytes.subarray(offset, offset + taken));
-      this.#send((peer) => peer.#receive(chunk));
+    this.#outstanding += taken;
+    const end = offset + taken;
+    for (let at = offset; at < end; at += packetBytes) {
+      const chunk = new Uint8Array(bytes.subarray(at, Math.min(end, at + packetBytes)));
+      this.#send((peer) => peer.#receive(chunk), chunk.length);
     }
     return taken;
   }
@@ -138,6 +139,7 @@ export class SimulatedSocket implements Socket {
 
   terminate(): void {
     if (!this.#isClosed) {
+      this.#flow.discardUnsent();
       this.#flow.discardHeld();
       this.#send((peer) => peer.#reset());
       this.#close(undefined);
@@ -152,6 +154,7 @@ export class SimulatedSocket implements Socket {
 
   /** Breaks the connection and reports the error to this end. */
   fail(code: string, text: string): void {
+    this.#flow.discardUnsent();
     this.#close(new NetworkError(code, text));
   }
 
@@ -171,6 +174,8 @@ export class SimulatedSocket implements Socket {
     this.#handlers = unanswered;
     if (saysGoodbye) {
       this.end();
+    } else {
+      this.#flow.discardUnsent();
     }
     this.#isForgotten = true;
     this.#isClosed = true;
@@ -178,21 +183,23 @@ export class SimulatedSocket implements Socket {
 
   // --- internals
 
-  #send(arrive: (peer: SimulatedSocket) => void): void {
-    this.#flow.send(() => {
-      const peer = this.#peer;
-      if (peer === null) {
-        return;
-      }
-      if (!peer.#isForgotten) {
-        arrive(peer);
-      } else if (peer.#owner.hasPower) {
-        // A machine with no state for the connection responds with a reset.
-        peer.#flow.send(() => this.#reset());
-      } else if (!this.#isClosed) {
-        this.#tryAgain();
-      }
-    });
+  #send(arrive: (peer: SimulatedSocket) => void, bytes = 0): void {
+    this.#flow.send(() => this.#reachPeer(arrive), bytes);
+  }
+
+  #reachPeer(arrive: (peer: SimulatedSocket) => void): void {
+    const peer = this.#peer;
+    if (peer === null) {
+      return;
+    }
+    if (!peer.#isForgotten) {
+      arrive(peer);
+    } else if (peer.#owner.hasPower) {
+      // A machine with no state for the connection responds with a reset.
+      peer.#flow.send(() => this.#reset());
+    } else if (!this.#isClosed) {
+      this.#tryAgain();
+    }
   }
 
   #tryAgain(): void {
@@ -258,10 +265,10 @@ export class SimulatedSocket implements Socket {
 
   #acknowledge(bytes: number): void {
     this.#unacknowledged += bytes;
-    if (this.#unacknowledged >= ackBytes) {
+    if (this.#unacknowledged >= Math.min(ackBytes, this.#flow.windowBytes / 4)) {
       const count = this.#unacknowledged;
       this.#unacknowledged = 0;
-      this.#send((peer) => peer.#roomMade(count));
+      this.#flow.acknowledge(() => this.#reachPeer((peer) => peer.#roomMade(count)));
     }
   }
 

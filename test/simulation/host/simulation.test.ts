@@ -51,6 +51,43 @@ test("each direction of a link has its own latency", async () => {
   expect(pair.client.received()).toBe("pong");
 });
 
+test("a thin line delivers at its rate, and carries nothing while it is cut", async () => {
+  const pair = new Pair();
+  const { network } = pair.simulation;
+  const conditions = { roundTripMillis: 100, bitsPerSecond: 1_120_000 };
+  const [, line] = network.connectSites([east], [west], conditions);
+  pair.dial();
+  await pair.run(100);
+  pair.client.send("x".repeat(210_000));
+  await pair.run(550);
+  expect(pair.server.received().length).toBe(70_000);
+  network.cut(east, west);
+  await pair.run(5000);
+  expect(line.carriedBytes).toBeLessThan(90_000);
+  network.healAll();
+  await pair.run(1050);
+  expect([pair.server.received().length, line.carriedBytes]).toEqual([210_000, 210_000]);
+});
+
+test("a second connection waits for the line's queue, but not for the send buffer of the first", async () => {
+  const pair = new Pair();
+  const conditions = { roundTripMillis: 100, bitsPerSecond: 1_120_000, queueMillis: 300 };
+  pair.simulation.network.connectSites([east], [west], conditions);
+  pair.dial();
+  await pair.run(100);
+  pair.client.send("x".repeat(210_000));
+  const { network } = pair.simulation.machine(west).begin();
+  network.dial(
+    { host: east, port: 1, timeoutMillis: 2000 },
+    (socket) => pair.client.opened(socket),
+    ({ code }) => pair.failures.push(code),
+  );
+  await pair.run(400);
+  expect(pair.failures).toEqual([]);
+  await pair.run(10);
+  expect(pair.failures).toEqual(["ECONNREFUSED"]);
+});
+
 test("data sent over a cut link arrives in order once it is restored, and the other direction keeps working", async () => {
   const pair = new Pair();
   pair.dial();
