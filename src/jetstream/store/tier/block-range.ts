@@ -1,6 +1,7 @@
 // Holds consecutive blocks of an object, from the request for them until their eviction, and the readers that wait for them. A block
 // is verified and opened by its first read, so that work is spread over the readers' turns.
 
+import { required } from "../../../base/assert.ts";
 import { TurnBudget } from "../../../base/turn-budget.ts";
 import type { ObjectFailure } from "../../../ports/object-store.ts";
 import { Block } from "../../../storage/block/block.ts";
@@ -54,8 +55,8 @@ export class BlockRange implements Download {
     this.first = first;
     this.end = end;
     this.key = key;
-    this.start = offsets[first] ?? 0;
-    this.length = (offsets[end] ?? 0) - this.start;
+    this.start = required(offsets[first], "the object has the block");
+    this.length = required(offsets[end], "the object has the block") - this.start;
     this.recordBytes = sizes.reduce((sum, size) => sum + size, 0);
     const openBytes = sizes.reduce((max, size) => Math.max(max, size), 0) * maxOpenBlocks;
     this.cachedBytes =
@@ -133,8 +134,8 @@ export class BlockRange implements Download {
   /** Verifies and opens a block of a range that has arrived. Throws SealError. */
   open(deps: Pick<LogDeps, "checksum">, sealer: Sealer, block: number): Block {
     const table = this.#table;
-    const from = (table.offsets[block] ?? 0) - this.start;
-    const to = (table.offsets[block + 1] ?? 0) - this.start;
+    const from = required(table.offsets[block], "the object has the block") - this.start;
+    const to = required(table.offsets[block + 1], "the object has the block") - this.start;
     const stored = this.#stored?.subarray(from, to) ?? new Uint8Array(0);
     const records = openBlock(deps, sealer, table, block, stored) as Uint8Array<ArrayBuffer>;
     const [oldest] = this.#opened.keys();

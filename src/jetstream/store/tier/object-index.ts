@@ -3,7 +3,6 @@
 //
 //   version | messages | tags | hasExpiries | block table | subject table | page table | pages
 
-import type { TextBytes } from "../../../base/text-bytes.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import { checksumBytes } from "../../../storage/log/record.ts";
@@ -164,17 +163,6 @@ export class ObjectIndex {
     into.headerTraits = (page.tags[at] ?? 0) >> tagBits;
     into.recordStart = 0;
     into.recordsEnd = 0;
-  }
-
-  /** Returns the ID of a literal subject, or -1 if the object has no message on it. */
-  subjectId(subject: TextBytes): number {
-    const { count, starts, lengths } = this.subjects;
-    for (let id = 0; id < count; id++) {
-      if (subject.equalsAt(this.bytes, starts[id] ?? 0, lengths[id] ?? 0)) {
-        return id;
-      }
-    }
-    return -1;
   }
 
   subjectMatches(id: number, filter: SubjectFilter): boolean {

@@ -5,6 +5,7 @@
 //
 // The code is four times the step from the previous number, plus flags that say whether the gap and the subject follow.
 
+import { required } from "../../../base/assert.ts";
 import { concatBytes } from "../../../base/bytes.ts";
 import type { Gradual } from "../../../base/gradual.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
@@ -67,8 +68,8 @@ export class SharedSubjects {
     const mask = slots.length - 1;
     const numbers = new Int32Array(subjects.count);
     for (let id = 0; id < subjects.count; id++) {
-      const start = subjects.starts[id] ?? 0;
-      const length = subjects.lengths[id] ?? 0;
+      const start = required(subjects.starts[id], "the index has the subject");
+      const length = required(subjects.lengths[id], "the index has the subject");
       let slot = hashOf(bytes, start, length) & mask;
       while (slots[slot] !== 0 && !this.#is((slots[slot] ?? 0) - 1, bytes, start, length)) {
         slot = (slot + 1) & mask;
@@ -92,7 +93,11 @@ export class SharedSubjects {
       id++
     ) {
       if (numbers[id] === -1) {
-        added.range(bytes, subjects.starts[id] ?? 0, subjects.lengths[id] ?? 0);
+        added.range(
+          bytes,
+          required(subjects.starts[id], "the index has the subject"),
+          required(subjects.lengths[id], "the index has the subject"),
+        );
         numbers[id] = count++;
       }
     }
@@ -121,8 +126,9 @@ export class SharedSubjects {
   *reducedTo(used: Uint8Array): Gradual<Uint8Array> {
     const out = new VarintWriter();
     for (let number = 0; number < this.count; number++) {
-      const length = used[number] === 1 ? (this.#lengths[number] ?? 0) : 0;
-      out.range(this.bytes, this.#starts[number] ?? 0, length);
+      const length =
+        used[number] === 1 ? required(this.#lengths[number], "the list has the subject") : 0;
+      out.range(this.bytes, required(this.#starts[number], "the list has the subject"), length);
       if (number % stepSubjects === stepSubjects - 1) {
         yield;
       }
@@ -202,8 +208,8 @@ export function shortFormOf(
   out.number(subjects.count);
   let end = 0;
   for (let id = 0, previous = -1, gapStart = 0, gapLength = -1; id < subjects.count; id++) {
-    const start = subjects.starts[id] ?? 0;
-    const length = subjects.lengths[id] ?? 0;
+    const start = required(subjects.starts[id], "the index has the subject");
+    const length = required(subjects.lengths[id], "the index has the subject");
     const number = numbers[id] ?? -1;
     const hasGap = start - end !== gapLength || !isSame(bytes, gapStart, bytes, end, gapLength);
     const code = number < 0 ? flag.hasSubject : (number - previous) << flagBits;
